@@ -61,6 +61,7 @@ type command struct {
 	blocks     bool
 	help       string
 	rejections []string
+	trigger    trigger
 	arguments  []argument
 	// positional is the number of arguments before the keywords and flags.
 	positional int
@@ -99,6 +100,7 @@ func newCommand(name string, writes bool, arguments, reply reflect.Type, options
 	for _, option := range options {
 		option(c)
 	}
+	c.trigger.check(place)
 	if c.blocks && c.reply.Kind != codec.Option && c.reply.Kind != codec.Any {
 		codec.Mistake(place, "a blocking command replies with a pointer, which is nil while its caller has to wait")
 	}

@@ -90,7 +90,7 @@ func (*Context) SwapDatabases(one, other uint32) { host.SwapDatabases(one, other
 // Level says how much a line of the node's log matters.
 type Level uint32
 
-// The levels. fmt.Println writes at LevelInfo, and package log at LevelWarn.
+// The levels. fmt.Println writes at LevelInfo, package log at LevelWarn, and log/slog at its own levels.
 const (
 	LevelError Level = iota
 	LevelWarn
@@ -99,9 +99,9 @@ const (
 	LevelTrace
 )
 
-// Logf writes a line to the node's log, which keeps the first 100 lines of each command.
+// Logf writes a line, with its place in the source, to the node's log, which keeps the first 100 lines of each command.
 func (*View) Logf(level Level, format string, arguments ...any) {
-	host.Log(uint32(min(level, LevelTrace)), validText(fmt.Sprintf(format, arguments...)))
+	host.Log(uint32(min(level, LevelTrace)), host.Source()+validText(fmt.Sprintf(format, arguments...)))
 }
 
 // validText mends a message, because hostd ends a command that hands it invalid UTF-8.

@@ -59,6 +59,9 @@ func describeArgument(a argument) record {
 func exportSchema() unsafe.Pointer {
 	// Every plugin in Go has this import: hostd shows the reason of a panic only to plugins that have it.
 	host.RequireTyped()
+	if declared.requireTriggers != nil {
+		declared.requireTriggers()
+	}
 	return record{}.text(schema()).export()
 }
 

@@ -22,6 +22,8 @@ type Plugin struct {
 	WatchedPrefixes []string
 	// Calls has the commands of other plugins that it runs with [Call], such as "kv.get".
 	Calls []string
+	// Limits has the limits of which it needs more than the default, such as "fuel_per_command". An admin can overrule them.
+	Limits map[string]uint64
 }
 
 // declarations has all that a plugin declares.
@@ -42,6 +44,8 @@ type declarations struct {
 	migrate     func(ctx *Context, from uint32, cursor []byte) ([]byte, error)
 	// drops has the declared losses of migrateKeys or migrate.
 	drops []string
+	// requireTriggers is set by a route or a schedule. Without one, the linker drops the import that it calls.
+	requireTriggers func()
 	// isComplete is set when hostd first calls the plugin.
 	isComplete bool
 }

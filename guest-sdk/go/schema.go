@@ -1,6 +1,7 @@
 package hostd
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,8 +30,16 @@ func schema() string {
 	})
 	conversions := conversionsSchema(types)
 	return codec.Object("commands", commands, "tables", tables, "topics", topics, "jobs", jobs, "timer", timer,
-		"secret_calls", codec.If(len(declared.secretCalls) > 0, codec.Array(declared.secretCalls, codec.Quote)),
+		"secret_calls", codec.If(len(declared.secretCalls) > 0, codec.Array(declared.secretCalls, codec.Quote)), "limits", limitsSchema(),
 		"calls", codec.Array(declared.calls, codec.Quote), "handlers", handlers, "conversions", conversions, "types", types.Named())
+}
+
+func limitsSchema() string {
+	var members []string
+	for _, name := range slices.Sorted(maps.Keys(declared.plugin.Limits)) {
+		members = append(members, name, strconv.FormatUint(declared.plugin.Limits[name], 10))
+	}
+	return codec.If(members != nil, codec.Object(members...))
 }
 
 func (c *command) schema(types *codec.Types) string {
@@ -46,7 +55,7 @@ func (c *command) schema(types *codec.Types) string {
 		rejections = append(rejections, "duplicate")
 	}
 	return codec.Object("name", codec.Quote(c.name), "arguments", arguments, "reply", types.Describe(c.reply),
-		"rejections", codec.Array(rejections, codec.Quote))
+		"rejections", codec.Array(rejections, codec.Quote), c.trigger.kind, c.trigger.schema())
 }
 
 func (r parser) schema(types *codec.Types, ifUnchecked string) string {

@@ -36,7 +36,7 @@ func ParseTimestamp(text string) (Timestamp, error) {
 // Time returns the same instant, in UTC.
 func (t Timestamp) Time() time.Time { return t.value.Time() }
 
-// Date returns its day in UTC. For another zone, use DateOf(t.Time().In(zone)).
+// Date returns its day in UTC. For another zone, use [Zone.Local].
 func (t Timestamp) Date() Date { return Date{t.value.Date()} }
 
 // Add returns the timestamp after a duration, which may be negative. It fails outside the years 1 to 9999.

@@ -33,7 +33,7 @@ func (t *Type) appendOtherReply(out []host.Token, p unsafe.Pointer) []host.Token
 		return append(out, host.Token{Kind: host.Double, Payload: floatBits(t.float(p))})
 	case Duration:
 		nanoseconds, _ := t.integer(p)
-		return appendText(out, durationText(time.Duration(nanoseconds)))
+		return appendText(out, DurationText(time.Duration(nanoseconds)))
 	case Timestamp, Date:
 		return appendText(out, t.calendarText(p))
 	case Text:
@@ -96,8 +96,8 @@ func appendText(out []host.Token, text string) []host.Token {
 	return append(out, host.Blob(host.Text, text))
 }
 
-// durationText makes one word that can be an argument again, such as 1h30m250ms.
-func durationText(d time.Duration) string {
+// DurationText makes one word that can be an argument again, such as 1h30m250ms.
+func DurationText(d time.Duration) string {
 	lengths := [...]time.Duration{time.Hour, time.Minute, time.Second, time.Millisecond, time.Microsecond, 1}
 	if d == 0 {
 		return "0s"

@@ -72,6 +72,9 @@ func (s *Types) Describe(t *Type) string {
 		for number := 2; slices.Contains(s.names, name); number++ {
 			name = base + strconv.Itoa(number)
 		}
+		if name != base && isSDK(t.Go, "HTTPResponse") {
+			Mistake("type "+httpResponse, "hostd.HTTPResponse has this name in the schema; rename yours")
+		}
 		index = len(s.named)
 		s.named, s.names, s.definitions = append(s.named, t), append(s.names, name), append(s.definitions, "")
 		definition := s.define(t)

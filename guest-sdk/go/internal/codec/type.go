@@ -57,6 +57,9 @@ type Type struct {
 // sdk is the import path of the package whose types have a special meaning. It imports this one.
 const sdk = "hostd.local/sdk"
 
+// httpResponse is the name by which hostd knows the answer of a route.
+const httpResponse = "HttpResponse"
+
 // variants is the method that makes a string type an enum.
 type variants interface{ Variants() []string }
 
@@ -191,6 +194,9 @@ func (t *Type) isPage() bool { return t.Go.PkgPath() == sdk && strings.HasPrefix
 func (t *Type) Name() string {
 	if t.Kind != Record && t.Kind != Enum && t.Kind != OneOf || t.isPage() {
 		return ""
+	}
+	if isSDK(t.Go, "HTTPResponse") {
+		return httpResponse
 	}
 	// Pair[shop.Order,int] becomes PairOrderInt.
 	name := ""

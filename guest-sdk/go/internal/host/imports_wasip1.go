@@ -210,3 +210,8 @@ func SwapDatabases(one, other uint32)
 //
 //go:wasmimport hostd:plugin/typed@0.1.0 require
 func RequireTyped()
+
+// RequireTriggers does nothing. Its import makes a hostd without routes and schedules refuse the plugin.
+//
+//go:wasmimport hostd:plugin/triggers@0.1.0 require
+func RequireTriggers()

@@ -2,7 +2,10 @@
 
 package host
 
-import "unsafe"
+import (
+	"errors"
+	"unsafe"
+)
 
 // This file has all that depends on private parts of Go's runtime. It links only with -checklinkname=0, which
 // `hostctl plugin build` passes together with the tag `hostd`.
@@ -66,4 +69,18 @@ func exitAfterCrash() bool {
 	const tracebackCrash = 1
 	tracebackMode &^= tracebackCrash
 	return true
+}
+
+// loadZone is where time.LoadLocation finds rules without files. Package time/tzdata sets it.
+//
+//go:linkname loadZone time.loadFromEmbeddedTZData
+var loadZone func(name string) (string, error)
+
+// A time.Location is a copy of the rules, which would not follow an update of the cluster's.
+func init() {
+	if loadZone == nil {
+		loadZone = func(name string) (string, error) {
+			return "", errors.New(`time.LoadLocation has no zones in a plugin; use hostd.Zone("` + name + `")`)
+		}
+	}
 }

@@ -30,9 +30,14 @@ func Send(*Request)                { panic(absent) }
 func Hold()                        {}
 func Unhold()                      {}
 func Log(_ uint32, message string) { println(message) }
+func RequireTriggers()             {}
 func Settle()                      {}
 
 func Call(string, []Token) ([]Token, *Rejection) { panic(absent) }
+
+func ZoneName(string) (string, bool)            { panic(absent) }
+func ZoneOffset(string, int64) (int, bool)      { panic(absent) }
+func ZoneLocalOffset(string, int64) (int, bool) { panic(absent) }
 
 func GetRow(_ uint32, _, _ []byte) []byte              { panic(absent) }
 func GetRows(_ uint32, _, _ []byte) []byte             { panic(absent) }

@@ -26,7 +26,7 @@ func init() { crash.isEnabled = exitAfterCrash() }
 // Begin begins a command. Its arguments must have become pointers.
 func Begin() {
 	Release()
-	polls, crash.isOpen = 0, false
+	polls, sources, isMidLine, crash.isOpen = 0, 0, [3]bool{}, false
 	if !isStarted {
 		isStarted = true
 		Reseed()

@@ -1,6 +1,9 @@
 package host
 
-import "unsafe"
+import (
+	"strings"
+	"unsafe"
+)
 
 // The functions of WASI preview 1 that Go's runtime needs. `hostctl plugin build` links each import NAME to the export
 // hostd_NAME, and all others to an error.
@@ -75,16 +78,42 @@ func fdWrite(descriptor, vectors, count uint32, written *uint32) uint32 {
 	if descriptor != stdout && descriptor != stderr {
 		return badDescriptor
 	}
+	// The stack can move in writeLines, and then only pointers stay valid.
+	all := (*[1 << 10][2]uint32)(Pointer(vectors))
 	*written = 0
 	for i := range count {
-		vector := (*[2]uint32)(Pointer(vectors + 8*i))
+		vector := &all[i]
 		text := unsafe.String((*byte)(Pointer(vector[0])), vector[1])
-		if descriptor == stdout || !crash.take(text) {
+		switch {
+		case descriptor == stderr && crash.take(text):
+		case !isStarted || isInRuntime():
 			write(descriptor, text)
+		default:
+			procPin()
+			writeLines(descriptor, text)
+			procUnpin()
 		}
 		*written += vector[1]
 	}
 	return success
+}
+
+// isMidLine says for each stream whether the running command has begun a line there.
+var isMidLine [3]bool
+
+// writeLines begins each line with its source. Only writes of package os get here, so it may allocate.
+func writeLines(descriptor uint32, text string) {
+	for text != "" && sources < sourcesMax {
+		line, rest, isWhole := strings.Cut(text, "\n")
+		if line != "" && !isMidLine[descriptor] {
+			write(descriptor, Source())
+		}
+		write(descriptor, text[:len(text)-len(rest)])
+		text, isMidLine[descriptor] = rest, !isWhole
+	}
+	if text != "" {
+		write(descriptor, text)
+	}
 }
 
 // polls counts the waits of the running command.
