@@ -7,7 +7,7 @@ import process from "node:process";
 const run = (...args) => execFileSync(process.execPath, args, { stdio: ["ignore", process.stderr, process.stderr] });
 const compiler = "node_modules/typescript/bin/tsc";
 
-if (!existsSync(compiler)) {
+if (![compiler, "node_modules/@types/react"].every(existsSync)) {
   // The options undo those that npm passes on from the other project.
   const own = ["--prefix=.", "--include=dev", "--no-global", "--no-dry-run", "--ignore-scripts"];
   run(process.env.npm_execpath, "ci", ...own);

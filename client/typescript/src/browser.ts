@@ -20,7 +20,7 @@ export function createClient(options: ClientOptions = {}): Client {
   const servers = options.servers ?? (origin.startsWith("http") ? origin : DEFAULT_SERVER);
   // A URL has its own scheme.
   const tls = options.tls ?? (origin.startsWith("https:") && !String(servers).includes("://"));
-  return new Client(settingsOf({ ...options, servers, tls }, dial));
+  return new Client(settingsOf({ ...options, servers, tls }, dial, (request, signal) => fetch(request, { signal })));
 }
 
 const dial: Dial = (url, events) => {

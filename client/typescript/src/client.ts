@@ -8,6 +8,7 @@ import { decodeReply, encode, encodeArguments } from "./json.js";
 import { Live, type Query } from "./live.js";
 import { isView } from "./protocol.js";
 import { ask } from "./retry.js";
+import { fetchRoute, routeUrl } from "./routes.js";
 import { checkTimeout, type Settings } from "./settings.js";
 import { Subscriptions } from "./subscriptions.js";
 import { Tasks } from "./task.js";
@@ -32,12 +33,12 @@ export class Client {
   readonly #caller: Caller;
   readonly #subscriptions: Subscriptions;
   readonly #tasks = new Tasks();
-  readonly #timeoutMs: number;
+  readonly #settings: Settings;
   #closing: Promise<void> | undefined;
 
   /** @internal */
   constructor(settings: Settings) {
-    this.#timeoutMs = settings.timeoutMs;
+    this.#settings = settings;
     this.#cluster = new Cluster(settings);
     this.#subscriptions = new Subscriptions(this.#cluster);
     this.#caller = new Caller(this.#cluster, this.#tasks, settings.timeoutMs, (at) => this.#subscriptions.written(at));
@@ -84,13 +85,24 @@ export class Client {
 
   /** Watches keys or topics. Resolves when the watch has begun, so it reports every later change. */
   async watch(options: WatchOptions): Promise<Watch> {
-    const timeoutMs = checkTimeout(options.timeoutMs ?? this.#timeoutMs);
+    const timeoutMs = checkTimeout(options.timeoutMs ?? this.#settings.timeoutMs);
     return Watch.begin(this.#cluster, this.#tasks.start(timeoutMs, options.signal), options);
+  }
+
+  /** The URL of a plugin's route, for an `<img>` or a link. It has no login. Escape the parts of `path` yourself. */
+  url(plugin: string, path: string): string {
+    return routeUrl(this.#cluster.url, plugin, path);
+  }
+
+  /** Like `fetch`, for a plugin's route and with this client's login. It sends the request once, and returns any status. */
+  async fetch(plugin: string, path: string, init: RequestInit = {}): Promise<Response> {
+    const task = this.#tasks.start(this.#settings.timeoutMs, init.signal ?? undefined);
+    return fetchRoute(this.#cluster, this.#settings, task, { plugin, path, init });
   }
 
   /** The members, as the node that answers knows them. Empty if this client may not list them. */
   async members(options: { signal?: AbortSignal } = {}): Promise<Member[]> {
-    const task = this.#tasks.start(this.#timeoutMs, options.signal);
+    const task = this.#tasks.start(this.#settings.timeoutMs, options.signal);
     try {
       const { result, connection } = await ask(this.#cluster, task, '"op":"members"');
       if (isView(result)) connection.see(result);

@@ -57,6 +57,11 @@ export class Cluster {
     return this.#primary?.isOpen ? this.#primary : undefined;
   }
 
+  /** The address that is most likely to answer. */
+  get url(): URL {
+    return (this.primary ?? this.#inOrder()[0])?.url ?? (this.#settings.servers[0] as URL);
+  }
+
   get hasOneAddress(): boolean {
     return this.#endpoints.size === 1;
   }

@@ -112,7 +112,7 @@ export function decodeBytes(value: Json): Json | Uint8Array {
   }
 }
 
-function toBase64(bytes: Uint8Array): string {
+export function toBase64(bytes: Uint8Array): string {
   const step = 8192;
   let binary = "";
   for (let start = 0; start < bytes.length; start += step) {

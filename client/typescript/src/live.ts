@@ -29,7 +29,8 @@ export interface Query<T> extends LiveOptions {
   classify?(error: HostdError): HostdError;
 }
 
-const LOADING: LiveSnapshot<never> = { status: "loading", value: undefined, error: undefined };
+/** @internal */
+export const LOADING: LiveSnapshot<never> = { status: "loading", value: undefined, error: undefined };
 
 /**
  * The reply of a read command, now and whenever it changes. The query runs while it has a loop or a listener, so making
@@ -59,6 +60,12 @@ export class Live<T> implements AsyncIterable<T> {
     this.#subscriptions = subscriptions;
     this.#tasks = tasks;
     this.#query = query;
+  }
+
+  /** @internal Queries in which all three are the same give the same values. Only generated clients `classify`. */
+  get identity(): { client: object; request: string; signal: AbortSignal | undefined } {
+    const { properties, stale = false, classify, signal } = this.#query;
+    return { client: this.#subscriptions, request: `${properties},${stale},${classify !== undefined}`, signal };
   }
 
   /** The present state. With {@link onChange}, it fits React's `useSyncExternalStore`. */

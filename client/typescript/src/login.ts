@@ -1,7 +1,7 @@
 /** What a client logs in with, and when it renews a token. It must not know connections. */
 
 import { failure } from "./errors.js";
-import { encode } from "./json.js";
+import { encode, toBase64 } from "./json.js";
 import { background, TIMER_MS_MAX, type Timer } from "./task.js";
 import type { ClientOptions } from "./types.js";
 
@@ -15,7 +15,7 @@ const SHARE_MS = 15_000;
 export class Login {
   readonly #property: string;
   readonly #credential: ClientOptions["token"];
-  #asking: { since: number; properties: Promise<string> } | undefined;
+  #asking: { since: number; token: Promise<string> } | undefined;
 
   constructor({ secret, password, token }: ClientOptions) {
     this.#property = password === undefined ? "secret" : "password";
@@ -27,13 +27,29 @@ export class Login {
     return typeof this.#credential === "function";
   }
 
-  /** What follows `op` in `hello` and `renew`. Connections share a call: a provider may allow one refresh at a time. */
+  /** What follows `op` in `hello` and `renew`. */
   async properties(): Promise<string> {
+    const credential = await this.#current();
+    return credential === undefined ? "" : `,"${this.#property}":${encode(credential)}`;
+  }
+
+  /** The value of the header `Authorization`. */
+  async authorization(): Promise<string | undefined> {
+    const credential = await this.#current();
+    if (credential === undefined) return undefined;
+    if (this.#property === "password") return `Basic ${toBase64(new TextEncoder().encode(`:${credential}`))}`;
+    // The error of `Headers` would quote it.
+    if (/[^ -~]/.test(credential)) throw failure("unauthenticated", "the secret or token is not printable ASCII");
+    return `Bearer ${credential}`;
+  }
+
+  /** Requests share a call of the token function: a provider may allow one refresh at a time. */
+  #current(): string | undefined | Promise<string> {
     const credential = this.#credential;
-    if (typeof credential !== "function") return credential === undefined ? "" : this.#encode(credential);
-    if (this.#asking && performance.now() - this.#asking.since < SHARE_MS) return this.#asking.properties;
-    const asking = (this.#asking = { since: performance.now(), properties: this.#ask(credential) });
-    return asking.properties.finally(() => this.#asking === asking && (this.#asking = undefined));
+    if (typeof credential !== "function") return credential;
+    if (this.#asking && performance.now() - this.#asking.since < SHARE_MS) return this.#asking.token;
+    const asking = (this.#asking = { since: performance.now(), token: this.#ask(credential) });
+    return asking.token.finally(() => this.#asking === asking && (this.#asking = undefined));
   }
 
   async #ask(getToken: () => string | Promise<string>): Promise<string> {
@@ -44,12 +60,8 @@ export class Login {
       // The provider may be out of reach for a moment. The error's message may quote a token.
       throw failure("unreachable", "the token function has failed", error);
     }
-    if (typeof token === "string" && token !== "") return this.#encode(token);
+    if (typeof token === "string" && token !== "") return token;
     throw failure("unauthenticated", "the token function has returned no token; log in again");
-  }
-
-  #encode(credential: string): string {
-    return `,"${this.#property}":${encode(credential)}`;
   }
 }
 

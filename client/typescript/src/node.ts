@@ -2,6 +2,7 @@
 
 import { Client, connected } from "./client.js";
 import { withEnvironment } from "./node/environment.js";
+import { fetcher } from "./node/fetch.js";
 import { dialer } from "./node/socket.js";
 import { tlsOf } from "./node/tls.js";
 import { settingsOf } from "./settings.js";
@@ -17,5 +18,6 @@ export async function connect(options: ClientOptions = {}): Promise<Client> {
 /** Makes a client that connects at its first request. */
 export function createClient(options: ClientOptions = {}): Client {
   const complete = withEnvironment(options, process.env);
-  return new Client(settingsOf(complete, dialer(tlsOf(complete))));
+  const tls = tlsOf(complete);
+  return new Client(settingsOf(complete, dialer(tls), fetcher(tls)));
 }

@@ -20,7 +20,7 @@ export interface PagesSnapshot<Row> {
   readonly error: HostdError | undefined;
 }
 
-type Open<Page> = (cursor: string | undefined) => Live<Page>;
+export type Open<Page> = (cursor: string | undefined) => Live<Page>;
 
 /** A live list of the rows of a command that replies with a page. `open` makes a new query, always of one client. */
 export function livePages<Row>(open: Open<{ readonly rows: readonly Row[] }>): LivePages<Row>;
@@ -30,7 +30,8 @@ export function livePages(open: Open<unknown>): LivePages<unknown> {
   return new LivePages(open);
 }
 
-const LOADING: PagesSnapshot<never> = {
+/** @internal */
+export const LOADING: PagesSnapshot<never> = {
   status: "loading",
   rows: [],
   hasMore: false,

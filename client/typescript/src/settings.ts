@@ -27,9 +27,13 @@ export interface SocketEvents {
 
 export type Dial = (url: URL, events: SocketEvents) => Socket;
 
+/** The signal is apart, because Node.js forgets that of a `Request` which has become garbage. */
+export type Fetch = (request: Request, signal: AbortSignal) => Promise<Response>;
+
 export interface Settings {
   servers: URL[];
   dial: Dial;
+  fetch: Fetch;
   login: Login;
   /** Whether the client may connect to a member that it has learnt. */
   mayDial(url: URL): boolean;
@@ -38,7 +42,11 @@ export interface Settings {
   timeoutMs: number;
 }
 
-export function settingsOf(options: ClientOptions & { servers: string | readonly string[] }, dial: Dial): Settings {
+export function settingsOf(
+  options: ClientOptions & { servers: string | readonly string[] },
+  dial: Dial,
+  fetch: Fetch,
+): Settings {
   const { secret, password, token } = options;
   const [credential, second] = [secret, password, token].filter((given) => given !== undefined);
   if (second !== undefined) throw invalidConfig("give only one of secret, password and token");
@@ -62,6 +70,7 @@ export function settingsOf(options: ClientOptions & { servers: string | readonly
   return {
     servers,
     dial,
+    fetch,
     login: new Login(options),
     mayDial: isSafe,
     discovers: (url, address) => options.discover ?? !(hasUrl && isProxy(url, address)),

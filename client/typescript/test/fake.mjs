@@ -1,6 +1,7 @@
 // A node that answers as a test tells it to.
 
 import { EventEmitter, once } from "node:events";
+import { createServer } from "node:http";
 import { setTimeout } from "node:timers";
 
 import { WebSocketServer } from "ws";
@@ -55,7 +56,9 @@ export class FakeNode extends EventEmitter {
   constructor(id, cluster) {
     super();
     Object.assign(this, { id, cluster });
-    this.server = new WebSocketServer({ host: "127.0.0.1", port: 0 });
+    this.http = createServer().listen(0, "127.0.0.1");
+    this.server = new WebSocketServer({ server: this.http });
+    this.server.on("close", () => this.http.close().closeAllConnections());
     this.server.on("connection", (socket) => socket.on("message", (text) => this.#receive(socket, String(text))));
   }
 
