@@ -91,6 +91,14 @@ pub(crate) async fn install(replica: &Replica, files: Vec<PluginFile>) {
     }
     // Only now, because the files may be in any order.
     let view = replica.views().latest();
+    let bundled = hostd_schema::bundled_zones_version();
+    if let Ok(Some(version)) = view.zones_version()
+        && *version < *bundled
+    {
+        tracing::warn!(
+            "the cluster has the time zones of {version}; for those of {bundled}: hostctl zones update"
+        );
+    }
     for file in &files {
         let plugin = &file.plugin.description().name;
         for warning in file.plugin.schema().warnings() {
@@ -139,11 +147,13 @@ async fn try_install(replica: &Replica, file: &PluginFile, version_by: Instant) 
         component: file.component.clone(),
     };
     // An earlier attempt may be in the log already, while the other nodes compile it. It is not logged again.
-    let written = match current {
-        Ok(()) => replica.write(command, Instant::now() + ATTEMPT).await,
-        Err(failure) => Err(failure),
+    let written = async {
+        current?;
+        let deadline = Instant::now() + ATTEMPT;
+        replica.provide_zones(&file.plugin, deadline).await?;
+        replica.write(command, deadline).await
     };
-    let outcome = match written {
+    let outcome = match written.await {
         Ok(outcome) => outcome,
         Err(failure) => {
             tracing::info!(plugin = name, %failure, "the plugin is not installed yet; trying again");

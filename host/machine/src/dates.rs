@@ -53,6 +53,18 @@ impl Dates {
         self.since.saturating_add(CORRECTION_NS)
     }
 
+    /// The date at a time, or the corrected one if that is earlier.
+    pub(crate) fn reached_by(&self, time: TimeNs) -> TimeNs {
+        time.saturating_add_signed(self.correction_at(time).min(self.to))
+    }
+
+    /// A time from which on [`Self::reached_by`] is at least this date. It is the first one, unless the correction is growing.
+    pub(crate) fn reached_at(&self, date: TimeNs) -> TimeNs {
+        let corrected = date.saturating_sub_signed(self.to);
+        let meanwhile = date.saturating_sub_signed(self.correction_at(corrected));
+        corrected.max(meanwhile.min(self.settled_at()))
+    }
+
     pub(crate) fn correct(&mut self, to: i64, now: TimeNs) {
         *self = Self {
             from: self.correction_at(now),
@@ -67,6 +79,19 @@ mod tests {
     use super::*;
 
     const HOUR: i64 = 3_600_000_000_000;
+
+    #[test]
+    fn a_date_is_never_reached_early_while_it_is_corrected() {
+        const SECOND: u64 = 1_000_000_000;
+        for seconds in [-500, -2, 2, 500] {
+            let mut dates = Dates::default();
+            dates.correct(seconds * SECOND as i64, 1_000 * SECOND);
+            for date in (1_000..1_600).map(|second| second * SECOND) {
+                let late = dates.reached_by(dates.reached_at(date)).checked_sub(date);
+                assert!(late.unwrap() <= seconds.max(0) as u64 * SECOND);
+            }
+        }
+    }
 
     #[test]
     fn a_correction_comes_into_force_evenly_and_stays() {

@@ -180,6 +180,12 @@ impl Replay {
             now: time,
             seed: &[0; 16],
         };
+        if plugin.needs_zones {
+            let zones = hostd_schema::bundled_zones();
+            if let Err(rejection) = self.machine.set_zones(&moment, &zones, false)? {
+                return Ok(Err(rejection));
+            }
+        }
         let outcome = self.machine.activate_plugin(
             &moment,
             "rehearsal".into(),

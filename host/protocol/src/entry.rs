@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::migration::MigrationChange;
 use crate::outbox::{Delivery, OutboxChange};
 use crate::rows::write::Write;
+use crate::zones::ZoneData;
 use crate::{Limits, PluginChange, PolicyChange, Revision, TimeNs, TimerChange, TokenChange};
 
 /// One log entry.
@@ -179,6 +180,13 @@ pub enum Command {
         principal: String,
         /// What is changed.
         write: Box<Write>,
+    },
+    /// Stores the rules of time zones. Logged from cluster version 13 on.
+    Zones {
+        /// Who asked; `None` if a node gives the cluster its first zones, which replaces none.
+        principal: Option<String>,
+        /// The rules.
+        data: Box<ZoneData>,
     },
 }
 

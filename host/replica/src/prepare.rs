@@ -141,8 +141,24 @@ impl Replica {
                     until = until.min(others);
                 }
             }
-            tally.result(left > LAST_ATTEMPT)
+            let is_ready_here = tally.ready.contains(&self.id());
+            tally.result(left > LAST_ATTEMPT)?;
+            if is_ready_here {
+                let plugin = self.compiled_plugin(digest).await?;
+                self.provide_zones(&plugin, deadline).await?;
+            }
+            Ok(())
         })
+    }
+
+    /// Logs the time zones of this build, if this version is the first that needs any.
+    pub async fn provide_zones(&self, plugin: &Plugin, deadline: Instant) -> Result<(), Failure> {
+        let command = self.views().latest().zones_for(plugin);
+        if let Some(command) = command.map_err(|fault| own(&fault.to_string()))? {
+            // If they are refused, the activation says what is missing.
+            drop(self.write(command, deadline).await?);
+        }
+        Ok(())
     }
 
     /// Validates and compiles a component here, once it has arrived.

@@ -224,6 +224,9 @@ impl Machine {
                 self.change_migration(moment, principal, change)
             }
             Command::Rows { principal, write } => self.write_rows(moment, &principal, &write),
+            Command::Zones { principal, data } => {
+                self.set_zones(moment, &data, principal.is_some())
+            }
             Command::Work => self.work(moment),
             Command::Policy { principal, change } => {
                 Ok(self.change_policy(moment, &principal, change))
@@ -239,7 +242,7 @@ impl Machine {
             Command::Outbox { change, .. } => self.change_outbox(moment, &change, events),
             Command::Respond(delivery) => self.respond(moment, *delivery, events),
             Command::Dates { correction } => {
-                self.correct_dates(moment, correction);
+                self.correct_dates(moment, correction)?;
                 Ok(Ok(Reply::Ok))
             }
         }
@@ -383,13 +386,16 @@ impl Machine {
         Ok(Reply::Array(lines.collect()))
     }
 
-    fn correct_dates(&mut self, moment: &Moment<'_>, correction: i64) {
+    fn correct_dates(&mut self, moment: &Moment<'_>, correction: i64) -> Result<(), Fault> {
         if self.cluster_version() >= VERSION_DATES {
             let mut dates = self.state.system.dates;
+            let by = dates.correction().abs_diff(correction);
             dates.correct(correction, moment.now);
             let (layers, revision) = (&mut self.state.layers, moment.revision);
             self.state.system.set_dates(dates, layers, revision);
+            self.follow_dates(moment, by)?;
         }
+        Ok(())
     }
 
     /// Whether the leader's state at this node's last durable checkpoint differs.

@@ -171,7 +171,7 @@ impl Machine {
     fn compiled(&self, bytes: &[u8]) -> Result<Result<Arc<Plugin>, Rejection>, Fault> {
         match self.engine.compile(bytes) {
             Ok(plugin) if self.engine.accepts(&plugin, self.cluster_version()) => Ok(Ok(plugin)),
-            Ok(plugin) if plugin.schema().needs_version_13() && !plugin.has_host_tables => Ok(Err(
+            Ok(plugin) if plugin.schema().needs_version_13() && !plugin.is_application => Ok(Err(
                 Rejection::new(RejectionCode::InvalidArgument, PluginError::UNUSABLE_SCHEMA),
             )),
             Ok(_) => Ok(Err(Rejection::new(
@@ -207,6 +207,9 @@ impl Machine {
             && self.cluster_version() >= VERSION_SCHEMA
         {
             return refuse(RejectionCode::InvalidArgument, problem.kind().into());
+        }
+        if let Some(problem) = self.lacks_zones(&plugin)? {
+            return refuse(RejectionCode::InvalidArgument, problem);
         }
         let Some(record) = self.state.catalogue.record(&name).cloned() else {
             if self.state.catalogue.records().count() as u64 >= self.state.limits.plugins_max {
@@ -352,6 +355,7 @@ impl Machine {
         record.failed = None;
         self.add_databases(&mut record, &plugin);
         self.retry_failed_timers(moment, &record)?;
+        self.follow_version(moment, &record, Some(&plugin))?;
         record.kept.retain(|kept| kept.digest != digest);
         record.kept.push(KeptVersion {
             digest,
@@ -432,6 +436,7 @@ impl Machine {
             return Ok(Ok(Reply::Ok));
         };
         self.fail_migration(moment, known.id, "the plugin was removed".into())?;
+        self.follow_version(moment, &known, None)?;
         let mut catalogue = Catalogue::clone(&self.state.catalogue);
         let Some(mut record) = catalogue.take(name) else {
             return Ok(Ok(Reply::Ok));

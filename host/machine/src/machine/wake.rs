@@ -1,12 +1,14 @@
 //! Fires due timers, and keeps those whose handlers fail or are missing.
 
+use hostd_protocol::timers::parse_run;
 use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply, TimeNs};
 
 use super::call::Origin;
+use super::logs::Cause;
 use super::{Called, Machine};
 use crate::Fault;
 use crate::catalogue::Installed;
-use crate::cluster_version::{VERSION_FAILED_TIMERS, VERSION_UNHANDLED_TIMERS};
+use crate::cluster_version::{VERSION_FAILED_TIMERS, VERSION_TRIGGERS, VERSION_UNHANDLED_TIMERS};
 use crate::failed_timers::Failure;
 use crate::moment::Moment;
 use crate::sandbox::{Event, Finished};
@@ -21,6 +23,18 @@ const TIMER_WAIT_NS: TimeNs = 100_000_000;
 const NO_SPACE_WAIT_NS: TimeNs = 1_000_000_000;
 const NO_SPACE_ATTEMPTS: u32 = 7;
 
+impl<'a> Origin<'a> {
+    fn of_timer(cause: Cause<'a>, step: u32, database: u32) -> Self {
+        Self {
+            cause,
+            step,
+            database,
+            principal: "",
+            claims: None,
+        }
+    }
+}
+
 impl Machine {
     /// Fires due timers, each as a command of its own: atomic, with a time and a generator of its
     /// own. The reply is how many fired.
@@ -34,7 +48,7 @@ impl Machine {
             && self.state.layers.overlay_bytes() <= self.state.limits.overlay_bytes_max
         {
             let first = self.state.timers.first(&self.state.layers)?;
-            let Some(timer) = first.filter(|timer| timer.due <= moment.now) else {
+            let Some(mut timer) = first.filter(|timer| timer.due <= moment.now) else {
                 break;
             };
             fired += 1;
@@ -57,18 +71,27 @@ impl Machine {
                 self.state.advance(moment.now)
             };
             let firing = Moment { now, ..*moment };
-            let origin = Origin {
-                step: fired,
-                database,
-                principal: "",
-                claims: None,
+            let run = parse_run(&timer.id).filter(|_| self.cluster_version() >= VERSION_TRIGGERS);
+            let outcome = if let Some((command, due)) = run {
+                let command = command.to_owned();
+                let origin = Origin::of_timer(Cause::Schedule(&command), fired, database);
+                let run = (&mut timer, &*command, due);
+                self.run_schedule(&firing, (origin, &installed), run, events)?
+            } else {
+                let origin = Origin::of_timer(Cause::Timer(&timer.id), fired, database);
+                self.fire(&firing, origin, &installed, &timer.id, events)?
             };
-            match self.fire(&firing, origin, &installed, &timer.id, events)? {
+            match outcome {
                 Ok(_) => {}
                 Err(rejection) if rejection.code == RejectionCode::Migrating => {
                     self.remove_timer(moment, &timer, attempts, true)?;
                 }
                 Err(rejection) => {
+                    if !self.is_replay {
+                        // As a string, whose line breaks are escaped: the plugin chose the message.
+                        let (plugin, rejection) = (&*installed.name, rejection.to_string());
+                        tracing::warn!(plugin, rejection, "a timer's handler was rejected");
+                    }
                     let attempts = attempts.saturating_add(1);
                     let version = &installed.plugin.description().version;
                     self.keep_failed(&firing, version, &timer, attempts, &rejection)?;
@@ -177,18 +200,6 @@ impl Machine {
         if let Some(called) = called {
             let came_to = (&outcome, self.state.system.running.fuel - fuel_before);
             self.record_call(moment, "", Some(installed), called, came_to);
-        }
-        if let Err(rejection) = &outcome
-            && rejection.code != RejectionCode::Migrating
-            && !self.is_replay
-        {
-            // As a string, whose line breaks are escaped: the plugin chose the message.
-            let rejection = rejection.to_string();
-            tracing::warn!(
-                plugin = &*installed.name,
-                rejection,
-                "a timer's handler was rejected"
-            );
         }
         Ok(outcome)
     }

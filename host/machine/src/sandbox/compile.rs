@@ -112,6 +112,12 @@ impl Engine {
         if has_host_tables {
             schema = schema.with_host_tables().map_err(PluginError::Schema)?;
         }
+        let has_triggers = has(imports::triggers::INTERFACE);
+        check_triggers(&schema, has_triggers, has(imports::databases::INTERFACE))?;
+        let mut schedules = schema.commands.iter().flat_map(|it| &it.schedule);
+        let needs_zones = has(imports::zones::INTERFACE) || schedules.any(|it| it.zone.is_some());
+        let is_application =
+            has_host_tables || has_triggers || needs_zones || has(imports::hashes::INTERFACE);
         mark_secrets(&mut description, &schema);
         let name = &description.name;
         let watched: Parts = self.declared(&code, name, "watched", |parts: Vec<WatchedPart>| {
@@ -138,7 +144,7 @@ impl Engine {
         let asks_claims = has(imports::claims::INTERFACE);
         let asks_more = asks_claims || has(imports::deadlines::INTERFACE);
         let cluster_version_min = match (is_typed || reaches_out || asks_more, is_extended) {
-            _ if has_host_tables => VERSION_TABLES,
+            _ if is_application => VERSION_TABLES,
             _ if schema.needs_version_13() => VERSION_TIMESTAMPS,
             (true, _) => VERSION_SCHEMA,
             (false, true) => VERSION_DATABASES,
@@ -163,6 +169,8 @@ impl Engine {
             watched: Arc::new(watched.with_tables(&schema).map_err(PluginError::Schema)?),
             layouts: Arc::new(Layouts::new(&schema)),
             has_host_tables,
+            is_application,
+            needs_zones,
             shapes: Shape::all_of(&schema),
             schema,
             schema_problem,
@@ -214,6 +222,20 @@ impl Engine {
             U::default()
         }))
     }
+}
+
+/// Checks routes and schedules against the imports.
+fn check_triggers(schema: &Schema, triggers: bool, databases: bool) -> Result<(), PluginError> {
+    let has_schedules = schema.commands.iter().any(|it| it.schedule.is_some());
+    let has_routes = schema.commands.iter().any(|it| it.route.is_some());
+    let problem = if (has_schedules || has_routes) && !triggers {
+        "a plugin with routes or schedules must import `hostd:plugin/triggers`"
+    } else if has_schedules && databases {
+        "a plugin that imports `databases` cannot have schedules, because emptying a database removes its timers"
+    } else {
+        return Ok(());
+    };
+    Err(PluginError::Schema(problem.into()))
 }
 
 /// An argument with a secret field is secret as a whole, wherever calls are shown.

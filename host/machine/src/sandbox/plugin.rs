@@ -24,6 +24,10 @@ pub struct Plugin {
     pub(super) layouts: Arc<Layouts>,
     /// Whether it imports `tables`.
     pub(crate) has_host_tables: bool,
+    /// Whether it imports something that only the world `application` has.
+    pub(crate) is_application: bool,
+    /// Whether it imports `zones`, or has a schedule in one.
+    pub(crate) needs_zones: bool,
     pub(super) shapes: Vec<Shape>,
     pub(super) watched: Arc<Parts>,
     pub(super) database_count: u32,

@@ -7,20 +7,23 @@ mod clock;
 pub(super) mod databases;
 pub(super) mod deadlines;
 mod events;
+pub(super) mod hashes;
 mod log;
 pub(super) mod outbox;
 pub(super) mod random;
 mod state;
 pub(super) mod tables;
 mod timer;
+pub(super) mod triggers;
 pub(super) mod typed;
+pub(super) mod zones;
 
 use wasmtime::component::Linker;
 
 use super::host::HostState;
 
 /// Every interface that a component may import.
-pub(super) const INTERFACES: [&str; 15] = [
+pub(super) const INTERFACES: [&str; 18] = [
     caller::INTERFACE,
     calls::INTERFACE,
     claims::INTERFACE,
@@ -28,14 +31,17 @@ pub(super) const INTERFACES: [&str; 15] = [
     databases::INTERFACE,
     deadlines::INTERFACE,
     events::INTERFACE,
+    hashes::INTERFACE,
     log::INTERFACE,
     outbox::INTERFACE,
     random::INTERFACE,
     state::INTERFACE,
     tables::INTERFACE,
     timer::INTERFACE,
+    triggers::INTERFACE,
     typed::INTERFACE,
     "hostd:plugin/types@0.1.0",
+    zones::INTERFACE,
 ];
 
 pub(super) fn add_all(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
@@ -46,11 +52,14 @@ pub(super) fn add_all(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
     databases::add(linker)?;
     deadlines::add(linker)?;
     events::add(linker)?;
+    hashes::add(linker)?;
     log::add(linker)?;
     outbox::add(linker)?;
     random::add(linker)?;
     state::add(linker)?;
     tables::add(linker)?;
     timer::add(linker)?;
-    typed::add(linker)
+    triggers::add(linker)?;
+    typed::add(linker)?;
+    zones::add(linker)
 }

@@ -1,8 +1,10 @@
 //! The import `wit/timer.wit`. Timers are rows of the state, so a rejected command sets none.
 
+use hostd_protocol::timers::parse_run;
 use wasmtime::StoreContextMut;
 use wasmtime::component::Linker;
 
+use crate::cluster_version::VERSION_TRIGGERS;
 use crate::sandbox::errors::{too_large, trapped};
 use crate::sandbox::host::{HostState, Scope, Task, charge};
 use crate::store::Writes;
@@ -17,6 +19,7 @@ pub(super) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
         |mut store: StoreContextMut<'_, HostState>, (id, at): (Vec<u8>, u64)| {
             charge(&mut store, id.len())?;
             let (task, writes) = changeable(&mut store.data_mut().scope)?;
+            check_own(task, &id)?;
             if id.len() as u64 > task.limits.key_bytes_max {
                 return Err(too_large("a timer's id is over the limit").into());
             }
@@ -37,6 +40,7 @@ pub(super) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
         |mut store: StoreContextMut<'_, HostState>, (id,): (Vec<u8>,)| {
             charge(&mut store, id.len())?;
             let (task, writes) = changeable(&mut store.data_mut().scope)?;
+            check_own(task, &id)?;
             Ok(timers::cancel(
                 &task.layers,
                 writes,
@@ -58,6 +62,14 @@ pub(super) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
             )?,))
         },
     )
+}
+
+/// A plugin's callers may choose its ids, and must not start or stop a schedule that way.
+fn check_own(task: &Task, id: &[u8]) -> wasmtime::Result<()> {
+    if task.cluster_version >= VERSION_TRIGGERS && parse_run(id).is_some() {
+        return Err(trapped("the plugin tried to change the timer of a schedule").into());
+    }
+    Ok(())
 }
 
 /// The task and the writes of a command that may change timers, and so whole databases.

@@ -1,0 +1,32 @@
+//! Requests about time zones.
+
+use hostd_protocol::zones::ZoneData;
+use hostd_protocol::{CallError, Command, Rejection, RejectionCode, Reply, Response};
+use tokio::time::Instant;
+
+use super::{Service, TIMEOUT, unreadable};
+
+impl Service {
+    pub(super) async fn zones_version(&self) -> Result<Response, CallError> {
+        let version = self.current_view().await?.zones_version();
+        let version =
+            version.map_err(|fault| unreadable(fault, "the time zones cannot be read"))?;
+        Ok(Response::Reply(version.map_or(Reply::Nil, Reply::Text)))
+    }
+
+    pub(super) async fn update_zones(
+        &self,
+        principal: &str,
+        data: Box<ZoneData>,
+    ) -> Result<Response, CallError> {
+        // Also here, so that what is too large or damaged stays out of the log.
+        hostd_schema::check_zones(&data)
+            .map_err(|problem| Rejection::new(RejectionCode::InvalidArgument, problem))?;
+        let principal = Some(principal.to_owned());
+        let command = Command::Zones { principal, data };
+        self.replica
+            .write(command, Instant::now() + TIMEOUT)
+            .await??;
+        Ok(Response::Done)
+    }
+}
