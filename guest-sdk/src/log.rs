@@ -12,19 +12,14 @@ pub use crate::bindings::hostd::plugin::log::Level;
 /// Writes a line to the node's log, with the caller's source line. `hostctl plugin logs` shows it.
 #[track_caller]
 pub fn write(level: Level, message: fmt::Arguments<'_>) {
-    write_at(level, Location::caller(), message);
-}
-
-pub(crate) fn write_panic(panic: &PanicHookInfo<'_>) {
-    let source = panic.location().unwrap_or(Location::caller());
-    let message = panic.payload_as_str().unwrap_or("no message");
-    write_at(Level::Error, source, format_args!("panicked: {message}"));
-}
-
-/// hostd takes `PATH:LINE: ` off the message, as its source.
-fn write_at(level: Level, source: &Location<'_>, message: fmt::Arguments<'_>) {
-    let (path, line) = (source.file(), source.line());
+    // hostd takes `PATH:LINE: ` off the message, as its source.
+    let (path, line) = (Location::caller().file(), Location::caller().line());
     log::write(level, &format!("{path}:{line}: {message}"));
+}
+
+/// hostd finds the source in the text of a panic.
+pub(crate) fn write_panic(panic: &PanicHookInfo<'_>) {
+    log::write(Level::Error, &panic.to_string());
 }
 
 /// Logs a problem that an operator must deal with.

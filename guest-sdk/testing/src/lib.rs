@@ -22,7 +22,7 @@
 //! in a `static` is gone at the next command.
 //!
 //! [`Host::install`] adds the plugins that it calls. Its HTTP requests are never sent: the test finds them in
-//! [`Host::requests`], and [answers](Host::respond) them.
+//! [`Host::requests`], and [answers](Host::respond) them. [`Host::http`] sends a request to one of its routes.
 //!
 //! [`scripts!`] runs golden scripts: calls and their replies, written down in files.
 
@@ -37,7 +37,7 @@ mod script;
 
 pub use component::component;
 pub use engine::{engine, new_engine};
-pub use host::{Call, Event, Host, Request, Reruns};
+pub use host::{Call, Event, Host, HttpAnswer, Request, Reruns};
 pub use hostd_protocol::outbox::{HttpResponse, RequestInfo, RequestState};
 pub use hostd_protocol::{FailedTimer, Limits, Outcome, Rejection, RejectionCode, Reply, show};
 pub use lookup::plugin;

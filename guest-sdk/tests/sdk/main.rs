@@ -7,3 +7,4 @@ mod handlers;
 mod schema;
 mod table_conversion;
 mod table_types;
+mod triggers;

@@ -147,3 +147,25 @@ fn rows_are_printed_as_json_without_index_entries() -> Result<()> {
     ensure!(!next.contains("ada"), "{next}");
     terminal.stop()
 }
+
+#[test]
+fn an_author_sees_routes_schedules_and_their_runs() -> Result<()> {
+    let artifacts = Artifacts::locate()?;
+    let directory = tempfile::tempdir()?;
+    let plugin = directory.path().join("beat.wasm");
+    replace(&artifacts.plugin("beat")?, &plugin)?;
+    let address = free_address()?.to_string();
+    let terminal = Terminal::open(
+        &artifacts,
+        &["--plugin", &plugin.to_string_lossy(), "-a", &address],
+    )?;
+    terminal.wait_for("schedule: every 3s  ->  beat.changed")?;
+    terminal.wait_for(&format!(
+        "route: GET http://{address}/app/beat/deliveries  ->  deliveries"
+    ))?;
+    let run = terminal.wait_for("[schedule] tick 20")?;
+    ensure!(run.contains("Z  =>  OK"), "{run}");
+    replace(&artifacts.plugin("beat-next")?, &plugin)?;
+    terminal.wait_for("schedule: every 5s  ->  beat.changed")?;
+    terminal.stop()
+}

@@ -3,7 +3,7 @@
 use hostd_machine::{Catalogue, NestedCall};
 use hostd_protocol::{Command, Outcome, RejectionCode};
 
-use super::{Host, compile};
+use super::Host;
 
 /// A call that a plugin made of another one.
 #[derive(Clone, Debug, PartialEq)]
@@ -54,7 +54,7 @@ impl Host {
     /// # Errors
     /// The reason why it was refused.
     pub fn install(&mut self, component: &[u8]) -> Result<(), String> {
-        compile(component)?;
+        self.prepare(component)?;
         let install = Command::Install {
             principal: "test".into(),
             component: component.to_vec(),

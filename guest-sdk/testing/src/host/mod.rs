@@ -4,6 +4,8 @@ mod caller;
 mod calls;
 mod live;
 mod outbox;
+mod routes;
+mod time;
 mod upgrade;
 
 use std::sync::Arc;
@@ -14,9 +16,10 @@ use hostd_machine::{
     Query, QueryTime, View,
 };
 use hostd_protocol::{
-    Access, Batch, Command, Entry, FailedTimer, Limits, Outcome, Rejection, RejectionCode, TimeNs,
-    TimerAction, TimerChange, principal,
+    Access, Batch, Command, Entry, FailedTimer, Limits, Once, Outcome, Rejection, RejectionCode,
+    TimeNs, TimerAction, TimerChange, principal,
 };
+use hostd_schema::Schema;
 use parking_lot::Mutex;
 use serde_bytes::ByteBuf;
 
@@ -27,13 +30,10 @@ pub use calls::Call;
 pub use hostd_machine::Event;
 pub use live::Reruns;
 pub use outbox::Request;
+pub use routes::HttpAnswer;
 
 /// The time at which a test begins: 2025-01-01T00:00:00Z.
 const START: TimeNs = 1_735_689_600_000_000_000;
-
-/// After so many wakes at the same time, the test fails because its timers never stop. Each wake fires up to 256
-/// timers.
-const WAKES_MAX: u32 = 200;
 
 /// A plugin in hostd's machine. The test controls the clock and the random numbers.
 ///
@@ -44,6 +44,8 @@ pub struct Host {
     disk: Disk,
     index: u64,
     clock: TimeNs,
+    /// How far dates are ahead of the clock.
+    correction_ns: i64,
     seed: u64,
     events: Vec<Event>,
     fuel: u64,
@@ -96,6 +98,7 @@ impl Host {
             disk,
             index: 0,
             clock: START,
+            correction_ns: 0,
             caller: "test".into(),
             claims: None,
             seed: 0,
@@ -113,14 +116,9 @@ impl Host {
             engine: Engine::identity(),
             limits,
         };
-        let install = Command::Install {
-            principal: "test".into(),
-            component: component.to_vec(),
-        };
-        for command in [founding, install] {
-            if let Err(rejection) = host.apply(command) {
-                panic!("the plugin cannot be installed: {rejection}");
-            }
+        let founded = host.apply(founding).map_err(|it| it.to_string());
+        if let Err(reason) = founded.and_then(|_| host.install(component)) {
+            panic!("the plugin cannot be installed: {reason}");
         }
         host
     }
@@ -153,6 +151,22 @@ impl Host {
             .iter()
             .map(|bytes| ByteBuf::from(bytes.as_ref()))
             .collect();
+        self.run(command, arguments, self.principal(), None)
+    }
+
+    /// The caller with its claims, as the log has it.
+    fn principal(&self) -> String {
+        principal::join(&self.caller, self.claims.as_deref())
+    }
+
+    /// Runs a call. `principal` and `once` count only for a write.
+    fn run(
+        &mut self,
+        command: &str,
+        arguments: Vec<ByteBuf>,
+        principal: String,
+        once: Option<Once>,
+    ) -> (Outcome, u64) {
         let plugin = self.has_command(command).then(|| self.plugin.clone());
         let view = self.view();
         let access = match view.resolve(plugin.as_deref(), command, &arguments) {
@@ -179,44 +193,16 @@ impl Host {
         }
         drop(view);
         let logged = self.apply(Command::Call {
-            principal: principal::join(&self.caller, self.claims.as_deref()),
+            principal,
             plugin,
             command: command.into(),
             arguments,
-            once: None,
+            once: once.filter(|_| access == Access::Write),
         });
         // The machine records only what is in the log. So a read goes through the log as well, for `Host::calls`.
         let measured;
         (measured, self.fuel) = answer.unwrap_or(((logged, self.fuel), self.fuel));
         measured
-    }
-
-    /// Lets time pass. Timers that become due fire in order. Returns their number.
-    ///
-    /// A duration of one nanosecond runs one step of each job.
-    ///
-    /// # Panics
-    /// If timers keep setting themselves for the time at which they fire, or a job runs 200 steps in one call.
-    pub fn advance(&mut self, duration: Duration) -> u64 {
-        let nanos = TimeNs::try_from(duration.as_nanos()).unwrap_or(TimeNs::MAX);
-        let end = self.now().saturating_add(nanos);
-        let mut fired = 0;
-        let mut wakes = 0;
-        while let Some(due) = self.next_timer().filter(|due| *due <= end) {
-            // A timer that a handler sets for now or for the past is due a nanosecond later.
-            wakes = if due > self.now() + 1 { 0 } else { wakes + 1 };
-            assert!(
-                wakes < WAKES_MAX,
-                "timers keep setting themselves for now: each must be set to a later time. Run a job of \
-                 {WAKES_MAX} steps or more with one `advance` of 1ns for each step"
-            );
-            self.clock = self.clock.max(due);
-            if let Ok(hostd_protocol::Reply::Integer(count)) = self.apply(Command::Wake) {
-                fired += count as u64;
-            }
-        }
-        self.clock = end;
-        fired
     }
 
     /// The time of the last command, or what [`Host::advance`] moved it to: nanoseconds since the
@@ -232,6 +218,7 @@ impl Host {
         if let Err(rejection) = self.apply(Command::Dates { correction }) {
             panic!("dates cannot be corrected: {rejection}");
         }
+        self.correction_ns = correction;
         self.advance(Duration::from_nanos(CORRECTION_NS));
     }
 
@@ -315,28 +302,35 @@ impl Host {
 
     /// Runs a command through the log, then a checkpoint, which drops all instances.
     fn apply(&mut self, command: Command) -> Outcome {
-        let time = self.clock;
+        let outcome = self.log(command);
+        self.checkpoint();
+        outcome
+    }
+
+    fn checkpoint(&mut self) {
+        if !self.has_checkpoints {
+            return;
+        }
+        let checkpoint = self.entry(Entry::Checkpoint {
+            time: self.clock,
+            previous: None,
+        });
+        let job = checkpoint.flush.expect("a checkpoint is written");
+        let flushed = job.run().expect("writing to memory has no faults");
+        self.machine_mut().flushed(flushed);
+        self.machine_mut().publish();
+    }
+
+    fn log(&mut self, command: Command) -> Outcome {
         let batch = Batch {
-            time,
+            time: self.clock,
             seed: self.next_seed(),
             commands: vec![command],
         };
         let applied = self.entry(Entry::Batch(batch));
         self.fuel = applied.fuel.iter().sum();
         self.events.extend(applied.events);
-        let flushed = self.has_checkpoints.then(|| {
-            let checkpoint = self.entry(Entry::Checkpoint {
-                time,
-                previous: None,
-            });
-            let job = checkpoint.flush.expect("a checkpoint is written");
-            job.run().expect("writing to memory has no faults")
-        });
-        let machine = self.machine.as_mut().expect("the node is running");
-        if let Some(flushed) = flushed {
-            machine.flushed(flushed);
-        }
-        machine.publish();
+        self.machine_mut().publish();
         self.read_records();
         let mut outcomes = applied.outcomes;
         outcomes.pop().unwrap_or_else(|| {
@@ -364,8 +358,7 @@ impl Host {
             term: 1,
             index: self.index,
         };
-        let machine = self.machine.as_mut().expect("the node is running");
-        machine
+        self.machine_mut()
             .apply(position, Input::Entry(entry))
             .expect("a node on memory has no faults")
     }
@@ -376,6 +369,26 @@ impl Host {
         seed[..8].copy_from_slice(&self.seed.to_le_bytes());
         seed[8..].copy_from_slice(&self.index.to_le_bytes());
         seed
+    }
+
+    /// Compiles a plugin, and adds the time zones if it needs them, as a node does.
+    fn prepare(&mut self, component: &[u8]) -> Result<Arc<Plugin>, String> {
+        let plugin = compile(component)?;
+        let zones = self.view().zones_for(&plugin);
+        if let Some(zones) = zones.expect("reading memory has no faults") {
+            self.apply(zones).map_err(|it| it.to_string())?;
+        }
+        Ok(plugin)
+    }
+
+    /// The schema of the plugin under test.
+    fn schema(&self) -> Arc<Schema> {
+        let schema = self.view().catalogue().schema(&self.plugin).cloned();
+        schema.expect("the plugin is installed")
+    }
+
+    fn machine_mut(&mut self) -> &mut Machine {
+        self.machine.as_mut().expect("the node is running")
     }
 
     fn view(&self) -> Arc<View> {

@@ -2,7 +2,7 @@
 
 use hostd_protocol::{Command, PluginChange, PluginInfo, UPLOAD_CHUNK_BYTES};
 
-use super::{Host, compile};
+use super::Host;
 
 impl Host {
     /// Upgrades the plugin to another version, with its whole migration if it needs one.
@@ -22,7 +22,7 @@ impl Host {
     /// # Errors
     /// The reason why the version was refused.
     pub fn begin_upgrade(&mut self, component: &[u8]) -> Result<(), String> {
-        let digest = compile(component)?.digest();
+        let digest = self.prepare(component)?.digest();
         let pieces = component.chunks(UPLOAD_CHUNK_BYTES).enumerate();
         let uploads = pieces.map(|(number, piece)| PluginChange::Upload {
             digest,

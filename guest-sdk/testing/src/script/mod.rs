@@ -1,5 +1,6 @@
 //! Golden scripts: files with calls and the replies that they must have.
 
+mod http;
 mod outbox;
 mod paths;
 mod story;
@@ -22,7 +23,11 @@ type Line<T = String> = Result<T, Box<dyn Error>>;
 /// A script is a story, named after what happens in it. A line that begins with `>` is a call, as a
 /// user would type it. Other lines are for the host:
 ///
-/// - `advance 1h30m`: time passes, timers fire;
+/// - `advance 1h30m`, `advance to 2025-03-30`: time passes, timers fire, schedules run;
+/// - `outage 3days`, `outage to 2025-03-30`: the same, but they are all late;
+/// - `schedules`: shows when each schedule is due next;
+/// - `http PUT /files/7 content-type=text/plain "body"`: sends a [request](crate::Host::http) to a route;
+/// - `upgrade ../next`: upgrades to another version, which is found as for `install`;
 /// - `caller ada`, `end-user ada email=ada@example.com`: who the next calls come from, and with which claims;
 /// - `live seats 1`: shows when this read would run again as a live query;
 /// - `failed`: shows the timers, jobs and requests that have failed;

@@ -1,21 +1,32 @@
-//! Lets a script say `install ../other`. goldenscript takes a word that begins with `.` or `/` only in quotes.
+//! Lets a script have paths, dates and requests, as in `install ../other`. goldenscript takes these only in quotes.
 
 /// Stands between a line with quotes and the line as it was written, which is then a comment.
 const MARK: &str = " #\0";
 
 /// The script as goldenscript can read it.
 pub(super) fn quote(script: &str) -> String {
-    let quoted = |line: &str| {
-        let (start, rest) = line.split_once("install ")?;
-        let path = rest.split_whitespace().next()?;
-        let is_needed = matches!(start.trim_end(), "" | "!") && path.starts_with(['.', '/']);
-        let (_, after) = rest.split_once(path)?;
-        is_needed.then(|| format!("{start}install {path:?}{}{MARK}{line}", after.trim_end()))
-    };
     let lines = script.split_inclusive('\n');
     lines
         .map(|line| quoted(line).unwrap_or_else(|| line.to_owned()))
         .collect()
+}
+
+/// `None` if the line needs no quotes.
+fn quoted(line: &str) -> Option<String> {
+    let (name, rest) = line.trim_start_matches(['!', ' ']).split_once(' ')?;
+    let mut rest = rest.trim_start();
+    let word = match name {
+        "install" | "upgrade" if rest.starts_with(['.', '/']) => rest.split_whitespace().next()?,
+        "advance" | "outage" => {
+            rest = rest.strip_prefix("to ")?.trim_start();
+            let date = rest.split(['#', '/']).next()?.trim_end();
+            date.starts_with(char::is_numeric).then_some(date)?
+        }
+        "http" => rest.trim_end(),
+        _ => return None,
+    };
+    let (before, after) = (line.strip_suffix(rest)?, rest[word.len()..].trim_end());
+    Some(format!("{before}{word:?}{after}{MARK}{line}"))
 }
 
 /// Puts the lines back as they were written.

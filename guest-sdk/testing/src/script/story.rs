@@ -1,14 +1,15 @@
 //! Runs the lines of a script.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use goldenscript::{ArgumentConsumer, Command, Context, Runner};
 use hostd_protocol::{Outcome, Reply, show, show_bytes};
 
-use super::{Line, outbox, words};
+use super::{Line, http, outbox, words};
 use crate::{Call, Host, lookup};
 
-const LINES: &str = "advance, caller, end-user, live, restart, events, failed, retry, install, calls, endpoint, requests, respond, fail, timeout, or `> call`";
+const LINES: &str = "advance, outage, schedules, http, caller, end-user, live, restart, events, failed, retry, install, upgrade, calls, endpoint, requests, respond, fail, timeout, or `> call`";
 
 pub(super) struct Story {
     host: Host,
@@ -25,7 +26,9 @@ impl Runner for Story {
             _ if !command.args.is_empty() => true,
             "restart" | "events" => true,
             // So it does not tell `retry` from `> retry`, and plugins may have commands of these names.
-            name @ ("failed" | "retry" | "requests" | "calls") => !self.host.has_command(name),
+            name @ ("failed" | "retry" | "requests" | "calls" | "schedules") => {
+                !self.host.has_command(name)
+            }
             _ => false,
         };
         let mut output = if is_for_host {
@@ -67,13 +70,18 @@ impl Story {
     fn for_host(&mut self, name: &str, arguments: &mut ArgumentConsumer<'_>) -> Line {
         let host = &mut self.host;
         Ok(match name {
-            "advance" => {
-                let duration = arguments.next_pos().ok_or("how far? `advance 10s`")?;
-                match host.advance(humantime::parse_duration(duration)?) {
-                    0 => "no timers".into(),
-                    1 => "1 timer".into(),
-                    fired => format!("{fired} timers"),
-                }
+            "advance" => pass_time(host, arguments, Host::advance)?,
+            "outage" => pass_time(host, arguments, Host::outage)?,
+            "schedules" => {
+                let schedules = host.schedules().into_iter();
+                let lines = schedules.map(|(command, due)| format!("{command} {due}"));
+                joined(&lines.collect::<Vec<_>>(), "no schedules")
+            }
+            "http" => http::request(host, arguments.next_pos().unwrap_or_default())?,
+            "upgrade" => {
+                let named = arguments.next_pos().ok_or("to what? `upgrade ../next`")?;
+                host.upgrade(&lookup::find(named, &self.base)?)?;
+                String::new()
             }
             "caller" => {
                 host.call_as(arguments.next_pos().ok_or("who? `caller ada`")?);
@@ -157,6 +165,23 @@ fn joined(lines: &[String], if_none: &str) -> String {
     } else {
         lines.join("\n")
     }
+}
+
+/// `advance DURATION`, `advance to DATE`, and the same with `outage`.
+fn pass_time(
+    host: &mut Host,
+    arguments: &mut ArgumentConsumer<'_>,
+    pass: fn(&mut Host, Duration) -> u64,
+) -> Line {
+    let duration = match arguments.next_pos().ok_or("how far? `advance 10s`")? {
+        "to" => host.until(arguments.next_pos().unwrap_or_default())?,
+        duration => humantime::parse_duration(duration)?,
+    };
+    Ok(match pass(host, duration) {
+        0 => "no timers".into(),
+        1 => "1 timer".into(),
+        fired => format!("{fired} timers"),
+    })
 }
 
 /// `failed [ENDPOINT]`

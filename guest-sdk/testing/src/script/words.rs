@@ -5,25 +5,31 @@
 pub(super) fn split(line: &str) -> Result<Vec<Vec<u8>>, String> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();
-    while let Some(first) = rest.bytes().next() {
-        let (word, after) = match first {
-            b'"' => double_quoted(&rest[1..])?,
-            b'\'' => {
-                let (word, after) = rest[1..].split_once('\'').ok_or("a quote is not closed")?;
-                (word.as_bytes().to_vec(), after)
-            }
-            _ => {
-                let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
-                (rest.as_bytes()[..end].to_vec(), &rest[end..])
-            }
-        };
-        if !after.is_empty() && !after.starts_with(char::is_whitespace) {
-            return Err("a space must follow a closing quote".into());
-        }
-        words.push(word);
-        rest = after.trim_start();
+    while !rest.is_empty() {
+        words.push(take(&mut rest)?);
     }
     Ok(words)
+}
+
+/// Takes a word and the spaces after it off the front. The word is empty if there is none.
+pub(super) fn take(line: &mut &str) -> Result<Vec<u8>, String> {
+    let rest = *line;
+    let (word, after) = match rest.bytes().next() {
+        Some(b'"') => double_quoted(&rest[1..])?,
+        Some(b'\'') => {
+            let (word, after) = rest[1..].split_once('\'').ok_or("a quote is not closed")?;
+            (word.as_bytes().to_vec(), after)
+        }
+        _ => {
+            let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
+            (rest.as_bytes()[..end].to_vec(), &rest[end..])
+        }
+    };
+    if !after.is_empty() && !after.starts_with(char::is_whitespace) {
+        return Err("a space must follow a closing quote".into());
+    }
+    *line = after.trim_start();
+    Ok(word)
 }
 
 /// Reads a word after its opening quote. Returns it with the text after the closing one.

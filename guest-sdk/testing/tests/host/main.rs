@@ -4,6 +4,7 @@
 mod jobs;
 mod migration;
 mod others;
+mod triggers;
 
 use std::sync::Arc;
 use std::time::Duration;

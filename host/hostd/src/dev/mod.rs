@@ -9,6 +9,7 @@ mod migrations;
 mod outline;
 mod print;
 mod source;
+mod triggers;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -38,6 +39,7 @@ use changes::Changes;
 use copy::{CopyOptions, PrivateCopy};
 use migrations::Migrations;
 use source::Source;
+use triggers::Triggers;
 
 /// The default directory of the node's data, inside the plugin's directory.
 const DATA: &str = "target/hostd-dev";
@@ -85,6 +87,10 @@ pub struct DevOptions {
     /// Directory of the files that endpoints name: secret headers, signing secrets, client certificates
     #[arg(long, value_name = "DIR")]
     endpoint_secrets: Option<PathBuf>,
+
+    /// Directory of the files that signed routes name as their secrets
+    #[arg(long, value_name = "DIR")]
+    webhook_secrets: Option<PathBuf>,
 
     /// Let web pages of this origin, such as `http://localhost:5173`, use HTTP and the WebSocket; repeatable
     #[arg(long, value_name = "ORIGIN", value_delimiter = ',')]
@@ -163,6 +169,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
         endpoint_secrets: options.endpoint_secrets,
         ..Config::new(&data)
     });
+    config.webhook_secrets = options.webhook_secrets;
     config.jwt_providers = browsers::providers(options.jwt_provider)?;
     browsers::check_providers(&config)?;
     if options.fresh {
@@ -170,6 +177,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
         data_dir::remove(&data_dir::of_node(&data, 1))?;
     }
     crate::endpoint_secrets::check(&config)?;
+    crate::webhook_secrets::check(&config)?;
     crate::memory::resolve(&mut config)?;
     let copy = PrivateCopy::prepare(options.copy, &mut config.base)?;
 
@@ -207,6 +215,8 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
         take_up_and_watch(&node, source, changes, &mut migrations, is_copy).await;
     }
     warn_of_plugins(&views.latest());
+    let mut triggers = Triggers::default();
+    triggers.report(&views.latest(), node.address());
     let mut orders = JoinSet::new();
     if let Some(copy) = &copy {
         orders.spawn(clock::listen(&config.data, node.replica.clone()).await?);
@@ -220,6 +230,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
             () = tokio::time::sleep(POLL_EVERY) => {}
         }
         migrations.report(&views.latest());
+        triggers.report(&views.latest(), node.address());
         for (source, changes) in &mut watched {
             if changes.changed().is_none() {
                 continue;

@@ -23,6 +23,9 @@ const SHOWN_ROW_CHARS: usize = 400;
 /// A command, or the handler of a timer or of a response.
 pub(super) fn call(record: &CallRecord, view: &View) {
     let mut text = match &record.called {
+        Called::Command { name, arguments } if record.principal.is_empty() => {
+            format!("[schedule] {}", words(name, arguments))
+        }
         Called::Command { name, arguments } => words(name, arguments),
         Called::Handler {
             name,
@@ -153,7 +156,7 @@ The password for the dashboard, HTTP and Redis is in {password}
 Calls are printed without their data: `hostctl log show REVISION` has them.
 The clock is held, so no timer fires and no key expires. To move it:
 
-  hostd dev --data {data} --clock 10m    # forward, with the timers on the way
+  hostd dev --data {data} --clock 10m    # forward, with the timers and schedules on the way
   hostd dev --data {data} --clock run    # until --clock hold"
     ));
 }
@@ -223,7 +226,7 @@ pub(super) fn not_taken_up(error: &CallError, is_copy: bool) {
     ));
 }
 
-fn words(command: &str, arguments: &[serde_bytes::ByteBuf]) -> String {
+pub(super) fn words(command: &str, arguments: &[serde_bytes::ByteBuf]) -> String {
     let mut text = one_line(command).into_owned();
     for argument in arguments {
         text.push(' ');
