@@ -6,7 +6,7 @@ import typescript from "typescript-eslint";
 export default [
   { ignores: ["**/target/", "**/dist/"] },
   js.configs.recommended,
-  ...typescript.configs.recommended.map((config) => ({ ...config, files: ["**/*.ts"] })),
+  ...typescript.configs.recommended.map((config) => ({ ...config, files: ["**/*.{ts,tsx,mts}"] })),
   { files: ["host/**"], languageOptions: { globals: globals.browser } },
   { files: ["plugins/**"], languageOptions: { globals: globals["shared-node-browser"] } },
   { files: ["tests/**", "client/**/*.mjs", "guest-sdk/**/*.mjs"], languageOptions: { globals: globals.node } },

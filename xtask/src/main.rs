@@ -1,13 +1,13 @@
-//! hostd's chores: `cargo xtask demo`, `box-office`, `test`, `compat`, `build`, `plugins`, `sim`, `nemesis`, `fuzz`, `bench`.
+//! hostd's chores: `cargo xtask demo`, `box-office`, `tracker`, `test`, `compat`, `build`, `plugins`, `sim`, `nemesis`, `fuzz`, `bench`.
 
 #![forbid(unsafe_code)]
 
 mod bench;
-mod box_office;
 mod build;
 mod check;
 mod compat;
 mod demo;
+mod example;
 mod fuzz;
 mod nemesis;
 mod package;
@@ -31,8 +31,10 @@ struct Arguments {
 enum Chore {
     /// Starts three nodes, kills the leader in the middle of a load, and shows that nothing is lost
     Demo(demo::Options),
-    /// Starts the example application on three nodes, and prints the address of its page. Needs Node.js
+    /// Starts the example application in Rust on three nodes, and prints the address of its page. Needs Node.js
     BoxOffice,
+    /// Starts the example application in TypeScript and React on three nodes. Needs Node.js
+    Tracker,
     /// Runs the tests that need only Rust; with --long or --release-checks the others; or one test by its name
     Test(check::Options),
     /// Checks this tree against a release: its Rust API, its examples, and rolling upgrades from its programs
@@ -60,7 +62,8 @@ fn main() -> ExitCode {
     }
     let done = match Arguments::parse().chore {
         Chore::Demo(options) => demo::run(&options),
-        Chore::BoxOffice => box_office::run(),
+        Chore::BoxOffice => example::run("box-office", &["ticket", "log"]),
+        Chore::Tracker => example::run("tracker", &[]),
         Chore::Test(options) => check::run(&options),
         Chore::Compat(options) => compat::run(&options),
         Chore::Build => build::release(),

@@ -16,6 +16,14 @@ export async function serve(handle: Handler): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
+/** Serves files by their paths, also those that are added later. */
+export function serveFiles(files: Map<string, { type: string; text: string }>): Promise<string> {
+  return serve((request, _, response) => {
+    const file = files.get(request.url?.split("?")[0] ?? "");
+    response.writeHead(file ? 200 : 404, { "content-type": `${file?.type ?? "text/plain"}; charset=utf-8` }).end(file?.text);
+  });
+}
+
 export function json(response: ServerResponse, value: unknown, status = 200): void {
   response.writeHead(status, { "content-type": "application/json", "access-control-allow-origin": "*" });
   response.end(JSON.stringify(value));

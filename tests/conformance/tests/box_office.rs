@@ -1,4 +1,4 @@
-//! The example `examples/box-office`: its own tests in browsers, its types, and the code in its tutorial.
+//! The box office and the tracker in `examples`: their own tests in browsers, their types, and the code in the tutorial.
 
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
@@ -6,10 +6,10 @@ use std::sync::{Mutex, PoisonError};
 use anyhow::{Result, ensure};
 use cluster_tests::{Artifacts, Tool, has, workspace_root};
 
-fn npm(words: &str) -> Result<()> {
+fn npm(example: &str, words: &str) -> Result<()> {
     let mut npm = Command::new("timeout");
     npm.args(["900", "npm"]).args(words.split(' '));
-    npm.current_dir(workspace_root().join("examples/box-office"));
+    npm.current_dir(workspace_root().join("examples").join(example));
     let path = Artifacts::locate()?.search_path();
     let output = npm.env("PATH", path).output()?;
     let printed = [output.stdout, output.stderr].concat();
@@ -18,17 +18,34 @@ fn npm(words: &str) -> Result<()> {
     Ok(())
 }
 
-/// Runs scripts of `package.json`. Tests take turns, because they share the packages and the generated client.
+/// One at a time: each installation builds the client in its directory.
+fn install(example: &str) -> Result<()> {
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    npm(example, "ci --no-audit --no-fund")
+}
+
+/// Runs scripts of the box office. Tests take turns, because they share the packages and the generated client.
 fn run_scripts(scripts: &[&str]) -> Result<()> {
     static IS_INSTALLED: Mutex<bool> = Mutex::new(false);
     let mut is_installed = IS_INSTALLED.lock().unwrap_or_else(PoisonError::into_inner);
     if !*is_installed {
-        npm("ci --no-audit --no-fund")?;
+        install("box-office")?;
         *is_installed = true;
     }
     scripts
         .iter()
-        .try_for_each(|script| npm(&format!("run {script}")))
+        .try_for_each(|script| npm("box-office", &format!("run {script}")))
+}
+
+#[test]
+fn a_team_works_in_the_tracker() -> Result<()> {
+    if !has(&[Tool::NODE, Tool::CHROMIUM]) {
+        return Ok(());
+    }
+    install("tracker")?;
+    npm("tracker", "test")?;
+    npm("tracker", "run check")
 }
 
 #[test]

@@ -246,7 +246,7 @@ const REDIS_LIBRARIES: Step = Step {
 
 const LANGUAGES: Step = Step {
     name: "other-languages",
-    what: "the SDKs and clients for Go, Python and TypeScript, and the box office",
+    what: "the SDKs and clients for Go, Python and TypeScript, and the examples",
     lane: Lane::Nodes,
     targets: &[
         "--test=box_office",

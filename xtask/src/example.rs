@@ -1,4 +1,4 @@
-//! `cargo xtask box-office`: builds what `examples/box-office` needs, and starts it.
+//! `cargo xtask box-office` and `cargo xtask tracker`: build what the application in `examples` needs, and start it.
 
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
@@ -8,19 +8,21 @@ use cluster_tests::{Artifacts, workspace_root};
 
 use crate::{build, plugins, run};
 
-pub(crate) fn run() -> Result<()> {
+pub(crate) fn run(name: &str, plugins: &[&str]) -> Result<()> {
     let npm = |words: &[&str]| {
         let mut npm = Command::new("npm");
         npm.args(words)
-            .current_dir(workspace_root().join("examples/box-office"));
+            .current_dir(workspace_root().join("examples").join(name));
         npm
     };
     run::run(&mut npm(&["ci", "--no-audit", "--no-fund"]))
-        .context("the box office needs Node.js 20 or later with npm: https://nodejs.org")?;
+        .context("this example needs Node.js 20 or later with npm: https://nodejs.org")?;
     if let Some(mut cargo) = build::for_demo() {
         run::run(&mut cargo)?;
     }
-    plugins::build_named(&["ticket", "log"])?;
+    if !plugins.is_empty() {
+        plugins::build_named(plugins)?;
+    }
     let path = Artifacts::in_directory(&build::quick_directory())?.search_path();
     // It takes the place of this process, so that signals reach it.
     Err(npm(&["start", "--silent"]).env("PATH", path).exec().into())
