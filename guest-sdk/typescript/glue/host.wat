@@ -111,11 +111,40 @@
   (call $caller.identity (global.get $returned))
   (call $new-string (call $returned-list (i32.const 0))))
 
-(func (export "native:claim") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (call $claims.claim (call $bytes (i64.load (local.get $arguments))) (global.get $returned))
+(func $returned-optional-string (result i64)
   (if (result i64) (i32.load8_u (global.get $returned))
     (then (call $new-string (call $returned-list (i32.const 4))))
     (else (global.get $UNDEFINED))))
+
+(func (export "native:claim") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $claims.claim (call $bytes (i64.load (local.get $arguments))) (global.get $returned))
+  (call $returned-optional-string))
+
+(func (export "native:hashDigest") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $hashes.digest (i32.load (local.get $arguments)) (call $bytes (i64.load offset=8 (local.get $arguments))) (global.get $returned))
+  (call $new-bytes (call $returned-list (i32.const 0))))
+
+(func (export "native:hashHmac") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $hashes.hmac (i32.load (local.get $arguments))
+    (call $bytes (i64.load offset=8 (local.get $arguments))) (call $bytes (i64.load offset=16 (local.get $arguments))) (global.get $returned))
+  (call $new-bytes (call $returned-list (i32.const 0))))
+
+(func (export "native:zoneName") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $zones.name (call $bytes (i64.load (local.get $arguments))) (global.get $returned))
+  (call $returned-optional-string))
+
+(func $returned-offset (result i64)
+  (select (i64.load32_u offset=4 (global.get $returned)) (global.get $UNDEFINED) (i32.load8_u (global.get $returned))))
+
+(func (export "native:zoneOffset") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $zones.offset
+    (call $bytes (i64.load (local.get $arguments))) (call $integer (i64.load offset=8 (local.get $arguments))) (global.get $returned))
+  (call $returned-offset))
+
+(func (export "native:zoneLocalOffset") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $zones.local-offset
+    (call $bytes (i64.load (local.get $arguments))) (call $integer (i64.load offset=8 (local.get $arguments))) (global.get $returned))
+  (call $returned-offset))
 
 ;; hostd ends the command with `trapped` and the last line of standard error.
 (func (export "native:crash") (param i32 i64 i32) (param $arguments i32) (result i64)

@@ -83,7 +83,28 @@
 (func $new-bytes (param $bytes i32) (param $size i32) (result i64)
   (call $JS_NewUint8ArrayCopy (global.get $context) (local.get $bytes) (local.get $size)))
 
+;; Needs at least 8 bytes.
+(func $is-ascii (param $at i32) (param $size i32) (result i32)
+  (local $last i32)
+  (i64.load (local.tee $last (i32.sub (i32.add (local.get $at) (local.get $size)) (i32.const 8))))
+  (loop $next (param i64) (result i64)
+    (i64.or (i64.load (local.get $at)))
+    (br_if $next (i32.lt_u (local.tee $at (i32.add (local.get $at) (i32.const 8))) (local.get $last))))
+  (i64.eqz (i64.and (i64.const 0x8080_8080_8080_8080))))
+
+;; The engine takes 15 instructions for each byte to find that text is ASCII, but copies UTF-16 unseen. So ASCII is copied as
+;; that, with room for a final zero, and then gets the length of a narrow string: see `$append-ascii`.
 (func $new-string (param $bytes i32) (param $size i32) (result i64)
+  (local $string i64)
+  (block $other
+    (br_if $other (i32.lt_u (local.get $size) (i32.const 8)))
+    (br_if $other (i32.eqz (call $is-ascii (local.get $bytes) (local.get $size))))
+    (local.set $string (call $JS_NewStringUTF16
+      (global.get $context) (local.get $bytes) (i32.add (i32.shr_u (local.get $size) (i32.const 1)) (i32.const 1))))
+    (br_if $other (i64.eq (local.get $string) (global.get $EXCEPTION)))
+    (i32.store (i32.wrap_i64 (local.get $string)) (local.get $size))
+    (i32.store8 offset=24 (i32.add (i32.wrap_i64 (local.get $string)) (local.get $size)) (i32.const 0))
+    (return (local.get $string)))
   (call $JS_NewStringLen (global.get $context) (local.get $bytes) (local.get $size)))
 
 ;; The address and size of the string or list that is stored at `$at` in the canonical ABI.
@@ -149,6 +170,21 @@
   (local.set $order (call $memcmp (local.get $left) (local.get $right)
     (select (local.get $left-size) (local.get $right-size) (i32.lt_u (local.get $left-size) (local.get $right-size)))))
   (i64.extend_i32_u (select (local.get $order) (i32.sub (local.get $left-size) (local.get $right-size)) (local.get $order))))
+
+(func (export "native:timingSafeEqual") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (local $left i32) (local $right i32) (local $size i32) (local $differences i32)
+  (call $bytes (i64.load (local.get $arguments))) (local.set $size) (local.set $left)
+  (call $bytes (i64.load offset=8 (local.get $arguments)))
+  (if (i32.ne (local.get $size)) (then (return (global.get $FALSE))))
+  (local.set $right)
+  (loop $next
+    (if (local.get $size)
+      (then
+        (local.set $size (i32.sub (local.get $size) (i32.const 1)))
+        (local.set $differences (i32.or (local.get $differences) (i32.xor
+          (i32.load8_u (i32.add (local.get $left) (local.get $size))) (i32.load8_u (i32.add (local.get $right) (local.get $size))))))
+        (br $next))))
+  (call $boolean (i32.eqz (local.get $differences))))
 
 ;; Joins an array of parts. Each is a Uint8Array, or an array of small integers.
 (func (export "native:join") (param i32 i64 i32) (param $arguments i32) (result i64)

@@ -75,8 +75,10 @@ export class Arguments {
   private readonly flags: Parameter[];
   private readonly keywords: Map<string, Parameter>;
 
-  constructor(command: string, fields: Fields) {
+  /** A route gets its arguments by name, so its author can declare them in any order. */
+  constructor(command: string, fields: Fields, isRoute = false) {
     const all = Object.entries(fields).flatMap(([property, type]) => parametersOf(property, type));
+    if (isRoute) all.sort((one, other) => Number(other.kind === "required") - Number(one.kind === "required"));
     const named = all.filter(({ keyword }) => keyword);
     this.parameters = [...all.filter(({ keyword }) => !keyword), ...named];
     this.positional = all.filter(({ kind }) => kind === "required" || kind === "optional");

@@ -1,7 +1,7 @@
 // Timestamps and calendar dates. The glue makes their objects without the constructors: see codec/plan.ts.
 
 const MILLISECOND = 1_000_000n;
-const SECOND = 1_000_000_000n;
+export const SECOND = 1_000_000_000n;
 const DAY = 86_400n * SECOND;
 const DAY_MS = 86_400_000;
 

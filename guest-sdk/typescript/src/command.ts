@@ -1,6 +1,7 @@
 // How commands are declared.
 
 import type { Context, View } from "./context";
+import type { RouteOptions, TriggerOptions } from "./triggers";
 import type { Fields, Type, Values } from "./types";
 
 /** A value, or a promise that is settled before the command ends. */
@@ -25,23 +26,40 @@ export interface CommandOptions<C, A extends Fields, R, Code extends string> {
 }
 
 /** A command, for the `commands` of a plugin. */
-export interface Command extends CommandOptions<Context, Fields, unknown, string> {
+export interface Command extends CommandOptions<Context, Fields, unknown, string>, TriggerOptions<string> {
   /** Whether it goes through the log. */
   readonly writes: boolean;
   /** @internal A stack trace of its declaration, for errors that arise after `run` has returned. */
   readonly declaration: string;
 }
 
+/** For `checkOptions`. */
+export const COMMAND_OPTIONS = {
+  help: true,
+  examples: true,
+  args: true,
+  reply: true,
+  rejects: true,
+  waits: true,
+  route: true,
+  headers: true,
+  signature: true,
+  schedule: true,
+  run: true,
+  writes: false,
+  declaration: false,
+};
+
 /** Declares a command that can change the state. It runs on every node, in the order of the log. */
 export function write<A extends Fields = Record<never, never>, R = void, const Code extends string = never>(
-  options: CommandOptions<Context<NoInfer<Code>>, A, R, Code>,
+  options: CommandOptions<Context<NoInfer<Code>>, A, R, Code> & TriggerOptions,
 ): Command {
   return { ...options, writes: true, declaration: new Error().stack } as Command;
 }
 
 /** Declares a command that only reads. It runs on one node. */
 export function read<A extends Fields = Record<never, never>, R = void, const Code extends string = never>(
-  options: CommandOptions<View<NoInfer<Code>>, A, R, Code>,
+  options: CommandOptions<View<NoInfer<Code>>, A, R, Code> & RouteOptions,
 ): Command {
   return { ...options, writes: false, declaration: new Error().stack } as Command;
 }

@@ -30,6 +30,8 @@ export interface Native {
   toText(this: void, bytes: Uint8Array): string;
   join(this: void, parts: readonly (Uint8Array | readonly number[])[]): Uint8Array;
   compare(this: void, left: Uint8Array, right: Uint8Array): number;
+  /** Its time depends only on the lengths. */
+  timingSafeEqual(this: void, left: Uint8Array, right: Uint8Array): boolean;
   /** True for what is no object, and if all of `Object.keys(value)` are surely in `names`. */
   hasOnly(this: void, value: unknown, names: Record<string, true>): boolean;
   /** `{ ...object }`, only for a plain object that the SDK has made, and that has not lost a property. */
@@ -108,6 +110,13 @@ export interface Native {
   send(this: void, parts: readonly (Uint8Array | string)[]): void;
   /** Ends the command with `trapped` and this line. hostd drops the instance. */
   crash(this: void, line: Uint8Array): never;
+
+  // Call these as `native.NAME`: build/imports.mjs looks for that text, and links an interface only if it is there.
+  hashDigest(this: void, algorithm: number, data: Uint8Array): Uint8Array;
+  hashHmac(this: void, algorithm: number, key: Uint8Array, data: Uint8Array): Uint8Array;
+  zoneName(this: void, zone: Uint8Array): string | undefined;
+  zoneOffset(this: void, zone: Uint8Array, instantSeconds: number): number | undefined;
+  zoneLocalOffset(this: void, zone: Uint8Array, localSeconds: number): number | undefined;
 }
 
 const found = (globalThis as { __native?: Native }).__native;

@@ -6,10 +6,28 @@ import type { Awaitable, Command } from "./command";
 import type { Context } from "./context";
 import type { JobKind } from "./job";
 import { type Conversion, type Pair, checkConversions } from "./migration";
+import { checkOptions } from "./options";
 import type { Handler } from "./outbox/handler";
 import type { TableDefinition } from "./table";
 import type { Wake } from "./timer";
 import type { TopicKind } from "./topic";
+
+/** Limits by their names in `hostctl plugin limits`. */
+export interface Limits {
+  /** 100 000 000 by default. Reads get ten times the default, or this if it is more. */
+  fuel_per_command?: number;
+  /** 64 MiB by default. */
+  memory_bytes_max?: number;
+  arguments_bytes_max?: number;
+  reply_bytes_max?: number;
+  key_bytes_max?: number;
+  value_bytes_max?: number;
+  keys_max?: number;
+  data_bytes_max?: number;
+  timers_max?: number;
+  events_max?: number;
+  event_bytes_max?: number;
+}
 
 /** All that a plugin has. */
 export interface PluginOptions {
@@ -35,6 +53,8 @@ export interface PluginOptions {
   wake?: Wake;
   /** Prefixes of plain keys that clients may watch. They see the keys without the prefix. */
   watched?: readonly Bytes[];
+  /** Limits of which it needs more than the cluster's default. An admin can overrule them. */
+  limits?: Limits;
 
   /** The version of its stored data; 1 by default. Raise it if the code cannot read the old data. */
   stateVersion?: number;
@@ -55,6 +75,28 @@ export interface PluginOptions {
   drops?: readonly string[];
 }
 
+const OPTIONS = {
+  name: true,
+  version: true,
+  summary: true,
+  commands: true,
+  tables: true,
+  topics: true,
+  jobs: true,
+  calls: true,
+  handlers: true,
+  wake: true,
+  watched: true,
+  limits: true,
+  stateVersion: true,
+  reads: true,
+  migrates: true,
+  conversions: true,
+  migrateKey: true,
+  migrate: true,
+  drops: true,
+};
+
 /** A plugin. It is the default export of the module that `main` in package.json names. */
 export class Plugin {
   /** Plugins are made by {@link plugin}. */
@@ -63,7 +105,7 @@ export class Plugin {
 
 /** Declares the plugin: `export default plugin({ … })`. */
 export function plugin(options: PluginOptions): Plugin {
-  const { migrates = [], conversions = [], migrateKey, migrate } = options;
+  const { migrates = [], conversions = [], migrateKey, migrate } = checkOptions("a plugin", options, OPTIONS);
   const isByKey = conversions.length > 0 || migrateKey !== undefined;
   if (isByKey && migrate) throw new TypeError("a plugin has either `migrate`, or `conversions` and `migrateKey`");
   if (migrates.length > 0 !== (isByKey || migrate !== undefined)) {

@@ -2,6 +2,7 @@
 // TypeScript. The plugin in fixtures/features checks the glue against the same vectors.
 
 import { Buffer } from "node:buffer";
+import { createHash, createHmac } from "node:crypto";
 
 import type { Native } from "../src/native";
 
@@ -13,6 +14,8 @@ export const words: (string | Uint8Array)[] = [];
 
 /** The functions through which calls and requests leave the plugin. A test replaces them. */
 export const host: Pick<Native, "call" | "send"> = { call: () => [], send: () => undefined };
+
+const HASHES = ["md5", "sha1", "sha224", "sha256", "sha384", "sha512"];
 
 const state = new Map<string, Uint8Array>();
 
@@ -29,9 +32,13 @@ const native: Partial<Native> = {
   join: (parts) => Uint8Array.from(parts.flatMap((part) => [...part])),
   wordCount: () => words.length,
   word: (index) => new Uint8Array(Buffer.from(words[index] ?? "")),
+  log: () => undefined,
   runJobs: () => undefined,
   parseWord: (_text, index) => words[index],
   compare: Buffer.compare,
+  timingSafeEqual: (left, right) => Buffer.compare(left, right) === 0,
+  hashDigest: (hash, data) => new Uint8Array(createHash(HASHES[hash]!).update(data).digest()),
+  hashHmac: (hash, key, data) => new Uint8Array(createHmac(HASHES[hash]!, key).update(data).digest()),
   hasOnly: (object, names) => Object.keys(object ?? {}).every((name) => names[name]),
   copy: (object) => ({ ...object }),
   call: (target, args) => host.call(target, args),

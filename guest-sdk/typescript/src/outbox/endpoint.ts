@@ -1,6 +1,7 @@
 // Requests of the outbox (wit/outbox.wit).
 
 import { type Bytes, EMPTY, toBytes } from "../bytes";
+import { stringify } from "../json";
 import { Misfit } from "../misfit";
 import { native } from "../native";
 import { Rejection } from "../rejection";
@@ -128,20 +129,4 @@ function withQuery(path: string, query: NonNullable<RequestOptions["query"]>): s
     [values ?? []].flat().map((value) => `${escape(name, "query")}=${escape(value, "query")}`),
   );
   return pairs.length === 0 ? path : `${path}${path.includes("?") ? "&" : "?"}${pairs.join("&")}`;
-}
-
-function stringify(json: unknown): string {
-  const text = JSON.stringify(json, exactly) as string | undefined;
-  if (text === undefined) throw new Misfit("a value that JSON has", json).within("json");
-  return text;
-}
-
-function exactly(this: Record<string, unknown>, key: string, value: unknown): unknown {
-  if (typeof value === "number" ? !Number.isFinite(value) : value === null && this[key] instanceof Date)
-    throw new RangeError("JSON has no NaN, Infinity or invalid Date; send null or a string");
-  if (typeof value === "bigint") return (JSON as JSON & { rawJSON(text: string): unknown }).rawJSON(String(value));
-  // `JSON.stringify` would silently make `{}` of the first two, and an object with indexes of the third.
-  if (typeof value === "object" && (value instanceof Map || value instanceof Set || value instanceof Uint8Array))
-    throw new TypeError("JSON has no Map, Set or Uint8Array; convert it to an object, an array or a string");
-  return value;
 }

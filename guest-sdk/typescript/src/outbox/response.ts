@@ -16,7 +16,7 @@ export interface Undelivered {
   readonly message: string;
 }
 
-/** An endpoint's answer. Statuses that are retried (408, 425, 429, 5xx) never get here. */
+/** The answer of an endpoint or a route. Statuses that the outbox retries (408, 425, 429, 5xx) never get to a handler. */
 export class HttpResponse {
   readonly delivered = true;
   /** Whether the status is 2xx. */

@@ -5,9 +5,11 @@ import { toBytes } from "../bytes";
 import { declaredName } from "../calls/callee";
 import { planOf } from "../codec/plan";
 import type { PluginOptions } from "../plugin";
+import { HttpResponse } from "../response";
 import { hasSecret } from "../secret";
 import { type Shape, isPlainInteger } from "../shape";
 import { listed } from "../table/layout";
+import { describeTriggers } from "../triggers";
 import type { Installed } from "./dispatch";
 
 /** What package.json says. */
@@ -48,7 +50,10 @@ export function describe(plugin: PluginOptions, commands: Installed[], manifest:
     schema: schema(plugin, commands),
     watched: (plugin.watched ?? []).map((prefix) => Array.from(toBytes(prefix, "watched"))),
     waiting: commands.filter(({ command }) => command.waits).map(({ name }) => name),
-    unused: listed.size > 0 ? [] : ["hostd:plugin/tables@0.1.0"],
+    unused: [
+      ...(listed.size > 0 ? [] : ["hostd:plugin/tables@0.1.0"]),
+      ...(commands.some(({ command }) => command.route || command.schedule) ? [] : ["hostd:plugin/triggers@0.1.0"]),
+    ],
   };
 }
 
@@ -79,6 +84,7 @@ function schema(plugin: PluginOptions, commands: Installed[]): object {
         ...new Set([...(command.rejects ?? []), ...(command.writes && tables.length > 0 ? ["duplicate"] : [])]),
       ],
       ...(command.waits && { blocks: {} }),
+      ...describeTriggers(name, command),
     })),
     tables: tables.map(({ layout, watchable }) => ({
       name: layout.name,
@@ -102,6 +108,7 @@ function schema(plugin: PluginOptions, commands: Installed[]): object {
       ...convertedAsBytes(plugin),
       ...(plugin.drops?.length ? [{ drops: plugin.drops }] : []),
     ],
+    limits: plugin.limits,
     types: Object.fromEntries(types.definitions),
   };
 }
@@ -164,6 +171,10 @@ class Types {
     if (wanted === undefined) return define();
     let name = this.names.get(shape);
     if (name === undefined) {
+      // hostd knows a response by this name, and would send one with another name as JSON.
+      if (shape === HttpResponse.shape && this.definitions.has(wanted)) {
+        throw new TypeError("routes need the name HttpResponse; give your own type another one");
+      }
       name = wanted;
       for (let number = 2; this.definitions.has(name); number++) name = `${wanted}${number}`;
       this.names.set(shape, name);

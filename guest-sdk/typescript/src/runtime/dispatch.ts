@@ -3,11 +3,12 @@
 import { Arguments, dashed } from "../arguments";
 import { escapeAscii, startsWith, toBytes, utf8 } from "../bytes";
 import { Reader } from "../codec/reader";
-import type { Command } from "../command";
+import { COMMAND_OPTIONS, type Command } from "../command";
 import { context } from "../context";
 import { StoredJob, dueJob } from "../job";
 import { type Pair, convertKey } from "../migration";
 import { native } from "../native";
+import { checkOptions } from "../options";
 import { type Ended, respond } from "../outbox/handler";
 import { parseWord, wanted } from "../parse";
 import type { PluginOptions } from "../plugin";
@@ -45,14 +46,13 @@ export function install(options: PluginOptions): Installed[] {
   for (const kind of [...topics, ...jobs, ...handlers]) kind.isListed = true;
   return Object.entries(options.commands).map(([property, command]) => {
     const name = dashed(property);
+    checkOptions(`the command '${name}'`, command, COMMAND_OPTIONS);
     if (declarations.has(name)) throw new TypeError(`two commands have the name '${name}'`);
     declarations.set(name, command.declaration);
     if (command.waits && command.args?.duration)
       throw new TypeError(`'${name}' waits, so rename its argument \`duration\``);
-    const args = new Arguments(name, {
-      ...command.args,
-      ...(command.waits && { duration: t.duration.keyword("WAIT") }),
-    });
+    const fields = { ...command.args, ...(command.waits && { duration: t.duration.keyword("WAIT") }) };
+    const args = new Arguments(name, fields, command.route !== undefined);
     const { plan } = args;
     const { run } = command;
     const reply = replier((command.reply ?? t.unit).shape);
@@ -83,8 +83,8 @@ function unknown(name: string): never {
 
 /** Any exception other than a rejection is a bug, and ends the command as a panic does in Rust. */
 function crash(error: unknown, declaration: string): never {
-  const { summary, trace } = explain(error, declaration);
-  log(ERROR, trace);
+  const { prefix, summary, trace } = explain(error, declaration);
+  log(ERROR, prefix + trace);
   return native.crash(utf8(`${summary.replace(/\s*\n\s*/g, " ").toWellFormed()}\n`));
 }
 

@@ -121,6 +121,12 @@ fn with_limit(
         "and `hostctl plugin limits{plugin} {name}=VALUE` changes it, up to {}",
         info.max
     );
+    if matches!(
+        rejection.code,
+        RejectionCode::FuelExhausted | RejectionCode::MemoryExceeded
+    ) {
+        message.push_str("; the plugin's author can declare more in its `limits`");
+    }
     rejection
 }
 
@@ -176,12 +182,12 @@ mod tests {
             (
                 told(FuelExhausted, "all fuel was used", kv, None),
                 "all fuel was used; ask for less at once; fuel_per_command is 100000000, and `hostctl plugin limits -p kv \
-                 fuel_per_command=VALUE` changes it, up to 1000000000000",
+                 fuel_per_command=VALUE` changes it, up to 1000000000000; the plugin's author can declare more in its `limits`",
             ),
             (
                 told(MemoryExceeded, "it needs more memory", None, None),
                 "it needs more memory; memory_bytes_max is 67108864, and `hostctl plugin limits memory_bytes_max=VALUE` \
-                 changes it, up to 1073741824",
+                 changes it, up to 1073741824; the plugin's author can declare more in its `limits`",
             ),
             (
                 told(

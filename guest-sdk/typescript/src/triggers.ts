@@ -1,0 +1,69 @@
+// Routes and schedules of commands. It must not know what makes one valid: hostd checks that.
+
+import { checkOptions } from "./options";
+import type { TimeZone } from "./zone";
+
+/** The HTTP requests that a command handles. */
+export interface RouteOptions<Method extends string = "GET" | WriteMethod> {
+  /**
+   * The method and what follows `/app/PLUGIN`, such as `GET /files/{id}`. Arguments are taken by name from the path and from
+   * `headers`. `body` is the body, `rawQuery` the whole query, and any other is a parameter of the query.
+   */
+  route?: `${Method} /${string}`;
+  /** The headers that are arguments: `content-type` is `contentType`. */
+  headers?: readonly string[];
+}
+
+type WriteMethod = "POST" | "PUT" | "PATCH" | "DELETE";
+
+/** What else can make hostd run a write. */
+export interface TriggerOptions<Method extends string = WriteMethod> extends RouteOptions<Method> {
+  /** Makes the route a webhook: only requests with a valid signature reach the command. */
+  signature?: Signature;
+  /** When hostd runs the command. It has no arguments, or one `t.timestamp` for the due time. */
+  schedule?: Schedule;
+}
+
+/** How the deliveries of a webhook are signed. */
+export interface Signature {
+  /** `standard` is Standard Webhooks. */
+  style: "standard" | "stripe" | "github";
+  /** The name of a file in the directory of `hostd --webhook-secrets`. The caller is `webhook:NAME`. */
+  secretFile: string;
+}
+
+/** `{ cron: "0 9 * * *", zone: "Europe/Berlin" }`, which is in UTC without a zone, or `{ every: "5m" }`. */
+export type Schedule = (
+  { cron: string; zone?: string | TimeZone; every?: never } | { every: string; cron?: never; zone?: never }
+) & {
+  /** Which due times run if several have passed, as after an outage; `all` by default. */
+  missed?: "all" | "latest";
+};
+
+/** The properties `route` and `schedule` of a command in the schema. */
+export function describeTriggers(
+  command: string,
+  { route, headers, signature, schedule }: TriggerOptions<string>,
+): object {
+  if (schedule !== undefined) {
+    checkOptions(`the schedule of '${command}'`, schedule, { cron: true, zone: true, every: true, missed: true });
+  }
+  if (signature !== undefined)
+    checkOptions(`the signature of '${command}'`, signature, { style: true, secretFile: true });
+  if (route === undefined) {
+    if (signature || headers)
+      throw new TypeError(`'${command}' has \`signature\` or \`headers\`, so it needs a \`route\``);
+    return { schedule };
+  }
+  const [, method, path] = /^(\S+) +(\S+)$/.exec(route) ?? [];
+  if (!path) throw new TypeError(`the route of '${command}' must be a method and a path, such as "GET /files/{id}"`);
+  return {
+    schedule,
+    route: {
+      method,
+      path,
+      headers: headers?.map((name) => name.toLowerCase()),
+      signature: signature && { style: signature.style, secret: signature.secretFile },
+    },
+  };
+}

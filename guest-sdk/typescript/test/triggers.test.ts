@@ -1,0 +1,82 @@
+import "./native";
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { CalendarDate, type Command, HttpResponse, TimeZone, Timestamp, plugin, read, t, write } from "../src";
+import { native } from "../src/native";
+import { describe } from "../src/runtime/describe";
+import { install } from "../src/runtime/dispatch";
+
+const run = () => undefined;
+const route = "POST /hook";
+const signature = { style: "github", secretFile: "hub" } as const;
+let count = 0;
+
+function described(command: Command) {
+  const { options } = plugin({ commands: { [`c${count++}`]: command } });
+  const { schema, unused } = describe(options, install(options), { name: "web" });
+  return { ...JSON.parse(JSON.stringify(schema)).commands[0], isImported: !unused.join().includes("triggers") };
+}
+
+test("only a route or a schedule imports `triggers`", () => {
+  const hook = described(write({ route, headers: ["X-Event"], signature, run }));
+  assert.deepEqual(hook.route, {
+    method: "POST",
+    path: "/hook",
+    headers: ["x-event"],
+    signature: { style: "github", secret: "hub" },
+  });
+  const tick = described(write({ schedule: { cron: "0 9 * * *", zone: new TimeZone("CET") }, run }));
+  assert.deepEqual(tick.schedule, { cron: "0 9 * * *", zone: "CET" });
+  assert.deepEqual([hook.isImported, tick.isImported, described(write({ run })).isImported], [true, true, false]);
+});
+
+test("the required arguments of a route come first", () => {
+  const args = { page: t.u8.optional(), body: t.bytes };
+  assert.deepEqual(described(write({ route, args, run })).arguments, [{ type: "bytes" }, { type: "u8" }]);
+});
+
+test("no option is ignored, also where the type checker misses it", () => {
+  assert.throws(() => described(write({ route, ...{ signatur: signature }, run })), /no option `signatur`/);
+  assert.throws(
+    () => described(write({ route, signature: { ...signature, ...{ secret: "" } }, run })),
+    /no option `secret`/,
+  );
+  assert.throws(() => described(write({ schedule: { cron: "", ...{ tz: "" } }, run })), /no option `tz`/);
+  assert.throws(() => described(write({ signature, run })), /needs a `route`/);
+  assert.throws(() => plugin({ commands: {}, ...{ limit: {} } }), /no option `limit`/);
+  assert.throws(() => HttpResponse.text("", 404 as never), /must be an object with: status, headers/);
+  // @ts-expect-error: GET is a read.
+  write({ route: "GET /", run });
+  // @ts-expect-error: a read has no signature.
+  read({ route, signature, run });
+  // @ts-expect-error: an interval has no zone.
+  write({ schedule: { every: "1h", zone: "UTC" }, run });
+});
+
+test("a response has one content type", () => {
+  const json: HttpResponse = HttpResponse.json([], {
+    status: 400,
+    headers: { "Content-Type": "a/b", etag: undefined },
+  });
+  assert.deepEqual([json.status, json.headers, json.text()], [400, [["content-type", "a/b"]], "[]"]);
+  assert.equal(
+    HttpResponse.text("", { headers: new Map([["Link", "a"]]) }).headers.join(),
+    "content-type,text/plain; charset=utf-8,link,a",
+  );
+  assert.deepEqual(HttpResponse.redirect("/é%20\r\n").headers, [["location", "/%C3%A9%20%0D%0A"]]);
+});
+
+test("a local time leads back to its instant, also when the clocks show it twice", () => {
+  // The clocks go back by an hour at the Unix epoch.
+  native.zoneOffset = (_, instant) => (instant < 0 ? 0 : -3600);
+  native.zoneLocalOffset = (_, local) => (local < 0 ? 0 : -3600);
+  const [zone, date] = [new TimeZone("Test"), CalendarDate.of(1969, 12, 31)];
+  const [first, second] = [new Timestamp(-1n), new Timestamp(3_599_999_999_999n)];
+  const time = { date, hour: 23, minute: 59, second: 59, nanosecond: 999_999_999 };
+  assert.deepEqual(zone.toLocal(first), { ...time, offsetSeconds: 0 });
+  assert.deepEqual([zone.toTimestamp(time), zone.toTimestamp(zone.toLocal(second))], [first, second]);
+  assert.equal(String(zone.toTimestamp({ date, hour: 9, offsetSeconds: -3600 })), "1969-12-31T09:00:00Z");
+  assert.throws(() => zone.toTimestamp({ date, hour: 24 }), /`hour` must be an integer from 0 to 23/);
+});
