@@ -362,3 +362,19 @@ fn a_refused_or_failed_upgrade_leaves_the_data_of_a_copy() {
         copy.stop(Signal::Term)
     });
 }
+
+#[test]
+fn the_clock_of_a_copy_runs_schedules() {
+    story_with(&["web"], 0, |cluster| {
+        production(cluster, &[])?.call(&["say", "installed"])?;
+        cluster.stop()?;
+        let copy = DevCopy::start(cluster, &mut dev(cluster, "--from archive"))?;
+        copy.prints("schedule: 0 9 * * * in Europe/Berlin  ->  web.morning")?;
+        ends(cluster, "--clock 4days", 0, "is held at")?;
+        copy.prints("[schedule] night 20")?;
+        // It skips missed runs, so the clock has stopped on each day.
+        let runs = copy.hostctl.call(&["runs", "night", "3"])?;
+        ensure!(runs.lines().count() == 3, "{runs}");
+        copy.stop(Signal::Term)
+    });
+}
