@@ -1,29 +1,16 @@
-// Bundles the author's module, its packages and the SDK into one script.
+// Bundles the author's module, its packages, the SDK and the globals that they mention into one script.
 
-import { SourceMap, isBuiltin } from "node:module";
+import { SourceMap } from "node:module";
 import { join, resolve } from "node:path";
 
+import { localeData } from "./cldr.mjs";
+import { MARKS, guardMissing, modulesFor } from "./globals.mjs";
+import { sourceLines } from "./lines.mjs";
+import { builtins, isPackage, libraries } from "./modules.mjs";
 import { BuildError, SDK, requireInPlugin, tool } from "./tools.mjs";
 
 /** The errors of esbuild. */
 export class BundleError extends BuildError {}
-
-/** @type {import("esbuild").Plugin} */
-const refuseBuiltins = {
-  name: "refuse-builtins",
-  setup(build) {
-    build.onResolve({ filter: /^[a-z]/ }, async ({ path, kind, resolveDir, pluginData }) => {
-      if (pluginData || !isBuiltin(path)) return undefined;
-      // A package can have the name of a built-in module, or be told to do without it in browsers.
-      const found = await build.resolve(path, { kind, resolveDir, pluginData: true });
-      if (found.errors.length === 0 || kind === "require-call") return undefined;
-      const text =
-        `"${path}" is a module of Node.js, which a plugin does not have: it has no files, network or processes. ` +
-        "Use the command's context, or a package that also runs in browsers";
-      return { errors: [{ text }] };
-    });
-  },
-};
 
 /**
  * Returns the script, and for each of its lines the place in the sources. The script defines `__sdk`.
@@ -31,21 +18,51 @@ const refuseBuiltins = {
  * @param {string} entry
  */
 export async function bundle(entry) {
+  const source = (/** @type {string} */ module) => JSON.stringify(join(SDK, `src/${module}.ts`));
+  const plugin = `require(${JSON.stringify(resolve(entry))}).default`;
+  /** @type {Set<string>} */
+  const required = new Set();
+
+  // The first pass is without the SDK, and shows what is left of the plugin after tree shaking.
+  const used = await compile(plugin, required, { external: ["@hostd/sdk"], plugins: [builtins(required, true)] });
+  const texts = used.code.split("\n").map((text) => (/^\s*(\/\/|\/\*\*|\* (?![\w.]+\())/.test(text) ? "" : text));
+  const [all, own] = [texts.join("\n"), texts.filter((_, line) => ownPlace(used.lines, line)).join("\n")];
+  const modules = modulesFor(all);
+
+  const contents = `
+    import { load as loadWith } from ${source("runtime/load")};
+    import { whileLoading } from ${source("runtime/unsupported")};
+    export { dispatch, track } from ${source("runtime/dispatch")};
+    export const load = (input) => whileLoading(() => loadWith(input, () => {
+      ${modules.map((module) => `require(${source(module)});`).join("")}
+      return ${plugin};
+    }));`;
+  const { code, lines } = await compile(contents, required, {
+    // Shared code gets the plugin's SDK, also if npm has installed another plugin's copy above it.
+    alias: { "@hostd/sdk": join(SDK, "src/index.ts") },
+    define: MARKS,
+    plugins: [libraries(await localeData(modules, all, own)), builtins(required, false)],
+  });
+  return { ...guardMissing(code, (line) => ownPlace(lines, line)), lines };
+}
+
+/**
+ * @param {string} contents
+ * @param {Set<string>} required Gets the calls of `require` that esbuild cannot do without.
+ * @param {import("esbuild").BuildOptions} options
+ * @returns {Promise<{ code: string, lines: ReturnType<typeof sourceLines> }>}
+ */
+async function compile(contents, required, options) {
   /** @type {typeof import("esbuild")} */
   const esbuild = requireInPlugin(tool("esbuild"));
-  const contents = `
-    import { load as loadWith } from ${JSON.stringify(join(SDK, "src/runtime/load.ts"))};
-    export { dispatch, track } from ${JSON.stringify(join(SDK, "src/runtime/dispatch.ts"))};
-    export const load = (input) => loadWith(input, () => require(${JSON.stringify(resolve(entry))}).default);`;
   let files;
   try {
     ({ outputFiles: files } = await esbuild.build({
+      ...options,
       stdin: { contents, resolveDir: resolve() },
       outfile: "bundle.js",
       write: false,
       bundle: true,
-      // Shared code gets the plugin's SDK, also if npm has installed another plugin's copy above it.
-      alias: { "@hostd/sdk": join(SDK, "src/index.ts") },
       format: "iife",
       globalName: "__sdk",
       platform: "browser",
@@ -54,11 +71,17 @@ export async function bundle(entry) {
       sourcemap: "external",
       sourcesContent: false,
       logLevel: "silent",
-      plugins: [refuseBuiltins],
     }));
   } catch (error) {
     const { errors } = /** @type {Partial<import("esbuild").BuildFailure>} */ (error);
     if (!errors) throw error;
+    const known = required.size;
+    for (const { text, location, detail } of errors) {
+      if (detail instanceof BuildError) throw detail;
+      const module = /^Could not resolve "(.*)"/.exec(text)?.[1];
+      if (module && location) required.add(`${resolve(location.file)} ${module}`);
+    }
+    if (required.size > known) return compile(contents, required, options);
     throw new BundleError((await esbuild.formatMessages(errors, { kind: "error" })).join("").trim());
   }
   const [map = "", code = ""] = [".map", ".js"].map((end) => files.find((file) => file.path.endsWith(end))?.text);
@@ -66,21 +89,13 @@ export async function bundle(entry) {
 }
 
 /**
- * The lines of the SDK have no place, so that an error in it names the line that has called it.
+ * The place of a line of the bundle, if the author has written it.
  *
- * @param {string} code
- * @param {SourceMap} map
+ * @param {ReturnType<typeof sourceLines>} lines
+ * @param {number} index
+ * @returns {[string, number] | undefined}
  */
-function sourceLines(code, map) {
-  /** @type {string[]} */
-  const files = [];
-  const places = code.split("\n").flatMap((text, line) => {
-    const entry = map.findEntry(line, Math.max(text.search(/\S/), 0));
-    if (!("originalSource" in entry) || entry.generatedLine !== line) return [0, 0];
-    const file = entry.originalSource;
-    if (file === "<stdin>" || resolve(file).startsWith(join(SDK, "src/"))) return [0, 0];
-    if (!files.includes(file)) files.push(file);
-    return [files.indexOf(file), entry.originalLine + 1];
-  });
-  return { files, places };
+function ownPlace({ files, places }, index) {
+  const [file, line] = [files[places[2 * index] ?? 0], places[2 * index + 1]];
+  return file && line && !isPackage(file) ? [file, line] : undefined;
 }

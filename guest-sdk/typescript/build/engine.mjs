@@ -3,6 +3,7 @@
 import { Buffer } from "node:buffer";
 import process from "node:process";
 
+import { hashesWhileLoading } from "./imports.mjs";
 import { BuildError } from "./tools.mjs";
 
 const ARENA_BYTES = 16 << 10;
@@ -186,6 +187,7 @@ export class Engine {
   #host() {
     let seed = 0n;
     return {
+      ...hashesWhileLoading(this),
       "hostd:plugin/random@0.1.0 next": () =>
         (seed = BigInt.asIntN(64, seed * 6364136223846793005n + 1442695040888963407n)),
       "hostd:plugin/log@0.1.0 write": (_level, at = 0, size = 0) =>

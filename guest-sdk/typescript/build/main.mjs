@@ -9,6 +9,8 @@ import process from "node:process";
 import { BundleError, bundle } from "./bundle.mjs";
 import { storeDescription } from "./describe.mjs";
 import { Engine } from "./engine.mjs";
+import { adviseOnPackages, unusedImports } from "./imports.mjs";
+import { anchorPatterns } from "./patterns.mjs";
 import { BuildError, checkTypes, requireInPlugin, tool } from "./tools.mjs";
 
 /** To collect garbage among so many objects takes about a quarter of a command's fuel. */
@@ -22,7 +24,8 @@ async function snapshot(work) {
     throw new BundleError("this is a workspace; name the directory of one of its plugins");
   }
   const binary = await readFile(join(tool("quickjs-wasi"), "quickjs.wasm"));
-  const { code, lines } = await bundle(manifest.main ?? "src/plugin.ts");
+  const { code, lines, warnings } = await bundle(manifest.main ?? "src/plugin.ts");
+  adviseOnPackages(lines.files);
   const engine = new Engine(binary, await readFile(join(work, "glue.wasm")));
 
   // The SDK's runtime loads first, so that it can name the author's lines if the author's module throws.
@@ -47,13 +50,17 @@ async function snapshot(work) {
   }
 
   const { memory, globals } = engine.snapshot();
+  anchorPatterns(memory);
   await writeFile(join(work, "engine.wasm"), binary);
   await writeFile(join(work, "memory.bin"), memory);
   await writeFile(join(work, "globals.json"), JSON.stringify(globals));
-  await writeFile(join(work, "unused.json"), JSON.stringify(loaded.unused));
+  await writeFile(join(work, "unused.json"), JSON.stringify([...loaded.unused, ...unusedImports(code)]));
+  return warnings;
 }
 
 const [types, built] = await Promise.allSettled([checkTypes(), snapshot(process.argv[2] ?? "target")]);
+// The type checker reports the same lines, unless the plugin declares the missing global.
+if (types.status === "fulfilled" && built.status === "fulfilled") process.stdout.write(built.value);
 // If a module cannot be bundled, the type checker's advice about it is wrong for a plugin.
 const steps = built.status === "rejected" && built.reason instanceof BundleError ? [built] : [types, built];
 for (const step of steps) {

@@ -8,6 +8,8 @@ import { dirname, join, resolve } from "node:path";
 import process from "node:process";
 import { URL, fileURLToPath } from "node:url";
 
+import { adviseOnTypes } from "./globals.mjs";
+
 /** An error whose message is all that the author needs. */
 export class BuildError extends Error {}
 
@@ -53,8 +55,9 @@ export async function checkTypes() {
   const directory = tool("typescript");
   const command = [join(directory, manifest(directory).bin.tsc), "--noEmit", "--pretty", "false"];
   await new Promise((done, fail) => {
-    execFile(process.execPath, command, (error, stdout, stderr) =>
-      error ? fail(new BuildError(`${stdout}${stderr}`.trim() || error.message)) : done(undefined),
-    );
+    execFile(process.execPath, command, (error, stdout, stderr) => {
+      const errors = error && adviseOnTypes(`${stdout}${stderr}`.trim() || error.message);
+      return errors ? fail(new BuildError(errors)) : done(undefined);
+    });
   });
 }
