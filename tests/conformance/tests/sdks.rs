@@ -71,7 +71,7 @@ fn build(directory: &Path, place: &Path) -> Result<String> {
 }
 
 fn build_fixture(sdk: Sdk, name: &str, place: &Path) -> Result<String> {
-    // Two tests need the same fixture, and npm cannot install into one directory twice at a time.
+    // Several tests need the same fixture, and npm cannot install into one directory twice at a time.
     static BUILT: Mutex<BTreeMap<PathBuf, Vec<u8>>> = Mutex::new(BTreeMap::new());
     let mut built = BUILT.lock().unwrap_or_else(PoisonError::into_inner);
     let directory = sdk.directory().join("test/fixtures").join(name);
@@ -260,6 +260,65 @@ fn a_step_decides_about_its_own_job(host: &mut Host) {
     }
 }
 
+fn passes_the_web_script(component: &str) -> Result<()> {
+    let script = "tests/conformance/web.script";
+    plugin(
+        &workspace_root(),
+        &[
+            "test",
+            "tests/fixtures/web",
+            script,
+            "--component",
+            component,
+        ],
+    )
+}
+
+#[test]
+fn routes_schedules_zones_and_limits_are_the_same_in_all_languages() -> Result<()> {
+    passes_the_web_script(&Artifacts::locate()?.plugin("web")?.to_string_lossy())?;
+    for sdk in [GO, TYPESCRIPT].into_iter().filter(|sdk| has(&[sdk.tool])) {
+        let place = TempDir::new()?;
+        passes_the_web_script(&build_fixture(sdk, "stress", place.path())?).context(sdk.name)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn the_grpc_example_serves_a_log_over_a_failover() -> Result<()> {
+    if !has(&[GO.tool]) {
+        return Ok(());
+    }
+    // Compiled first, so that the leader is still the same when the tests run.
+    let place = TempDir::new()?;
+    let (mut go, program) = (Command::new("go"), place.path().join("tests"));
+    go.args(["test", "-c", "-vet=off", "-o"]).arg(&program);
+    run(
+        go.current_dir(workspace_root().join("examples/grpc")),
+        "the example does not compile",
+    )?;
+
+    let mut cluster = Cluster::of(3, &["log"])?;
+    let leader = cluster.wait_leader()?;
+    let leader = cluster.node(leader)?.process_id().context("no process")?;
+    let mut tests = Command::new(program);
+    tests.env_clear().arg("-test.v");
+    tests.env("HOSTCTL_SERVER", cluster.addresses().join(","));
+    tests.env("HOSTCTL_PKI", cluster.pki());
+    tests.env("HOSTD_TEST_LEADER_PID", leader.to_string());
+    run(&mut tests, "see examples/grpc")
+}
+
+#[test]
+fn the_fixture_work_has_the_limits_of_the_typescript_template() {
+    let [template, fixture] = [
+        include_str!("../../../hostctl/templates/typescript/plugin.ts.in"),
+        include_str!("../../../guest-sdk/typescript/test/fixtures/work/src/plugin.ts"),
+    ]
+    .map(|source| source.lines().find(|line| line.contains("limits: {")));
+    assert_eq!(template, fixture);
+}
+
 fn unit_tests_pass(sdk: Sdk) -> Result<()> {
     // A copy, because the linters install packages in the checkout at the same time.
     let place = TempDir::new()?;
@@ -368,6 +427,36 @@ fn hostd_dev_takes_up_an_edit(sdk: Sdk) -> Result<()> {
     Ok(())
 }
 
+/// `say` logs its text in each way that the language has. Each of these statements must be the source of one line.
+fn logs_have_their_source_lines(sdk: Sdk, hostctl: &Hostctl) -> Result<()> {
+    let (file, statement_end) = match sdk.name {
+        "go" => ("web.go", "args.Text)"),
+        _ => ("src/web.ts", "args.text)"),
+    };
+    let code = std::fs::read_to_string(sdk.directory().join("test/fixtures/stress").join(file))?;
+    let statements = (1..)
+        .zip(code.lines())
+        .filter(|(_, line)| line.contains(statement_end));
+    let expected: Vec<_> = statements
+        .map(|(number, _)| json!(format!("{file}:{number}")))
+        .collect();
+    ensure!(!expected.is_empty(), "{file} does not log");
+
+    hostctl.call(&["say", "hello"])?;
+    let mut sources = Vec::new();
+    for line in hostctl
+        .ok(["-o", "json", "plugin", "logs", "stress"])?
+        .lines()
+    {
+        let line: serde_json::Value = serde_json::from_str(line)?;
+        if line["message"] == "hello" {
+            sources.push(line["source"].clone());
+        }
+    }
+    assert_eq!(sources, expected);
+    Ok(())
+}
+
 /// `churn` stores what the language's clock, random numbers, maps and garbage give it. One node applies all calls without a
 /// break, one is killed between checkpoints, and one gets a snapshot. `HOSTD_TEST_CALLS` sets the number of calls.
 fn all_nodes_compute_the_same(sdk: Sdk) -> Result<()> {
@@ -379,6 +468,7 @@ fn all_nodes_compute_the_same(sdk: Sdk) -> Result<()> {
         .hostctl()
         .timeout("2m")
         .ok(["plugin", "install", &file])?;
+    logs_have_their_source_lines(sdk, &cluster.hostctl().timeout("2m"))?;
     // The others find the compiled code in the cache that they share.
     cluster.grow_to(3)?;
     let churn = |cluster: &Cluster| {
