@@ -1,8 +1,9 @@
-//! Timers and jobs whose handlers have failed. A cluster before version 12 does not keep them: every method here then
+//! Timers and jobs that are pending or have failed. In a cluster before version 12, every method here
 //! fails with [`FailureCode::Unsupported`](hostd_protocol::FailureCode::Unsupported).
 
 use std::collections::BTreeMap;
 
+use hostd_protocol::timers::PendingTimerPage;
 use hostd_protocol::{CallError, FailedTimerPage, Reply, Request, Response, TimerChange};
 use serde_bytes::ByteBuf;
 
@@ -34,6 +35,25 @@ impl Client {
         };
         match self.ask(request).await? {
             Response::FailedTimers(page) => Ok(page),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    /// At most `count` timers, jobs and schedules in the order in which they are due, of one plugin or of all. `from` is
+    /// [`PendingTimerPage::next`] of the page before. It needs cluster version 13.
+    pub async fn pending_timers(
+        &self,
+        plugin: Option<&str>,
+        from: Option<ByteBuf>,
+        count: u32,
+    ) -> Result<PendingTimerPage, CallError> {
+        let request = Request::PendingTimers {
+            plugin: plugin.map(str::to_owned),
+            from: from.unwrap_or_default(),
+            count,
+        };
+        match self.ask(request).await? {
+            Response::PendingTimers(page) => Ok(page),
             _ => Err(failure::unexpected()),
         }
     }

@@ -1,10 +1,10 @@
-//! `hostctl timer`: shows, retries and drops timers and jobs whose handlers have failed.
+//! `hostctl timer`: lists timers, jobs and schedules, and retries and drops those whose handlers have failed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hostd_client::Client;
-use hostd_protocol::json::of_failed_timer;
-use hostd_protocol::timers::{JOB_PREFIX, TIMERS_MAX, parse_id};
+use hostd_protocol::json::{of_failed_timer, of_pending_timer};
+use hostd_protocol::timers::{JOB_PREFIX, PendingTimer, TIMERS_MAX, parse_id};
 use hostd_protocol::{FailedTimer, Rejection, RejectionCode, TimerAction, TimerChange, database};
 use serde_json::{Value, json};
 
@@ -27,6 +27,7 @@ const COLUMNS: [&str; 7] = [
 #[command(after_help = "\
 Examples:
   hostctl timer list
+  hostctl timer list --pending
   hostctl timer retry seats --all
   hostctl timer drop seats hold/17 job:expire:42
 
@@ -34,14 +35,18 @@ A timer fails if its handler panics, returns an error or exceeds a limit. The ha
 is kept. It runs again when you retry it, or when its plugin is upgraded or rolled back. It is gone once the plugin sets \
 or cancels it.")]
 pub(crate) enum Command {
-    /// List failed timers and jobs
+    /// List timers, jobs and schedules that have failed, or are pending
     #[command(after_help = "\
 A job is shown as job:NAME:KEY. Special bytes are shown as %XX. `retry` and `drop` take these names.
 
-The JSON is an array, one object per timer: plugin timer id due failed attempts version code message.")]
+The JSON is an array, one object per timer: plugin timer id due failed attempts version code message. With --pending: \
+plugin kind timer due rule local.")]
     List {
         /// Only those of this plugin, or of one database, such as kv@3
         plugin: Option<String>,
+        /// List those that have not run yet, the next one first
+        #[arg(long)]
+        pending: bool,
         /// How many at most
         #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
         limit: u32,
@@ -67,7 +72,14 @@ pub(crate) struct Selection {
 pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
     let client = connect::one_shot(global).await?;
     let done = match command {
-        Command::List { plugin, limit } => list(global, &client, plugin.as_deref(), limit).await,
+        Command::List {
+            plugin,
+            limit,
+            pending: true,
+        } => list_pending(global, &client, plugin.as_deref(), limit).await,
+        Command::List { plugin, limit, .. } => {
+            list(global, &client, plugin.as_deref(), limit).await
+        }
         Command::Retry(selection) => change(global, &client, TimerAction::Retry, selection).await,
         Command::Drop(selection) => change(global, &client, TimerAction::Drop, selection).await,
     };
@@ -121,6 +133,56 @@ async fn list(
         output::note(&format!("these are the first {limit}; --limit shows more"));
     }
     Ok(())
+}
+
+async fn list_pending(
+    global: &Global,
+    client: &Client,
+    plugin: Option<&str>,
+    limit: u32,
+) -> Result<(), Exit> {
+    // One more tells whether there are more: the rest may be those of other plugins.
+    let (mut timers, mut next) = (Vec::new(), None);
+    while let Some(left) = limit.checked_sub(timers.len() as u32) {
+        let page = client
+            .pending_timers(plugin, next, left.saturating_add(1))
+            .await?;
+        timers.extend(page.timers);
+        next = page.next;
+        if next.is_none() {
+            break;
+        }
+    }
+    let has_more = timers.len() > limit as usize;
+    timers.truncate(limit as usize);
+    match global.output {
+        Format::Json => {
+            let object = |timer| of_pending_timer(timer, humantime::format_rfc3339_seconds);
+            output::json(&timers.iter().map(object).collect::<Vec<_>>())?;
+        }
+        Format::Text if timers.is_empty() => output::note("no timer is pending"),
+        Format::Text => {
+            let columns = ["DUE", "PLUGIN", "KIND", "TIMER", "RULE", "LOCAL"];
+            let mut page = Page::default();
+            page.whole_table(&Table::new(
+                &columns,
+                timers.into_iter().map(pending_row).collect(),
+            ));
+            page.print()?;
+        }
+    }
+    if has_more {
+        output::note(&format!("these are the first {limit}; --limit shows more"));
+    }
+    Ok(())
+}
+
+fn pending_row(timer: PendingTimer) -> Vec<String> {
+    let kind = timer.kind().to_owned();
+    let (rule, local) = timer
+        .schedule
+        .map_or(("-".into(), "-".into()), |it| (it.rule, it.local));
+    vec![date(timer.due), timer.plugin, kind, timer.name, rule, local]
 }
 
 fn row(timer: &FailedTimer) -> Vec<String> {

@@ -9,7 +9,10 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
 pub use self::backup::{of_backups, of_coverage};
-pub use self::operations::{of_endpoint, of_failed_timer, of_logged, of_outcome, of_request};
+pub use self::operations::{
+    of_endpoint, of_failed_timer, of_logged, of_outcome, of_pending_timer, of_plugin_line,
+    of_request,
+};
 pub use self::past::{of_history, of_logged_command, of_reach, of_row_change};
 use crate::{
     Access, Argument, ArgumentKind, ArgumentType, Change, ChangeEvent, CommandDescription,

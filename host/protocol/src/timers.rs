@@ -1,4 +1,4 @@
-//! Timers and jobs whose handlers have failed: what is known of them, how an operator changes them, and their names.
+//! Timers and jobs that are pending or have failed: what is known of them, how an operator changes them, and their names.
 
 use std::fmt::Write as _;
 
@@ -19,6 +19,12 @@ pub const JOB_PREFIX: &str = "job:";
 /// The SDK's id of a job's timer is this byte, the job's name, two zeros, its key and a token.
 const JOB_TAG: u8 = 5;
 const JOB_TOKEN_BYTES: usize = 16;
+
+/// How the name of a schedule's run begins.
+const SCHEDULE_PREFIX: &str = "schedule:";
+
+/// How the id of a schedule's run begins. Like a job's, it needs no handler for timers, but no job has such a name.
+const RUN_TAG: &[u8] = b"\x05\xffhostd:schedule\xff";
 
 /// A timer whose handler trapped or was rejected. It does not fire until it is retried.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +52,48 @@ pub struct FailedTimer {
 pub struct FailedTimerPage {
     /// The timers.
     pub timers: Vec<FailedTimer>,
+    /// Where the next page begins; `None` on the last one.
+    pub next: Option<ByteBuf>,
+}
+
+/// A timer, the next step of a job, or the next run of a schedule.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PendingTimer {
+    /// The plugin's name, perhaps with a [database](crate::database).
+    pub plugin: String,
+    /// Its [`name`], or the command of a schedule.
+    pub name: String,
+    /// The date on which it is due.
+    pub due: TimeNs,
+    /// `None` for a timer or a job.
+    pub schedule: Option<PendingSchedule>,
+}
+
+/// When a schedule runs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PendingSchedule {
+    /// Its rule, for people.
+    pub rule: String,
+    /// The due time in its zone.
+    pub local: String,
+}
+
+impl PendingTimer {
+    /// `timer`, `job` or `schedule`.
+    pub fn kind(&self) -> &'static str {
+        match self.schedule {
+            Some(_) => "schedule",
+            None if self.name.starts_with(JOB_PREFIX) => "job",
+            None => "timer",
+        }
+    }
+}
+
+/// Some pending timers, in the order in which they fire.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PendingTimerPage {
+    /// The timers. Among many timers of other plugins, a page can be empty without being the last.
+    pub timers: Vec<PendingTimer>,
     /// Where the next page begins; `None` on the last one.
     pub next: Option<ByteBuf>,
 }
@@ -91,16 +139,26 @@ impl TimerChange {
 }
 
 impl FailedTimer {
-    /// Its name for people: `job:NAME:KEY` for a job, else as [`show_id`].
+    /// Its [`name`] for people.
     pub fn name(&self) -> String {
-        job_name(&self.id).unwrap_or_else(|| show_id(&self.id))
+        name(&self.id)
     }
 }
 
+/// A timer's name for people: `job:NAME:KEY` for a job, else as [`show_id`].
+pub fn name(id: &[u8]) -> String {
+    job_name(id).unwrap_or_else(|| show_id(id))
+}
+
 /// An id as a word that needs no quotes in a shell: special bytes are percent-encoded, and the empty id is `%`.
+/// A run of a schedule is `schedule:COMMAND@SECONDS`.
 pub fn show_id(id: &[u8]) -> String {
     let text = escaped(id);
-    if text.is_empty() {
+    if let Some(name) = run_name(id) {
+        name
+    } else if named_run(&text).is_some() {
+        text.replacen(':', "%3A", 1)
+    } else if text.is_empty() {
         "%".into()
     } else if let Some(rest) = text.strip_prefix('-') {
         format!("%2D{rest}")
@@ -115,6 +173,9 @@ pub fn show_id(id: &[u8]) -> String {
 pub fn parse_id(text: &str) -> Option<Vec<u8>> {
     if text == "%" {
         return Some(Vec::new());
+    }
+    if let Some(id) = named_run(text) {
+        return Some(id);
     }
     let mut bytes = text.bytes();
     let mut id = Vec::new();
@@ -138,6 +199,30 @@ fn escaped(bytes: &[u8]) -> String {
         }
     }
     text
+}
+
+/// The id of the timer that runs a command's schedule. `due` is seconds since the Unix epoch.
+pub fn run_id(command: &str, due: i64) -> Vec<u8> {
+    [RUN_TAG, command.as_bytes(), &[0], &due.to_be_bytes()].concat()
+}
+
+/// The reverse of [`run_id`].
+pub fn parse_run(id: &[u8]) -> Option<(&str, i64)> {
+    let (command, due) = id.strip_prefix(RUN_TAG)?.split_last_chunk()?;
+    let command = str::from_utf8(command.strip_suffix(&[0])?).ok()?;
+    Some((command, i64::from_be_bytes(*due)))
+}
+
+fn run_name(id: &[u8]) -> Option<String> {
+    let (command, due) = parse_run(id)?;
+    let command = escaped(command.as_bytes());
+    Some(format!("{SCHEDULE_PREFIX}{command}@{due}"))
+}
+
+/// The reverse of [`run_name`].
+fn named_run(name: &str) -> Option<Vec<u8>> {
+    let (command, due) = name.strip_prefix(SCHEDULE_PREFIX)?.rsplit_once('@')?;
+    Some(run_id(command, due.parse().ok()?))
 }
 
 fn job_name(id: &[u8]) -> Option<String> {

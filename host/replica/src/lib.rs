@@ -52,6 +52,7 @@ mod open;
 mod outbox;
 mod pace;
 mod peers;
+mod plugin_logs;
 mod prepare;
 mod proposer;
 mod raft;

@@ -23,6 +23,7 @@ use hostd_protocol::{
     CertificateWarning, ClockComparison, Command, EngineIdentity, EnrollRequest, Enrolled, Failure,
     FailureCode, MemberChange, NodeId, NodeStatus, Outcome, TimeNs,
     outbox::{RequestId, Selection},
+    plugin_logs::{Line, LogsQuery},
 };
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
@@ -246,6 +247,39 @@ pub enum PeerRequest {
     },
     /// Any node: how far is your backup? Sent from cluster version 13 on.
     Backup,
+    /// Any node: what has this plugin logged? Sent from cluster version 13 on.
+    PluginLogs(Box<LogsQuestion>),
+}
+
+/// Selects lines of a plugin on one node.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LogsQuestion {
+    pub(crate) query: LogsQuery,
+    /// Log index of the first entry.
+    pub(crate) writes_from: u64,
+    /// A process of the node, and the number of its first line. Another process reports all.
+    pub(crate) reads_from: Option<(u64, u64)>,
+}
+
+/// The answer to a [`LogsQuestion`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LogsReport {
+    /// As [`Hello::boot`].
+    pub(crate) boot: u64,
+    /// The date on which the process started, unless it is the member's first.
+    pub(crate) restarted: Option<TimeNs>,
+    pub(crate) writes: LogsPart,
+    pub(crate) reads: LogsPart,
+}
+
+/// Selected lines of a [`hostd_machine::Ring`], with their positions.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct LogsPart {
+    pub(crate) lines: Vec<(u64, Line)>,
+    /// The positions of which the node has all lines.
+    pub(crate) complete: std::ops::Range<u64>,
+    /// Lines up to this date may be missing.
+    pub(crate) lost_until: TimeNs,
 }
 
 /// A node's backup, for the other members.
@@ -369,6 +403,8 @@ pub enum PeerResponse {
     RowsRead(u64),
     /// To `Backup`; `None` from a node that has none.
     Backup(Option<Box<BackupReport>>),
+    /// To `PluginLogs`.
+    PluginLogs(Box<LogsReport>),
 }
 
 /// The results of commands, in their order.

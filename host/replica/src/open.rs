@@ -134,6 +134,12 @@ impl Replica {
                 Arc::clone(&entropy),
             )
         });
+        let clock = ClusterClock::new(clock, uptime.clone());
+        let plugin_logs = Arc::new(hostd_machine::PluginLogs::new(config.id, {
+            let clock = Arc::clone(&clock);
+            move || clock.now().unwrap_or(0)
+        }));
+        machine.keep_logs(Arc::clone(&plugin_logs));
         let views = machine.views();
         let replay_source = machine.replay_source();
         let verification = Verification::new(machine.verifier());
@@ -189,7 +195,6 @@ impl Replica {
         }
         let boot = random();
         let joined = log.knows(Fact::Joined);
-        let clock = ClusterClock::new(clock, uptime);
         let proposer = Proposer::new(
             raft.clone(),
             Stamp {
@@ -207,6 +212,9 @@ impl Replica {
             views,
             hub,
             changed_keys,
+            plugin_logs,
+            boot,
+            restarted: joined.then(tokio::time::Instant::now),
             progress,
             proposer,
             clock,

@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 use crate::support::story_with;
 
 /// The fixture `caller` as the plugin `relay-b`, which `relay-x` may call.
-const INNER: [(&str, &str); 2] = [("relay-b.", "relay-z."), ("relay-x", "relay-b")];
+pub(crate) const INNER: [(&str, &str); 2] = [("relay-b.", "relay-z."), ("relay-x", "relay-b")];
 /// A version of `relay-x` whose calls of `relay-b.run` are refused.
 const UNDECLARED: [(&str, &str); 1] = [("relay-b.run", "relay-b.fly")];
 
 /// The file of the fixture `caller`, with texts exchanged for others of the same length.
-fn relay(cluster: &Cluster, exchanges: &[(&str, &str)]) -> Result<String> {
+pub(crate) fn relay(cluster: &Cluster, exchanges: &[(&str, &str)]) -> Result<String> {
     let mut bytes = std::fs::read(Artifacts::locate()?.plugin("caller")?)?;
     let mut name = "relay".to_owned();
     for (old, new) in exchanges {

@@ -45,6 +45,7 @@ const FILES: &[(&str, &str)] = files![
     "metrics.js",
     "monitor.js",
     "outbox.js",
+    "output.js",
     "overview.js",
     "panel.js",
     "places.js",

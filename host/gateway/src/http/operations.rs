@@ -1,4 +1,4 @@
-//! What operators look at and repair: rows of tables, their history, the log, the backup, failed timers and the outbox.
+//! What operators look at and repair: rows of tables, their history, the log, the backup, plugins' logs, timers and the outbox.
 //! Each answer has the JSON that `hostctl -o json` prints.
 
 mod backup;
@@ -6,6 +6,7 @@ mod data;
 mod outbox;
 mod parameters;
 mod past;
+mod plugin_logs;
 mod rows;
 mod timers;
 
@@ -21,6 +22,7 @@ pub(super) fn routes<S: Service>() -> impl Iterator<Item = Route<S>> {
         data::routes(),
         outbox::routes(),
         past::routes(),
+        plugin_logs::routes(),
         policy::routes(),
         rows::routes(),
         schemas::routes(),

@@ -1,12 +1,28 @@
-//! Requests about failed timers.
+//! Requests about pending and failed timers.
 
 use hostd_protocol::timers::TIMERS_MAX;
 use hostd_protocol::{CallError, Command, FailureCode, Response, TimerChange};
 use tokio::time::Instant;
 
+use super::query::off_thread;
 use super::{Service, TIMEOUT, failure, unreadable};
 
 impl Service {
+    pub(super) async fn pending_timers(
+        &self,
+        plugin: Option<String>,
+        from: Vec<u8>,
+        count: u32,
+    ) -> Result<Response, CallError> {
+        let view = self.current_view().await?;
+        off_thread(move || {
+            let page = view.pending_timers(plugin.as_deref(), &from, count as usize);
+            let page = page.map_err(|fault| unreadable(fault, "the timers cannot be read"))?;
+            Ok(Response::PendingTimers(page?))
+        })
+        .await
+    }
+
     pub(super) async fn failed_timers(
         &self,
         plugin: Option<&str>,

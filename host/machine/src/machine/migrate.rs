@@ -5,12 +5,13 @@
 
 use std::sync::Arc;
 
-use hostd_protocol::{Access, FailedMigration, Outcome, Rejection, Reply, hex};
+use hostd_protocol::{Access, FailedMigration, Outcome, Rejection, RejectionCode, Reply, hex};
 
 use super::Machine;
 use super::call::{Code, Origin};
 use super::commit::Ran;
 use super::convert::{Converter, Halt, Pair};
+use super::logs::Cause;
 use crate::catalogue::{Installed, Record};
 use crate::migrations::{Accounting, Migration, Moving, Others, Phase, row_key};
 use crate::moment::Moment;
@@ -251,6 +252,7 @@ impl Machine {
         let code = Code {
             databases: moving.row.databases(&installed.databases).into(),
             origin: Origin {
+                cause: Cause::Migration,
                 step: 0,
                 database: moving.row.others.database as u32,
                 principal: "",
@@ -335,6 +337,13 @@ impl Machine {
                 "a migration failed"
             );
         }
+        let code = RejectionCode::Rejected("migration_failed".into());
+        let failure = Rejection::new(
+            code,
+            format!("version {version} does not take over: {reason}"),
+        );
+        let whose = (&installed.name, Cause::Migration, "");
+        self.log_run(moment, whose, Vec::new(), Some(&failure));
         self.discard_migrated(moment, &installed, &moving)?;
         let mut record = installed.record.clone();
         record.failed = Some(FailedMigration {

@@ -12,6 +12,7 @@ use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply};
 
 use super::call::Origin;
 use super::commit::overlay_is_full;
+use super::logs::Cause;
 use super::{Called, Machine};
 use crate::Fault;
 use crate::cluster_version::VERSION_BAD_STATUS;
@@ -172,6 +173,7 @@ impl Machine {
             return Ok(Err(Rejection::new(RejectionCode::Migrating, message)));
         }
         let origin = Origin {
+            cause: Cause::Response(&request.handler),
             step: 0,
             database: request.database,
             principal: "",

@@ -18,6 +18,7 @@ use super::errors::out_of_fuel;
 use super::host::{CallFunction, Meter, Nest, Published, Scope, Task};
 use super::instance::Finished;
 use super::instances::{Blueprint, Instances};
+use super::output::{end_run, is_failure};
 use super::target::Named;
 use super::{ReplyBudget, UsageMetrics};
 use crate::databases::{Database, Selection};
@@ -219,6 +220,13 @@ fn run(
     caller.layers = layers;
     caller.nesting = finished.nesting;
     caller.time.note(finished.time_use);
+    let rejection = outcome.as_ref().ok().and_then(|it| it.as_ref().err());
+    let whose = (callee.name, command.as_str(), callee.identity.as_str());
+    end_run(
+        &mut finished.messages,
+        whose,
+        rejection.filter(|it| is_failure(it)),
+    );
     scope.output.adopt(finished.messages);
     scope.callees_fuel += finished.fuel;
 

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use hostd_protocol::text::one_line;
+use hostd_protocol::{Rejection, RejectionCode, plugin_logs};
 use wasmtime::component::{ComponentType, Lift};
 
 use super::unsupported::instead;
@@ -25,7 +26,7 @@ const BYTES_MAX: usize = 64 << 10;
 #[component(enum)]
 #[repr(u8)]
 #[expect(dead_code, reason = "lifting makes them from their numbers")]
-pub(super) enum Level {
+pub(crate) enum Level {
     #[component(name = "error")]
     Error,
     #[component(name = "warn")]
@@ -38,30 +39,121 @@ pub(super) enum Level {
     Trace,
 }
 
+impl From<Level> for plugin_logs::Level {
+    fn from(level: Level) -> Self {
+        [
+            Self::Error,
+            Self::Warn,
+            Self::Info,
+            Self::Debug,
+            Self::Trace,
+        ][level as usize]
+    }
+}
+
 /// What happens with the messages of a command.
-#[derive(Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Messages {
-    /// They are logged at once.
+    /// They are logged at once, and kept.
     #[default]
     Logged,
     /// They are not logged, because the command has run before and the log has them.
     Dropped,
-    /// They are kept until it is certain that the command does not run again.
-    Collected(Vec<Message>),
+    /// They are only kept, until it is certain that the command does not run again.
+    Collected,
 }
 
-/// A message as it is logged.
+/// A message of a plugin, or about it.
 #[derive(Debug)]
 pub(crate) struct Message {
     /// Outside of a command nobody knows the plugin's name yet.
-    plugin: Option<Arc<str>>,
-    level: Level,
-    text: String,
+    pub(crate) plugin: Option<Arc<str>>,
+    /// `None` until [`end_run`].
+    pub(crate) run: Option<Arc<Run>>,
+    pub(crate) kind: MessageKind,
+    pub(crate) level: Level,
+    pub(crate) text: String,
+}
+
+/// Only output within the limits goes to the node's log.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum MessageKind {
+    Output,
+    /// The last line of a command that wrote too many, if it is an error: it may say why the command crashed.
+    OverLimit,
+    /// So many lines were over the limits.
+    Omitted(u32),
+    Failure(RejectionCode),
+}
+
+/// One call into a plugin.
+#[derive(Debug)]
+pub(crate) struct Run {
+    pub(crate) command: String,
+    pub(crate) caller: String,
+}
+
+/// Whether a command has crashed or met a limit. Other rejections are ordinary answers.
+pub(crate) fn is_failure(rejection: &Rejection) -> bool {
+    use RejectionCode::{FuelExhausted, MemoryExceeded, NoSpace, ReadOnly, TooLarge, Trapped};
+    matches!(
+        rejection.code,
+        Trapped | FuelExhausted | MemoryExceeded | TooLarge | NoSpace | ReadOnly
+    )
+}
+
+/// Adds a run's failure to its messages, and says whose they are. Those of its callees have their own runs.
+pub(crate) fn end_run(
+    messages: &mut Vec<Message>,
+    (plugin, command, caller): (&Arc<str>, &str, &str),
+    failure: Option<&Rejection>,
+) {
+    messages.extend(failure.map(|failure| Message {
+        kind: MessageKind::Failure(failure.code.clone()),
+        ..Message::new(Some(plugin), Level::Error, &failure.message, false)
+    }));
+    let mut run = None;
+    for message in messages.iter_mut().filter(|one| one.run.is_none()) {
+        let new = || {
+            Arc::new(Run {
+                command: command.to_owned(),
+                caller: caller.to_owned(),
+            })
+        };
+        message.run = Some(Arc::clone(run.get_or_insert_with(new)));
+    }
 }
 
 impl Message {
+    fn new(plugin: Option<&Arc<str>>, level: Level, text: &str, is_cut: bool) -> Self {
+        let is_cut = is_cut || text.len() > MESSAGE_BYTES_MAX;
+        let text = &text[..text.floor_char_boundary(MESSAGE_BYTES_MAX)];
+        Self {
+            plugin: plugin.cloned(),
+            run: None,
+            kind: MessageKind::Output,
+            level,
+            text: match instead(&text.replace('\n', " ")) {
+                Some(instead) => format!("{text}: {instead}"),
+                None if is_cut => [text, "… (cut at 4 KiB)"].concat(),
+                None => text.to_owned(),
+            },
+        }
+    }
+
+    pub(crate) fn is_output_of(&self, run: &Arc<Run>) -> bool {
+        matches!(self.kind, MessageKind::Output | MessageKind::OverLimit)
+            && self.run.as_ref().is_some_and(|own| Arc::ptr_eq(own, run))
+    }
+
+    /// Writes it to the node's log.
     pub(crate) fn log(&self) {
-        let (plugin, text) = (self.plugin.as_deref(), &self.text);
+        if self.kind != MessageKind::Output {
+            return;
+        }
+        // A plugin's message must not look like other lines of the node's log. Panics have a line break of their own.
+        let text = self.text.replace('\n', " ");
+        let (plugin, text) = (self.plugin.as_deref(), one_line(&text));
         match self.level {
             Level::Error => tracing::error!(target: "plugin", plugin, "{text}"),
             Level::Warn => tracing::warn!(target: "plugin", plugin, "{text}"),
@@ -79,11 +171,15 @@ pub(super) struct Output {
     bytes: usize,
     /// Unfinished lines of standard output and standard error: many programs write a line in pieces.
     open: [Vec<u8>; 2],
+    /// Whether these have lost their ends.
+    is_cut: [bool; 2],
     /// The first lines of standard error outside of a command.
     first_errors: Vec<String>,
     /// The command's latest line of standard error, whether or not it was logged.
     last_error: String,
     messages: Messages,
+    kept: Vec<Message>,
+    last_over_limit: Option<Message>,
 }
 
 pub(super) const STDOUT: u32 = 0;
@@ -100,16 +196,14 @@ impl Output {
     pub(super) fn for_callee(&self) -> Messages {
         match self.messages {
             Messages::Dropped => Messages::Dropped,
-            Messages::Logged | Messages::Collected(_) => Messages::Collected(Vec::new()),
+            Messages::Logged | Messages::Collected => Messages::Collected,
         }
     }
 
     /// Writes a callee's messages. They count as the command's, so that many calls cannot write more than one.
     pub(super) fn adopt(&mut self, messages: Vec<Message>) {
         for message in messages {
-            if self.admit(message.text.len()) {
-                self.emit(message);
-            }
+            self.emit(message);
         }
     }
 
@@ -127,28 +221,64 @@ impl Output {
 
     /// Writes a message, unless there were too many.
     pub(super) fn message(&mut self, plugin: Option<&Arc<str>>, level: Level, message: &str) {
-        let message = &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)];
-        if !self.admit(message.len()) {
-            return;
-        }
-        // A plugin's message must not look like other lines of the node's log. Panics have a line break of their own.
-        let message = message.replace('\n', " ");
-        let mut text = one_line(&message).into_owned();
-        if let Some(instead) = instead(&text) {
-            text = format!("{text}: {instead}");
-        }
-        self.emit(Message {
-            plugin: plugin.cloned(),
-            level,
-            text,
-        });
+        self.emit(Message::new(plugin, level, message, false));
     }
 
     fn emit(&mut self, message: Message) {
-        match &mut self.messages {
-            Messages::Logged => message.log(),
-            Messages::Dropped => {}
-            Messages::Collected(collected) => collected.push(message),
+        if self.messages == Messages::Dropped {
+            return;
+        }
+        let is_admitted = !matches!(message.kind, MessageKind::Omitted(_))
+            && self.admit(message.text.len().min(MESSAGE_BYTES_MAX));
+        if is_admitted && self.messages == Messages::Logged {
+            message.log();
+        }
+        if message.plugin.is_none() {
+            return;
+        }
+        if is_admitted {
+            self.kept.push(message);
+        } else if let Some(before) = self.last_over_limit.replace(message) {
+            self.omit(before);
+        }
+    }
+
+    /// Counts a message that is left out, for its own plugin.
+    fn omit(&mut self, message: Message) {
+        let count = match message.kind {
+            MessageKind::Omitted(count) => count,
+            _ => 1,
+        };
+        for kept in self.kept.iter_mut().rev() {
+            if let MessageKind::Omitted(sum) = &mut kept.kind
+                && kept.plugin == message.plugin
+            {
+                *sum += count;
+                return;
+            }
+        }
+        self.kept.push(Message {
+            kind: MessageKind::Omitted(count),
+            level: Level::Warn,
+            text: format!(
+                "a command can log {LINES_MAX} lines and {} KiB",
+                BYTES_MAX >> 10
+            ),
+            ..message
+        });
+    }
+
+    #[cold]
+    fn end_over_limit(&mut self) {
+        match self.last_over_limit.take() {
+            Some(mut last) if matches!(last.level, Level::Error) => {
+                if last.kind == MessageKind::Output {
+                    last.kind = MessageKind::OverLimit;
+                }
+                self.kept.push(last);
+            }
+            Some(last) => self.omit(last),
+            None => {}
         }
     }
 
@@ -160,6 +290,7 @@ impl Output {
             };
             let room = MESSAGE_BYTES_MAX.saturating_sub(open.len());
             open.extend(&piece[..piece.len().min(room)]);
+            self.is_cut[stream as usize] |= piece.trim_ascii_end().len() > room;
             if piece.ends_with(b"\n") {
                 self.end_line(plugin, stream);
             }
@@ -169,6 +300,7 @@ impl Output {
 
     fn end_line(&mut self, plugin: Option<&Arc<str>>, stream: u32) {
         let line = std::mem::take(&mut self.open[stream as usize]);
+        let is_cut = std::mem::take(&mut self.is_cut[stream as usize]);
         let level = if stream == STDERR {
             Level::Warn
         } else {
@@ -178,7 +310,7 @@ impl Output {
         if line.trim().is_empty() {
             return;
         }
-        self.message(plugin, level, line.trim_end());
+        self.emit(Message::new(plugin, level, line.trim_end(), is_cut));
         if stream == STDERR {
             let line = one_line(line.trim());
             line[..line.floor_char_boundary(ERROR_BYTES_MAX)].clone_into(&mut self.last_error);
@@ -196,10 +328,10 @@ impl Output {
             }
         }
         (self.lines, self.bytes) = (0, 0);
-        match std::mem::take(&mut self.messages) {
-            Messages::Collected(messages) => messages,
-            Messages::Logged | Messages::Dropped => Vec::new(),
+        if self.last_over_limit.is_some() {
+            self.end_over_limit();
         }
+        std::mem::take(&mut self.kept)
     }
 
     /// Counts one message. Whether it may be written.

@@ -30,6 +30,7 @@ impl View {
             cluster: self.cluster.clone(),
             runs: self.runs.clone(),
             queries: AtomicU64::new(0),
+            logs: None,
             ..*self
         }
     }

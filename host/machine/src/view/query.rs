@@ -14,7 +14,7 @@ use crate::databases::Selection;
 use crate::policy::{self, Action};
 use crate::sandbox::{
     CommandTime, Generator, Instances, Message, Messages, Nesting, Published, QueryInstances,
-    ReplyBudget, Task, TimeUse,
+    ReplyBudget, Task, TimeUse, end_run, is_failure,
 };
 use crate::store::ReadSet;
 
@@ -115,10 +115,17 @@ impl Ran {
 
     /// The outcome and the fuel of the run that gives the answer. Logs its messages, unless the query runs again because this
     /// budget was too short.
-    fn ended(self, budget: Budget) -> (Outcome, u64) {
+    fn ended(self, view: &View, budget: Budget) -> (Outcome, u64) {
         let is_exhausted = matches!(&self.outcome, Err(rejection) if rejection.code == RejectionCode::FuelExhausted);
-        if budget == Budget::Full || !is_exhausted {
+        if !self.messages.is_empty() && (budget == Budget::Full || !is_exhausted) {
             self.messages.iter().for_each(Message::log);
+            if let Some(logs) = &view.logs {
+                logs.add(
+                    &view.catalogue,
+                    logs.of_read(view.time, &view.dates),
+                    self.messages,
+                );
+            }
         }
         (self.outcome, self.fuel)
     }
@@ -161,7 +168,7 @@ impl View {
             Err(rejection) => return Ok(Err(rejection)),
         };
         let ran = self.run_query(located, query, &self.next_run(budget))?;
-        Ok(ran.ended(budget).0)
+        Ok(ran.ended(self, budget).0)
     }
 
     /// Runs a read command at the view's time if the access rules allow it, for a live query. Returns its outcome, its
@@ -185,7 +192,7 @@ impl View {
             has_read_clock: ran.time_use.has_read_clock,
             deadline: ran.time_use.deadline,
         };
-        let (outcome, fuel) = ran.ended(budget);
+        let (outcome, fuel) = ran.ended(self, budget);
         Ok((outcome, fuel, dependencies))
     }
 
@@ -228,11 +235,11 @@ impl View {
         };
         let first = run(now, latest)?;
         if !first.time_use.is_exact || latest <= now {
-            return Ok(Some(first.ended(budget)));
+            return Ok(Some(first.ended(self, budget)));
         }
         let last = run(latest, latest)?;
         Ok((first.outcome == last.outcome).then(|| {
-            let (outcome, fuel) = first.ended(budget);
+            let (outcome, fuel) = first.ended(self, budget);
             (outcome, fuel + last.fuel)
         }))
     }
@@ -337,18 +344,29 @@ impl View {
                 bytes_max: limits.reply_bytes_max as usize,
                 grows: false,
             },
-            messages: Messages::Collected(Vec::new()),
+            messages: Messages::Collected,
             published: Published::default(),
             nesting: instances.map(|instances| self.nesting(instances) as _),
         };
         let command = &target.description().name;
-        let finished = instance.call(task, command, query.arguments, &target.key_patterns);
+        let mut finished = instance.call(task, command, query.arguments, &target.key_patterns);
         target.installed.usage_metrics.add(&finished);
         if !instance.poisoned && !self.recycle {
             blueprint.pool.put(instance, self.checkpoint);
         }
+        let outcome = finished.outcome?;
+        let failure = outcome.as_ref().err().filter(|rejection| {
+            // The node puts a reply that exceeds a limit together in steps.
+            let is_scanned =
+                rejection.code != RejectionCode::Trapped && target.spec.declared().scan.is_some();
+            is_failure(rejection) && !is_scanned
+        });
+        if failure.is_some() || !finished.messages.is_empty() {
+            let whose = (&target.installed.name, command.as_str(), query.principal);
+            end_run(&mut finished.messages, whose, failure);
+        }
         Ok(Ran {
-            outcome: finished.outcome?,
+            outcome,
             fuel: finished.fuel,
             time_use: finished.time_use,
             asked_caller: finished.asked_caller,

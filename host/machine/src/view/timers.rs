@@ -1,17 +1,79 @@
-//! Lists and counts failed timers.
+//! Lists pending timers, and lists and counts failed ones.
 
 use std::collections::BTreeMap;
 
-use hostd_protocol::timers::TIMERS_MAX;
+use hostd_protocol::timers::{PendingSchedule, PendingTimer, PendingTimerPage, TIMERS_MAX, name};
 use hostd_protocol::{FailedTimer, FailedTimerPage, Rejection, database};
 
 use super::View;
-use crate::{Fault, failed_timers};
+use crate::store::{Span, Table};
+use crate::{Fault, failed_timers, schedules, timers};
 
 /// Bytes of ids after which a page ends.
 const PAGE_ID_BYTES: usize = 1 << 20;
 
+/// Timers, of any plugin, after which a page ends.
+const PAGE_SCANNED: usize = 100_000;
+
 impl View {
+    /// At most `count` pending timers of a plugin, of one of its databases, or of all installed plugins. `from` is empty, or
+    /// [`PendingTimerPage::next`] of the page before.
+    ///
+    /// # Errors
+    /// When the state cannot be read.
+    pub fn pending_timers(
+        &self,
+        plugin: Option<&str>,
+        from: &[u8],
+        count: usize,
+    ) -> Result<Result<PendingTimerPage, Rejection>, Fault> {
+        let names = match self.names_by_number(plugin) {
+            Ok(names) => names,
+            Err(rejection) => return Ok(Err(rejection)),
+        };
+        // A scan from the table's start would pass every timer that has fired since the last checkpoint.
+        let first = self.next_timer.unwrap_or(u64::MAX).to_be_bytes();
+        let start = Table::TimerByTime.key(&[from.max(&first[..])]);
+        let (_, end) = Table::TimerByTime.bounds();
+        let (mut page, mut id_bytes) = (PendingTimerPage::default(), 0);
+        for (scanned, row) in self.layers.rows(Span::new(&start, &end))?.enumerate() {
+            let (key, _) = row?;
+            let timer = timers::decode(&key)?;
+            let plugin = names.get(&timer.plugin);
+            let is_full =
+                page.timers.len() == count.clamp(1, TIMERS_MAX) || id_bytes >= PAGE_ID_BYTES;
+            if scanned == PAGE_SCANNED || (is_full && plugin.is_some()) {
+                page.next = Some(key[1..].to_vec().into());
+                break;
+            }
+            if let Some(plugin) = plugin {
+                id_bytes += timer.id.len();
+                page.timers.push(self.pending(plugin, &timer)?);
+            }
+        }
+        Ok(Ok(page))
+    }
+
+    fn pending(&self, plugin: &str, timer: &timers::Timer) -> Result<PendingTimer, Fault> {
+        let mut pending = PendingTimer {
+            plugin: plugin.to_owned(),
+            name: name(&timer.id),
+            due: self.date(timer.due),
+            schedule: None,
+        };
+        if let Some(schema) = self.catalogue.schema(database::split(plugin).0)
+            && let Some(run) = schedules::describe(&self.layers, schema, &timer.id)?
+        {
+            pending.name = run.command;
+            pending.due = run.due.unsigned_abs().saturating_mul(1_000_000_000);
+            pending.schedule = Some(PendingSchedule {
+                rule: run.rule,
+                local: run.local,
+            });
+        }
+        Ok(pending)
+    }
+
     /// The number of failed timers of each installed plugin. It reads no rows.
     pub fn failed_timer_counts(&self) -> BTreeMap<String, u64> {
         let counts = self.catalogue.installed().map(|installed| {
@@ -47,7 +109,10 @@ impl View {
         let (first, first_id) = from.split_first_chunk().unwrap_or((&[0; 4], &[]));
         let first = u32::from_be_bytes(*first);
         let (mut page, mut id_bytes) = (FailedTimerPage::default(), 0);
-        for (&number, name) in names.range(first..) {
+        for (&number, name) in names
+            .range(first..)
+            .filter(|it| self.failed.count(*it.0) > 0)
+        {
             let from = if number == first { first_id } else { &[] };
             for item in failed_timers::list(&self.layers, number, from)? {
                 let (id, failure) = item?;
@@ -71,7 +136,7 @@ impl View {
         Ok(Ok(page))
     }
 
-    /// The names of the databases that have failed timers, by the numbers of their timers.
+    /// The names of the databases, by the numbers of their timers.
     fn names_by_number(&self, plugin: Option<&str>) -> Result<BTreeMap<u32, String>, Rejection> {
         let plugins = match plugin {
             Some(plugin) => vec![plugin],
@@ -80,9 +145,7 @@ impl View {
         let mut names = BTreeMap::new();
         for plugin in plugins {
             for (index, number) in self.catalogue.timer_numbers(plugin)? {
-                if self.failed.count(number) > 0 {
-                    names.insert(number, database::name(database::split(plugin).0, index));
-                }
+                names.insert(number, database::name(database::split(plugin).0, index));
             }
         }
         Ok(names)

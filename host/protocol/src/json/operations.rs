@@ -1,4 +1,4 @@
-//! What operators list, as JSON: the log, failed timers and the outbox. The caller's `format` writes the dates.
+//! What operators list, as JSON: the log, plugins' logs, timers and the outbox. The caller's `format` writes the dates.
 
 use std::fmt::Display;
 use std::time::{Duration, SystemTime};
@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use super::{of_bytes, of_reply};
 use crate::history::Tree;
 use crate::outbox::{Endpoint, EndpointOptions, EndpointStatus, Header, Pause, RequestInfo};
-use crate::timers::show_id;
+use crate::plugin_logs::{Line, Place};
+use crate::timers::{PendingTimer, show_id};
 use crate::{FailedTimer, LogLine, Logged, Outcome, TimeNs};
 
 pub(super) fn date<D: Display>(time: TimeNs, format: fn(SystemTime) -> D) -> String {
@@ -97,6 +98,37 @@ pub fn of_failed_timer<D: Display>(timer: &FailedTimer, format: fn(SystemTime) -
         "version": timer.version,
         "code": timer.code,
         "message": timer.message,
+    })
+}
+
+/// A timer, a job or a schedule that is pending.
+pub fn of_pending_timer<D: Display>(timer: &PendingTimer, format: fn(SystemTime) -> D) -> Value {
+    json!({
+        "plugin": timer.plugin,
+        "kind": timer.kind(),
+        "timer": timer.name,
+        "due": date(timer.due, format),
+        "rule": timer.schedule.as_ref().map(|schedule| &schedule.rule),
+        "local": timer.schedule.as_ref().map(|schedule| &schedule.local),
+    })
+}
+
+/// A line of a plugin's log.
+pub fn of_plugin_line<D: Display>(line: &Line, format: fn(SystemTime) -> D) -> Value {
+    let (revision, node) = match line.place {
+        Place::Write(revision) => (Some(revision.to_string()), None),
+        Place::Read(node) => (None, Some(node)),
+    };
+    json!({
+        "time": date(line.time, format),
+        "level": line.level.as_str(),
+        "revision": revision,
+        "node": node,
+        "command": line.command,
+        "caller": Some(&line.caller).filter(|caller| !caller.is_empty()),
+        "source": line.source,
+        "code": line.code,
+        "message": line.message,
     })
 }
 

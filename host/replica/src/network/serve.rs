@@ -56,6 +56,9 @@ impl Replica {
                 Ok(PeerResponse::Certificates(self.own_certificate_warnings()))
             }
             PeerRequest::Backup => Ok(PeerResponse::Backup(self.backup_report().map(Box::new))),
+            PeerRequest::PluginLogs(question) => Ok(PeerResponse::PluginLogs(Box::new(
+                self.logs_report(&question),
+            ))),
             PeerRequest::Issuers => {
                 let own = self.inner().hooks.issuers.get();
                 Ok(PeerResponse::Issuers(own.cloned().unwrap_or_default()))

@@ -79,6 +79,11 @@ pub(crate) struct ReplicaInner {
     pub(crate) views: Views,
     pub(crate) hub: Arc<Hub>,
     pub(crate) changed_keys: Arc<hostd_machine::ChangedKeys>,
+    pub(crate) plugin_logs: Arc<hostd_machine::PluginLogs>,
+    /// Random number of this process.
+    pub(crate) boot: u64,
+    /// When this process started, if the node was a member before.
+    pub(crate) restarted: Option<tokio::time::Instant>,
     pub(crate) progress: Progress,
     pub(crate) proposer: Proposer,
     pub(crate) clock: Arc<ClusterClock>,

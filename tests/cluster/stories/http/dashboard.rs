@@ -95,6 +95,7 @@ fn an_admin_calls_commands_follows_rows_and_repairs() {
         ensure!(browser.run("document.querySelector('main img') == null")? == true);
         find_a_mistake(cluster, browser)?;
         repair(cluster, browser)?;
+        read_logs_and_pending_timers(cluster, browser)?;
         read_the_backup(browser)?;
         visit(browser, "overview", ".chart", "Calls per second")?;
         browser.wait("document.querySelector('.chart path.line') != null")
@@ -183,6 +184,20 @@ const OUTAGE: &str = "
         return Response.json([{ ...member, lag_ms: 0, error: 'cannot upload: disk full' }]);
     }";
 
+fn read_logs_and_pending_timers(cluster: &Cluster, browser: &mut Browser) -> Result<()> {
+    let hostctl = cluster.hostctl();
+    visit(browser, "logs?plugin=hostile", "#logs td", "timer panic")?;
+    hostctl.call(&["hostile.log", "1", "300"])?;
+    visit(
+        browser,
+        "logs?plugin=hostile",
+        "#logs td",
+        "line\\u{1b}[31m",
+    )?;
+    hostctl.call(&["hostile.timer", "tomorrow", "86400000"])?;
+    visit(browser, "timers?plugin=hostile", "#pending td", "tomorrow")
+}
+
 fn read_the_backup(browser: &mut Browser) -> Result<()> {
     visit(browser, "backup", "#backup td", "restorable")?;
     browser.run(OUTAGE)?;
@@ -239,6 +254,7 @@ fn a_viewer_is_told_the_missing_rule_and_is_refused_only_once() {
             "log in as an admin",
         )?;
         visit(browser, "backup", "#backup .refused", &missing("observe"))?;
+        visit(browser, "logs", "#logs .refused", "log in as an admin")?;
         visit(browser, "timers", "#timers .refused", "log in as an admin")?;
         ensure!(browser.run("shows('main', 'policy allow')")? == false);
         visit(browser, "call/orders/pay", "h2", "orders.pay")?;

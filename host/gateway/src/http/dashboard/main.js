@@ -9,6 +9,7 @@ import { logPage } from "./log.js";
 import { loginForm, showViewer } from "./login.js";
 import { onReading, restartMonitor } from "./monitor.js";
 import { outboxPage } from "./outbox.js";
+import { outputPage } from "./output.js";
 import { overviewPage } from "./overview.js";
 import { notice } from "./panel.js";
 import { current } from "./route.js";
@@ -22,7 +23,7 @@ import { timersPage } from "./timers.js";
  */
 
 /** @type {Record<string, Page>} */
-const PAGES = { overview: overviewPage, call: commandsPage, data: dataPage, log: logPage, timers: timersPage, outbox: outboxPage, backup: backupPage, source: sourcePage };
+const PAGES = { overview: overviewPage, call: commandsPage, data: dataPage, log: logPage, logs: outputPage, timers: timersPage, outbox: outboxPage, backup: backupPage, source: sourcePage };
 
 let shown = new AbortController();
 

@@ -14,7 +14,7 @@ const sessions = new WeakMap();
 
 /** @type {(plugins: string[], signal: AbortSignal, show: (plugin: string, sizes: Sizes) => void) => void} */
 export function followSizes(plugins, signal, show) {
-  const known = sessions.get(session) ?? { plugins: new Map() };
+  const known = sessions.get(session) ?? { plugins: new Map(), isRefused: false };
   sessions.set(session, known);
   known.plugins.forEach((sizes, plugin) => show(plugin, sizes));
   poll(EVERY_MS, signal, async () => {

@@ -1,13 +1,17 @@
-// The page with timers and jobs whose handlers have failed.
+// The page with timers, jobs and schedules: those that have failed, and those that are pending.
 
-import { get, path, post } from "./api.js";
-import { button, code, empty, heading, make, pill, quiet, table } from "./dom.js";
+import { get, path, pluginNames, post, query } from "./api.js";
+import { button, code, empty, heading, make, pill, quiet, select, table } from "./dom.js";
 import { count, counted, date } from "./format.js";
 import { total } from "./metrics.js";
 import { Panel } from "./panel.js";
 import { Repair } from "./repair.js";
+import { go, link } from "./route.js";
+import { poll } from "./tasks.js";
 
 const LISTED_MAX = 200;
+const PAGE_TIMERS = 50;
+const PENDING_MS = 5000;
 
 const CONSEQUENCES = {
   Retry: "The handler runs again. If it fails again, the timer returns to this list.",
@@ -29,8 +33,26 @@ function ofPlugin(plugin, timers, repair) {
     table(["Timer", "Due", "Failed", "Attempts|number", "Version", "Error|wide", ""], rows));
 }
 
+/** @type {(parameters: URLSearchParams, signal: AbortSignal) => Promise<HTMLElement>} */
+async function pendingTimers(parameters, signal) {
+  const [plugin, from] = ["plugin", "from"].map((name) => parameters.get(name) ?? "");
+  const cells = (timer) => [date(timer.due), timer.plugin, pill(timer.kind), code(timer.timer), timer.rule && code(timer.rule), timer.local];
+  const panel = new Panel(() => get(`/v1/timers/pending${query({ plugin, from, limit: PAGE_TIMERS })}`), ({ timers, next }) => make("div", {},
+    timers.length === 0 ? empty("No timer is pending.") : table(["Due", "Plugin", "Kind", "Timer|wide", "Rule", "Due in its zone"], timers.map(cells)),
+    make("div.line.pager", {},
+      from && make("a.button", { href: link(["timers"], { plugin }) }, "First"),
+      next && make("a.button", { href: link(["timers"], { plugin, from: next }) }, "Next"))));
+  const [names] = await Promise.all([pluginNames(), panel.refresh()]);
+  // To find one plugin's timers, the node may pass millions of others.
+  if (!plugin) poll(PENDING_MS, signal, () => panel.update());
+  const choice = select([["", "all plugins"], ...names.map((name) => [name, name])], plugin,
+    { id: "plugin", "aria-label": "Plugin", onchange: () => go({ plugin: choice.value }) });
+  const tools = make("div.line.tools", {}, choice, button("Refresh", () => panel.refresh()));
+  return make("section", { id: "pending" }, heading("Pending timers", tools), panel.element);
+}
+
 /** @type {import("./main.js").Page} */
-export async function timersPage(_route, signal) {
+export async function timersPage({ parameters }, signal) {
   const repair = new Repair(CONSEQUENCES);
   const panel = new Panel(() => get(`/v1/timers?limit=${LISTED_MAX}`), (timers) => {
     if (timers.length === 0) return empty("No timer has failed.");
@@ -40,5 +62,6 @@ export async function timersPage(_route, signal) {
     return make("div.page", {}, ...sections, timers.length === LISTED_MAX && quiet(`These are the first ${LISTED_MAX}.`));
   });
   await repair.follow(panel, (metrics) => total(metrics, "plugin_failed_timers"), signal);
-  return make("section", { id: "timers" }, heading("Failed timers", button("Refresh", () => panel.refresh(), "tools")), repair.element, panel.element);
+  const failed = make("section", { id: "timers" }, heading("Failed timers", button("Refresh", () => panel.refresh(), "tools")), repair.element, panel.element);
+  return make("div.page", {}, failed, !panel.isRefused && await pendingTimers(parameters, signal));
 }

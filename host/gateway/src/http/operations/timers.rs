@@ -1,9 +1,11 @@
-//! `/v1/timers`: lists, retries and drops timers and jobs whose handlers have failed.
+//! `/v1/timers`: lists timers, jobs and schedules, and retries and drops those whose handlers have failed.
 
 use axum::Json;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
-use hostd_protocol::json::of_failed_timer;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use hostd_protocol::json::{of_failed_timer, of_pending_timer};
 use hostd_protocol::timers::{TIMERS_MAX, parse_id};
 use hostd_protocol::{
     Reply, Request as NodeRequest, Response as NodeResponse, TimerAction, TimerChange,
@@ -17,7 +19,7 @@ use super::parameters::{Parameters, name, selection};
 use crate::Service;
 use crate::http::answer;
 use crate::http::client::HttpClient;
-use crate::http::route::{Parameter, Route, array, integer, object, only, text};
+use crate::http::route::{Parameter, Route, array, integer, object, only, text, text_or_null};
 use crate::refused::Refused;
 
 #[derive(Deserialize)]
@@ -29,6 +31,12 @@ enum Selection {
 
 const QUERY: [Parameter; 2] = [
     Parameter::Text("plugin", "Only those of this plugin"),
+    Parameter::Limit,
+];
+
+const PENDING_QUERY: [Parameter; 3] = [
+    Parameter::Text("plugin", "Only those of this plugin"),
+    Parameter::Text("from", "`next` of the page before"),
     Parameter::Limit,
 ];
 
@@ -47,7 +55,23 @@ pub(super) fn routes<S: Service>() -> Vec<Route<S>> {
         ("message", text()),
     ]));
     let count = object(&[("plugin", text()), ("timers", integer())]);
+    let timer = object(&[
+        ("plugin", text()),
+        ("kind", text()),
+        ("timer", text()),
+        ("due", text()),
+        ("rule", text_or_null()),
+        ("local", text_or_null()),
+    ]);
+    let page = object(&[("timers", array(&timer)), ("next", text_or_null())]);
     vec![
+        Route::get("/v1/timers/pending", pending::<S>)
+            .named(
+                "pendingTimers",
+                "List timers, jobs and schedules by their due times",
+            )
+            .query(&PENDING_QUERY)
+            .answer("A page", &page),
         Route::get("/v1/timers", list::<S>)
             .named(
                 "failedTimers",
@@ -87,6 +111,29 @@ async fn list<S: Service>(client: HttpClient<S>, request: Request) -> Result<Res
         next = page.next;
     }
     Ok(answer::document(&timers))
+}
+
+async fn pending<S: Service>(client: HttpClient<S>, request: Request) -> Result<Response, Refused> {
+    let parameters = Parameters::of(&request, &PENDING_QUERY)?;
+    let limit = parameters.limit()?;
+    let from = URL_SAFE_NO_PAD.decode(parameters.text("from").unwrap_or_default());
+    let from = from.map_err(|_| Refused::invalid("from must be `next` of the page before"))?;
+    let (mut timers, mut next) = (Vec::new(), Some(ByteBuf::from(from)));
+    while let Some(from) = next.take_if(|_| timers.len() < limit as usize) {
+        let asked = NodeRequest::PendingTimers {
+            plugin: parameters.text("plugin"),
+            from,
+            count: limit - timers.len() as u32,
+        };
+        let NodeResponse::PendingTimers(page) = client.ask(asked).await? else {
+            return Err(Refused::misunderstood());
+        };
+        let found = page.timers.iter();
+        timers.extend(found.map(|timer| of_pending_timer(timer, format_rfc3339_seconds)));
+        next = page.next;
+    }
+    let next = next.map(|next| URL_SAFE_NO_PAD.encode(next));
+    Ok(answer::document(&json!({ "timers": timers, "next": next })))
 }
 
 async fn retry<S: Service>(client: HttpClient<S>, request: Request) -> Result<Response, Refused> {
