@@ -45,12 +45,18 @@ impl Schema {
             .iter()
             .all(|argument| argument.kind == Kind::Required)
         {
-            self.check_each(declared.iter().map(Some), arguments, dates, exact_at)
+            self.check_each(
+                command,
+                declared.iter().map(Some),
+                arguments,
+                dates,
+                exact_at,
+            )
         } else {
             let places = description
                 .indexes(arguments)
                 .map(|index| declared.get(index?));
-            self.check_each(places, arguments, dates, exact_at)
+            self.check_each(command, places, arguments, dates, exact_at)
         };
         checked.map_err(|invalid| {
             let message = format!("{invalid}; usage: {}", description.usage());
@@ -60,6 +66,7 @@ impl Schema {
 
     fn check_each<'a>(
         &'a self,
+        command: &Command,
         places: impl Iterator<Item = Option<&'a Argument>>,
         arguments: &[ByteBuf],
         dates: Dates,
@@ -68,6 +75,8 @@ impl Schema {
         // All arguments share one limit on steps.
         let mut codec = Codec::new(self, dates);
         codec.exact_at = exact_at;
+        // The sender of a webhook has many more fields than a handler needs, and adds new ones at any time.
+        codec.skips_unknown = command.signature().is_some();
         let mut rewritten = None;
         for (position, (place, bytes)) in places.zip(arguments).enumerate() {
             let Some(argument) = place.filter(|argument| !argument.unchecked) else {

@@ -126,7 +126,8 @@ impl<'a> Codec<'a> {
         let known = fields
             .iter()
             .filter(|field| object.contains_key(&field.name));
-        if known.count() < object.len()
+        if !self.skips_unknown
+            && known.count() < object.len()
             && let Some(name) = object
                 .keys()
                 .find(|name| fields.iter().all(|field| field.name != **name))

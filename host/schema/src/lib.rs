@@ -32,8 +32,11 @@ mod pieces;
 mod projection;
 mod redis;
 mod reply;
+pub mod route;
 mod scalar;
+mod schedule;
 mod secrets;
+mod signature;
 mod stored_row;
 mod table;
 #[cfg(test)]
@@ -43,6 +46,7 @@ mod validate;
 mod value;
 mod warnings;
 mod watch;
+mod zone;
 
 pub use advice::Language;
 pub use arguments::ABSENT;
@@ -65,7 +69,9 @@ pub use redis::{
     BlockedCall, Blocking, CallKeys, KeyRange, Keys, Latest, Locator, Options, Queue, RedisReply,
     ReplyShape, ScanFallback, ScanItems, Source, Timeout, WaitQueue,
 };
+pub use schedule::Recurrence;
 pub use secrets::Secrets;
 pub use stored_row::{StoredRow, changed_fields};
 pub use table::{COUNTER_TAG, INDEX_TAG, JOB_TAG, ROW_TAG, SEQUENCE_TAG, table_prefix};
 pub use time::{Dates, parse_duration};
+pub use zone::{Zone, bundled_zones, bundled_zones_version, check_zones};

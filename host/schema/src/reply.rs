@@ -117,7 +117,7 @@ impl Schema {
     }
 }
 
-fn bytes_of(reply: &Reply) -> Option<&[u8]> {
+pub(crate) fn bytes_of(reply: &Reply) -> Option<&[u8]> {
     match reply {
         Reply::Text(text) => Some(text.as_bytes()),
         Reply::Bytes(bytes) => Some(bytes),
@@ -125,7 +125,7 @@ fn bytes_of(reply: &Reply) -> Option<&[u8]> {
     }
 }
 
-fn text_of(reply: &Reply) -> Option<&str> {
+pub(crate) fn text_of(reply: &Reply) -> Option<&str> {
     str::from_utf8(bytes_of(reply)?).ok()
 }
 

@@ -59,8 +59,10 @@ impl Schema {
         for command in &self.commands {
             validator
                 .command(command)
+                .and_then(|()| command.validate_schedule())
                 .map_err(at("command", &command.name))?;
         }
+        self.validate_routes()?;
         for table in &self.tables {
             validator.table(table).map_err(at("table", &table.name))?;
         }

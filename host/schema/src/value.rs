@@ -36,6 +36,8 @@ pub(crate) struct Codec<'a> {
     pub(crate) dates: Dates,
     /// As in [`Schema::check_arguments_at`].
     pub(crate) exact_at: Option<u64>,
+    /// Whether JSON may have fields that its record lacks.
+    pub(crate) skips_unknown: bool,
     pub(crate) steps_left: usize,
     /// How many bytes of JSON may still go into absent fields. Then they are left out, which means the same.
     pub(crate) absent_bytes_left: usize,
@@ -49,6 +51,7 @@ impl<'a> Codec<'a> {
             schema,
             dates,
             exact_at: None,
+            skips_unknown: false,
             steps_left: STEPS_MAX,
             absent_bytes_left: 0,
             has_json_numbers: false,

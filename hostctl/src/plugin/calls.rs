@@ -1,8 +1,8 @@
-//! What a plugin has to do with others and with the outbox: what it calls, who calls it, and its handlers of responses.
+//! What a plugin has to do with others: what it calls, who calls it, its handlers of responses, its routes and its schedules.
 
 use hostd_client::Client;
 use hostd_protocol::{CallError, Consistency, PluginInfo};
-use hostd_schema::Schema;
+use hostd_schema::{Missed, Route, Schedule, Schema};
 use serde_json::{Value, json};
 
 use crate::schemas;
@@ -35,6 +35,9 @@ pub(super) struct Relations {
     /// Each plugin with the commands that it calls.
     called_by: Vec<(String, Vec<String>)>,
     handlers: Vec<String>,
+    /// Each after its command, and with its whole path.
+    routes: Vec<(String, Route)>,
+    schedules: Vec<(String, Schedule)>,
 }
 
 impl Relations {
@@ -46,6 +49,15 @@ impl Relations {
                 relations.calls.clone_from(&schema.calls);
                 let handlers = schema.handlers.iter();
                 relations.handlers = handlers.map(|handler| handler.name.clone()).collect();
+                for command in &schema.commands {
+                    if let Some(mut route) = command.route.clone() {
+                        route.path = format!("/app/{plugin}{}", route.path);
+                        relations.routes.push((command.name.clone(), route));
+                    }
+                    if let Some(schedule) = command.schedule.clone() {
+                        relations.schedules.push((command.name.clone(), schedule));
+                    }
+                }
                 continue;
             }
             let commands: Vec<_> = schema.calls_to(plugin).map(str::to_owned).collect();
@@ -65,7 +77,28 @@ impl Relations {
             ("called by", callers.collect::<Vec<_>>().join(", ")),
             ("handlers", self.handlers.join(" ")),
         ];
-        lines.into_iter().filter(|(_, text)| !text.is_empty())
+        let routes = self.routes.iter().map(|(command, route)| {
+            let signed = route
+                .signature
+                .as_ref()
+                .map(|it| format!(", signed with the secret file {}", it.secret));
+            (
+                "route",
+                format!("{route} -> {command}{}", signed.unwrap_or_default()),
+            )
+        });
+        let schedules = self.schedules.iter().map(|(command, schedule)| {
+            let missed = match schedule.missed {
+                Missed::All => "",
+                Missed::Latest => ", only the latest of missed runs",
+            };
+            ("schedule", format!("{schedule} -> {command}{missed}"))
+        });
+        lines
+            .into_iter()
+            .filter(|(_, text)| !text.is_empty())
+            .chain(routes)
+            .chain(schedules)
     }
 
     /// Adds the lists that are not empty to a plugin's object.
@@ -76,6 +109,11 @@ impl Relations {
             ("calls", json!(self.calls)),
             ("called_by", callers.collect()),
             ("handlers", json!(self.handlers)),
+            ("routes", self.routes.iter().map(with_command).collect()),
+            (
+                "schedules",
+                self.schedules.iter().map(with_command).collect(),
+            ),
         ];
         for (name, list) in lists {
             if list != json!([]) {
@@ -83,4 +121,10 @@ impl Relations {
             }
         }
     }
+}
+
+fn with_command((command, declared): &(String, impl serde::Serialize)) -> Value {
+    let mut json = json!(declared);
+    json["command"] = json!(command);
+    json
 }

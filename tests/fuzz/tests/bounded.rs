@@ -75,6 +75,7 @@ tests! {
     values
     schema
     http
+    route
     socket
     import
     glob

@@ -135,7 +135,7 @@ impl<S: Service> Client<'_, S> {
 }
 
 /// Adds the field to an error that begins with an argument's path in backticks, as those of the node's own checks do.
-pub(super) fn with_field(mut refused: Refused, command: Option<&Command>) -> Refused {
+pub(crate) fn with_field(mut refused: Refused, command: Option<&Command>) -> Refused {
     let quoted = refused.message.strip_prefix('`');
     if refused.code == "invalid_argument"
         && let Some((path, _)) = quoted.and_then(|rest| rest.split_once('`'))

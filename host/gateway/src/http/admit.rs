@@ -8,7 +8,8 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use hyper::body::Body as _;
 use hyper::header::{
-    CACHE_CONTROL, CONTENT_TYPE, ETAG, HeaderValue, IF_NONE_MATCH, X_CONTENT_TYPE_OPTIONS,
+    CACHE_CONTROL, CONTENT_RANGE, CONTENT_TYPE, ETAG, HeaderValue, IF_NONE_MATCH,
+    X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::{StatusCode, Version};
 use parking_lot::Mutex;
@@ -16,6 +17,7 @@ use parking_lot::Mutex;
 use super::body::CountedBody;
 use super::events::EventSource;
 use super::request::{Connection, Endless, HEADER_LIST_BYTES_MAX, RequestMemory};
+use super::sandbox::{APP, confine};
 use crate::Service;
 use crate::admission::FREE_BYTES;
 use crate::context::Shared;
@@ -35,7 +37,13 @@ pub(super) async fn admit<S: Service>(
     next: Next,
 ) -> Response {
     let source = EventSource::of(&request);
-    let response = counted(&shared, request, next).await;
+    let is_of_plugin = request.uri().path().starts_with(APP);
+    let mut response = counted(&shared, request, next).await;
+    let headers = response.headers_mut();
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    if is_of_plugin {
+        confine(headers);
+    }
     match source {
         Some(source) => source.keep_trying(response),
         None => response,
@@ -93,9 +101,8 @@ async fn counted<S: Service>(shared: &Shared<S>, mut request: Request, next: Nex
     if is_known(known.as_ref(), &response) {
         response = unchanged(response);
     }
-    let headers = response.headers_mut();
-    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    headers
+    response
+        .headers_mut()
         .entry(CACHE_CONTROL)
         .or_insert(HeaderValue::from_static("private, no-cache"));
     // An unread answer uses memory just as a request does.
@@ -139,16 +146,20 @@ fn is_known(known: Option<&HeaderValue>, response: &Response) -> bool {
     let (Ok(known), Ok(tag)) = (known.to_str(), tag.to_str()) else {
         return false;
     };
-    response.status() == StatusCode::OK
-        && known.split(',').any(|one| {
-            let one = one.trim();
-            one == "*" || one.strip_prefix("W/").unwrap_or(one) == tag
-        })
+    let tag = tag.strip_prefix("W/").unwrap_or(tag);
+    matches!(
+        response.status(),
+        StatusCode::OK | StatusCode::PARTIAL_CONTENT
+    ) && known.split(',').any(|one| {
+        let one = one.trim();
+        one == "*" || one.strip_prefix("W/").unwrap_or(one) == tag
+    })
 }
 
 fn unchanged(response: Response) -> Response {
     let (mut parts, _) = response.into_parts();
     parts.status = StatusCode::NOT_MODIFIED;
     parts.headers.remove(CONTENT_TYPE);
+    parts.headers.remove(CONTENT_RANGE);
     Response::from_parts(parts, Body::empty())
 }

@@ -28,11 +28,22 @@ pub(super) fn read(value: &impl Serialize, revision: u64) -> Response {
 /// A body with its tag. The tag is a hash, so it is the same on every node, and stays the same until the answer
 /// changes.
 pub(super) fn tagged(body: Vec<u8>) -> Response {
-    let hash = blake3::hash(&body);
-    let tag = format!("\"{}\"", hostd_protocol::hex(&hash.as_bytes()[..16]));
+    let tag = tag(&[&body]);
     let mut response = body.into_response();
     if let Ok(tag) = HeaderValue::try_from(tag) {
         response.headers_mut().insert(ETAG, tag);
     }
     response
+}
+
+/// The value of `ETag` for an answer that consists of these parts.
+pub(super) fn tag(parts: &[&[u8]]) -> String {
+    let mut hasher = blake3::Hasher::new();
+    for part in parts {
+        hasher.update(part);
+    }
+    format!(
+        "\"{}\"",
+        hostd_protocol::hex(&hasher.finalize().as_bytes()[..16])
+    )
 }

@@ -9,11 +9,12 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use hyper::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
-    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_METHOD,
-    HeaderMap, HeaderValue, ORIGIN, VARY,
+    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS,
+    ACCESS_CONTROL_REQUEST_METHOD, HeaderMap, HeaderValue, ORIGIN, VARY,
 };
 use hyper::{Method, StatusCode};
 
+use super::sandbox::APP;
 use crate::Origin;
 
 /// The request's origin, if it is one of these.
@@ -33,8 +34,11 @@ pub(super) async fn share(
         && request
             .headers()
             .contains_key(ACCESS_CONTROL_REQUEST_METHOD);
+    // The routes of plugins have headers of their own, in both directions.
+    let is_of_plugin = request.uri().path().starts_with(APP);
     let mut response = if is_preflight && origin.is_some() {
-        preflight()
+        let asked = request.headers().get(ACCESS_CONTROL_REQUEST_HEADERS);
+        preflight(asked.filter(|_| is_of_plugin))
     } else {
         next.run(request).await
     };
@@ -42,16 +46,24 @@ pub(super) async fn share(
     headers.append(VARY, HeaderValue::from_static("Origin"));
     if let Some(origin) = origin {
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-        let exposed = HeaderValue::from_static("ETag, Hostd-Revision, Retry-After, Hostd-Reach");
+        let exposed = HeaderValue::from_static(if is_of_plugin {
+            "*"
+        } else {
+            "ETag, Hostd-Revision, Retry-After, Hostd-Reach"
+        });
         headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
     }
     response
 }
 
-fn preflight() -> Response {
+fn preflight(asked: Option<&HeaderValue>) -> Response {
     let sent = "Authorization, Cache-Control, Content-Type, Idempotency-Key, If-None-Match, Last-Event-ID, X-Requested-With";
+    let sent = asked.and_then(|asked| asked.to_str().ok()).unwrap_or(sent);
     let headers = [
-        (ACCESS_CONTROL_ALLOW_METHODS, "GET, HEAD, POST, PUT, DELETE"),
+        (
+            ACCESS_CONTROL_ALLOW_METHODS,
+            "GET, HEAD, POST, PUT, PATCH, DELETE",
+        ),
         (ACCESS_CONTROL_ALLOW_HEADERS, sent),
         (ACCESS_CONTROL_MAX_AGE, "600"),
     ];

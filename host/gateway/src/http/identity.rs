@@ -11,7 +11,8 @@
 //!   client that logs in may use any name, because browsers store secrets by host name.
 //!
 //! The first two do not hold for the origins of `--cors`. Their pages must bring a secret of their own, or are anonymous: what
-//! a browser adds by itself, a certificate or a `Basic` password, does not count for them.
+//! a browser adds by itself, a certificate or a `Basic` password, does not count for them. Nor does it count when any
+//! other foreign page, such as a sandboxed one of a plugin, embeds an answer or asks for a plugin's route.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -32,6 +33,7 @@ use tokio::time::sleep;
 
 use super::cors::listed;
 use super::request::{Connection, RequestMemory};
+use super::sandbox::APP;
 use crate::auth::audit_refusal;
 use crate::context::Shared;
 use crate::login::{HostName, Login, Sent, WRONG_PAUSE, by_secret, permit_of, waiting_for_keys};
@@ -60,15 +62,16 @@ pub(super) async fn identify<S: Service>(
         return next.run(request).await;
     }
     let (mut parts, body) = request.into_parts();
-    let challenge = only_challenge(&parts.headers);
-    let mut response = match add_identity(&shared, &mut parts).await {
+    let challenge = only_challenge(&parts);
+    // Whether the route of a plugin needs a login is known only once it is found.
+    let identified = if is_for_plugin(&parts) {
+        Ok(())
+    } else {
+        add_identity(&shared, &mut parts).await
+    };
+    let mut response = match identified {
         Ok(()) => next.run(Request::from_parts(parts, body)).await,
-        Err(refused) => {
-            if parts.headers.contains_key(AUTHORIZATION) {
-                sleep(WRONG_PAUSE).await;
-            }
-            refused.into_response()
-        }
+        Err(refused) => refused.into_response(),
     };
     if let (StatusCode::UNAUTHORIZED, Some(challenge)) = (response.status(), challenge) {
         let challenge = HeaderValue::from_static(challenge);
@@ -78,14 +81,28 @@ pub(super) async fn identify<S: Service>(
 }
 
 /// The challenge for a page's script (RFC 6750, section 3). With `Basic`, the browser would ask for a password, and store it.
-fn only_challenge(headers: &HeaderMap) -> Option<&'static str> {
+fn only_challenge(parts: &Parts) -> Option<&'static str> {
+    let headers = &parts.headers;
     let credentials = headers.get(AUTHORIZATION).map(HeaderValue::as_bytes);
     if credentials.is_some_and(is_bearer) {
         return Some(r#"Bearer realm="hostd", error="invalid_token""#);
     }
-    headers
-        .contains_key(X_REQUESTED_WITH)
+    (headers.contains_key(X_REQUESTED_WITH) || is_for_plugin(parts) || is_embedded(headers))
         .then_some(r#"Bearer realm="hostd""#)
+}
+
+fn is_for_plugin(parts: &Parts) -> bool {
+    let target = parts.uri.path().strip_prefix(APP);
+    target.is_some_and(|target| !target.is_empty())
+}
+
+/// Whether a browser wants the answer as a part of a page, such as an image. `empty` is the request of a script.
+fn is_embedded(headers: &HeaderMap) -> bool {
+    let destination = headers.get("sec-fetch-dest").map(HeaderValue::as_bytes);
+    !matches!(
+        destination,
+        None | Some(b"document" | b"iframe" | b"empty" | b"websocket")
+    )
 }
 
 /// Whether a request is for the dashboard's page or files. They have the login form, and no data.
@@ -95,7 +112,18 @@ fn is_static(parts: &Parts) -> bool {
 }
 
 /// Gives the request its [`Caller`], or the handshake of a WebSocket its [`Login`].
-async fn add_identity<S: Service>(shared: &Shared<S>, parts: &mut Parts) -> Result<(), Refused> {
+pub(super) async fn add_identity<S: Service>(
+    shared: &Shared<S>,
+    parts: &mut Parts,
+) -> Result<(), Refused> {
+    let added = try_identity(shared, parts).await;
+    if added.is_err() && parts.headers.contains_key(AUTHORIZATION) {
+        sleep(WRONG_PAUSE).await;
+    }
+    added
+}
+
+async fn try_identity<S: Service>(shared: &Shared<S>, parts: &mut Parts) -> Result<(), Refused> {
     let login = waiting_for_keys(|| login(shared, parts)).await?;
     if parts.uri.path() == SOCKET {
         parts.extensions.insert(login);
@@ -140,7 +168,8 @@ fn login<S: Service>(shared: &Shared<S>, parts: &Parts) -> Result<Login, Refused
     let public = &shared.proxies.public_urls;
     let is_foreign = is_foreign(headers, host.as_ref().ok().copied().flatten(), public);
     let is_listed = is_foreign && listed(&shared.cors, headers).is_some();
-    let certificate = peer.certificate.as_ref().filter(|_| !is_listed);
+    let only_explicit = is_listed || (is_foreign && (is_for_plugin(parts) || is_embedded(headers)));
+    let certificate = peer.certificate.as_ref().filter(|_| !only_explicit);
     if certificate.is_none()
         && let Some(reason) = service.anonymous().closed_to(peer.is_forwarded)
     {
@@ -158,7 +187,7 @@ fn login<S: Service>(shared: &Shared<S>, parts: &Parts) -> Result<Login, Refused
         host: HostName::Direct,
     };
     // A stored password that has become wrong must not hide the login form.
-    let counts = |sent: &&[u8]| !is_static(parts) && (!is_listed || is_bearer(sent));
+    let counts = |sent: &&[u8]| !is_static(parts) && (!only_explicit || is_bearer(sent));
     if let Some(credentials) = authorization(headers).map_err(noted)?.filter(counts) {
         // The service verifies only the credential that gives the identity.
         if let Some(Err(revoked)) = certificate.map(|caller| service.verify(caller)) {
@@ -318,6 +347,19 @@ fn host_name<S>(
         "this node does not know '{}' as its own name; use its IP address, start it with --public-url URL, or log in",
         word(name.as_bytes())
     )))
+}
+
+/// Whether the client of a request could reach this node by a DNS name.
+pub(super) fn is_own_name<S>(shared: &Shared<S>, parts: &Parts, name: &str) -> bool {
+    let public = shared
+        .proxies
+        .public_urls
+        .iter()
+        .map(|url| url.origin().authority());
+    let mut hosts = public
+        .chain(shared.host_name.as_deref())
+        .chain(host(parts).ok().flatten());
+    hosts.any(|host| without_port(host).eq_ignore_ascii_case(name))
 }
 
 /// The origin or URL of the page that makes a request. A page cannot forge these headers, as it can `X-Forwarded-Host`.

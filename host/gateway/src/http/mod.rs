@@ -8,6 +8,7 @@
 
 mod admit;
 mod answer;
+mod app;
 mod body;
 mod calls;
 mod client;
@@ -31,7 +32,9 @@ mod refused;
 mod request;
 mod route;
 mod router;
+mod sandbox;
 mod schemas;
+mod signature;
 mod socket;
 mod unreadable;
 mod watch;

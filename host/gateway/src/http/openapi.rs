@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use axum::extract::Request;
 use axum::response::Response;
-use hostd_schema::{Argument, Command, Kind, Schema, Type};
+use hostd_schema::route::Source;
+use hostd_schema::{Argument, Command, Kind, Route, Schema, Type};
 use serde_json::{Map, Value, json};
 
 use self::names::Names;
@@ -116,10 +117,17 @@ impl Builder<'_> {
         for (name, definition) in types.definitions(&mut self.components) {
             self.document["components"]["schemas"][name] = definition;
         }
-        for command in &plugin.commands {
+        for command in plugin.commands.iter().filter(|it| it.is_for_callers()) {
             let path = format!("/v1/call/{}/{}", plugin.name, command.name);
             let operation = self.operation(&plugin.name, command, types);
             self.document["paths"][path] = json!({ "post": operation });
+        }
+        for (command, route) in plugin.routes() {
+            let path = format!("/app/{}{}", plugin.name, route.path.replace("{*", "{"));
+            let mut operation = route_operation(plugin, command, route, types);
+            let name = names::snake(&[&plugin.name, &command.name, "route"]);
+            operation["operationId"] = self.operations.take(name).into();
+            self.document["paths"][path][route.method.to_ascii_lowercase()] = operation;
         }
         // OpenAPI 3.1 cannot describe the events of a stream, so no operation refers to these.
         for table in plugin.tables.iter().filter(|table| table.watchable) {
@@ -170,6 +178,71 @@ impl Builder<'_> {
         self.document["components"]["schemas"][&name] = schema;
         types::reference(&name)
     }
+}
+
+fn route_operation(plugin: &Schema, command: &Command, route: &Route, types: &Types<'_>) -> Value {
+    let raw = json!({ "application/octet-stream": { "schema": { "type": "string", "format": "binary" } } });
+    let (status, answer) = match plugin.resolve(&command.reply) {
+        _ if plugin.replies_with_response(command) => (
+            "200",
+            json!({ "description": "The plugin chooses status and type", "content": raw }),
+        ),
+        Type::Unit => ("204", json!({ "description": "Done" })),
+        _ => (
+            "200",
+            json!({ "description": "The reply", "content": content(&types.of(&command.reply)) }),
+        ),
+    };
+    let mut operation = json!({
+        "tags": [plugin.name],
+        "summary": command.summary,
+        "responses": { status: answer, "default": { "$ref": "#/components/responses/Error" } },
+    });
+    let mut parameters = Vec::new();
+    if route.signature.is_some() {
+        operation["security"] = json!([]);
+        operation["description"] = "Takes only signed deliveries of a webhook.".into();
+    } else if command.writes && !route.headers.iter().any(|name| name == "idempotency-key") {
+        parameters.push(json!({ "$ref": "#/components/parameters/idempotency" }));
+    }
+    for argument in &command.arguments {
+        let is_compound = plugin.is_compound(&argument.ty);
+        let is_needed =
+            matches!(argument.kind, Kind::Required | Kind::Repeated) && !argument.optional;
+        let (place, name) = match route.source(argument) {
+            Source::Path(name) => ("path", name.to_owned()),
+            Source::Header(name) => ("header", name.to_owned()),
+            Source::Query => ("query", argument.json_name()),
+            Source::RawQuery => continue,
+            Source::Body => {
+                let content = if is_compound {
+                    content(&types.of(&argument.ty))
+                } else {
+                    raw.clone()
+                };
+                operation["requestBody"] = json!({ "required": is_needed, "content": content });
+                continue;
+            }
+        };
+        let items = plugin.query_items(argument);
+        let ty = items.unwrap_or(&argument.ty);
+        let value = match plugin.resolve(ty) {
+            Type::Bytes | Type::FixedBytes(_) => json!({ "type": "string" }),
+            _ => types.of(ty),
+        };
+        let required = place == "path" || (is_needed && items.is_none());
+        let mut parameter = json!({ "name": name, "in": place, "required": required });
+        if items.is_some() || argument.kind == Kind::Repeated {
+            parameter["schema"] = json!({ "type": "array", "items": value });
+        } else if is_compound {
+            parameter["content"] = content(&value);
+        } else {
+            parameter["schema"] = value;
+        }
+        parameters.push(parameter);
+    }
+    operation["parameters"] = parameters.into();
+    operation
 }
 
 /// The object with a command's named arguments.

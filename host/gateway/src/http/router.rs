@@ -7,15 +7,15 @@ use axum::Router;
 use axum::extract::Request;
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
+use axum::routing::{any, get, post};
 use hyper::{Method, StatusCode};
 
 use super::admit::admit;
 use super::identity::{SOCKET, identify};
 use super::refused::other_method;
 use super::{
-    calls, cors, dashboard, forwarded, health, keys, live, members, metrics, openapi, operations,
-    socket, watch,
+    app, calls, cors, dashboard, forwarded, health, keys, live, members, metrics, openapi,
+    operations, socket, watch,
 };
 use crate::context::Shared;
 use crate::refused::Refused;
@@ -41,6 +41,7 @@ pub(super) fn router<S: Service>(shared: Arc<Shared<S>>) -> Router {
                 .put(keys::set::<S>)
                 .delete(keys::delete::<S>),
         )
+        .route("/app/{*target}", any(app::serve::<S>))
         .route("/cluster/join", post(members::join::<S>))
         .route("/cluster/leave", post(members::leave::<S>))
         .route("/openapi.json", get(openapi::document::<S>))

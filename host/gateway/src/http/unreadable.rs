@@ -62,6 +62,8 @@ fn explained(head: &[u8], line_bytes_max: usize) -> Option<Bytes> {
     let (status, fields) = head.split_once("\r\n")?;
     let (code, message) = match status.strip_prefix("HTTP/1.1 ")?.get(..3)? {
         _ if !fields.contains("content-length: 0\r\n") => return None,
+        // Only answers of routes have this header. That of a plugin may be empty too.
+        _ if fields.contains("x-content-type-options: ") => return None,
         "400" => (
             "invalid_argument",
             "this is not a valid HTTP request".to_owned(),

@@ -50,7 +50,15 @@ impl Proxies {
     pub(crate) fn prefix_of(&self, path: &str) -> &str {
         let covers = |prefix: &&str| {
             let rest = path.strip_prefix(*prefix);
-            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+            rest.is_some_and(|rest| match rest.strip_prefix('/') {
+                // A prefix may begin like the routes of plugins. Then it is one only before a route of the node.
+                Some(rest) if path.starts_with("/app/") => {
+                    let first = rest.split('/').next().unwrap_or_default();
+                    matches!(first, "" | "app") || public_url::ROUTES.contains(&first)
+                }
+                Some(_) => true,
+                None => rest.is_empty(),
+            })
         };
         let prefixes = self.public_urls.iter().map(PublicUrl::prefix);
         let longest = prefixes.filter(covers).max_by_key(|prefix| prefix.len());

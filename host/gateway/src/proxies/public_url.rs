@@ -8,7 +8,7 @@ use thiserror::Error;
 use crate::origin::Origin;
 
 /// First segments of the node's routes. A proxy may strip the prefix or not, so one that begins like a route is ambiguous.
-const ROUTES: [&str; 8] = [
+pub(super) const ROUTES: [&str; 8] = [
     "cluster",
     "dashboard",
     "keys",

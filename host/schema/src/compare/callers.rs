@@ -2,7 +2,8 @@
 
 use super::difference::{Difference, Encoding, differences, without_option};
 use super::{Report, Severity};
-use crate::{Argument, Command, Kind, Language, Schema, Type};
+use crate::route::Source;
+use crate::{Argument, Command, Kind, Language, Route, Schema, Type};
 
 pub(super) const CHANGE_CALLERS: &str = "change the callers first";
 pub(super) const WRITES_NOW: &str = "writes now, so it needs other access rules";
@@ -28,6 +29,15 @@ impl Callers<'_> {
             if old.command(&command.name).is_none() {
                 let place = format!("command {}", command.name);
                 self.report.add(Severity::Safe, place, "is new", "");
+            }
+        }
+        for (command, route) in old.routes() {
+            self.route(command, route);
+        }
+        for (_, route) in new.routes() {
+            if old.routes().all(|(_, one)| one.shape() != route.shape()) {
+                self.report
+                    .add(Severity::Safe, format!("route {route}"), "is new", "");
             }
         }
         for topic in &old.topics {
@@ -57,6 +67,12 @@ impl Callers<'_> {
         if new.writes && !old.writes {
             self.breaks(place.clone(), WRITES_NOW);
         }
+        if old.is_for_callers() && !new.is_for_callers() {
+            self.breaks(
+                place.clone(),
+                "is only for its signed route or its schedule now",
+            );
+        }
         for (position, argument) in old.arguments.iter().enumerate() {
             let place = format!("{place}, argument {}", argument.name);
             let mut arguments = new.arguments.iter().enumerate();
@@ -80,6 +96,38 @@ impl Callers<'_> {
             }
         }
         self.output(&format!("{place}, reply"), &old.reply, &new.reply);
+    }
+
+    fn route(&mut self, command: &Command, old: &Route) {
+        let place = format!("route {old}");
+        let Some((next, new)) = self
+            .new
+            .routes()
+            .find(|(_, one)| one.shape() == old.shape())
+        else {
+            return self.breaks(place, "is removed");
+        };
+        if new.signature != old.signature {
+            self.breaks(place.clone(), "is signed in another way");
+        }
+        if next.name != command.name {
+            return self.breaks(place, "has another command, so it needs other access rules");
+        }
+        for argument in &command.arguments {
+            let has_moved = match (old.source(argument), new.source(argument)) {
+                (Source::Path(was), Source::Path(is)) => {
+                    old.parameters().position(|it| it == was)
+                        != new.parameters().position(|it| it == is)
+                }
+                (was, is) => was != is,
+            };
+            if has_moved && next.arguments.iter().any(|one| one.name == argument.name) {
+                self.breaks(
+                    format!("{place}, argument {}", argument.name),
+                    "is in another part of the request",
+                );
+            }
+        }
     }
 
     fn argument(&mut self, place: String, old: &Argument, new: &Argument) {

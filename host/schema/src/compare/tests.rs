@@ -374,3 +374,41 @@ fn handlers_matter_while_the_plugin_has_requests() {
         ]
     );
 }
+
+#[test]
+fn a_removed_or_changed_route_breaks_callers() {
+    let version = |path: &str, name: &str, value: Value| {
+        let mut route = json!({"method": "POST", "path": path});
+        route[name] = value;
+        let arguments = ["a", "b", "c"].map(|name| json!({"name": name, "type": "text"}));
+        schema(
+            "1",
+            json!({"commands": [{"name": "run", "arguments": arguments, "route": route}]}),
+        )
+    };
+    let at = |path| version(path, "headers", json!([]));
+    let changes = |next| {
+        found(&at("/{a}/{b}"), &next)
+            .join("; ")
+            .replace("route POST /{a}/{b}", "it")
+    };
+    assert_eq!(changes(at("/{A}/{b}")), "");
+    assert_eq!(
+        changes(at("/x")),
+        "Breaks: it is removed; Safe: route POST /x is new"
+    );
+    assert!(changes(at("/{b}/{a}")).starts_with("Breaks: it, argument a is in another part"));
+    assert_eq!(
+        changes(version("/{a}/{b}", "headers", json!(["c"]))),
+        "Breaks: it, argument c is in another part of the request"
+    );
+    let signed = version(
+        "/{a}/{b}",
+        "signature",
+        json!({"style": "github", "secret": "s"}),
+    );
+    assert_eq!(
+        changes(signed),
+        "Breaks: command run is only for its signed route or its schedule now; Breaks: it is signed in another way"
+    );
+}

@@ -277,3 +277,31 @@ fn a_time_or_duration_that_does_not_fit_is_refused_only_by_the_exact_check() {
         }
     }
 }
+
+#[test]
+fn only_a_signed_route_skips_unknown_fields() {
+    let description = super::description(&[("body", hostd_protocol::ArgumentKind::Required)]);
+    let check = |signature: serde_json::Value, body: &str| {
+        let document = json!({"commands": [{
+            "name": "run",
+            "arguments": [{"type": super::record(&[("id", json!("u8"))])}],
+            "route": {"method": "POST", "path": "/", "signature": signature},
+        }]});
+        let schema = Schema::new(&description, Some(&document.to_string())).unwrap();
+        schema.check_arguments(
+            &schema.commands[0],
+            &description.commands[0],
+            &[Vec::from(body).into()],
+            UTC,
+        )
+    };
+    let (signed, more) = (
+        json!({"style": "github", "secret": "s"}),
+        r#"{"id": 7, "more": {}}"#,
+    );
+    assert_eq!(
+        check(signed, more).unwrap(),
+        check(json!(null), r#"{"id": 7}"#).unwrap()
+    );
+    assert!(check(json!(null), more).is_err());
+}

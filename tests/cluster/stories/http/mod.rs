@@ -1,5 +1,6 @@
 //! HTTP, as curl, browsers and hostile clients use it.
 
+mod app;
 mod browser;
 mod dashboard;
 mod exchanges;

@@ -15,6 +15,7 @@ mod log_record;
 mod peers;
 mod protocol;
 mod resp;
+mod route;
 mod schema;
 mod script;
 mod snapshot;
@@ -63,6 +64,7 @@ pub const TARGETS: &[Target] = &[
     values::TARGET,
     schema::TARGET,
     http::TARGET,
+    route::TARGET,
     socket::TARGET,
     import::TARGET,
     glob::TARGET,

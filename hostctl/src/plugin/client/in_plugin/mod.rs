@@ -11,7 +11,14 @@ use crate::exit::Exit;
 
 /// What a plugin can use of `schema`: the commands in `names`, or all if there is none. A plugin cannot watch.
 pub(super) fn callable(schema: &Schema, names: &[String]) -> Result<Schema, Exit> {
-    let known: Vec<_> = schema.commands.iter().map(|c| c.name.as_str()).collect();
+    let is_handler = |name: &&String| schema.command(name).is_some_and(|it| !it.is_for_callers());
+    if let Some(name) = names.iter().find(is_handler) {
+        return Err(Exit::Usage(format!(
+            "'{name}' handles a signed route or a schedule, so no plugin can call it"
+        )));
+    }
+    let known = schema.commands.iter().filter(|it| it.is_for_callers());
+    let known: Vec<_> = known.map(|c| c.name.as_str()).collect();
     if known.is_empty() {
         return Err(Exit::Usage("the plugin has no commands to call".into()));
     }

@@ -21,10 +21,8 @@ const TYPES_MAX: usize = 200_000;
 impl Model {
     /// The schema need not be valid. `None` if its types are too large.
     pub(in super::super) fn of(schema: &Schema) -> Option<Self> {
-        let codes = schema
-            .commands
-            .iter()
-            .flat_map(|command| &command.rejections);
+        let commands = schema.commands.iter().filter(|it| it.is_for_callers());
+        let codes = commands.clone().flat_map(|command| &command.rejections);
         let rejections = Vec::from_iter(codes.cloned().collect::<BTreeSet<_>>());
         let mut builder = Builder {
             schema,
@@ -34,7 +32,6 @@ impl Model {
             aliases: Vec::new(),
             types: 0,
         };
-        let commands = schema.commands.iter();
         let commands = commands.map(|command| builder.command(command, &rejections));
         let commands = commands.collect();
         let tables = schema.tables.iter().filter(|table| table.watchable);

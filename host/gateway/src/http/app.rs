@@ -1,0 +1,242 @@
+//! `/app/{plugin}/…`: the routes that plugins declare. A request becomes an ordinary call, and its reply the answer.
+
+mod response;
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{FromRequestParts as _, Request, State};
+use axum::response::{IntoResponse, Redirect, Response};
+use hostd_protocol::{Call, Consistency, Response as NodeResponse};
+use hostd_schema::route::{self, Matched, Unmatched};
+use hostd_schema::{Route, Schema};
+use hyper::StatusCode;
+use hyper::header::{ALLOW, CONTENT_ENCODING};
+use hyper::http::request::Parts;
+
+use super::calls::once;
+use super::client::HttpClient;
+use super::refused::other_method;
+use super::request::RequestMemory;
+use super::sandbox::{self, APP};
+use super::{body, identity, signature};
+use crate::call::named::with_field;
+use crate::context::Shared;
+use crate::parse::TIMEOUT_MS;
+use crate::refused::Refused;
+use crate::shown::word;
+use crate::{Mode, Service};
+
+/// Routes that the error for an unknown path lists.
+const LISTED_MAX: usize = 16;
+
+/// Any method. The client is identified here, because a signed route needs no login.
+pub(super) async fn serve<S: Service>(
+    State(shared): State<Arc<Shared<S>>>,
+    request: Request,
+) -> Result<Response, Refused> {
+    let (mut parts, body) = request.into_parts();
+    sandbox::refuse_scripts(&parts.headers)?;
+    let uri = parts.uri.clone();
+    let target = uri.path().strip_prefix(APP).unwrap_or_default();
+    let (plugin, path) = target.split_at(target.find('/').unwrap_or(target.len()));
+    if path.is_empty() {
+        // Without the slash, relative URLs would lead to other plugins.
+        let query = uri
+            .query()
+            .map(|query| format!("?{query}"))
+            .unwrap_or_default();
+        return Ok(Redirect::temporary(&format!("./{plugin}/{query}")).into_response());
+    }
+    let (service, is_safe) = (&shared.service, parts.method.is_safe());
+    // A write cannot be repeated if its route turns out to be that of an older version.
+    let caught_up = if is_safe {
+        Ok(())
+    } else {
+        service.catch_up(TIMEOUT_MS).await
+    };
+    let schema = service.schema(plugin);
+    let found = schema
+        .as_ref()
+        .and_then(|it| it.find_route(parts.method.as_str(), path).ok());
+    let body = receive(&shared, &mut parts, body, found.map(|it| it.route)).await?;
+    caught_up?;
+    let client = HttpClient::from_request_parts(&mut parts, &shared).await;
+    let exchange = Exchange {
+        client: client.map_err(|_| Refused::misunderstood())?,
+        parts,
+        plugin,
+        path,
+        body: &body,
+    };
+    let version = |schema: &Option<Arc<Schema>>| schema.as_ref().map(Arc::as_ptr);
+    if !is_safe {
+        // An upload can outlast an upgrade.
+        let newest = service.schema(plugin);
+        if version(&newest) != version(&schema)
+            && exchange.route(newest.as_deref()) != exchange.route(schema.as_deref())
+        {
+            let message =
+                "an upgrade has changed this route while the request arrived; send it again";
+            return Err(Refused {
+                retry: true,
+                ..Refused::new(StatusCode::SERVICE_UNAVAILABLE, "migrating", message)
+            });
+        }
+        return exchange.answer(newest.as_deref()).await;
+    }
+    // A read catches up by itself. It is repeated if that brings an upgrade.
+    let first = exchange.answer(schema.as_deref()).await;
+    let status = first
+        .as_ref()
+        .map_or_else(|refused| refused.status, Response::status);
+    if matches!(status.as_u16(), 400 | 404 | 405) {
+        // Without a leader, the first answer is the best that this node has.
+        drop(service.catch_up(TIMEOUT_MS).await);
+    }
+    let newest = service.schema(plugin);
+    if version(&newest) == version(&schema) {
+        return first;
+    }
+    exchange.answer(newest.as_deref()).await
+}
+
+/// Gives the request its caller, by its login or its signature, and reads its body.
+async fn receive<S: Service>(
+    shared: &Shared<S>,
+    parts: &mut Parts,
+    body: Body,
+    route: Option<&Route>,
+) -> Result<bytes::Bytes, Refused> {
+    let signed = route.and_then(|route| route.signature.as_ref());
+    if signed.is_none() {
+        identity::add_identity(shared, parts).await?;
+    }
+    let Some(route) = route else {
+        return Ok(bytes::Bytes::new());
+    };
+    let is_encoded = (parts.headers.get_all(CONTENT_ENCODING).iter())
+        .any(|coding| !coding.as_bytes().eq_ignore_ascii_case(b"identity"));
+    if is_encoded && !route.headers.iter().any(|name| name == "content-encoding") {
+        let message = "this route takes no compressed body; send it without Content-Encoding";
+        return Err(Refused::new(
+            StatusCode::UNSUPPORTED_MEDIA_TYPE,
+            "invalid_argument",
+            message,
+        ));
+    }
+    let memory = parts
+        .extensions
+        .get::<RequestMemory>()
+        .ok_or_else(Refused::misunderstood)?;
+    let body = body::read(body, &shared.limits, memory).await?;
+    if let Some(signed) = signed {
+        let caller = signature::verify(shared, signed, parts, &body).await?;
+        parts.extensions.insert(caller);
+    }
+    Ok(body)
+}
+
+/// A whole request of an identified client.
+struct Exchange<'a, S> {
+    client: HttpClient<S>,
+    parts: Parts,
+    plugin: &'a str,
+    path: &'a str,
+    body: &'a [u8],
+}
+
+impl<S: Service> Exchange<'_, S> {
+    fn route<'s>(&self, schema: Option<&'s Schema>) -> Option<&'s Route> {
+        Some(
+            schema?
+                .find_route(self.parts.method.as_str(), self.path)
+                .ok()?
+                .route,
+        )
+    }
+
+    async fn answer(&self, schema: Option<&Schema>) -> Result<Response, Refused> {
+        let method = &self.parts.method;
+        match schema.map(|schema| (schema, schema.find_route(method.as_str(), self.path))) {
+            Some((schema, Ok(matched))) => self.call(schema, &matched).await,
+            Some((_, Err(Unmatched::Method(methods)))) => {
+                let response = other_method(method.clone()).await;
+                Ok(([(ALLOW, methods.join(","))], response).into_response())
+            }
+            _ => Err(self.unknown(schema).await),
+        }
+    }
+
+    async fn call(&self, schema: &Schema, matched: &Matched<'_>) -> Result<Response, Refused> {
+        let (parts, shared, command) = (&self.parts, &self.client.shared, matched.command);
+        let is_signed = matched.route.signature.is_some();
+        let headers: Vec<_> = parts
+            .headers
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_bytes()))
+            .collect();
+        let request = route::Request {
+            query: parts.uri.query().unwrap_or_default(),
+            headers: &headers,
+            body: self.body,
+        };
+        let call = Call {
+            plugin: Some(schema.name.clone()),
+            command: command.name.clone(),
+            arguments: schema.bind_route(matched, &request)?,
+            consistency: Consistency::Linearizable,
+            once: if is_signed {
+                None
+            } else {
+                once(&parts.headers)?
+            },
+            timeout_ms: TIMEOUT_MS,
+        };
+        let mode = if parts.method.is_safe() {
+            Mode::ReadOnly
+        } else {
+            Mode::Pipeline
+        };
+        let reply = match self.client.submit(call, mode).await {
+            Ok(NodeResponse::Reply(reply) | NodeResponse::Read { reply, .. }) => reply,
+            Ok(_) => return Err(Refused::misunderstood()),
+            Err(refused) => return Err(with_field(refused, Some(command))),
+        };
+        // A repeated delivery gets the first reply, which may be that of an older version.
+        if is_signed && schema.check_answer(command, &reply).is_err() {
+            return Ok(StatusCode::NO_CONTENT.into_response());
+        }
+        let answer = schema.route_answer(command, reply, shared.service.cluster_info().dates);
+        let answer = answer.map_err(hostd_protocol::CallError::from)?;
+        if answer
+            .foreign_host
+            .as_ref()
+            .is_some_and(|host| identity::is_own_name(shared, parts, host))
+        {
+            let message = "the command has run, but its answer is withheld: it redirects to hostd's own routes or to another plugin";
+            return Err(Refused::new(StatusCode::BAD_GATEWAY, "fault", message));
+        }
+        response::of(answer, parts)
+    }
+
+    /// The error for a path without a route. Only a client that may list commands learns what there is.
+    async fn unknown(&self, schema: Option<&Schema>) -> Refused {
+        let may_list = self.client.commands().await.is_ok();
+        let plugin = word(self.plugin.as_bytes());
+        let routes = schema.into_iter().flat_map(Schema::routes);
+        let routes: Vec<_> = routes.map(|(_, route)| route.to_string()).collect();
+        let message = match routes.len() {
+            _ if !may_list => "no such route".to_owned(),
+            _ if schema.is_none() => {
+                format!("no plugin is named '{plugin}'; see `hostctl plugin list`")
+            }
+            0 => format!(
+                "'{plugin}' declares no routes; its commands are at /v1/call/{plugin}/COMMAND"
+            ),
+            1..=LISTED_MAX => format!("no such route; '{plugin}' has {}", routes.join(", ")),
+            _ => format!("no such route; `hostctl plugin show {plugin}` lists them"),
+        };
+        Refused::new(StatusCode::NOT_FOUND, "not_found", message)
+    }
+}

@@ -1,0 +1,15 @@
+//! The HTTP routes of a plugin: which command a request is for, its arguments, and the answer that its reply stands for.
+//!
+//! It must not know connections, logins or signatures. The gateway, the machine and script tests share it.
+
+mod answer;
+mod bind;
+mod path;
+mod redirect;
+#[cfg(test)]
+mod tests;
+mod validate;
+
+pub use answer::Answer;
+pub use bind::{Request, Source};
+pub use path::{Matched, Unmatched};
