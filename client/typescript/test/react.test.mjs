@@ -42,7 +42,8 @@ async function mount(t, useHook, subscribe = ({ args }) => reply(args.key)) {
       count = node.got("subscribe").length;
       await act(() => client.members());
     }
-    return [...new Set(seen.splice(0))];
+    // StrictMode renders twice.
+    return seen.splice(0).filter((one, at, all) => JSON.stringify(one) !== JSON.stringify(all[at + 1]));
   };
   const render = (/** @type {string} */ name, of = client) =>
     after(() => root.render(createElement(StrictMode, null, createElement(Probe, { of, name }))));

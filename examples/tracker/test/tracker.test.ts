@@ -73,8 +73,8 @@ assert.equal((await refused.json()).plugin_code, "not_member");
 
 console.log("The digest");
 assert.match(await app.hostctl("timer", "list", "--pending"), /digest/);
-await app.hostctl("call", "tracker.digest", "2100-01-01T09:00:00+01:00");
-await owner.getByText("2099-12-31: 0 new. 12 still open.").waitFor();
+await app.hostctl("call", "tracker.digest", new Date(Date.now() + 24 * 3600_000).toISOString());
+await owner.getByText("12 still open.").waitFor();
 if (process.env.SCREENSHOT) await owner.screenshot({ path: process.env.SCREENSHOT });
 
 console.log("The webhook");

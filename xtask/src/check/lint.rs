@@ -12,12 +12,16 @@ use super::steps::{passes, with};
 const PYTHON_PLUGIN: &str = "plugins/other-languages/python";
 const PYTHON_CLIENT: &str = "client/python";
 
-/// Packages of npm whose script `check` runs tsc. `hostctl plugin build` checks the types of plugins.
+/// Packages of npm whose script `check` runs tsc. `hostctl plugin build` checks the types of plugins, and the tests of
+/// the examples check theirs, which need a generated client.
 const TYPESCRIPT_PACKAGES: [&str; 3] = [
     "client/typescript",
     "guest-sdk/typescript",
     "bench/clients/typescript",
 ];
+
+const DASHBOARD: &str = "host/gateway/src/http/dashboard/main.js";
+const WEBHOOK_SENDER: &str = "tests/cluster/stories/webhooks";
 
 /// Runs all linters, also after one has found something.
 pub(super) fn check() -> Result<Outcome> {
@@ -101,7 +105,19 @@ fn javascript(place: &Path) -> Result<Outcome> {
             passes(command("npm", words).current_dir(workspace_root().join(package)))?;
         }
     }
-    Ok(Outcome::Passed)
+    // These have their types in comments.
+    let tsc = |words: &[&str]| {
+        let mut tsc = command(place.join("node_modules/.bin/tsc"), words);
+        tsc.args(["--noEmit", "--checkJs", "--skipLibCheck"]);
+        tsc.args(["--module", "preserve", "--target", "esnext"]);
+        tsc
+    };
+    passes(&mut tsc(&[DASHBOARD]))?;
+    let sender = workspace_root().join(WEBHOOK_SENDER);
+    passes(command("npm", &install).current_dir(&sender))?;
+    let mut strict = tsc(&["--strict", "sign.mjs", "--types", "node", "--typeRoots"]);
+    strict.arg(place.join("node_modules/@types"));
+    passes(strict.current_dir(sender))
 }
 
 /// The files in git whose names end with this.
