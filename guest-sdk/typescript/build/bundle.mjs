@@ -60,6 +60,7 @@ async function compile(contents, required, options) {
     ({ outputFiles: files } = await esbuild.build({
       ...options,
       stdin: { contents, resolveDir: resolve() },
+      absWorkingDir: resolve(),
       outfile: "bundle.js",
       write: false,
       bundle: true,

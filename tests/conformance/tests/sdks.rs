@@ -319,6 +319,18 @@ fn the_fixture_work_has_the_limits_of_the_typescript_template() {
     assert_eq!(template, fixture);
 }
 
+#[test]
+fn globals_and_packages_answer_as_in_node() -> Result<()> {
+    if !has(&[TYPESCRIPT.tool]) {
+        return Ok(());
+    }
+    let script = r#"npm ci --ignore-scripts --no-audit --no-fund && node run.mjs "$0""#;
+    let mut shell = Command::new("sh");
+    shell.args(["-c", script]).arg(Artifacts::locate()?.hostctl);
+    shell.current_dir(TYPESCRIPT.directory().join("test/differential"));
+    run(&mut shell, "see docs/plugins/javascript.md")
+}
+
 fn unit_tests_pass(sdk: Sdk) -> Result<()> {
     // A copy, because the linters install packages in the checkout at the same time.
     let place = TempDir::new()?;

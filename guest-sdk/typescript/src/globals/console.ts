@@ -25,6 +25,10 @@ define(Error.prototype, {
 
 const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null;
 
+/** Whether `format` would only convert the value to text, for much more fuel. */
+const isPlain = (value: unknown) =>
+  typeof value === "string" ? !value.includes("%") : typeof value === "number" && value !== 0;
+
 function cell(value: unknown): string {
   const depth = isObject(value) && !Array.isArray(value) && Object.keys(value).length > 2 ? -1 : 0;
   return inspect(value, { depth, maxArrayLength: 3, breakLength: Infinity });
@@ -68,7 +72,7 @@ function makeConsole(write: (level: number, text: string) => void, prefix: (call
   let indent = "";
   const writer = (level: number) =>
     function method(...values: unknown[]): void {
-      const text = format(...values);
+      const text = values.every(isPlain) ? values.join(" ") : format(...values);
       write(level, prefix(method) + (indent ? indent + text.replaceAll("\n", `\n${indent}`) : text));
     };
   const [info, warn] = [writer(INFO), writer(WARN)];

@@ -24,32 +24,53 @@ const EXPANSIONS: Record<string, [string, number]> = {
   ª: ["a", 4], º: ["o", 4], ς: ["σ", 4], "\xa0": [" ", 4], "\u202f": [" ", 4],
 };
 
-/** For each language, runs of letters that follow the first of their run, and what it has further rules for. */
+/** For each language, runs of letters that follow the first of their run, and what it has further rules for, in NFD. */
 const TAILORINGS: Record<string, [runs: string, refused?: RegExp]> = {
   "en de fr it nl pt id ca ru bg el": [""],
   "ja ko zh hi": ["", /[^\t\n\r -~]/],
   es: ["n ñ"],
   pl: ["a ą,c ć,e ę,l ł,n ń,o ó,s ś,z ź ż"],
-  ro: ["a ă â,i î,s ș,t ț", /[şţ]/i],
-  cs: ["c č,h ch,r ř,s š,z ž", /cH/],
-  sk: ["a ä,c č,h ch,o ô,r ř,s š,z ž", /cH/],
+  ro: ["a ă â,i î,s ș,t ț", /[st]\u0327/i],
+  cs: ["c č,h ch,r ř,s š,z ž", /cH|[cC][hH]\p{M}/u],
+  sk: ["a ä,c č,h ch,o ô,r ř,s š,z ž", /cH|[cC][hH]\p{M}/u],
   sl: ["c č ć,d đ,s š,z ž"],
-  tr: ["c ç,g ğ,h ı,o ö,s ş,u ü", /[ÌÍÎÏĨĪĬĮ]/],
+  tr: ["c ç,g ğ,h ı,o ö,s ş,u ü", /I(?!\u0307)\p{M}/u],
   uk: ["г ґ,і ї"],
-  "sv fi": ["þ å ä ö", /[đðþüűæęøőœôŋŧ]/i],
-  "nb da": ["þ æ ø å", /[đðþüűäęöőœ]|aa/i],
+  "sv fi": ["þ å ä ö", /[đðþæøœŋŧ]|[uo]\p{M}*\u030b|u\p{M}*\u0308|e\p{M}*\u0328|o\p{M}*\u0302/iu],
+  "nb da": ["þ æ ø å", /[đðþœ]|[aou]\p{M}*[\u0308\u030b]|e\p{M}*\u0328|aa/iu],
 };
 
-/** A base letter, accent, form, and for a character without a known place: itself, and the highest place it can have. */
-type Element = [primary: number, secondary: number, tertiary: number, unknown?: string, highest?: number];
+/** The place of a base letter, an accent and a form. A character without a known place has -1, and itself. */
+type Element = [primary: number, secondary: number, tertiary: number, unknown?: string];
+
+/** Letters that come after all of an alphabet's. */
+const LATER =
+  /^[\u05d0-\u05ea\u0627-\u063a\u0641-\u064a\u0904-\u0939\u0e01-\u0e2e\u3041-\u3096\u30a1-\u30fa\u4e00-\u9fff\uac00-\ud7a3]/;
+/** These are somewhere among the signs. */
+const EMOJI = /^[\u2600-\u2767\u2b50\u{1f300}-\u{1f64f}\u{1f680}-\u{1f6c5}\u{1f90c}-\u{1f9ff}]/u;
+
+const code = String.fromCharCode;
+const isDigit = (character = "") => character >= "0" && character <= "9";
+
+/** Keeps the results of a function until the command ends, since sorting asks for each text many times. */
+function remembered<T>(compute: (text: string) => T): (text: string) => T {
+  const known = new Map<string, T>();
+  return (text) => {
+    let result = known.get(text);
+    if (result !== undefined) return result;
+    if (known.size === 0) queueMicrotask(() => known.clear());
+    if (known.size === 50_000) known.clear();
+    known.set(text, (result = compute(text)));
+    return result;
+  };
+}
 
 class Alphabet {
   readonly order: string[];
-  /** The places of the printable ASCII characters that no neighbour in ASCII changes, and else 0. */
-  readonly ascii = new Uint16Array(128);
   #elements = new Map<string, Element[]>();
   #refused: RegExp | undefined;
   #hasDigraph;
+  #cluster;
 
   constructor(readonly id: string) {
     const tailoring =
@@ -65,23 +86,65 @@ class Alphabet {
       this.order.splice(this.order.indexOf(first!) + 1, 0, ...rest);
     this.#refused = refused;
     this.#hasDigraph = runs.includes("ch");
-    if (!refused)
-      for (let code = 32; code < 127; code++)
-        this.ascii[code] = this.order.indexOf(String.fromCharCode(code).toLowerCase());
+    this.#cluster = new RegExp(`${this.#hasDigraph ? "[cC][hH]|" : ""}[^][\\u0300-\\u036f]*`, "gu");
   }
 
+  /** Makes keys that sort by base letters alone. A character without a known place is between two NULs. */
+  keyMaker(isNumeric: boolean, ignorePunctuation: boolean): (text: string) => string {
+    const least = ignorePunctuation ? PUNCTUATION.length : 0;
+    const zero = code(this.order.indexOf("0"));
+    const codeOf = remembered((cluster) =>
+      this.#of(cluster).reduce(
+        (key, it) => key + (it[3] ? `\0${escape(it[3])}\0` : it[0] > least ? code(it[0]) : ""),
+        "",
+      ),
+    );
+    // The engine looks up the characters that stand alone, which costs far less than a loop or a regular expression.
+    const alone = new Map<string, string>();
+    return (given) => {
+      const text = given.normalize();
+      const refused = this.#refused?.exec(text.normalize("NFD"));
+      if (refused) this.refuse(refused[0].normalize());
+      const codes = text.split("").map(alone.get, alone);
+      for (let at = 0, end = 0; (at = codes.indexOf(undefined, end)) >= 0;) {
+        for (end = at; isNumeric && isDigit(text[end]);) end++;
+        if (end > at) {
+          while (text[at] === "0") at++;
+          // Longer numbers are larger.
+          codes[end - 1] = zero + code(1 + end - at) + text.slice(at, end);
+          continue;
+        }
+        const isMark = text[at]! >= "\u0300" && text[at]! <= "\u036f";
+        if (isMark && alone.has(text[at - 1]!)) at--;
+        this.#cluster.lastIndex = at;
+        const [cluster] = this.#cluster.exec(text)!;
+        codes.fill("", at, (end = at + cluster.length))[at] = codeOf(cluster);
+        const canJoin = isMark || !cluster.isWellFormed() || (this.#hasDigraph && "cC".includes(cluster));
+        if (cluster.length === 1 && !canJoin && alone.size < 1000) alone.set(cluster, codes[at]!);
+      }
+      return codes.join("");
+    };
+  }
+
+  /** Compares keys that are split at their NULs, if the result is the same wherever the unknown characters belong. */
+  comparePartly(a: string[], b: string[]): number {
+    let at = 0;
+    while (at < a.length && a[at] === b[at] && a[at + 1] === b[at + 1]) at += 2;
+    if (at >= a.length) return 0;
+    const [x, y] = [this.#bounds(a[at + 1] ?? ""), this.#bounds(b[at + 1] ?? "")];
+    if (a[at] + x[1] < b[at] + y[0]) return -1;
+    return b[at] + y[1] < a[at] + x[0] ? 1 : this.refuse(unescape(a[at + 1] ?? b[at + 1]!));
+  }
+
+  /** The lowest and highest code that an unknown character can have. */
+  #bounds = remembered((escaped): [string, string] => {
+    if (EMOJI.test(unescape(escaped))) return [code(PUNCTUATION.length + 1), code(this.order.indexOf("¤"))];
+    return [LATER.test(unescape(escaped)) ? code(this.order.length) : "", escaped && "\uffff"];
+  });
+
   elements(text: string, isNumeric: boolean): Element[] {
-    text = text.normalize();
-    const refused = this.#refused?.exec(text);
-    if (refused) this.refuse(refused[0]);
-    const clusters =
-      text.match(this.#hasDigraph ? /\d+|[cC][hH]|[^][\u0300-\u036f]*/gu : /\d+|[^][\u0300-\u036f]*/gu) ?? [];
-    return clusters.flatMap((cluster) => {
-      if (cluster < "0" || cluster >= ":") return this.#of(cluster);
-      const digits = [...(isNumeric ? cluster.replace(/^0+(?=.)/, "") : cluster)].flatMap((digit) => this.#of(digit));
-      // Longer numbers are larger.
-      return isNumeric ? [[this.order.indexOf("0") - 1 / (digits.length + 1), 1, 1] as Element, ...digits] : digits;
-    });
+    if (isNumeric) text = text.replace(/(?<!\d)0+(?=\d)/g, "");
+    return text.normalize().match(this.#cluster)?.flatMap(this.#of, this) ?? [];
   }
 
   refuse(text: string): never {
@@ -109,35 +172,12 @@ class Alphabet {
       return [this.order.indexOf(it), 1, at < expanded.length ? form + rank : 1];
     });
     const hidesLetter = marks.some((mark) => this.order.includes((base + mark).normalize()));
-    if (!hidesLetter && elements.every(([primary]) => primary >= 0)) return elements;
-    if (
-      /^[\u05d0-\u05ea\u0627-\u063a\u0641-\u064a\u0904-\u0939\u0e01-\u0e2e\u3041-\u3096\u30a1-\u30fa\u4e00-\u9fff\uac00-\ud7a3]/.test(
-        cluster,
-      )
-    ) {
-      return [[this.order.length, 1, 1, cluster, Infinity]];
-    }
-    const isEmoji = /^[\u2600-\u2767\u2b50\u{1f300}-\u{1f64f}\u{1f680}-\u{1f6c5}\u{1f90c}-\u{1f9ff}]/u.test(cluster);
-    return [
-      isEmoji ? [PUNCTUATION.length + 1, 1, 1, cluster, this.order.indexOf("¤")] : [0.5, 1, 1, cluster, Infinity],
-    ];
+    return !hidesLetter && elements.every(([primary]) => primary >= 0) ? elements : [[-1, 1, form, lower]];
   }
 }
 
 // The default is made by the build, and costs no command any fuel.
 const alphabets = new Map([["en-US", new Alphabet("en-US")]]);
-
-function compareLetters(alphabet: Alphabet, left: Element[], right: Element[]): number {
-  const [a, b] = [left.filter((it) => it[0]), right.filter((it) => it[0])];
-  for (let at = 0; at < a.length || at < b.length; at++) {
-    // An unknown character can be ignorable, so it is not surely after the end of the other text.
-    const [x, y] = [a[at] ?? [0.5, 0, 0], b[at] ?? [0.5, 0, 0]] as [Element, Element];
-    if (x[0] === y[0] && x[3] === y[3]) continue;
-    if ((x[4] ?? x[0]) < y[0]) return -1;
-    return (y[4] ?? y[0]) < x[0] ? 1 : alphabet.refuse(x[3] ?? y[3]!);
-  }
-  return 0;
-}
 
 class Collator {
   #options;
@@ -183,23 +223,26 @@ class Collator {
         ? all.filter((it) => (it[0] ? (isKept = !!it[3] || it[0] > PUNCTUATION.length) : isKept))
         : all;
     };
-    const quick = alphabet.ascii.slice();
-    if (numeric) quick.fill(0, 48, 58);
-    if (ignorePunctuation) quick.fill(0);
+    const detailsOf = remembered((text) => details(elementsOf(text)));
+    const makeKey = alphabet.keyMaker(numeric, ignorePunctuation);
+    const keyOf = remembered((text) => {
+      const key = makeKey(text);
+      return key.includes("\0") ? key.split("\0") : key;
+    });
 
     this.#compare = (first: unknown, second: unknown): number => {
-      const a = `${first}`;
-      const b = `${second}`;
+      const a = typeof first === "string" ? first : `${first}`;
+      const b = typeof second === "string" ? second : `${second}`;
       if (a === b) return 0;
-      // Most texts differ in a letter of ASCII. An accent after it can only move it if the locale has such a letter.
-      for (let at = 0, x, y; (x = quick[a.charCodeAt(at)]) && (y = quick[b.charCodeAt(at)]); at++) {
-        if (x !== y) return x < y ? -1 : 1;
+      const x = keyOf(a);
+      const y = keyOf(b);
+      if (typeof x !== "string" || typeof y !== "string") {
+        const order = alphabet.comparePartly(typeof x === "string" ? [x] : x, typeof y === "string" ? [y] : y);
+        if (order) return order;
+      } else if (x !== y) {
+        return x < y ? -1 : 1;
       }
-      const [left, right] = [elementsOf(a), elementsOf(b)];
-      const order = compareLetters(alphabet, left, right);
-      if (order || sensitivity === "base") return order;
-      const [x, y] = [details(left), details(right)];
-      return x < y ? -1 : Number(x > y);
+      return sensitivity === "base" ? 0 : detailsOf(a) < detailsOf(b) ? -1 : Number(detailsOf(a) > detailsOf(b));
     };
   }
 
@@ -215,9 +258,36 @@ class Collator {
 provide("Collator", Collator);
 
 const { compare } = new Collator();
+// The build looks up the common characters, so that no command pays for it.
+compare(`${PUNCTUATION}0123456789${LATIN}`, LATIN.toUpperCase());
 const compareFor = cached((locales, options) => new Collator(locales, options).compare);
+let last = { locales: undefined as unknown, options: {} as Options, compare };
+
+/** A sort passes equal options in each call, and this check costs a fraction of `compareFor`. */
+function recent(locales: unknown, options: Options = {}): typeof compare {
+  const was = last.options;
+  const isSame =
+    locales === last.locales &&
+    typeof locales !== "object" &&
+    options.numeric === was.numeric &&
+    options.sensitivity === was.sensitivity &&
+    options.caseFirst === was.caseFirst &&
+    options.ignorePunctuation === was.ignorePunctuation &&
+    !options.usage &&
+    !options.collation;
+  if (!isSame) {
+    const { numeric, sensitivity, caseFirst, ignorePunctuation } = options;
+    last = {
+      locales,
+      options: { numeric, sensitivity, caseFirst, ignorePunctuation },
+      compare: compareFor(locales, options),
+    };
+  }
+  return last.compare;
+}
+
 define(String.prototype, {
   localeCompare(other: unknown, locales?: unknown, options?: Options): number {
-    return (locales === undefined && options === undefined ? compare : compareFor(locales, options))(this, other);
+    return (locales === undefined && options === undefined ? compare : recent(locales, options))(this, other);
   },
 });

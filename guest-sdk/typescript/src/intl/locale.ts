@@ -13,6 +13,9 @@ export interface Part {
   value: string;
 }
 
+/** The locales that this plugin has. */
+export const IDS = Object.keys(cldr).filter((id) => id !== "und");
+
 const parsed = new Map<string, unknown>();
 
 /** A section of build/cldr.mjs. Those of all locales are under `und`. */
@@ -95,8 +98,8 @@ export function fill(pattern: string, ...values: Part[][]): Part[] {
 export function cached<T>(make: (locales: unknown, options?: Options) => T): typeof make {
   const made = new Map<string, T>();
   return (locales, options) => {
-    if (typeof locales === "object" || options === null) return make(locales, options);
-    let key = `${locales}`;
+    if (options === null) return make(locales, options);
+    let key = typeof locales === "string" ? `'${locales}` : `${JSON.stringify(locales)}`;
     if (options !== undefined && Object.getPrototypeOf(options) !== Object.prototype) return make(locales, options);
     for (const name in options) key += `\0${name}\0${typeof options[name]}${options[name]}`;
     if (made.size > 32) made.clear();

@@ -2,7 +2,7 @@
 // Skeletons" of UTS #35, with the distances and the order of ICU, which decide between close matches.
 
 import { unsupported } from "../runtime/unsupported";
-import { type Texts, section } from "./locale";
+import { IDS, type Texts, section } from "./locale";
 
 /** The letters of each field. */
 const FIELDS = ["G", "y", "ML", "Ec", "d", "aB", "hHkK", "m", "s", "S", "zvO"];
@@ -48,10 +48,10 @@ function skeletonOf(text: string): Skeleton {
 
 const formatsOf = (id: string) => section<Record<"availableFormats" | "appendItems", Texts>>(id, "dateTimeFormats");
 
-const known = new Map<string, Candidate[]>();
+// The build makes these, so that no command pays for it.
+const CANDIDATES = new Map(IDS.map((id) => [id, candidatesOf(id)]));
 
 function candidatesOf(id: string): Candidate[] {
-  if (known.has(id)) return known.get(id)!;
   const all = new Map<string, Candidate>();
   const kinds = new Set<string>();
   for (const pattern of [
@@ -70,15 +70,13 @@ function candidatesOf(id: string): Candidate[] {
     const skeleton = skeletonOf(key);
     all.set(skeleton.fields.join(""), { ...skeleton, pattern: availableFormats[key]!, isListed: true });
   }
-  const sorted = [...all.keys()].sort((a, b) => a.charCodeAt(0) - b.charCodeAt(0)).map((key) => all.get(key)!);
-  known.set(id, sorted);
-  return sorted;
+  return [...all.keys()].sort((a, b) => a.charCodeAt(0) - b.charCodeAt(0)).map((key) => all.get(key)!);
 }
 
 /** The closest candidate that has no other fields than those of the mask. */
 function closest(id: string, wanted: string[], mask: number): Candidate {
   let [best, least] = [undefined as Candidate | undefined, Infinity];
-  for (const candidate of candidatesOf(id)) {
+  for (const candidate of CANDIDATES.get(id)!) {
     if (candidate.mask & ~mask) continue;
     const distance = candidate.fields.reduce(
       (sum, token, field) => (token ? sum + Math.abs(weight(token) - weight(wanted[field]!)) - 4096 : sum),
