@@ -115,6 +115,9 @@ impl Schema {
                 _ => has_secret_field(ty),
             });
         }
+        self.commands
+            .iter_mut()
+            .for_each(Command::mark_secret_query);
     }
 }
 

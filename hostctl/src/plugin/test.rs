@@ -220,6 +220,17 @@ fn run_one(component: &[u8], script: &Path, bless: bool) -> Result<Outcome, Exit
     if transcript.now == transcript.written {
         return Ok(Outcome::Passed);
     }
+    for (code, limit) in [
+        ("fuel_exhausted", "fuel_per_command"),
+        ("memory_exceeded", "memory_bytes_max"),
+    ] {
+        if transcript.now.matches(code).count() > transcript.written.matches(code).count() {
+            output::warn(&format!(
+                "{} meets {code}; the plugin can declare a higher {limit} in its `limits`",
+                name(script)
+            ));
+        }
+    }
     if bless {
         std::fs::write(script, transcript.now)?;
         return Ok(Outcome::Blessed);

@@ -9,7 +9,7 @@ use crate::support::http::get;
 use crate::support::story_with;
 
 /// The lines of `hostctl plugin logs WORDS`.
-fn logs(hostctl: &Hostctl, words: &str) -> Result<Vec<Value>> {
+pub(crate) fn logs(hostctl: &Hostctl, words: &str) -> Result<Vec<Value>> {
     let printed = hostctl.ok(format!("-o json plugin logs {words}").split(' '))?;
     Ok(printed
         .lines()
@@ -17,7 +17,7 @@ fn logs(hostctl: &Hostctl, words: &str) -> Result<Vec<Value>> {
         .collect::<Result<_, _>>()?)
 }
 
-fn column(lines: &[Value], name: &str) -> Value {
+pub(crate) fn column(lines: &[Value], name: &str) -> Value {
     lines.iter().map(|line| line[name].clone()).collect()
 }
 

@@ -7,17 +7,15 @@ use std::fmt::Write as _;
 use hostd_machine::{CallRecord, Called, Change, Subject, View};
 use hostd_protocol::text::one_line;
 use hostd_protocol::{Call, Outcome, database};
+use hostd_schema::Zone;
 
-use super::print::{is_index_entry, say, words};
+use super::print::{is_index_entry, say};
 
 /// A command, or the handler of a timer or of a response.
 pub(super) fn call(record: &CallRecord, view: &View) {
     let plugin = record.plugin.as_deref().unwrap_or_default();
     let called = match &record.called {
-        // Its only argument is the due time.
-        Called::Command { name, arguments } if record.principal.is_empty() => {
-            format!("[schedule] {}", words(name, arguments))
-        }
+        Called::Schedule { name, due } => format!("[schedule] {name} {}", Zone::UTC.show(*due)),
         Called::Command { name, .. } => name.clone(),
         Called::Rows { verb, .. } => format!("[table {verb}]"),
         Called::Handler { name, .. } => format!("[handler] {name}"),

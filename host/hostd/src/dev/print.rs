@@ -12,7 +12,7 @@ use hostd_machine::{CallRecord, Called, Change, NestedCall, RequestRecord, Subje
 use hostd_protocol::text::{one_line, shortened, terminal};
 use hostd_protocol::{Activated, Call, CallError, Outcome, TimeNs, show, show_bytes};
 use hostd_replica::{ArchiveProgress, RestoredMoment};
-use hostd_schema::{Dates, Finding, Schema};
+use hostd_schema::{Dates, Finding, Schema, Zone};
 
 /// Characters of a value that are shown.
 const SHOWN_CHARS: usize = 100;
@@ -23,9 +23,7 @@ const SHOWN_ROW_CHARS: usize = 400;
 /// A command, or the handler of a timer or of a response.
 pub(super) fn call(record: &CallRecord, view: &View) {
     let mut text = match &record.called {
-        Called::Command { name, arguments } if record.principal.is_empty() => {
-            format!("[schedule] {}", words(name, arguments))
-        }
+        Called::Schedule { name, due } => format!("[schedule] {name} {}", Zone::UTC.show(*due)),
         Called::Command { name, arguments } => words(name, arguments),
         Called::Handler {
             name,

@@ -18,6 +18,8 @@ const NAME_CHARS_MAX: usize = 200;
 #[derive(Clone, Copy)]
 pub(super) enum Cause<'a> {
     Command(&'a str),
+    /// Of a webhook, with the name of its command.
+    Delivery(&'a str),
     Timer(&'a [u8]),
     /// With the name of its command.
     Schedule(&'a str),
@@ -29,7 +31,7 @@ pub(super) enum Cause<'a> {
 impl Cause<'_> {
     fn name(self) -> String {
         match self {
-            Self::Command(name) => name.to_owned(),
+            Self::Command(name) | Self::Delivery(name) => name.to_owned(),
             Self::Timer(id) => format!("timer {}", shortened(&timers::name(id), NAME_CHARS_MAX)),
             Self::Schedule(name) => format!("schedule {name}"),
             Self::Response(name) => format!("response {name}"),
@@ -37,7 +39,7 @@ impl Cause<'_> {
         }
     }
 
-    /// A client gets a plugin's refusal as its answer. Nobody gets that of a handler.
+    /// A client gets a plugin's refusal as its answer. No person reads that of a handler.
     fn fails_with(self, rejection: &Rejection) -> bool {
         match self {
             Self::Command(_) => is_failure(rejection),

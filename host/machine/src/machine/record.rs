@@ -73,6 +73,13 @@ pub enum Called {
         /// Its arguments.
         arguments: Vec<ByteBuf>,
     },
+    /// A run of a schedule.
+    Schedule {
+        /// Its command.
+        name: String,
+        /// Its due time, in seconds since the Unix epoch.
+        due: i64,
+    },
     /// A timer's handler.
     Timer(Vec<u8>),
     /// The handler of a response.

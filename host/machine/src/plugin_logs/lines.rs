@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use hostd_protocol::plugin_logs::{Level, Line, Place};
 use hostd_protocol::text::one_line;
-use hostd_protocol::{RejectionCode, TimeNs};
+use hostd_protocol::{RejectionCode, TimeNs, timers};
+use hostd_schema::Schema;
 
 use crate::catalogue::Catalogue;
 use crate::sandbox::{Message, MessageKind};
@@ -33,7 +34,6 @@ pub(super) fn of(
                 text = format!("{count} more line{s} left out: {text}");
                 None
             }
-            MessageKind::Failure(RejectionCode::Rejected(own)) => Some(own),
             MessageKind::Failure(code) => {
                 if code == RejectionCode::Trapped {
                     let own = messages
@@ -46,11 +46,18 @@ pub(super) fn of(
                     messages.truncate(messages.len() - used);
                     let (reported, report) = split_source(&report);
                     (source, text) = (source.or(reported), report);
-                    if has_secret(catalogue, &plugin, &run.command) {
-                        text = HIDDEN.into();
-                    }
                 }
-                Some(code.as_str().to_owned())
+                let is_limit = matches!(
+                    code,
+                    RejectionCode::FuelExhausted | RejectionCode::MemoryExceeded
+                );
+                if !is_limit && has_secret(catalogue, &plugin, &run.command) {
+                    text = HIDDEN.into();
+                }
+                Some(match code {
+                    RejectionCode::Rejected(own) => own,
+                    code => code.as_str().to_owned(),
+                })
             }
         };
         let line = Line {
@@ -70,11 +77,28 @@ pub(super) fn of(
 }
 
 fn has_secret(catalogue: &Catalogue, plugin: &str, command: &str) -> bool {
+    let command = command.strip_prefix("schedule ").unwrap_or(command);
     let described = catalogue.described(Some(plugin), command);
     described.is_some_and(|(_, it)| it.arguments.iter().any(|argument| argument.secret))
         || catalogue
             .secrets(plugin)
             .is_some_and(|it| it.has_reply(command))
+        || catalogue
+            .schema(plugin)
+            .is_some_and(|it| handles_secret(it, command))
+}
+
+/// Whether the run with this name gets a response's context, or a job's state, that can have a secret field.
+fn handles_secret(schema: &Schema, run: &str) -> bool {
+    if let Some(name) = run.strip_prefix("response ") {
+        let mut handlers = schema.handlers.iter();
+        return handlers.any(|it| it.name == name && schema.has_secret(&it.context));
+    }
+    schema.jobs.iter().any(|job| {
+        let name = format!("timer job:{}", timers::show_id(job.name.as_bytes()));
+        let key = run.strip_prefix(&name);
+        key.is_some_and(|it| it.is_empty() || it.starts_with(':')) && schema.has_secret(&job.state)
+    })
 }
 
 /// How many messages at the end of `output` report the trap with this `reason`, and the report.
@@ -138,6 +162,22 @@ fn leading_source(text: &str) -> Option<(String, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_secrets_of_jobs_and_responses_are_found() {
+        let card = serde_json::json!({"record": [{"name": "pin", "type": "text", "secret": true}]});
+        let schema = serde_json::json!({
+            "jobs": [{"name": "pay", "state": card}, {"name": "payroll", "state": "u64"}],
+            "handlers": [{"name": "paid", "context": card}, {"name": "sent", "context": "u64"}],
+        });
+        let schema: Schema = serde_json::from_value(schema).unwrap();
+        for run in ["response paid", "timer job:pay", "timer job:pay:7"] {
+            assert!(handles_secret(&schema, run), "{run}");
+        }
+        for run in ["response sent", "timer job:payroll", "timer pay", "pay"] {
+            assert!(!handles_secret(&schema, run), "{run}");
+        }
+    }
 
     #[test]
     fn only_a_source_is_taken_out_of_a_message() {

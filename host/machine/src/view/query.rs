@@ -132,6 +132,21 @@ impl Ran {
 }
 
 impl View {
+    /// Keeps in a plugin's logs that this node has refused a call before it was logged.
+    pub fn log_refusal(&self, call: &Call, caller: &str, rejection: &Rejection) {
+        if let Some(logs) = &self.logs
+            && let Ok(target) = self
+                .catalogue
+                .resolve(call.plugin.as_deref(), &call.command)
+        {
+            let whose = (&target.installed.name, &*target.description().name, caller);
+            let mut messages = Vec::new();
+            end_run(&mut messages, whose, Some(rejection));
+            let at = logs.of_read(self.time, &self.dates);
+            logs.add(&self.catalogue, at, messages);
+        }
+    }
+
     /// Prepares for several reads: brings the rows that they probably need into the processor's cache.
     pub fn prefetch<'a>(&self, calls: impl Iterator<Item = &'a Call>) {
         let calls = calls.map(|call| {
@@ -361,6 +376,11 @@ impl View {
                 rejection.code != RejectionCode::Trapped && target.spec.declared().scan.is_some();
             is_failure(rejection) && !is_scanned
         });
+        // The frontend refuses such an answer.
+        let (schema, declared) = (target.spec.schema(), target.spec.declared());
+        let reply = outcome.as_ref().ok().filter(|_| declared.route.is_some());
+        let invalid = reply.and_then(|reply| schema.check_answer(declared, reply).err());
+        let failure = failure.or(invalid.as_ref());
         if failure.is_some() || !finished.messages.is_empty() {
             let whose = (&target.installed.name, command.as_str(), query.principal);
             end_run(&mut finished.messages, whose, failure);

@@ -13,7 +13,7 @@ use super::path::Matched;
 use crate::decode::float_json;
 use crate::named::Named;
 use crate::scalar::{self, Scalar};
-use crate::{Argument, Dates, Invalid, Kind, Route, Schema, Type};
+use crate::{Argument, Command, Dates, Invalid, Kind, Route, Schema, Type};
 
 /// The parts of a request besides its method and path.
 #[derive(Clone, Copy)]
@@ -78,6 +78,19 @@ impl Route {
             "body" => Source::Body,
             "rawquery" => Source::RawQuery,
             _ => Source::Query,
+        }
+    }
+}
+
+impl Command {
+    /// Makes `raw-query` secret if a parameter of the query is.
+    pub(crate) fn mark_secret_query(&mut self) {
+        let Some(route) = &self.route else { return };
+        let mut secrets = self.arguments.iter().filter(|it| it.secret);
+        if secrets.any(|it| route.source(it) == Source::Query) {
+            for argument in &mut self.arguments {
+                argument.secret |= route.source(argument) == Source::RawQuery;
+            }
         }
     }
 }

@@ -151,6 +151,19 @@ fn an_argument_that_contains_a_secret_field_is_secret() {
 }
 
 #[test]
+fn the_raw_query_is_secret_if_it_contains_a_secret_argument() {
+    for (path, is_secret) in [("/", true), ("/{pin}", false)] {
+        let document = json!({"commands": [{
+            "name": "run", "route": {"method": "POST", "path": path},
+            "arguments": [{"type": "text", "secret": true}, {"type": "text"}],
+        }]});
+        let description = description(&["pin", "raw-query"].map(|it| (it, ArgumentKind::Required)));
+        let schema = Schema::new(&description, Some(&document.to_string())).unwrap();
+        assert_eq!(schema.commands[0].arguments[1].secret, is_secret);
+    }
+}
+
+#[test]
 fn a_topic_covers_the_names_below_it() {
     let schema = load(topic(json!("u8"))).unwrap();
     assert!(schema.topic_of("a.b").is_some() && schema.topic_of("a.b/c/d").is_some());

@@ -38,6 +38,8 @@ impl History {
         let mut available = 0;
         let mut calls: VecDeque<Run> = VecDeque::new();
         let mut ids = RequestIds::default();
+        // The runs before the first call, in its entry. Those of timers do not come in the order of their positions.
+        let mut earlier: BTreeSet<CallPosition> = BTreeSet::new();
         self.play(&mut present, self.last, |entry, replay| {
             for run in runs_of(replay, entry, &content(entry)?)? {
                 ids.note_logged(&run.record);
@@ -46,8 +48,13 @@ impl History {
                 }
                 available += 1;
                 calls.push_back(run);
-                if calls.len() > last {
-                    calls.pop_front();
+                if calls.len() > last
+                    && let Some(Run { record, .. }) = calls.pop_front()
+                {
+                    if earlier.first().is_some_and(|it| it.0 < record.index) {
+                        earlier.clear();
+                    }
+                    earlier.insert(logged_position(&record));
                 }
             }
             Ok(true)
@@ -107,7 +114,8 @@ impl History {
         options.allow_data_loss = true;
         take_over(&mut candidate, component, options, &report)?;
         ids.begin_at(start);
-        let others = self.repeat(&mut candidate, (&name, &plugins), &calls, ids)?;
+        let mut others = self.repeat(&mut candidate, (&name, &plugins), &calls, ids)?;
+        others.retain(|at, _| !earlier.contains(at));
         compare(&mut report, &calls, others, dates);
         done(Ok(report))
     }

@@ -1,10 +1,11 @@
-//! What ran inside a log command, as lines for people: nested calls, and the handlers of timers and responses.
+//! What ran inside a log command, as lines for people: nested calls, and the handlers of timers, schedules and responses.
 //!
 //! They follow the command's own line and have its index and offset. A nested call's principal is `plugin:NAME`; as no
 //! plugin is entered twice, that also tells its depth. So clients that know no nested calls can decode them.
 
 use hostd_machine::{CallRecord, Called, Catalogue, NestedCall};
 use hostd_protocol::{LogLine, Logged, Outcome, Reply, database, show_bytes};
+use hostd_schema::Zone;
 
 use super::secrets::{HIDDEN, handles_secret, replies_secret, without_secrets};
 use super::words::{SHOWN_BYTES, call, line_bytes, own, shown_outcome, takes_secret};
@@ -31,7 +32,7 @@ pub(super) fn lines(
         .sum();
     let all = shown.flat_map(|record| {
         let handler = is_handler(record).then(|| {
-            let outcome = shown_outcome(record.outcome.clone(), has_secret(plugins, record));
+            let outcome = shown_outcome(outcome(plugins, record), has_secret(plugins, record));
             (logged(plugins, record), outcome, record.fuel)
         });
         handler.into_iter().chain(nested(plugins, record))
@@ -54,11 +55,29 @@ pub(super) fn lines(
 
 /// Timers are many, and most only expire a key.
 fn is_shown(record: &CallRecord) -> bool {
-    !record.nested.is_empty() || matches!(record.called, Called::Handler { .. })
+    !record.nested.is_empty()
+        || matches!(
+            record.called,
+            Called::Handler { .. } | Called::Schedule { .. }
+        )
 }
 
 fn is_handler(record: &CallRecord) -> bool {
-    matches!(record.called, Called::Timer(_) | Called::Handler { .. })
+    matches!(
+        record.called,
+        Called::Timer(_) | Called::Handler { .. } | Called::Schedule { .. }
+    )
+}
+
+/// The outcome without a secret reply, or secret fields.
+pub(super) fn outcome(plugins: &Catalogue, record: &CallRecord) -> Outcome {
+    let outcome = record.outcome.clone();
+    match &record.called {
+        Called::Command { name, .. } | Called::Schedule { name, .. } => {
+            without_secrets(plugins, scope(plugins, record, name), name, outcome)
+        }
+        Called::Timer(_) | Called::Handler { .. } | Called::Rows { .. } => outcome,
+    }
 }
 
 /// What ran, without secrets. A handler's details begin with its plugin.
@@ -70,6 +89,10 @@ pub(super) fn logged(plugins: &Catalogue, record: &CallRecord) -> Logged {
             call(plugins, principal, plugin, name.clone(), arguments.clone())
         }
         Called::Rows { verb, subject } => own(&record.principal, &format!("table-{verb}"), subject),
+        Called::Schedule { name, due } => {
+            let due = Zone::UTC.show(*due);
+            own("", "schedule", format!("{owner} {name}, due {due}"))
+        }
         Called::Timer(id) => {
             let id = show_bytes(&id[..id.len().min(SHOWN_BYTES)]);
             own("", "timer", format!("{owner} {id}"))
@@ -157,18 +180,16 @@ fn exchanges_secret(plugins: &Catalogue, record: &CallRecord) -> bool {
 }
 
 /// The plugin in which a command is looked up; `None` if the client has put it into the name, as in `kv.get`.
-pub(super) fn scope<'a>(
-    plugins: &Catalogue,
-    record: &'a CallRecord,
-    name: &str,
-) -> Option<&'a str> {
+fn scope<'a>(plugins: &Catalogue, record: &'a CallRecord, name: &str) -> Option<&'a str> {
     let plugin = record.plugin.as_deref();
     plugin.filter(|_| plugins.described(plugin, name).is_some())
 }
 
 fn is_given_secret(plugins: &Catalogue, record: &CallRecord) -> bool {
     match &record.called {
-        Called::Command { name, .. } => takes_secret(plugins, scope(plugins, record, name), name),
+        Called::Command { name, .. } | Called::Schedule { name, .. } => {
+            takes_secret(plugins, scope(plugins, record, name), name)
+        }
         Called::Rows { .. } => false,
         Called::Timer(_) | Called::Handler { .. } => {
             let schema = record

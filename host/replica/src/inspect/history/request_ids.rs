@@ -19,6 +19,8 @@ pub(super) enum Within {
     Command,
     /// The plugin, and the timer's id.
     Timer(String, Vec<u8>),
+    /// The due time, the plugin, and the command.
+    Schedule(i64, String, String),
     /// The request's number in the log.
     Response(RequestId),
 }
@@ -101,12 +103,11 @@ impl RequestIds {
 
 /// The place of a run of the logged version.
 pub(super) fn logged_position(record: &CallRecord) -> CallPosition {
+    let plugin = || record.plugin.as_deref().unwrap_or_default().to_owned();
     let within = match &record.called {
         Called::Command { .. } | Called::Rows { .. } => Within::Command,
-        Called::Timer(id) => {
-            let plugin = record.plugin.as_deref().unwrap_or_default();
-            Within::Timer(plugin.to_owned(), id.clone())
-        }
+        Called::Timer(id) => Within::Timer(plugin(), id.clone()),
+        Called::Schedule { name, due } => Within::Schedule(*due, plugin(), name.clone()),
         Called::Handler { id, .. } => Within::Response(*id),
     };
     (record.index, record.offset, within)
@@ -138,6 +139,25 @@ mod tests {
             nested: Vec::new(),
             requests: requests.collect(),
         }
+    }
+
+    #[test]
+    fn each_run_of_a_schedule_has_its_own_requests() {
+        let runs = |first: RequestId| {
+            let all = [("a", 1), ("b", 1), ("a", 2)].into_iter().zip(first..);
+            all.map(|((name, due), id)| CallRecord {
+                called: Called::Schedule {
+                    name: name.into(),
+                    due,
+                },
+                ..run(1, &[("mail", id)])
+            })
+        };
+        let mut ids = RequestIds::default();
+        runs(1).for_each(|it| ids.note_logged(&it));
+        ids.begin_at(1);
+        runs(5).for_each(|it| ids.note_candidate(&it));
+        assert_eq!(ids.to_candidate, [(1, 5), (2, 6), (3, 7)].into());
     }
 
     #[test]

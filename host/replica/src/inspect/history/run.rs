@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hostd_machine::{CallRecord, Called, Catalogue, Change};
+use hostd_machine::{CallRecord, Catalogue, Change};
 use hostd_protocol::json::of_reply;
 use hostd_protocol::{Difference, LogLine, Outcome, Reply, WriteDifference};
 use hostd_schema::Dates;
 
 use super::effects::{self, Compared};
 use super::inner;
-use super::secrets::without_secrets;
 use super::words::{SHOWN_BYTES, shown_outcome};
 use super::writes::{self, WRITES_MAX, Writes, around_difference};
 
@@ -62,14 +61,7 @@ impl Run {
 
     /// The outcome without secret fields.
     fn outcome(&self) -> Outcome {
-        let outcome = self.record.outcome.clone();
-        match &self.record.called {
-            Called::Command { name, .. } => {
-                let plugin = inner::scope(&self.plugins, &self.record, name);
-                without_secrets(&self.plugins, plugin, name, outcome)
-            }
-            Called::Timer(_) | Called::Handler { .. } | Called::Rows { .. } => outcome,
-        }
+        inner::outcome(&self.plugins, &self.record)
     }
 
     /// The changes of a plugin that took effect. Of those with the same key, the last counts.

@@ -49,7 +49,7 @@ pub(super) fn replies_secret(plugins: &Catalogue, plugin: Option<&str>, command:
 /// Whether the context of a response's handler, or the state of a job, can have a secret field.
 pub(super) fn handles_secret(schema: &Schema, called: &Called) -> bool {
     let given = match called {
-        Called::Command { .. } | Called::Rows { .. } => None,
+        Called::Command { .. } | Called::Schedule { .. } | Called::Rows { .. } => None,
         Called::Timer(id) => job_state(schema, id),
         Called::Handler { name, .. } => {
             let handler = schema.handlers.iter().find(|handler| handler.name == *name);

@@ -1,8 +1,8 @@
-//! Which commands a query selects. Caller and command are in the log; only the plugins that ran may need a replay.
+//! Which commands a query selects. Caller and command are in the log; the plugins and schedules that ran may need a replay.
 
 use std::ops::Range;
 
-use hostd_machine::{CallRecord, Catalogue};
+use hostd_machine::{CallRecord, Called, Catalogue};
 use hostd_protocol::{Command, Entry, Logged, Revision, past::LogQuery, principal};
 
 use super::source::Result;
@@ -34,7 +34,8 @@ impl<'a> Filter<'a> {
         }
     }
 
-    /// The [`heads`] of the entry at `index` that are in the period, and have the right caller and name.
+    /// The [`heads`] of the entry at `index` that are in the period, and have the right caller and name. `wake`
+    /// may run a schedule of any name.
     pub(super) fn candidates(
         &self,
         index: u64,
@@ -42,24 +43,42 @@ impl<'a> Filter<'a> {
         period: &Range<Revision>,
     ) -> Vec<(u32, Logged)> {
         let all = (0..).zip(heads).filter(|&(position, ref head)| {
-            let (Logged::Call {
-                principal,
-                command: name,
-                ..
-            }
-            | Logged::Own {
-                principal,
-                what: name,
-                ..
-            }) = head;
-            let name = name.split_once('.').map_or(&**name, |it| it.1);
+            let (Logged::Call { principal, .. } | Logged::Own { principal, .. }) = head;
             period.contains(&Revision { index, position })
                 && self
                     .caller
                     .is_none_or(|it| it == principal::split(principal).0)
-                && self.command.is_none_or(|it| it.eq_ignore_ascii_case(name))
+                && (self.names(head) || is_of(head, &["wake"]))
         });
         all.collect()
+    }
+
+    /// Whether a command has the right name itself.
+    pub(super) fn names(&self, head: &Logged) -> bool {
+        let (Logged::Call { command: name, .. } | Logged::Own { what: name, .. }) = head;
+        self.is_name(name.split_once('.').map_or(&**name, |it| it.1))
+    }
+
+    fn is_name(&self, name: &str) -> bool {
+        self.command.is_none_or(|it| it.eq_ignore_ascii_case(name))
+    }
+
+    /// Whether the command may have had a schedule at an entry. Earlier versions may have had any.
+    pub(super) fn may_be_scheduled(&self, plugins: &Catalogue, index: u64) -> bool {
+        let schemas = || {
+            plugins
+                .plugins()
+                .filter_map(|it| plugins.schema(&it.0.name))
+        };
+        let name = self.command.unwrap_or_default();
+        let is_known = schemas().any(|it| it.command(name).is_some());
+        schemas().any(|schema| {
+            let named = schema.command(name);
+            let witness = named.or(schema.commands.first().filter(|_| !is_known));
+            named.is_some_and(|it| it.schedule.is_some())
+                || witness
+                    .is_some_and(|it| !plugins.is_certain_at(index, Some(&schema.name), &it.name))
+        })
     }
 
     /// Whether a replay could show that a candidate is selected.
@@ -92,6 +111,12 @@ impl<'a> Filter<'a> {
 
     /// Whether a candidate is selected, by its line and by what it is known to have run.
     pub(super) fn selects(&self, logged: &Logged, records: &[CallRecord]) -> bool {
+        if !self.names(logged) {
+            return records.iter().any(|record| {
+                matches!(&record.called, Called::Schedule { name, .. } if self.is_name(name))
+                    && self.plugins.iter().all(|it| involves(record, it))
+            });
+        }
         let ran = |plugin| records.iter().any(|record| involves(record, plugin));
         self.plugins
             .iter()

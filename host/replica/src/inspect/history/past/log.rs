@@ -68,7 +68,7 @@ impl Inquiry<'_> {
         }
         let mut search = Search::new(self, query);
         let mut found = None;
-        if query.is_newest && search.filter.plugins.is_empty() {
+        if query.is_newest && search.filter.plugins.is_empty() && query.command.is_none() {
             period.start = search.start_of_last(&period, query.count)?;
         } else if query.is_newest {
             found = search.newest(&mut period)?;
@@ -196,6 +196,25 @@ impl<'a, 'b> Search<'a, 'b> {
         Ok((page, next))
     }
 
+    /// The candidates of an entry. It spares the replay of a `wake` if the command is known to have no schedule.
+    fn candidates(
+        &mut self,
+        index: u64,
+        heads: Vec<Logged>,
+        period: &Range<Revision>,
+        replayed: Option<&Arc<Catalogue>>,
+    ) -> Result<Vec<(u32, Logged)>> {
+        let mut found = self.filter.candidates(index, heads, period);
+        if found.iter().any(|it| !self.filter.names(&it.1)) {
+            let known = self.inquiry.source.plugins_at(index)?;
+            let plugins = replayed.or(known.as_ref());
+            if plugins.is_some_and(|it| !self.filter.may_be_scheduled(it, index)) {
+                found.retain(|it| self.filter.names(&it.1));
+            }
+        }
+        Ok(found)
+    }
+
     /// Where the last `count` candidates of a period begin. Nothing is replayed.
     fn start_of_last(&mut self, period: &Range<Revision>, mut count: u64) -> Result<Revision> {
         if count == 0 {
@@ -214,7 +233,7 @@ impl<'a, 'b> Search<'a, 'b> {
                 let (mut entries, mut last) = (Entries::new(start..logged.end), VecDeque::new());
                 while let Some(entry) = entries.next(self.inquiry.source)? {
                     let index = entry.log_id.index();
-                    let found = self.filter.candidates(index, heads(&entry)?, period);
+                    let found = self.candidates(index, heads(&entry)?, period, None)?;
                     last.extend(
                         found
                             .into_iter()
@@ -232,8 +251,8 @@ impl<'a, 'b> Search<'a, 'b> {
         Ok(period.start)
     }
 
-    /// Narrows a period to its last selected commands, and returns them if they fit a page. Not every candidate concerns
-    /// the plugin, so this looks at ever more of them.
+    /// Narrows a period to its last selected commands, and returns them if they fit a page. Not every candidate is
+    /// selected, so this looks at ever more of them.
     fn newest(&mut self, period: &mut Range<Revision>) -> Result<Option<Vec<LoggedCommand>>> {
         let is_full = self.is_full();
         let (mut left, mut candidates) = (self.query.count, self.query.count);
@@ -281,10 +300,10 @@ impl<'a, 'b> Search<'a, 'b> {
             while let Some(entry) = entries.next(self.inquiry.source)? {
                 let (index, heads) = (entry.log_id.index(), heads(&entry)?);
                 is_stale |= heads.iter().any(may_switch);
-                let mut found = self.filter.candidates(index, heads, period);
+                let replayed = self.player.as_ref().filter(|_| !is_stale);
+                let replayed = replayed.map(|it| it.replay.catalogue());
+                let mut found = self.candidates(index, heads, period, replayed.as_ref())?;
                 if !found.is_empty() && !self.filter.plugins.is_empty() {
-                    let replayed = self.player.as_ref().filter(|_| !is_stale);
-                    let replayed = replayed.map(|it| it.replay.catalogue());
                     let plugins = self
                         .plugins_for(index, &found)?
                         .or(replayed)
@@ -480,6 +499,7 @@ impl<'a, 'b> Search<'a, 'b> {
 
     fn note_unknown(&mut self, reason: &str) {
         let nested = match self.filter.plugins[..] {
+            [] if self.query.command.is_some() => ", and are missing if a schedule ran them",
             [] => "",
             _ => {
                 ", and are missing if they reach the plugin only through a nested call or a handler"
