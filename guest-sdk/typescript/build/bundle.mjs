@@ -9,11 +9,15 @@ import { sourceLines } from "./lines.mjs";
 import { builtins, isPackage, libraries } from "./modules.mjs";
 import { BuildError, SDK, requireInPlugin, tool } from "./tools.mjs";
 
+/** A line of a template, such as an item of a list in Markdown, can begin as a comment does. */
+const COMMENT = /^(?!.*\$\{)\s*(\/\/|\/\*\*(?!.*\*\/.)|\* (?![\w.]+\())/;
+
 /** The errors of esbuild. */
 export class BundleError extends BuildError {}
 
 /**
- * Returns the script, and for each of its lines the place in the sources. The script defines `__sdk`.
+ * Returns the script, and for each of its lines the place in the sources. The script defines `__sdk`, and needs
+ * the locales as `__cldr`.
  *
  * @param {string} entry
  */
@@ -25,7 +29,7 @@ export async function bundle(entry) {
 
   // The first pass is without the SDK, and shows what is left of the plugin after tree shaking.
   const used = await compile(plugin, required, { external: ["@hostd/sdk"], plugins: [builtins(required, true)] });
-  const texts = used.code.split("\n").map((text) => (/^\s*(\/\/|\/\*\*|\* (?![\w.]+\())/.test(text) ? "" : text));
+  const texts = used.code.split("\n").map((text) => (COMMENT.test(text) ? "" : text));
   const [all, own] = [texts.join("\n"), texts.filter((_, line) => ownPlace(used.lines, line)).join("\n")];
   const modules = modulesFor(all);
 
@@ -41,9 +45,13 @@ export async function bundle(entry) {
     // Shared code gets the plugin's SDK, also if npm has installed another plugin's copy above it.
     alias: { "@hostd/sdk": join(SDK, "src/index.ts") },
     define: MARKS,
-    plugins: [libraries(await localeData(modules, all, own)), builtins(required, false)],
+    plugins: [libraries(), builtins(required, false)],
   });
-  return { ...guardMissing(code, (line) => ownPlace(lines, line)), lines };
+  return {
+    ...guardMissing(code, (line) => ownPlace(lines, line)),
+    lines,
+    locales: await localeData(modules, all, own),
+  };
 }
 
 /**

@@ -1,5 +1,6 @@
 // Selects the locale data that a plugin needs from Unicode's CLDR packages. Nothing comes from this machine's Node.js.
 
+import { collations } from "./collation.mjs";
 import { libraryFile } from "./libraries.mjs";
 
 /** The locales whose formats are compared with those of Node.js. The first of each language also stands for it. */
@@ -67,6 +68,11 @@ export async function localeData(modules, all, own) {
       (await supplemental("currencyData")).currencyData.fractions,
       (it) => +it._digits,
     );
+  }
+  if (uses("collator")) {
+    // The rules for Chinese characters are large.
+    const tags = [...LOCALES.filter((tag) => data[tag] || !/^(ja|ko|zh)/.test(tag)), "ar", "he"];
+    Object.assign(data.und, await collations([...new Set(tags.map((tag) => tag.slice(0, 2)))]));
   }
   if (uses("tag")) data.und.weeks = { ...(await supplemental("weekData")).weekData, weekOfPreference: undefined };
   if (uses("zone")) Object.assign(data.und, await zones(wanted.zoneNames));

@@ -10,7 +10,8 @@ const PROVIDED = {
   "globals/url": /\bURL(SearchParams)?\b/,
   "globals/events": /\b(Event|CustomEvent|EventTarget|AbortController|AbortSignal)\b/,
   "globals/headers": /\bHeaders\b/,
-  "globals/subtle": /\b(subtle|CryptoKey)\b/,
+  // This needs cluster version 13, so the mere word is not enough.
+  "globals/subtle": /\.subtle\b|\["subtle"\]|"subtle" in |\bsubtle\b[\w\s,:]*\} =|\bCryptoKey\b/,
   "intl/locale": /\bIntl\b/,
   "intl/tag": /\bIntl\.Locale\b/,
   "intl/case": /\btoLocale(Upper|Lower)Case\b/,
@@ -79,8 +80,9 @@ export function guardMissing(code, ownPlace) {
   const warnings = new Map();
   const mark = /(typeof |new )?\b__missing_([\w$]+)(?=(\(|\.|\[| (?:\?\?|\|\|)?= )?)/g;
   const lines = code.split("\n").map((text, index) =>
-    text.replace(mark, (_, before = "", marked, after = "") => {
+    text.replace(mark, (all, before = "", marked, after = "") => {
       const name = marked.replace("$", ".");
+      if (!MISSING.has(name)) return all;
       const place = ownPlace(index);
       const key = `${place?.[0]} ${name}`;
       const isCall = before === "new " || after === "(";
@@ -91,25 +93,29 @@ export function guardMissing(code, ownPlace) {
       const text = `a plugin has no ${name}: ${MISSING.get(name)}`;
       if (place && !warnings.has(key)) warnings.set(key, `warning: ${place.join(":")}: ${text}\n`);
       // A polyfill can still have defined it.
-      return `${before}(globalThis.${name} ?? __missing(${JSON.stringify(text)}, ${before === "new "}))`;
+      return `${before}(globalThis.${name} ?? __missing(${JSON.stringify(text)}, false))`;
     }),
   );
   return { code: lines.join("\n"), warnings: [...warnings.values()].join("") };
 }
 
 /**
- * Replaces the type checker's advice to install types for a missing global. A plugin's own declaration of a global that
- * the SDK provides is no error.
+ * Replaces the type checker's advice to install types for a missing global.
  *
  * @param {string} errors
  */
 export function adviseOnTypes(errors) {
-  return errors
-    .replace(/Cannot find name '(\w+)'.*/g, (all, name) =>
-      MISSING.has(name) ? `a plugin has no ${name}: ${MISSING.get(name)}` : all,
-    )
-    .replace(/^.*error TS(?:2300|2403|2451):[^'\n]*'(\w+)'.*$/gm, (all, name) =>
-      modulesFor(name).length > 0 ? "" : all,
-    )
-    .trim();
+  return errors.replace(/Cannot find name '(\w+)'.*/g, (all, name) =>
+    MISSING.has(name) ? `a plugin has no ${name}: ${MISSING.get(name)}` : all,
+  );
+}
+
+/**
+ * The globals that both the SDK and the plugin declare, as for a polyfill. Any other error of types can follow from that.
+ *
+ * @param {string} errors
+ */
+export function redeclared(errors) {
+  const names = Array.from(errors.matchAll(/error TS(?:2300|2403|2451):[^'\n]*'(\w+)'/g), ([, name = ""]) => name);
+  return [...new Set(names)].filter((name) => modulesFor(name).length > 0);
 }

@@ -5,6 +5,7 @@ import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import process from "node:process";
 import { promisify } from "node:util";
 import { gunzipSync, gzipSync } from "node:zlib";
 
@@ -28,10 +29,23 @@ export async function libraryFile(path) {
   const pinned = PINNED[name];
   if (!pinned) throw new Error(`libraries.json does not have ${name}`);
   // The locale data unpack to hundreds of megabytes, so only the files that are read go to the disk.
-  const file = join(CACHE, `${name}@${pinned.version}`, `${rest.join("+")}.gz`);
-  if (!existsSync(file)) {
+  return kept(name, rest.join("+"), async () => {
     if (!opened.has(name)) opened.set(name, download(name, pinned).then(unpack));
-    const contents = (await opened.get(name))?.get(`package/${rest.join("/")}`) ?? "";
+    return (await opened.get(name))?.get(`package/${rest.join("/")}`) ?? "";
+  });
+}
+
+/**
+ * Text that is made from a package once, and then comes from the disk.
+ *
+ * @param {string} name
+ * @param {string} key
+ * @param {() => Promise<Buffer | string>} make
+ */
+export async function kept(name, key, make) {
+  const file = join(CACHE, `${name}@${PINNED[name]?.version}`, `${key}.gz`);
+  if (!existsSync(file)) {
+    const contents = await make();
     await create(file, (draft) => writeFileSync(draft, gzipSync(contents)));
   }
   return gunzipSync(readFileSync(file)).toString();
@@ -64,6 +78,7 @@ async function create(file, write) {
 async function download(name, { version, integrity }) {
   const [wanted, file] = [`${name}@${version}`, join(CACHE, `${name}-${version}.tgz`)];
   if (existsSync(file)) return readFileSync(file);
+  process.stdout.write(`fetching ${wanted} for the plugin's globals\n`);
   await create(file, async (draft) => {
     const flags = ["--prefer-offline", "--ignore-scripts", "--loglevel=error", "--pack-destination", dirname(draft)];
     await promisify(execFile)("npm", ["pack", wanted, ...flags]).catch((error) => {

@@ -17,7 +17,7 @@ export function sourceLines(code, map) {
   const joined = {};
   const places = code.split("\n").flatMap((text, line) => {
     const entry = map.findEntry(line, Math.max(text.search(/\S/), 0));
-    if (!("originalSource" in entry) || entry.generatedLine !== line) return [0, 0];
+    if (!("originalSource" in entry && entry.originalSource) || entry.generatedLine !== line) return [0, 0];
     const file = entry.originalSource;
     if (/^(<stdin>|library:|missing:)/.test(file) || resolve(file).startsWith(join(SDK, "src/"))) return [0, 0];
     if (!files.includes(file)) files.push(file);

@@ -24,9 +24,14 @@ async function snapshot(work) {
     throw new BundleError("this is a workspace; name the directory of one of its plugins");
   }
   const binary = await readFile(join(tool("quickjs-wasi"), "quickjs.wasm"));
-  const { code, lines, warnings } = await bundle(manifest.main ?? "src/plugin.ts");
+  const { code, lines, locales, warnings } = await bundle(manifest.main ?? "src/plugin.ts");
   adviseOnPackages(lines.files);
   const engine = new Engine(binary, await readFile(join(work, "glue.wasm")));
+
+  // The engine keeps the source of every function, so data in the bundle would be in its memory several times.
+  engine.evaluate('void Object.defineProperty(globalThis, "__cldr", { value: {} })');
+  for (const [id, sections] of Object.entries(locales))
+    engine.evaluate(`void (__cldr["${id}"] = ${JSON.stringify(sections)})`);
 
   // The SDK's runtime loads first, so that it can name the author's lines if the author's module throws.
   engine.evaluate(code, "bundle.js");

@@ -49,10 +49,9 @@ export const builtins = (required, external) => ({
 /**
  * Resolves `library:PACKAGE`, and `library:cldr` to the locale data. These paths are the same on every machine.
  *
- * @param {object} cldr
  * @returns {import("esbuild").Plugin}
  */
-export const libraries = (cldr) => ({
+export const libraries = () => ({
   name: "libraries",
   setup(build) {
     const namespace = "library";
@@ -68,7 +67,7 @@ export const libraries = (cldr) => ({
       find(path.startsWith(".") ? posix.join(importer, "..", path) : path),
     );
     build.onLoad({ filter: /./, namespace }, async ({ path }) => {
-      if (path === "cldr") return { contents: `export default ${JSON.stringify(cldr)}` };
+      if (path === "cldr") return { contents: "export default __cldr" };
       const contents = await libraryFile(path);
       // It copies the methods of a list of globals, of which the engine lacks one.
       if (path.startsWith("node-inspect-extracted/")) return { contents: contents.replace('["Atomics",', "[") };

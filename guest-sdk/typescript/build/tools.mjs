@@ -8,7 +8,7 @@ import { dirname, join, resolve } from "node:path";
 import process from "node:process";
 import { URL, fileURLToPath } from "node:url";
 
-import { adviseOnTypes } from "./globals.mjs";
+import { adviseOnTypes, redeclared } from "./globals.mjs";
 
 /** An error whose message is all that the author needs. */
 export class BuildError extends Error {}
@@ -56,8 +56,14 @@ export async function checkTypes() {
   const command = [join(directory, manifest(directory).bin.tsc), "--noEmit", "--pretty", "false"];
   await new Promise((done, fail) => {
     execFile(process.execPath, command, (error, stdout, stderr) => {
-      const errors = error && adviseOnTypes(`${stdout}${stderr}`.trim() || error.message);
-      return errors ? fail(new BuildError(errors)) : done(undefined);
+      if (!error) return done(undefined);
+      const errors = adviseOnTypes(`${stdout}${stderr}`.trim() || error.message);
+      const names = redeclared(errors).join(", ");
+      if (!names) return fail(new BuildError(errors));
+      process.stdout.write(
+        `warning: the SDK has ${names}; until you remove your own, errors of types only warn\n${errors}\n`,
+      );
+      done(undefined);
     });
   });
 }

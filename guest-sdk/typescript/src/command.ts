@@ -33,7 +33,7 @@ export interface Command extends CommandOptions<Context, Fields, unknown, string
   readonly declaration: string;
 }
 
-/** For `checkOptions`. */
+/** For `checkSpelling`. */
 export const COMMAND_OPTIONS = {
   help: true,
   examples: true,

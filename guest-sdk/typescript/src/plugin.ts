@@ -6,7 +6,7 @@ import type { Awaitable, Command } from "./command";
 import type { Context } from "./context";
 import type { JobKind } from "./job";
 import { type Conversion, type Pair, checkConversions } from "./migration";
-import { checkOptions } from "./options";
+import { checkSpelling } from "./options";
 import type { Handler } from "./outbox/handler";
 import type { TableDefinition } from "./table";
 import type { Wake } from "./timer";
@@ -105,7 +105,7 @@ export class Plugin {
 
 /** Declares the plugin: `export default plugin({ … })`. */
 export function plugin(options: PluginOptions): Plugin {
-  const { migrates = [], conversions = [], migrateKey, migrate } = checkOptions("a plugin", options, OPTIONS);
+  const { migrates = [], conversions = [], migrateKey, migrate } = checkSpelling("a plugin", options, OPTIONS);
   const isByKey = conversions.length > 0 || migrateKey !== undefined;
   if (isByKey && migrate) throw new TypeError("a plugin has either `migrate`, or `conversions` and `migrateKey`");
   if (migrates.length > 0 !== (isByKey || migrate !== undefined)) {

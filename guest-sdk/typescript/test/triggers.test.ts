@@ -55,6 +55,13 @@ test("no option is ignored, also where the type checker misses it", () => {
   write({ schedule: { every: "1h", zone: "UTC" }, run });
 });
 
+test("commands and plugins can have properties of the author's own", () => {
+  described(write({ ...{ role: "admin", description: "", limit: 10, done: true }, run }));
+  plugin({ commands: {}, ...{ author: "", license: "" } });
+  for (const name of ["Route", "routes", "shedule", "signatrue", "secret_file", "cron", "limits"])
+    assert.throws(() => described(write({ ...{ [name]: "" }, run })), /has no option/, name);
+});
+
 test("a response has one content type", () => {
   const json: HttpResponse = HttpResponse.json([], {
     status: 400,

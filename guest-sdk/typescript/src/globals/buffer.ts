@@ -89,6 +89,17 @@ define(Buffer.prototype as Buffer, {
   },
 });
 
+// The package takes only a Buffer here, and the bytes of arguments and rows are a Uint8Array.
+for (const name of ["equals", "copy", "indexOf", "lastIndexOf"]) {
+  const method = Buffer.prototype[name];
+  define(Buffer.prototype, {
+    [name](other: unknown, ...rest: unknown[]): unknown {
+      if (other instanceof Uint8Array) other = Buffer.from(other.buffer, other.byteOffset, other.length);
+      return method.call(this, other, ...rest);
+    },
+  });
+}
+
 // The package never finds an empty value.
 for (const name of ["indexOf", "lastIndexOf"]) {
   const find = Buffer.prototype[name];

@@ -2,7 +2,7 @@
 
 import { EMPTY, concat, fromUtf8, utf8 } from "../bytes";
 import { native } from "../native";
-import { unsupported } from "../runtime/unsupported";
+import { refuse, unsupported } from "../runtime/unsupported";
 
 export class TextEncoder {
   readonly encoding = "utf-8";
@@ -59,7 +59,7 @@ function encodingOf(label: string): string {
   if (/^(utf-?8|unicode-1-1-utf-8)$/i.test(label)) return "utf-8";
   if (/^utf-16(le)?$/i.test(label)) return "utf-16le";
   if (/^(latin1|l1|(us-)?ascii|iso-?8859-1|(windows-|cp)1252)$/i.test(label)) return "windows-1252";
-  return unsupported(`TextDecoder for "${label}"`, "use utf-8, utf-16le or latin1");
+  return refuse(new RangeError(`a plugin has no TextDecoder for "${label}": use utf-8, utf-16le or latin1`), false);
 }
 
 export class TextDecoder {

@@ -10,7 +10,8 @@ function isTurkic(method: string, text: string, locales: unknown): boolean {
   const special = { tr: /\u0307/, az: /\u0307/, lt: /[\u0300-\u036fÌÍĨ]/, el: /[\u0370-\u03ff\u1f00-\u1fff]/, hy: /և/ }[
     language
   ];
-  if (special?.test(text)) unsupported(`${method} for this text in "${language}"`);
+  if (special?.test(text) && (method === "toLocaleUpperCase" || !/el|hy/.test(language)))
+    unsupported(`${method} for this text in "${language}"`);
   return language === "tr" || language === "az";
 }
 

@@ -38,6 +38,10 @@ export function tagsOf(locales: unknown): string[] {
   });
 }
 
+/** No language has more than three letters, so programs write "default" for the default. */
+export const firstTag = (locales: unknown): string =>
+  tagsOf(locales).find((tag) => !/^\w{5}|^und$/.test(tag)) ?? "en-US";
+
 /** The locale with its region, if the SDK supports it. */
 export function idOf(tag: string): string {
   const all = section<string[]>("und", "locales");
@@ -49,7 +53,7 @@ export function idOf(tag: string): string {
 
 /** The first locale of the list, and the id of its data. */
 export function resolve(locales: unknown): { locale: string; id: string } {
-  const [locale = "en-US"] = tagsOf(locales);
+  const locale = firstTag(locales);
   const id = idOf(locale);
   if (!cldr[id])
     unsupported(

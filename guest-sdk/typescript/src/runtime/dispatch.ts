@@ -8,7 +8,7 @@ import { context } from "../context";
 import { StoredJob, dueJob } from "../job";
 import { type Pair, convertKey } from "../migration";
 import { native } from "../native";
-import { checkOptions } from "../options";
+import { checkSpelling } from "../options";
 import { type Ended, respond } from "../outbox/handler";
 import { parseWord, wanted } from "../parse";
 import type { PluginOptions } from "../plugin";
@@ -46,7 +46,7 @@ export function install(options: PluginOptions): Installed[] {
   for (const kind of [...topics, ...jobs, ...handlers]) kind.isListed = true;
   return Object.entries(options.commands).map(([property, command]) => {
     const name = dashed(property);
-    checkOptions(`the command '${name}'`, command, COMMAND_OPTIONS);
+    checkSpelling(`the command '${name}'`, command, COMMAND_OPTIONS);
     if (declarations.has(name)) throw new TypeError(`two commands have the name '${name}'`);
     declarations.set(name, command.declaration);
     if (command.waits && command.args?.duration)

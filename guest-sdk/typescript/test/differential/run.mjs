@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { SourceMap } from "node:module";
 import { resolve } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -21,7 +22,7 @@ const REFUSALS = {
   "date-formats": /^date (format with the fields|field Y)/,
   "date-methods": /^date (format with the fields|field Y)/,
   numbers: /^notation "\w+" for |^currencyDisplay .* "tr-TR"/,
-  "other-order": /^(localeCompare or Intl.Collator for U\+|collation for the locale "(et|fr-CA|hr|hu|lt|lv|vi))/,
+  "other-order": /^collation for the locale "fr-CA"/,
   cases: /^toLocaleUpperCase for this text in "(el|lt)"/,
 };
 
@@ -105,7 +106,7 @@ for (const group of Object.keys(groups)) {
 
 // The build's modules find the plugin by the current directory.
 const { bundle } = await import("../../build/bundle.mjs");
-const { adviseOnTypes } = await import("../../build/globals.mjs");
+const { adviseOnTypes, redeclared } = await import("../../build/globals.mjs");
 
 /** @param {string} source */
 function bundleOf(source) {
@@ -115,9 +116,27 @@ function bundleOf(source) {
 
 test("a plugin gets only the globals and locales that it mentions", async () => {
   assert.doesNotMatch((await bundleOf("const unused = () => new URL(); // Intl\nexport default 1")).code, /library:/);
-  const { code } = await bundleOf('export default () => new Date().toLocaleDateString("de")');
-  assert.match(code, /Dienstag/);
-  assert.doesNotMatch(code, /mardi|whatwg-url|native\d*\.zone/);
+  const { code, locales } = await bundleOf('export default () => new Date().toLocaleDateString("de")');
+  assert.deepEqual(Object.keys(locales), ["und", "en-US", "de-DE"]);
+  assert.doesNotMatch(code, /whatwg-url|native\d*\.zone/);
+});
+
+test("the text of a plugin is not taken for code, nor its code for a comment", async () => {
+  const { code } = await bundleOf("export default (a) => `a subtle __missing_word\n* ${a.toLocaleDateString()}`");
+  assert.match(code, /intl\/date.*a subtle __missing_word/s);
+  assert.doesNotMatch(code, /native\d*\.hash/);
+});
+
+test("a package can fall back from a missing class, and have lines without a source", async () => {
+  assert.match((await bundleOf("export default () => new Blob()")).code, /no Blob: .*", false\)/);
+  const { sourceLines } = await import("../../build/lines.mjs");
+  const map = new SourceMap(JSON.parse('{ "version": 3, "sources": ["a.js"], "mappings": "AAAA;A;AACA" }'));
+  assert.deepEqual(sourceLines("a\nb\nc", map).places, [0, 1, 0, 0, 0, 2]);
+});
+
+test("a plugin can have its own types for a global", () => {
+  const errors = ["URL", "mine"].map((name) => `a.ts(1,1): error TS2300: Duplicate identifier '${name}'.`);
+  assert.deepEqual(redeclared(errors.join("\n")), ["URL"]);
 });
 
 test("the build names what is missing, and leaves feature tests alone", async () => {

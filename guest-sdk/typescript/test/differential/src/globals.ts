@@ -168,6 +168,10 @@ export const globals: Record<string, Group> = {
     () => call([value(2), maybe(["a", "0"])], (rows, columns) => printed((console) => console.table(rows, columns))),
   ],
   globals: listed(
+    () => {
+      const [buffer, bytes] = [Buffer.from("ab"), Uint8Array.of(0, 98).subarray(1)];
+      return [buffer.equals(bytes), buffer.indexOf(bytes), buffer.includes(bytes), buffer.copy(bytes), bytes[0]];
+    },
     () => [
       URL.canParse("a"),
       URL.name,
