@@ -16,7 +16,8 @@ pub struct Caller {
     pub from: SocketAddr,
     /// Its credential, if that can be revoked while the connection is open.
     pub credential: Option<Credential>,
-    /// Of an end user: the claims of its token that the operator lists, as a JSON object with sorted names.
+    /// Of an end user: the claims of its token that the operator lists, as a JSON object with sorted names. Of a webhook: the
+    /// style of its signature.
     pub claims: Option<Arc<str>>,
 }
 
@@ -39,6 +40,8 @@ pub enum Credential {
     /// An end user's JSON Web Token that expires in this second since the Unix epoch. A WebSocket can outlast it with a
     /// newer token, so frontends look after the expiry, and [`Authenticator::verify`] does not.
     Token(u64),
+    /// The signature of a webhook's delivery, whose signed content has this digest.
+    Signature([u8; 32]),
 }
 
 impl Caller {
@@ -128,6 +131,11 @@ pub trait Authenticator {
         _secret: &str,
     ) -> Option<Result<Caller, Failure>> {
         None
+    }
+
+    /// The text of the file that has a webhook's secrets, or why it cannot be read. Anybody may get to see the error.
+    fn webhook_secrets(&self, _name: &str) -> impl Future<Output = Result<String, String>> + Send {
+        async { Err("this node has no secrets".to_owned()) }
     }
 
     /// Checks that the certificate or the secret of a client is still valid.

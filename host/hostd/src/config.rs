@@ -95,6 +95,8 @@ pub struct ExtendedConfig {
     pub backup_recipients: Vec<String>,
     /// What this node keeps at most while the archive is behind. `None`: as much as for a member that catches up.
     pub backup_backlog_bytes: Option<u64>,
+    /// The directory of the files that signed routes name as their secrets.
+    pub webhook_secrets: Option<PathBuf>,
     /// `--watch-history` is given, so it counts even if it equals the default.
     pub(crate) is_watch_history_set: bool,
 }
@@ -126,6 +128,7 @@ impl From<Config> for ExtendedConfig {
             backup_keep: None,
             backup_recipients: Vec::new(),
             backup_backlog_bytes: None,
+            webhook_secrets: None,
             is_watch_history_set: false,
         }
     }

@@ -13,14 +13,7 @@ pub(crate) fn check(config: &Config) -> Result<(), ConfigError> {
     let Some(secrets) = &config.endpoint_secrets else {
         return Ok(());
     };
-    let node = data_dir::of_node(&config.data, config.node_id);
-    let keys = match &config.pki {
-        Pki::Directory(directory) => ("--pki", Some(directory.as_path())),
-        Pki::Files { key, .. } => ("--key", Some(key.as_path())),
-    };
-    let public = config.client_certificate.as_ref();
-    let public = ("--tls-key", public.map(|files| files.key.as_path()));
-    check_apart(secrets, [("--data", Some(node.as_path())), keys, public])?;
+    check_apart(secrets, own_files(config))?;
     if secrets.is_file() {
         let detail = "this is a file; name the directory that has the files of the endpoints";
         return Err(ConfigError::flag(FLAG, detail));
@@ -33,19 +26,13 @@ pub(crate) fn check(config: &Config) -> Result<(), ConfigError> {
 }
 
 /// Refuses a directory that is or contains one of these paths, each with its flag.
-pub(crate) fn check_apart<'a>(
+pub(crate) fn check_apart(
     secrets: &Path,
-    paths: impl IntoIterator<Item = (&'static str, Option<&'a Path>)>,
+    paths: impl IntoIterator<Item = (&'static str, Option<impl AsRef<Path>>)>,
 ) -> Result<(), ConfigError> {
-    let directory = resolved(secrets);
-    // A link in the directory is as good as the file that it leads to.
-    let is_inside = |path: &Path| {
-        let mut places = [Some(path), path.parent()].into_iter().flatten();
-        places.any(|place| resolved(place).starts_with(&directory))
-    };
-    match paths.into_iter().find(|(_, it)| it.is_some_and(is_inside)) {
+    match first_inside(secrets, paths) {
         None => Ok(()),
-        Some((flag, _)) => Err(ConfigError::flag(
+        Some(flag) => Err(ConfigError::flag(
             FLAG,
             format!(
                 "{} has files of {flag}, which an administrator could have sent to any URL; use a directory that has \
@@ -54,6 +41,33 @@ pub(crate) fn check_apart<'a>(
             ),
         )),
     }
+}
+
+/// The node's data and keys, each with its flag.
+pub(crate) fn own_files(config: &Config) -> [(&'static str, Option<PathBuf>); 3] {
+    let node = data_dir::of_node(&config.data, config.node_id);
+    let keys = match &config.pki {
+        Pki::Directory(directory) => ("--pki", Some(directory.clone())),
+        Pki::Files { key, .. } => ("--key", Some(key.clone())),
+    };
+    let public = config.client_certificate.as_ref();
+    let public = ("--tls-key", public.map(|files| files.key.clone()));
+    [("--data", Some(node)), keys, public]
+}
+
+/// The flag of the first path that a directory is or contains.
+pub(crate) fn first_inside(
+    secrets: &Path,
+    paths: impl IntoIterator<Item = (&'static str, Option<impl AsRef<Path>>)>,
+) -> Option<&'static str> {
+    let directory = resolved(secrets);
+    // A link in the directory is as good as the file that it leads to.
+    let is_inside = |path: &Path| {
+        let mut places = [Some(path), path.parent()].into_iter().flatten();
+        places.any(|place| resolved(place).starts_with(&directory))
+    };
+    let mut paths = paths.into_iter();
+    paths.find_map(|(flag, path)| is_inside(path?.as_ref()).then_some(flag))
 }
 
 /// An absolute path without links, also if its end does not exist yet.

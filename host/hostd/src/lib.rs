@@ -45,6 +45,7 @@ mod uptime;
 mod values;
 mod visibility;
 mod watch;
+mod webhook_secrets;
 
 pub use audit::AuditLog;
 pub use config::{

@@ -30,6 +30,7 @@ use crate::reload::{Hangup, Reload};
 use crate::service::{ReadSink, Service, Serving};
 use crate::start_error::StartError;
 use crate::starting::Progress;
+use crate::webhook_secrets::{self, WebhookSecrets};
 use crate::{backup, endpoint_secrets, enroll, plugins, policy, recover, replication, restore};
 
 /// How long a node that stops waits for its checkpoint.
@@ -117,6 +118,7 @@ impl Node {
         let hangup = Hangup::listen();
         config.check_addresses(crate::data_dir::has_state(&config.data, config.node_id))?;
         endpoint_secrets::check(&config)?;
+        webhook_secrets::check(&config)?;
         crate::browsers::check_providers(&config)?;
         memory::resolve(&mut config)?;
         let backup = backup::open(&config)?;
@@ -224,8 +226,20 @@ impl Node {
         transport: Arc<dyn Transport>,
         backup: Option<Backup>,
     ) -> BoxFuture<'_, Result<Self, StartError>> {
+        Self::start_extended_on(config.clone().into(), files, environment, transport, backup)
+    }
+
+    /// As [`Node::start_with_backup`], with the settings since 0.4.0.
+    #[inline(never)]
+    pub fn start_extended_on(
+        config: ExtendedConfig,
+        files: Vec<PluginFile>,
+        environment: Environment,
+        transport: Arc<dyn Transport>,
+        backup: Option<Backup>,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
         Box::pin(Self::start_with(
-            config.clone().into(),
+            config,
             files,
             environment,
             Extras {
@@ -248,6 +262,7 @@ impl Node {
             WriterMode::Task(_) => Arc::new(Offline),
         });
         let entropy = Arc::clone(&environment.entropy);
+        let webhook_secrets = WebhookSecrets::new(config, environment.mode.clone());
         let (doors, audit) = (environment.doors.clone(), environment.audit.clone());
         let (current, room) = (
             environment.credentials.clone(),
@@ -281,6 +296,7 @@ impl Node {
             current,
             room,
             outbox.outbox(),
+            webhook_secrets,
         );
         if let Some(sink) = extras.reads {
             service = service.with_read_sink(sink);

@@ -15,9 +15,9 @@
 //! |---|---|
 //! | `fault`, `position`, `moment`, `dates`, `cluster_version` | plain types |
 //! | `store` | the rows of the state, in memory and on disk |
-//! | `failed_timers`, `timers`, `tables`, `indexes`, `outbox`, `sessions`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
+//! | `failed_timers`, `timers`, `zones`, `schedules`, `tables`, `indexes`, `outbox`, `sessions`, `deliveries`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
 //! | `sandbox` | compiles plugins and runs their code |
-//! | `callees`, `catalogue`, `edits`, `migrations`, `removals`, `system`, `watched`, `writers` | parts of the state that know plugins |
+//! | `callees`, `catalogue`, `edits`, `migrations`, `plugin_logs`, `removals`, `system`, `watched`, `writers` | parts of the state that know plugins |
 //! | `state`, `view` | all parts together; the same for readers |
 //! | `verification`, `machine` | sums of the rows; applies log entries |
 //! | `replay`, `rebuild`, `restore` | uses of a machine that is not the node's own |
@@ -29,6 +29,7 @@ mod catalogue;
 mod cluster_version;
 mod databases;
 mod dates;
+mod deliveries;
 mod edits;
 mod failed_timers;
 mod fault;
@@ -37,6 +38,7 @@ mod machine;
 mod migrations;
 mod moment;
 mod outbox;
+mod plugin_logs;
 pub mod policy;
 mod position;
 mod prefetch;
@@ -46,6 +48,7 @@ mod replay;
 mod restore;
 mod revoked;
 mod sandbox;
+mod schedules;
 mod sessions;
 mod state;
 mod store;
@@ -58,19 +61,21 @@ mod verification;
 mod view;
 mod watched;
 mod writers;
+mod zones;
 
 pub use catalogue::Catalogue;
 pub use cluster_version::{
     VERSION_ACCOUNTING, VERSION_ATTEMPTS, VERSION_BACKUP, VERSION_CALLS, VERSION_CERTIFICATES,
     VERSION_DATABASES, VERSION_DATES, VERSION_END_USERS, VERSION_FAILED_TIMERS, VERSION_OUTBOX,
     VERSION_PROVIDERS, VERSION_REQUEST_SCOPE, VERSION_RESUMED_SNAPSHOTS, VERSION_SCHEMA,
-    VERSION_TIMESTAMPS, VERSION_UNHANDLED_TIMERS, VERSION_VISITOR_WRITES, arguments_max,
+    VERSION_TIMESTAMPS, VERSION_TRIGGERS, VERSION_UNHANDLED_TIMERS, VERSION_VISITOR_WRITES, arguments_max,
 };
 pub use dates::{CORRECTION_NS, Dates};
 pub use fault::{Fault, OpenError};
 pub use machine::{Applied, Durable, Input, Machine};
 pub use machine::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 pub use outbox::{OutboxVersion, RequestRecord};
+pub use plugin_logs::{Kept, PluginLogs, Ring};
 pub use position::Position;
 pub use rebuild::Rebuild;
 pub use replay::{Replay, ReplaySource};

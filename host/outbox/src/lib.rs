@@ -29,4 +29,5 @@ mod url;
 pub use dispatcher::{Dispatcher, Outbox};
 pub use http::HttpTransport;
 pub use measures::Attempts;
+pub use secrets::read_secret;
 pub use transport::{Attempt, Client, ClientSettings, Offline, Transport};

@@ -107,7 +107,7 @@ fn read<T>(
     name: &str,
     parse: impl FnOnce(&str) -> Result<T, String>,
 ) -> Result<T, String> {
-    let parsed = text(directory, name).and_then(|text| parse(&text));
+    let parsed = read_secret(directory, name).and_then(|text| parse(&text));
     parsed.map_err(|why| {
         let name = shown(name);
         format!(
@@ -116,8 +116,10 @@ fn read<T>(
     })
 }
 
+/// The text of a file in a directory of secrets.
+///
 /// Links are followed: Kubernetes makes them, and only the node's own operator can.
-fn text(directory: &Path, name: &str) -> Result<String, String> {
+pub fn read_secret(directory: &Path, name: &str) -> Result<String, String> {
     if !is_file_name(name) {
         return Err("its name is not a plain one".into());
     }

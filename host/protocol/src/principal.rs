@@ -6,6 +6,10 @@
 /// What the identity of an end user begins with. The subject of its token follows.
 pub const JWT_PREFIX: &str = "jwt:";
 
+/// What the identity of a webhook's sender begins with. The name of its secret follows. From cluster version 13 on, its
+/// claims say which signature the node has verified.
+pub const WEBHOOK_PREFIX: &str = "webhook:";
+
 /// Bytes of the name of an identity provider.
 pub const PROVIDER_BYTES_MAX: usize = 32;
 
@@ -37,10 +41,13 @@ pub fn split_subject(subject: &str) -> (Option<&str>, &str) {
 /// Stands before the claims. JSON cannot contain it.
 const SEPARATOR: char = '\0';
 
-/// The principal of a client. `claims` is a JSON object, which only end users have.
+fn can_have_claims(identity: &str) -> bool {
+    identity.starts_with(JWT_PREFIX) || identity.starts_with(WEBHOOK_PREFIX)
+}
+
+/// The principal of a client. `claims` is a JSON object, which only end users and webhooks have.
 pub fn join(identity: &str, claims: Option<&str>) -> String {
-    let is_end_user = identity.starts_with(JWT_PREFIX);
-    if !is_end_user || (claims.is_none() && !identity.contains(SEPARATOR)) {
+    if !can_have_claims(identity) || (claims.is_none() && !identity.contains(SEPARATOR)) {
         return identity.to_owned();
     }
     // Also without claims, so that no part of a subject is taken for them.
@@ -49,7 +56,7 @@ pub fn join(identity: &str, claims: Option<&str>) -> String {
 
 /// The identity and the claims that were [joined](join).
 pub fn split(principal: &str) -> (&str, Option<&str>) {
-    if principal.starts_with(JWT_PREFIX)
+    if can_have_claims(principal)
         && let Some((identity, claims)) = principal.rsplit_once(SEPARATOR)
     {
         return (identity, Some(claims).filter(|claims| !claims.is_empty()));
@@ -63,7 +70,12 @@ mod tests {
 
     #[test]
     fn identity_and_claims_come_back_as_they_were() {
-        for identity in ["jwt:auth0|5f", "jwt:", "jwt:eve\0{\"admin\":true}"] {
+        for identity in [
+            "jwt:auth0|5f",
+            "jwt:",
+            "webhook:a\0{}",
+            "jwt:eve\0{\"admin\":true}",
+        ] {
             for claims in [None, Some(r#"{"email":"a\u0000@example.com"}"#)] {
                 assert_eq!(split(&join(identity, claims)), (identity, claims));
             }

@@ -16,7 +16,7 @@ pub enum WriterMode {
 
 impl WriterMode {
     /// Runs blocking work beside everything else. `None` if it did not end: the thread panicked, or the runtime ends.
-    pub(crate) async fn beside<T: Send + 'static>(
+    pub async fn beside<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {

@@ -55,6 +55,10 @@ pub(crate) struct Fixtures {
     pub(crate) guest: Credentials,
     /// The issuer of tokens, in runs with end users.
     pub(crate) jwt: Option<JwtSettings>,
+    /// The versions of the plugin `beat`, in runs with webhooks and schedules.
+    pub(crate) beats: Vec<Arc<[u8]>>,
+    /// The directory of its secrets.
+    pub(crate) webhook_secrets: Option<PathBuf>,
     /// Directory for files of nodes other than their databases.
     pub(crate) directory: PathBuf,
 }
@@ -125,6 +129,8 @@ impl Fixtures {
             client,
             guest,
             jwt: None,
+            beats: Vec::new(),
+            webhook_secrets: None,
             directory: directory.to_owned(),
         };
         // Compiling makes hash maps, which changes the order of all later ones in its thread. So the simulation's thread

@@ -272,6 +272,9 @@ fn run_one(arguments: OneArguments) -> Result<bool> {
         let plugins = hostd::load_plugins(&fixtures.engine, &files)?;
         fixtures.plugins.extend(plugins);
     }
+    if load.contains(&Chosen::Triggers) {
+        workloads::triggers::prepare(&mut fixtures, &arguments.common.plugins)?;
+    }
     if load.contains(&Chosen::EndUsers) {
         fixtures.jwt = Some(issuer::publish(directory.path())?);
     }

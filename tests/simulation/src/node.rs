@@ -94,8 +94,8 @@ struct Running {
     pause: Option<Pause>,
     /// Whether it is the previous version of hostd: see [`SimNode::older`].
     older: bool,
-    /// Whether it verifies tokens, and so reads the system's wall clock.
-    has_issuer: bool,
+    /// Whether it verifies tokens or signatures, and so reads the system's wall clock.
+    reads_system_time: bool,
 }
 
 /// The results that a process has reported.
@@ -269,7 +269,7 @@ impl SimNode {
             process,
             report,
             pause: None,
-            has_issuer: fixtures.jwt.is_some(),
+            reads_system_time: fixtures.jwt.is_some() || fixtures.webhook_secrets.is_some(),
             older: self.older,
         });
         Ok(())
@@ -305,7 +305,7 @@ impl SimNode {
         if !time.is_zero() {
             let process = running.process.clone();
             let unarmed = planted::arm(self.wrong_row);
-            let now_ns = running.has_issuer.then(|| self.clock.now_ns());
+            let now_ns = running.reads_system_time.then(|| self.clock.now_ns());
             system_time::at(now_ns, || {
                 Trace::running(self.id, &process, || running.host.run(time));
             });
@@ -489,9 +489,13 @@ impl Begin {
             auth: Some(PASSWORD.to_owned().into()),
             ..Config::new(PathBuf::new())
         };
+        let mut config = hostd::ExtendedConfig::from(config);
+        config
+            .webhook_secrets
+            .clone_from(&self.fixtures.webhook_secrets);
         let service = Arc::new(self.net.service.clone());
         let plugins = self.fixtures.plugins.clone();
-        Node::start_with_backup(&config, plugins, ground, service, self.backup)
+        Node::start_extended_on(config, plugins, ground, service, self.backup)
             .await
             .map_err(|error| text(&error))
     }

@@ -402,6 +402,31 @@ fn tables_withstand_faults_and_their_planted_bugs_are_found() {
     }
 }
 
+#[test]
+fn webhooks_and_schedules_withstand_faults_and_their_planted_bugs_are_found() {
+    let faults = "power-loss-of-leader,isolate-leader";
+    let run = ["--load", "triggers", "--only", faults, "--seed", "9"];
+    let outcome = one(&run);
+    assert_eq!(outcome["violation"], Value::Null);
+    for what in [
+        "duplicate deliveries",
+        "rejected deliveries",
+        "scheduled runs",
+        "updates of zones",
+        "failures in logs",
+    ] {
+        assert!(outcome["counts"][what].as_u64() > Some(0), "no {what}");
+    }
+    // `hostd-sim bugs` finds the others.
+    for (bug, finding) in [
+        ("upgrade-forgets-deliveries", "effect twice"),
+        ("zones-skip-run", "has no run"),
+    ] {
+        let violation = one(&[&run[..], &["--plant", bug]].concat())["violation"].to_string();
+        assert!(violation.contains(finding), "{bug}: {violation}");
+    }
+}
+
 /// Short runs with a backup. The seeds have a short retention period, a small backlog, and a leader with a wrong row.
 const PRUNED: [&str; 2] = [
     "315",

@@ -1,5 +1,7 @@
 //! The options since 0.4.0. Programs can name all fields of [`Options`], so that type cannot get more.
 
+use std::path::PathBuf;
+
 use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches as _};
 use serde::Deserialize;
 use toml::Spanned;
@@ -7,7 +9,7 @@ use toml::de::{DeTable, DeValue, Deserializer};
 
 use super::{Options, sources};
 use crate::config::{ConfigError, ExtendedConfig};
-use crate::{browsers, memory, values};
+use crate::{browsers, memory, values, webhook_secrets};
 
 // A doc comment here would replace the description of `hostd` in its help.
 #[derive(Debug, Args, Deserialize)]
@@ -43,6 +45,10 @@ struct AddedOptions {
     )]
     #[serde(default, deserialize_with = "browsers::ProviderOption::list")]
     jwt_provider: Vec<browsers::ProviderOption>,
+
+    /// Directory of the files that signed routes name as their secrets; give it to every node
+    #[arg(long, value_name = "DIR", env = "HOSTD_WEBHOOK_SECRETS")]
+    webhook_secrets: Option<PathBuf>,
 
     /// Memory for all caches and buffers, 256MiB or more; leave room for a quarter more [default: half of the machine's, at
     /// most three quarters of a cgroup's limit]
@@ -89,6 +95,7 @@ impl AddedOptions {
             public_url: sources::list(self.public_url, file.public_url),
             trusted_proxy: sources::list(self.trusted_proxy, file.trusted_proxy),
             jwt_provider: sources::list(self.jwt_provider, file.jwt_provider),
+            webhook_secrets: self.webhook_secrets.or(file.webhook_secrets),
             memory: self.memory.or(file.memory),
             backup_to: self.backup_to.or(file.backup_to),
             backup_keep: self.backup_keep.or(file.backup_keep),
@@ -110,6 +117,7 @@ impl AddedOptions {
             })?;
             config.memory_bytes = Some(memory::check(bytes)?);
         }
+        config.webhook_secrets = self.webhook_secrets;
         config.backup_to = self.backup_to;
         config.backup_recipients = self.backup_recipient;
         if let Some(text) = &self.backup_keep {
@@ -237,6 +245,9 @@ impl ExtendedOptions {
     /// # Errors
     /// Names the flag and what to do about it.
     pub fn into_config(self) -> Result<ExtendedConfig, ConfigError> {
+        if let Some(secrets) = &self.added.webhook_secrets {
+            webhook_secrets::check_without(secrets, self.base.password_files())?;
+        }
         let mut config = ExtendedConfig {
             is_watch_history_set: self.base.watch_history.is_some(),
             ..self.base.into_config()?.into()

@@ -38,6 +38,15 @@ impl Options {
         Ok(())
     }
 
+    /// The files that can have the password, each with its flag.
+    pub(super) fn password_files(&self) -> [(&'static str, Option<&Path>); 2] {
+        let password = self.auth.as_deref().and_then(|it| it.strip_prefix('@'));
+        [
+            ("--config", self.config.as_deref()),
+            ("--auth", password.map(Path::new)),
+        ]
+    }
+
     /// The node's configuration.
     ///
     /// # Errors
@@ -46,12 +55,7 @@ impl Options {
         let bad = |flag: &'static str, detail: String| ConfigError::Flag { flag, detail };
         self.check_paths()?;
         if let Some(secrets) = &self.endpoint_secrets {
-            let password = self.auth.as_deref().and_then(|it| it.strip_prefix('@'));
-            let files = [
-                ("--config", self.config.as_deref()),
-                ("--auth", password.map(Path::new)),
-            ];
-            endpoint_secrets::check_apart(secrets, files)?;
+            endpoint_secrets::check_apart(secrets, self.password_files())?;
         }
         if self.jwt_issuer.is_some() && self.require == Some(RequireOption::Certificate) {
             let detail = "end users have no certificates, so --require certificate keeps them out; use --require tls";

@@ -191,6 +191,10 @@ impl Authenticator for Service {
         self.end_users.authenticate(version, from, secret)
     }
 
+    async fn webhook_secrets(&self, name: &str) -> Result<String, String> {
+        self.webhook_secrets.read(name).await
+    }
+
     fn verify(&self, caller: &Caller) -> Result<(), Failure> {
         self.check_credential(caller)
     }

@@ -10,6 +10,7 @@ mod key_versions;
 mod live;
 mod migrations;
 mod outbox;
+mod plugin_logs;
 mod query;
 mod read_snapshots;
 mod requests;
@@ -20,6 +21,7 @@ mod submit;
 mod tables;
 mod timers;
 mod write_rows;
+mod zones;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
@@ -43,6 +45,7 @@ use crate::enroll::Issuer;
 use crate::memory::Budget;
 use crate::metrics::Calls;
 use crate::visibility::Visibility;
+use crate::webhook_secrets::WebhookSecrets;
 
 /// The longest that a client may ask a node to try.
 const TIMEOUT_MAX: Duration = Duration::from_mins(1);
@@ -67,6 +70,7 @@ pub(crate) struct Service {
     caught_up: Arc<AtomicBool>,
     logins: Logins,
     end_users: EndUsers,
+    webhook_secrets: WebhookSecrets,
     visibility: Visibility,
     issuer: Issuer,
     credentials: CurrentCredentials,
@@ -113,6 +117,7 @@ impl Service {
         credentials: CurrentCredentials,
         room: MeasureDiskSpace,
         outbox: Outbox,
+        webhook_secrets: WebhookSecrets,
     ) -> Self {
         let budget = Budget::of(config);
         let views = replica.views();
@@ -134,6 +139,7 @@ impl Service {
             caught_up: Arc::default(),
             logins: Logins::new(config),
             end_users,
+            webhook_secrets,
             visibility: Visibility::new(config),
             issuer,
             credentials,

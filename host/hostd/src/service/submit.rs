@@ -8,7 +8,8 @@ use std::mem::take;
 use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 
-use hostd_gateway::{CallResult, Caller, Mode, Submission, Submitted};
+use hostd_gateway::{CallResult, Caller, Credential, Mode, Submission, Submitted};
+use hostd_machine::policy::judge_trigger;
 use hostd_machine::{QueryTime, View};
 use hostd_protocol::operation::Right;
 use hostd_protocol::{
@@ -127,7 +128,21 @@ impl Service {
             self.resolve_again(call);
             checked = check(&self.views.latest(), call, submission);
         }
-        checked.map_err(|error| self.with_hint(call, error))
+        let checked = checked.map_err(|error| self.with_hint(call, error));
+        if let Err(error) = &checked
+            && let Some(Credential::Signature(_)) = submission.caller.credential
+        {
+            let rejection = match error.clone() {
+                CallError::Rejected(rejection) => rejection,
+                // The sender has no access rule at all.
+                CallError::Failed(it) => {
+                    Rejection::new(RejectionCode::PermissionDenied, it.message)
+                }
+            };
+            let view = self.views.latest();
+            view.log_refusal(&call.call, &submission.caller.identity, &rejection);
+        }
+        checked
     }
 
     /// How many calls go through the log together with the first one, which writes.
@@ -384,9 +399,11 @@ impl Service {
         begun: Instant,
     ) {
         self.calls.count(calls, results, begun.elapsed());
+        // No person reads the answer to a delivery.
+        let is_delivery = matches!(caller.credential, Some(Credential::Signature(_)));
         for (call, result) in calls.iter().zip(results) {
             if let Err(error) = result
-                && audit::is_refusal(error)
+                && (audit::is_refusal(error) || (is_delivery && error.code() == "no_space"))
             {
                 self.audit.note(caller, &audit::name(call), Err(error));
             }
@@ -405,6 +422,8 @@ pub(super) fn check(
     check_credential(view.policy(), view.cluster_version(), caller)?;
     permit_entry(view.policy(), &caller.identity)?;
     let command = call.command.as_ref().map_err(Rejection::clone)?;
+    let claims = caller.claims.as_deref();
+    judge_trigger(view.policy(), (&caller.identity, claims), &command.spec)?;
     view.authorize(&caller.identity, &command.spec, arguments)?;
     command
         .spec
@@ -457,8 +476,11 @@ fn take_commands(
             plugin: call.plugin.take(),
             command: take(&mut call.command),
             arguments: take(&mut call.arguments),
-            once: match mode {
-                Mode::Attempt => call.once.clone().map(Once::into_attempt),
+            once: match (caller.credential, mode) {
+                (Some(Credential::Signature(content)), _) => {
+                    Some(Once::Key(blake3::Hash::from(content).to_string()))
+                }
+                (_, Mode::Attempt) => call.once.clone().map(Once::into_attempt),
                 _ => call.once.clone(),
             },
         });

@@ -6,9 +6,11 @@
 use std::sync::Arc;
 
 use hostd_protocol::{Access, Once, Outcome, Rejection, RejectionCode, Reply};
+use hostd_schema::CommandSpec;
 use serde_bytes::ByteBuf;
 
 use super::commit::Ran;
+use super::logs::Cause;
 use super::{Called, Machine};
 use crate::callees::Callees;
 use crate::catalogue::{Catalogue, Installed, Target};
@@ -46,6 +48,7 @@ pub(super) struct Code<'a> {
 /// Where a command comes from.
 #[derive(Clone, Copy)]
 pub(super) struct Origin<'a> {
+    pub(super) cause: Cause<'a>,
     /// 0 for a call, and the timer's number for a timer.
     pub(super) step: u32,
     /// The database in which it begins.
@@ -66,6 +69,11 @@ impl Machine {
         once: Option<&Once>,
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
+        if let Some(Once::Key(content)) = once
+            && policy::is_delivery(call.principal, call.claims)
+        {
+            return self.deliver(moment, call, content, events);
+        }
         let Some(once) = once else {
             return self.call_and_record(moment, call, events);
         };
@@ -116,7 +124,7 @@ impl Machine {
     }
 
     /// Runs a call that is no retry, and reports it to the recorder if this machine has one.
-    fn call_and_record(
+    pub(super) fn call_and_record(
         &mut self,
         moment: &Moment<'_>,
         call: Call<'_>,
@@ -144,15 +152,14 @@ impl Machine {
     fn call_plugin(
         &mut self,
         moment: &Moment<'_>,
-        call: Call<'_>,
+        mut call: Call<'_>,
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
         let catalogue = Arc::clone(&self.state.catalogue);
         let (target, database) = match admitted(&self.state, &catalogue, &call) {
             Ok(admitted) => admitted,
-            Err(rejection) => return Ok(Err(rejection)),
+            Err(rejection) => return Ok(self.refuse_call(moment, &call, rejection)),
         };
-        let mut arguments = call.arguments;
         let cluster_version = self.cluster_version();
         // A node that is behind may have let the client in under the cluster version before.
         if policy::subject_of(&self.state.policy, call.principal).is_none()
@@ -162,33 +169,58 @@ impl Machine {
         }
         if cluster_version >= VERSION_SCHEMA {
             let clock = (moment.now, self.schema_dates(moment));
-            match target.typed_arguments(&arguments, clock, cluster_version) {
-                Ok(Some(encoded)) => arguments = encoded,
+            match target.typed_arguments(&call.arguments, clock, cluster_version) {
+                Ok(Some(encoded)) => call.arguments = encoded,
                 Ok(None) => {}
-                Err(rejection) => return Ok(Err(rejection)),
+                Err(rejection) => return Ok(self.refuse_call(moment, &call, rejection)),
             }
         }
         let origin = Origin {
+            cause: if policy::is_delivery(call.principal, call.claims) {
+                Cause::Delivery(&target.description().name)
+            } else {
+                Cause::Command(&target.description().name)
+            },
             step: 0,
             database,
             principal: call.principal,
             claims: call.claims,
         };
-        self.run(
+        let mut declined = None;
+        let outcome = self.run(
             moment,
             origin,
             &target.installed,
             target.description().access,
             events,
             |instance, task| {
-                instance.call(
-                    task,
-                    &target.description().name,
-                    &arguments,
-                    &target.key_patterns,
-                )
+                let (spec, name) = (&target.spec, &target.description().name);
+                let mut finished = instance.call(task, name, &call.arguments, &target.key_patterns);
+                if spec.declared().route.is_some() {
+                    declined = settle_answer(spec, &mut finished);
+                }
+                finished
             },
-        )
+        )?;
+        Ok(declined.map_or(outcome, Ok))
+    }
+
+    /// The outcome of a call that does not reach its plugin. That of a delivery is kept in the plugin's logs.
+    #[cold]
+    pub(super) fn refuse_call(
+        &self,
+        moment: &Moment<'_>,
+        call: &Call<'_>,
+        rejection: Rejection,
+    ) -> Outcome {
+        if policy::is_delivery(call.principal, call.claims)
+            && let Ok(target) = self.state.catalogue.resolve(call.plugin, call.command)
+        {
+            let cause = Cause::Delivery(&target.description().name);
+            let whose = (&target.installed.name, cause, call.principal);
+            self.log_run(moment, whose, Vec::new(), Some(&rejection));
+        }
+        Err(rejection)
     }
 
     /// Runs guest code as one atomic command.
@@ -207,10 +239,18 @@ impl Machine {
             plugin: &installed.plugin,
             migrating: false,
         };
-        match self.run_guest(moment, installed, code, access, call)? {
-            Ok(ran) => self.commit(moment, origin.step, installed, ran, events),
-            Err(rejection) => Ok(Err(rejection)),
+        let (is_logged, outcome) = match self.run_guest(moment, installed, code, access, call)? {
+            Ok(ran) => (
+                ran.outcome.is_err(),
+                self.commit(moment, origin.cause, installed, ran, events),
+            ),
+            Err(rejection) => (false, Ok(Err(rejection))),
+        };
+        if let (Ok(Err(rejection)), false) = (&outcome, is_logged) {
+            let whose = (&installed.name, origin.cause, origin.principal);
+            self.log_run(moment, whose, Vec::new(), Some(rejection));
         }
+        outcome
     }
 
     /// Runs guest code. What it wrote is not part of the state yet.
@@ -282,6 +322,10 @@ impl Machine {
         installed.usage_metrics.add(&finished);
         self.state.layers.take_back(finished.layers);
         let outcome = finished.outcome?;
+        if outcome.is_err() || !finished.messages.is_empty() {
+            let whose = (&installed.name, origin.cause, origin.principal);
+            self.log_run(moment, whose, finished.messages, outcome.as_ref().err());
+        }
         Ok(Ok(Ran {
             databases: Some(finished.databases).filter(|all| all.is_changed && outcome.is_ok()),
             callees: callees.filter(|_| outcome.is_ok()).unwrap_or_default(),
@@ -329,6 +373,27 @@ impl Machine {
     }
 }
 
+/// Undoes the call of a route whose answer cannot be sent, or declines a delivery. Returns a reply that declines, which the
+/// sender still gets.
+fn settle_answer(spec: &CommandSpec, finished: &mut Finished) -> Option<Reply> {
+    let Ok(Ok(reply)) = &finished.outcome else {
+        return None;
+    };
+    let (schema, command) = (spec.schema(), spec.declared());
+    let (rejection, declined) = if let Err(rejection) = schema.check_answer(command, reply) {
+        (rejection, None)
+    } else {
+        let status = schema.declining_status(command, reply)?;
+        let message = format!("the answer has the status {status}, so the delivery has no effect");
+        let code = RejectionCode::Rejected("declined".into());
+        (Rejection::new(code, message), Some(reply.clone()))
+    };
+    finished.outcome = Ok(Err(rejection));
+    finished.writes.clear();
+    finished.events.clear();
+    declined
+}
+
 /// The command and the database that a call means, if the call may run now.
 #[hostd_planted::site("policy-only-in-frontend")]
 fn admitted<'a>(
@@ -339,6 +404,7 @@ fn admitted<'a>(
     let (target, database) = catalogue.locate(call.plugin, call.command)?;
     let (description, installed) = (target.description(), &target.installed);
     let version = state.system.engine().map_or(0, |engine| engine.rules);
+    policy::judge_trigger(&state.policy, (call.principal, call.claims), &target.spec)?;
     target.check_arguments(&call.arguments, version)?;
     state.authorize(call.principal, &target.spec, &call.arguments)?;
     if description.access == Access::Write && state.writes_wait(installed.id) {

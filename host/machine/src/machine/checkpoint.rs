@@ -6,6 +6,7 @@ use hostd_protocol::{EngineIdentity, Revision};
 
 use super::{Durable, Machine};
 use crate::cluster_version::{VERSION_BACKUP, VERSION_RUNS};
+use crate::deliveries::{self, SWEPT_BY_CHECKPOINT};
 use crate::outbox::endpoints::Pauses;
 use crate::state::State;
 use crate::store::{
@@ -38,6 +39,8 @@ impl Machine {
         let steady = state.system.running.steady;
         state.sessions.sweep(steady, &state.limits);
         state.sessions.save(&mut state.layers, revision)?;
+        let now = state.system.running.time;
+        deliveries::sweep(&mut state.layers, now, SWEPT_BY_CHECKPOINT, revision)?;
         state.system.save(&mut state.layers, revision);
         let follows = state.checkpoint.replace(position.index).unwrap_or(0);
         let format = format_for(state.system.engine().map(|engine| engine.rules));
@@ -114,6 +117,7 @@ impl Machine {
         }
         self.collector
             .begin_anew(self.state.checkpoint.unwrap_or(0));
+        self.skip_logs();
         self.publish();
         Ok(())
     }

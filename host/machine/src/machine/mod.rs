@@ -13,7 +13,7 @@
 //! `convert` for each row and `account` for the report. `checkpoint` hands the state to the disk and takes it from there.
 //!
 //! `respond` ends requests of the outbox and runs their handlers, and `outbox` has the operators' commands for it.
-//! `rows` has their writes to tables, which also end in `commit`.
+//! `rows` has their writes to tables, which also end in `commit`. `logs` keeps the output and the failures of plugins. `deliver` runs the call of a webhook once.
 //!
 //! It must not know: consensus, clients, what reads the state.
 
@@ -23,6 +23,8 @@ mod call;
 mod checkpoint;
 mod commit;
 mod convert;
+mod deliver;
+mod logs;
 mod migrate;
 mod outbox;
 mod plugins;
@@ -30,6 +32,7 @@ mod record;
 mod respond;
 mod retry;
 mod rows;
+mod schedules;
 mod schemas;
 mod transaction;
 mod wake;
@@ -42,6 +45,7 @@ use redb::StorageBackend;
 pub use record::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 
 use crate::moment::Moment;
+use crate::plugin_logs::PluginLogs;
 use crate::sandbox::{Engine, Event, LogInstances};
 use crate::state::State;
 use crate::store::{Checkpoint, FlushJob, KeptChanges, Maintenance, Store, StoreOptions};
@@ -115,6 +119,8 @@ pub struct Machine {
     views: Views,
     /// Receives a record of each call, for `hostd dev` and `hostctl log show`.
     recorder: Option<Recorder>,
+    /// What plugins write, for `hostctl plugin logs`.
+    logs: Option<Arc<PluginLogs>>,
     /// What commands change, for watchers.
     collector: Collector,
     /// What checkpoints change, for the archive.
@@ -189,6 +195,7 @@ impl Machine {
             transaction_fuel: None,
             frozen_membership: None,
             recorder: None,
+            logs: None,
             collector: Collector::default(),
             kept_changes: None,
             is_replay: false,
@@ -274,7 +281,9 @@ impl Machine {
     fn view(&self) -> View {
         let recorder = self.recorder.as_ref();
         let recycle = recorder.is_some_and(|recorder| recorder.recycle);
-        View::new(&self.engine, &self.state, recycle)
+        let mut view = View::new(&self.engine, &self.state, recycle);
+        view.logs.clone_from(&self.logs);
+        view
     }
 
     /// Size of the changes since the last checkpoint, the same on every replica: a reason to make

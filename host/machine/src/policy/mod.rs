@@ -7,6 +7,7 @@ mod end_users;
 mod refusal;
 #[cfg(test)]
 mod tests;
+mod triggers;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -22,6 +23,7 @@ use serde_bytes::ByteBuf;
 use self::refusal::Refusal;
 use crate::cluster_version::{
     VERSION_CALLS, VERSION_END_USERS, VERSION_EXACT_RULES, VERSION_PROVIDERS, VERSION_SCHEMA,
+    VERSION_TRIGGERS,
 };
 use crate::revoked;
 
@@ -29,6 +31,7 @@ pub(crate) use end_users::caller_of;
 pub use end_users::{EVERY_END_USER, subject_of};
 pub use hostd_protocol::policy::SUBJECT;
 pub use hostd_protocol::principal::JWT_PREFIX;
+pub(crate) use triggers::{check_trigger, is_delivery};
 
 /// In place of a plugin's name, for all of them.
 pub const EVERY_PLUGIN: &str = "*";
@@ -320,6 +323,16 @@ pub(crate) fn judge(
         Some(refusal) => refusal.message(),
     };
     Err(Rejection::new(RejectionCode::PermissionDenied, message))
+}
+
+/// Whether a client with this identity and these claims can reach a command, which may be signed or scheduled.
+pub fn judge_trigger(
+    policy: &Policy,
+    caller: (&str, Option<&str>),
+    spec: &CommandSpec,
+) -> Result<(), Rejection> {
+    let is_admin = || refusal(policy, VERSION_TRIGGERS, caller.0, Action::Administer).is_none();
+    check_trigger(caller, spec, is_admin)
 }
 
 /// Whether a command may be called with these arguments, in a cluster of this version.

@@ -148,6 +148,12 @@ pub(crate) enum Table {
     MigrationReport = 24,
     /// The tables of the last version of a removed plugin, by plugin.
     KeptTables = 25,
+    /// The rules of time zones, by name in lowercase.
+    Zone = 26,
+    /// The last and the next due time of schedules, by plugin and command.
+    Schedule = 27,
+    /// Deliveries of webhooks that have taken effect. The module `deliveries` describes the rows.
+    Delivery = 28,
 }
 
 impl Table {

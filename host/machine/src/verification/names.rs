@@ -102,6 +102,7 @@ impl Names {
             table if table == Table::Component as u8 => place("component", None, &hex(own)),
             table if table == Table::Session as u8 => place("session", None, &session(own)),
             table if table == Table::OnceKey as u8 => place("idempotency key", None, &hex(own)),
+            table if table == Table::Delivery as u8 => place("delivery", None, &hex(own)),
             table if table == Table::TimerByTime as u8 => {
                 let (due, rest) = own.split_at_checked(8).unwrap_or((&[], own));
                 let (plugin, id) = owner(&self.plugins, rest);
@@ -133,6 +134,11 @@ impl Names {
             }
             table if table == Table::KeptIndexes as u8 => {
                 place("indexes", owner(&self.plugins, own).0, b"")
+            }
+            table if table == Table::Zone as u8 => place("time zone", None, own),
+            table if table == Table::Schedule as u8 => {
+                let (plugin, command) = owner(&self.plugins, own);
+                place("schedule", plugin, command)
             }
             table if table == Table::Upload as u8 => place("upload", None, &hex(own)),
             table if table == Table::UploadPiece as u8 => place("upload piece", None, &hex(own)),

@@ -5,34 +5,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{WAIT_TIMEOUT, wait_for, workspace_root};
+use cluster_tests::{WAIT_TIMEOUT, wait_for};
 
 use crate::support::http::{ask, get};
+use crate::support::npm;
 
 /// Installs the provider below `directory`, and returns where.
 pub(super) fn install(directory: &Path) -> Result<PathBuf> {
-    let directory = directory.join("provider");
-    std::fs::create_dir(&directory)?;
-    let source = workspace_root().join("tests/cluster/stories/end_users");
-    for file in ["package.json", "package-lock.json", "provider.mjs"] {
-        std::fs::copy(source.join(file), directory.join(file))?;
-    }
-    let installed = Command::new("npm")
-        .args([
-            "ci",
-            "--ignore-scripts",
-            "--prefer-offline",
-            "--no-audit",
-            "--no-fund",
-        ])
-        .current_dir(&directory)
-        .output()?;
-    let errors = String::from_utf8_lossy(&installed.stderr);
-    ensure!(
-        installed.status.success(),
-        "oidc-provider comes from npm: {errors}"
-    );
-    Ok(directory)
+    npm::install("end_users", "provider.mjs", directory)
 }
 
 /// An OpenID provider, until it is dropped.

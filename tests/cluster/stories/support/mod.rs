@@ -6,6 +6,7 @@ mod diverge;
 pub(crate) mod http;
 pub(crate) mod http2;
 mod load;
+pub(crate) mod npm;
 pub(crate) mod site;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};

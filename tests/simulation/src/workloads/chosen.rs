@@ -10,7 +10,7 @@ use clap::ValueEnum;
 
 use super::{
     Workload, calls, declared_limits, end_users, floods, handovers, live, outbox, tables, timers,
-    transactions,
+    transactions, triggers,
 };
 use crate::world::{CLIENTS, World};
 
@@ -37,6 +37,8 @@ pub(crate) enum Chosen {
     Transactions,
     /// Indexes, writes of operators, read snapshots and the feed, over a migration
     Tables,
+    /// Signed webhooks and schedules, over upgrades and updates of time zones
+    Triggers,
 }
 
 impl Chosen {
@@ -52,6 +54,7 @@ impl Chosen {
                 Self::Handovers,
                 Self::DeclaredLimits,
                 Self::Tables,
+                Self::Triggers,
             ],
             57 => &[Self::EndUsers],
             _ => &[],
@@ -71,6 +74,7 @@ impl Chosen {
             Self::Timers => "timers",
             Self::Transactions => "transactions",
             Self::Tables => "tables",
+            Self::Triggers => "triggers",
         }
     }
 
@@ -86,6 +90,7 @@ impl Chosen {
             | Self::DeclaredLimits
             | Self::EndUsers
             | Self::Timers
+            | Self::Triggers
             | Self::Transactions => Ok(Vec::new()),
         }
     }
@@ -111,6 +116,7 @@ impl Chosen {
             ),
             Self::Timers => (Arc::new(timers::Timers::default()), timers::NUMBERS),
             Self::Tables => (Arc::new(tables::Tables::new(world)), tables::NUMBERS),
+            Self::Triggers => (Arc::new(triggers::Triggers::new(world)), triggers::NUMBERS),
             Self::Transactions => (
                 Arc::new(transactions::Transactions::new(world.net.local.clone())),
                 CLIENTS + 19..=CLIENTS + 21,

@@ -29,6 +29,7 @@ mod tickets;
 mod timers;
 mod tokens;
 mod transactions;
+pub(crate) mod triggers;
 mod watches;
 
 use std::future::Future;

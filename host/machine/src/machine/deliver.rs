@@ -1,0 +1,75 @@
+//! Runs the delivery of a webhook that a node has verified, unless the same content has taken effect.
+//!
+//! A delivery is a call. Its principal says what was verified, and its idempotency key stands for the signed content.
+
+use std::sync::Arc;
+
+use hostd_protocol::{Outcome, Rejection, RejectionCode};
+
+use super::Machine;
+use super::call::Call;
+use crate::deliveries::{self, Delivery, First, SWEPT_BY_DELIVERY};
+use crate::moment::Moment;
+use crate::sandbox::Event;
+use crate::{Fault, policy};
+
+impl Machine {
+    /// The outcome of a call whose principal is that of a webhook.
+    #[hostd_planted::site("remember-rejected-delivery", "upgrade-forgets-deliveries")]
+    pub(super) fn deliver(
+        &mut self,
+        moment: &Moment<'_>,
+        call: Call<'_>,
+        content: &str,
+        events: &mut Vec<Event>,
+    ) -> Result<Outcome, Fault> {
+        let catalogue = Arc::clone(&self.state.catalogue);
+        let target = match catalogue.resolve(call.plugin, call.command) {
+            Ok(target) => target,
+            Err(rejection) => return Ok(Err(rejection)),
+        };
+        let caller = (call.principal, call.claims);
+        let (installed, command) = (&target.installed, target.spec.declared());
+        // The node may have verified it for another version of the plugin.
+        if let Err(rejection) = policy::judge_trigger(&self.state.policy, caller, &target.spec) {
+            return Ok(self.refuse_call(moment, &call, rejection));
+        }
+        let layers = &mut self.state.layers;
+        deliveries::sweep(layers, moment.now, SWEPT_BY_DELIVERY, moment.revision)?;
+        let delivery = Delivery::new(installed.id, caller, content);
+        if let Some(first) = delivery.first(layers)? {
+            // A handler that is gone was renamed by an upgrade.
+            let is_of_other = first.command != command.name
+                && catalogue
+                    .resolve(Some(&installed.name), &first.command)
+                    .is_ok();
+            return Ok(if is_of_other {
+                self.refuse_call(moment, &call, taken_by(&first.command))
+            } else {
+                Ok(first.reply)
+            });
+        }
+        if let Some(rejection) = delivery.over_limit(layers, &self.state.limits)? {
+            return Ok(self.refuse_call(moment, &call, rejection));
+        }
+        let schema = target.spec.schema();
+        let reply = match self.call_and_record(moment, call, events)? {
+            Ok(reply) if schema.declining_status(command, &reply).is_none() => reply,
+            rejected => return Ok(rejected),
+        };
+        let first = First {
+            command: command.name.clone(),
+            reply,
+        };
+        delivery.remember(&first, &mut self.state.layers, moment)?;
+        Ok(Ok(first.reply))
+    }
+}
+
+/// Another handler's reply would tell the sender that this one has run.
+fn taken_by(command: &str) -> Rejection {
+    let message = format!(
+        "the handler {command} has taken this delivery; if both must get it, give each its own secret file"
+    );
+    Rejection::new(RejectionCode::Rejected("duplicate".into()), message)
+}

@@ -1,0 +1,175 @@
+//! Deliveries of webhooks, and who else can call handlers. Those of `beat` reply how many have taken effect.
+
+use hostd_protocol::{Command, Limits, Once, PolicyChange, RejectionCode, Reply, principal};
+
+use super::cluster::Cluster;
+use crate::common::{call, code, component, integer};
+
+const DAY_NS: u64 = 24 * 3_600 * 1_000_000_000;
+const STRIPE: &str = r#"{"signature":"stripe"}"#;
+
+fn cluster(limits: Limits, components: Vec<Vec<u8>>) -> Cluster {
+    let mut cluster = Cluster::with_limits(Vec::new(), limits);
+    let mut data = Box::new(hostd_schema::bundled_zones());
+    data.zones.retain(|zone| zone.0 == "Europe/Berlin");
+    cluster
+        .one(Command::Zones {
+            principal: None,
+            data,
+        })
+        .unwrap();
+    for component in components {
+        let principal = String::new();
+        cluster
+            .one(Command::Install {
+                principal,
+                component,
+            })
+            .unwrap();
+    }
+    cluster
+}
+
+fn beat() -> Vec<u8> {
+    component("tests/fixtures/beat")
+}
+
+/// A call whose last word is also its key.
+fn call_as(identity: &str, claims: Option<&str>, line: &str) -> Command {
+    let mut call = call(line);
+    if let Command::Call {
+        principal, once, ..
+    } = &mut call
+    {
+        *principal = principal::join(identity, claims);
+        *once = line.rsplit(' ').next().map(|word| Once::Key(word.into()));
+    }
+    call
+}
+
+fn delivery(body: &str) -> Command {
+    call_as("webhook:stripe", Some(STRIPE), &format!("stripe {body}"))
+}
+
+#[test]
+fn a_delivery_is_remembered_for_seven_days_also_at_the_limit() {
+    let limits = Limits {
+        once_keys_max: 2,
+        ..Limits::default()
+    };
+    let mut cluster = cluster(limits, vec![beat()]);
+    assert_eq!(integer(&cluster.one(delivery("a"))), 1);
+    cluster.time += DAY_NS;
+    assert_eq!(integer(&cluster.one(delivery("b"))), 2);
+    cluster
+        .upgrade(&component("tests/fixtures/beat-next"))
+        .unwrap();
+    cluster.time += 6 * DAY_NS - 1_000_000_000;
+    cluster.checkpoint();
+    assert_eq!(code(&cluster.one(delivery("c"))), &RejectionCode::NoSpace);
+    assert_eq!(integer(&cluster.one(delivery("a"))), 1);
+    cluster.time += 1_000_000_000;
+    assert_eq!(integer(&cluster.one(delivery("a"))), 3);
+    assert_eq!(integer(&cluster.one(delivery("b"))), 2);
+    cluster.time += DAY_NS;
+    cluster.checkpoint();
+    assert_eq!(integer(&cluster.one(delivery("c"))), 4);
+    assert_eq!(integer(&cluster.one(delivery("a"))), 3);
+    cluster.others_agree_after("set-broken hooks true");
+}
+
+#[test]
+fn an_answer_with_an_error_has_no_effect_and_is_not_remembered() {
+    let mut cluster = cluster(Limits::default(), vec![beat()]);
+    for (asked, status) in [(503, 503), (400, 400), (202, 202), (200, 202), (500, 202)] {
+        let outcome = cluster.one(call_as(
+            "webhook:stripe",
+            Some(STRIPE),
+            &format!("answer {asked} a"),
+        ));
+        let Ok(Reply::Map(fields)) = outcome else {
+            panic!("{outcome:?}");
+        };
+        assert_eq!(fields[0].1, Reply::Integer(status));
+        assert_eq!(fields[2].1, Reply::Bytes(b"a 1".to_vec()));
+    }
+    let at_another_handler = cluster.one(delivery("a"));
+    assert_eq!(
+        code(&at_another_handler),
+        &RejectionCode::Rejected("duplicate".into())
+    );
+}
+
+#[test]
+fn a_handler_runs_only_for_the_signature_that_it_declares() {
+    let mut cluster = cluster(Limits::default(), vec![beat()]);
+    assert_eq!(integer(&cluster.one(delivery("a"))), 1);
+    for refused in [
+        call("stripe a"),
+        // Users or certificates with such names.
+        call_as("webhook:stripe", None, "stripe a"),
+        call_as(&format!("webhook:stripe\0{STRIPE}"), None, "stripe a"),
+        // Deliveries that were verified for another version of the plugin.
+        call_as(
+            "webhook:stripe",
+            Some(r#"{"signature":"github"}"#),
+            "stripe a",
+        ),
+        call_as("webhook:other", Some(STRIPE), "stripe a"),
+        call_as("webhook:stripe", Some(STRIPE), "set-broken hooks true"),
+    ] {
+        let outcome = cluster.one(refused.clone());
+        assert_eq!(
+            code(&outcome),
+            &RejectionCode::PermissionDenied,
+            "{refused:?}"
+        );
+    }
+    cluster
+        .one(call_as("webhook:stripe", None, "set-broken hooks false"))
+        .unwrap();
+    let transaction = Command::transaction("admin".into(), 1, Vec::new());
+    let outcomes = cluster.batch(vec![transaction, call("stripe b")]);
+    assert_eq!(code(&outcomes[0]), &RejectionCode::PermissionDenied);
+    assert_eq!(integer(&cluster.one(delivery("b"))), 2);
+}
+
+#[test]
+fn no_plugin_calls_a_handler_and_only_admins_call_a_scheduled_one() {
+    let mut caller = component("tests/fixtures/caller");
+    for (declared, instead) in [
+        ("tally.count", "beat.stripe"),
+        ("tally.total", "beat.minute"),
+    ] {
+        while let Some(at) = caller
+            .windows(declared.len())
+            .position(|it| it == declared.as_bytes())
+        {
+            caller[at..at + declared.len()].copy_from_slice(instead.as_bytes());
+        }
+    }
+    let mut cluster = cluster(Limits::default(), vec![beat(), caller]);
+    let due = "2025-01-01T00:00:00Z";
+    for (command, why) in [
+        ("stripe", "handles a webhook"),
+        ("minute", "runs on a schedule"),
+    ] {
+        let refused = cluster
+            .call(&format!("relay-x.run call beat.{command} [ {due} ]"))
+            .unwrap_err();
+        assert!(refused.message.contains(why), "{refused}");
+    }
+    let change = PolicyChange::Allow(vec!["writer write /".parse().unwrap()]);
+    cluster
+        .one(Command::Policy {
+            principal: "admin".into(),
+            change,
+        })
+        .unwrap();
+    let by_hand = |identity| call_as(identity, None, &format!("minute {due}"));
+    assert_eq!(
+        code(&cluster.one(by_hand("writer"))),
+        &RejectionCode::PermissionDenied
+    );
+    cluster.one(by_hand("admin")).unwrap();
+}
