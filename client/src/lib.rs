@@ -63,6 +63,7 @@ mod node;
 mod outbox;
 mod pages;
 pub mod past;
+pub mod plugin_logs;
 pub mod read;
 mod request;
 mod schema;
@@ -75,6 +76,7 @@ pub mod typed;
 mod watch;
 mod watch_connections;
 pub mod write;
+mod zones;
 
 pub use builder::Builder;
 pub use client::{ARGUMENTS_BYTES_MAX, CallOptions, Client};
@@ -85,6 +87,8 @@ pub use hostd_protocol::outbox::{
     Endpoint, EndpointOptions, EndpointStatus, OutboxPage, OutboxQuery, Pause, RequestId,
     RequestInfo, RequestState,
 };
+pub use hostd_protocol::timers::{PendingSchedule, PendingTimer, PendingTimerPage};
+pub use hostd_protocol::zones::ZoneData;
 pub use hostd_protocol::{
     Access, Activated, CallError, Consistency, Failure, FailureCode, Limits, Member, MemberChange,
     NodeStatus, Outcome, PluginChange, PluginDescription, PluginInfo, PolicyChange, Rejection,

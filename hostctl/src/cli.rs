@@ -8,6 +8,7 @@ use crate::args::Global;
 use crate::{
     backup, bench, call, commands, data, endpoint, follow, history, import, log, member, outbox,
     pki, plugin, policy, pull, snapshot, sql, status, store, table, timer, token, user, watch,
+    zones,
 };
 
 /// The command line of hostd: calls commands of plugins and manages the cluster.
@@ -103,9 +104,12 @@ Examples:
     /// Write man pages and shell completion, for a package
     #[command(hide = true)]
     InstallFiles(InstallFiles),
-    /// List, retry and drop timers and jobs that have failed
+    /// List timers, jobs and schedules; retry and drop failed ones
     #[command(subcommand)]
     Timer(timer::Command),
+    /// Show and update the rules of time zones
+    #[command(subcommand)]
+    Zones(zones::Command),
     /// Manage the endpoints to which plugins may send HTTP requests
     #[command(subcommand)]
     Endpoint(endpoint::Command),

@@ -54,6 +54,7 @@ mod typed;
 mod user;
 mod verify;
 mod watch;
+mod zones;
 
 use std::process::ExitCode;
 
@@ -89,6 +90,7 @@ pub fn run(version: &'static str) -> ExitCode {
             hostd_install::install_files(Arguments::command(), &to).map_err(Exit::Io)
         }
         Command::Timer(command) => run_here(timer::run(&global, command)),
+        Command::Zones(command) => run_here(zones::run(&global, command)),
         Command::Endpoint(command) => run_here(endpoint::run(&global, command)),
         Command::Outbox(command) => run_here(outbox::run(&global, command)),
         Command::Token(command) => run_here(token::run(&global, command)),

@@ -14,6 +14,10 @@ use crate::{Fault, timers, zones};
 
 pub(crate) const SECOND_NS: TimeNs = 1_000_000_000;
 
+/// How far in the past the timer of a missed run is set. At its real time, a long backlog would come before the timers of all
+/// plugins; at the present, each run would need a log entry. Fixed by the cluster version.
+const OVERDUE_NS_MAX: TimeNs = 10_000_000;
+
 /// The row of a schedule. Due times are seconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Progress {
@@ -99,11 +103,10 @@ impl<'a> Scheduled<'a> {
     }
 
     /// Replaces the next run.
-    #[hostd_planted::site("schedule-runs-early")]
     pub(crate) fn plan(
         &self,
         layers: &Layers,
-        dates: Dates,
+        clock: (Dates, TimeNs),
         last: i64,
         next: i64,
     ) -> Result<Writes, Fault> {
@@ -111,15 +114,21 @@ impl<'a> Scheduled<'a> {
         let offset = self.zone.offset(next);
         let row = encode(&Progress { last, next, offset });
         writes.insert(self.key(), Some(row.into()));
-        let at = dates.reached_at((next as TimeNs).saturating_mul(SECOND_NS));
-        timers::set(
-            layers,
-            &mut writes,
-            self.number,
-            &run_id(self.command, next),
-            at,
-        )?;
+        self.set_timer(layers, &mut writes, clock, next)?;
         Ok(writes)
+    }
+
+    #[hostd_planted::site("schedule-runs-early")]
+    pub(crate) fn set_timer(
+        &self,
+        layers: &Layers,
+        writes: &mut Writes,
+        (dates, now): (Dates, TimeNs),
+        next: i64,
+    ) -> Result<(), Fault> {
+        let at = dates.reached_at((next as TimeNs).saturating_mul(SECOND_NS));
+        let at = at.max(now.saturating_sub(OVERDUE_NS_MAX));
+        timers::set(layers, writes, self.number, &run_id(self.command, next), at)
     }
 
     /// Removes the row, and the next run unless it is due by `now`.

@@ -156,7 +156,7 @@ impl Front {
     }
 }
 
-fn decode(key: &Key) -> Result<Timer, Fault> {
+pub(crate) fn decode(key: &Key) -> Result<Timer, Fault> {
     let damaged = || Fault::Corrupt("timer row".into());
     let (due, rest) = key[1..].split_first_chunk().ok_or_else(damaged)?;
     let (plugin, id) = rest.split_first_chunk().ok_or_else(damaged)?;

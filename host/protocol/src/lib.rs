@@ -27,6 +27,7 @@ pub mod outbox;
 pub mod outcome;
 pub mod past;
 pub mod plugin;
+pub mod plugin_logs;
 pub mod policy;
 pub mod principal;
 pub mod reply;
@@ -42,6 +43,7 @@ pub mod text;
 pub mod timers;
 pub mod verify;
 pub mod watch;
+pub mod zones;
 
 pub use call::{ARGUMENTS_MAX, Call, Consistency};
 pub use description::{

@@ -15,11 +15,12 @@ use crate::live::{LiveRequest, LiveUpdate};
 use crate::migration::{MigrationDryRun, MigrationReport, MigrationRequest};
 use crate::outbox::{EndpointOptions, EndpointStatus, OutboxChange, OutboxPage, OutboxQuery};
 use crate::past::{Answer, Question};
+use crate::plugin_logs::{Logs, LogsQuery};
 use crate::rows::feed::{FeedPage, FeedQuery};
 use crate::rows::read::{ReadRequest, ReadResponse};
 use crate::rows::sizes::TableSize;
 use crate::rows::write::{WriteRequest, WriteResponse};
-use crate::timers::{FailedTimerPage, TimerChange};
+use crate::timers::{FailedTimerPage, PendingTimerPage, TimerChange};
 use crate::{
     Candidate, CertificateWarning, ClockComparison, ClockInfo, DryRun, Limits, LogPage, Member,
     NodeId, NodeStatus, PluginChange, PluginDescription, PluginInfo, Policy, PolicyChange,
@@ -212,6 +213,22 @@ pub enum Request {
         /// The plugin's name, perhaps with a [database](crate::database).
         plugin: String,
     },
+    /// The version of the time zones. Answered by [`Response::Reply`]: text or nil.
+    ZonesVersion,
+    /// Replaces the rules of time zones. Answered by [`Response::Done`].
+    UpdateZones(Box<crate::zones::ZoneData>),
+    /// A plugin's output and failures on all members. Answered by [`Response::PluginLogs`]. Nodes with cluster version 13 or
+    /// later know it, and the next one.
+    PluginLogs(Box<LogsQuery>),
+    /// Lists timers, jobs and schedules by their due times. Answered by [`Response::PendingTimers`].
+    PendingTimers {
+        /// Only those of this plugin, or of one of its [databases](crate::database).
+        plugin: Option<String>,
+        /// Empty, or [`PendingTimerPage::next`] of the page before.
+        from: ByteBuf,
+        /// How many at most.
+        count: u32,
+    },
 }
 
 /// Work that reads the whole state.
@@ -357,4 +374,8 @@ pub enum Response {
     Feed(Box<FeedPage>),
     /// The sizes of a plugin's tables.
     TableSizes(Vec<TableSize>),
+    /// A plugin's output and failures.
+    PluginLogs(Box<Logs>),
+    /// Some timers that have not fired yet.
+    PendingTimers(PendingTimerPage),
 }

@@ -11,6 +11,7 @@ mod dry_run;
 mod forget;
 mod limits;
 mod list;
+mod logs;
 mod new;
 mod package;
 mod remove;
@@ -44,6 +45,7 @@ Examples:
   hostctl plugin upgrade votes.wasm    replace it by a new version while it runs
   hostctl plugin rollback votes        go back to the version before
   hostctl plugin show votes            show its versions, state and limits
+  hostctl plugin logs votes --follow   print its output and failures
   hostctl plugin limits -p votes keys_max=1000000
 
 The first four need no server. docs/plugin-guide.md explains how to write a plugin.")]
@@ -52,6 +54,8 @@ pub(crate) enum Command {
     List,
     /// Show a plugin of the cluster: its versions, state and limits
     Show(show::Show),
+    /// Print a plugin's output and failures, from all nodes
+    Logs(logs::Logs),
     /// Print the types of a plugin's commands and data, as JSON
     Schema(schema::Schema),
     /// Write a typed client of a plugin, in Rust, Go, Python or TypeScript
@@ -88,6 +92,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
     match command {
         Command::List => run_here(list::run(global)),
         Command::Show(show) => run_here(show::run(global, show)),
+        Command::Logs(logs) => run_here(logs::run(global, logs)),
         Command::Schema(schema) => schema::run(global, schema),
         Command::Client(client) => client::run(global, client),
         Command::Install(install) => run_here(activate::install(global, install)),

@@ -31,6 +31,9 @@ impl Service {
             Request::Snapshot(SnapshotRequest::Read { id, .. }) => Some(id.clone()),
             Request::WriteRows(request) => super::write_rows::import_of(request),
             Request::Feed(query) => Some(query.audit()),
+            Request::PluginLogs(_) | Request::PendingTimers { .. } => {
+                Some(operation.audit.to_string())
+            }
             _ => None,
         };
         let answer = async {
@@ -216,6 +219,12 @@ impl Service {
                 from,
                 count,
             } => self.failed_timers(plugin.as_deref(), &from, count).await,
+            Request::PendingTimers {
+                plugin,
+                from,
+                count,
+            } => self.pending_timers(plugin, from.into_vec(), count).await,
+            Request::PluginLogs(query) => self.plugin_logs(*query).await,
             Request::ChangeTimers(change) => self.change_timers(principal, change).await,
             Request::Endpoints => self.endpoints().await,
             Request::EndpointOptions => self.endpoint_options().await,
@@ -266,6 +275,8 @@ impl Service {
             Request::Feed(query) => Ok(Response::Feed(Box::new(
                 self.feed_page(caller, *query).await?,
             ))),
+            Request::ZonesVersion => self.zones_version().await,
+            Request::UpdateZones(data) => self.update_zones(principal, data).await,
             Request::TableSizes { plugin } => self
                 .table_sizes(caller, &plugin)
                 .await

@@ -7,6 +7,7 @@ use hostd_protocol::{Outcome, Rejection, RejectionCode};
 use hostd_schema::Dates;
 
 use super::Machine;
+use super::logs::Cause;
 use crate::catalogue::{Catalogue, Installed};
 use crate::cluster_version::VERSION_SCHEMA;
 use crate::databases::{Database, Selection};
@@ -68,14 +69,14 @@ impl Machine {
     pub(super) fn commit(
         &mut self,
         moment: &Moment<'_>,
-        step: u32,
+        cause: Cause<'_>,
         installed: &Installed,
         mut ran: Ran,
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
         let own = Part::new(installed, ran.databases);
         let committed = if ran.callees.is_empty() {
-            self.commit_parts(moment, step, &mut [own], ran.writes)?
+            self.commit_parts(moment, cause, &mut [own], ran.writes)?
         } else {
             let catalogue = Arc::clone(&self.state.catalogue);
             let callees = ran.callees.into_iter().map(|callee| {
@@ -84,7 +85,7 @@ impl Machine {
             });
             let mut parts: Vec<_> = std::iter::once(own).chain(callees).collect();
             drop_cleared(&parts, &mut ran.writes);
-            self.commit_parts(moment, step, &mut parts, ran.writes)?
+            self.commit_parts(moment, cause, &mut parts, ran.writes)?
         };
         if let Err(rejection) = committed {
             return Ok(Err(rejection));
@@ -106,7 +107,7 @@ impl Machine {
         writes: Writes,
     ) -> Result<Result<(), Rejection>, Fault> {
         let mut parts: Vec<_> = plugins.iter().map(|it| Part::new(it, None)).collect();
-        self.commit_parts(moment, 0, &mut parts, writes)
+        self.commit_parts(moment, Cause::Command("table"), &mut parts, writes)
     }
 
     /// The first part is that of the command's own plugin.
@@ -114,7 +115,7 @@ impl Machine {
     fn commit_parts(
         &mut self,
         moment: &Moment<'_>,
-        step: u32,
+        cause: Cause<'_>,
         parts: &mut [Part<'_>],
         mut writes: Writes,
     ) -> Result<Result<(), Rejection>, Fault> {
@@ -126,7 +127,8 @@ impl Machine {
         }
         let overlay_bytes = self.state.layers.overlay_bytes() + writes_bytes(&writes);
         // A timer's handler, which no client would repeat, is let through; `wake` stops behind it.
-        if step == 0 && overlay_bytes > self.state.limits.overlay_bytes_max {
+        let is_woken = matches!(cause, Cause::Timer(_) | Cause::Schedule(_));
+        if !is_woken && overlay_bytes > self.state.limits.overlay_bytes_max {
             return Ok(Err(overlay_is_full()));
         }
         let counted = self.state.count(&writes)?;
@@ -138,7 +140,8 @@ impl Machine {
                 part.replaced = Some(self.replace_databases(moment, part.installed, new));
             }
             // What a timer's handler removes has expired. What its callees remove has not.
-            self.note_changes(moment, part.installed(), &writes, step > 0 && number == 0)?;
+            let has_expired = matches!(cause, Cause::Timer(_)) && number == 0;
+            self.note_changes(moment, part.installed(), &writes, has_expired)?;
         }
         if let Some(recorder) = &mut self.recorder {
             recorder.note(parts[0].installed(), &writes);

@@ -14,6 +14,7 @@ use crate::catalogue::{Installed, Record};
 use crate::moment::Moment;
 use crate::sandbox::{Event, Plugin};
 use crate::schedules::{Progress, SECOND_NS, Scheduled};
+use crate::store::Writes;
 use crate::timers::Timer;
 use crate::{Fault, zones};
 
@@ -21,8 +22,11 @@ use crate::{Fault, zones};
 /// for as long. Fixed by the cluster version.
 const CORRECTION_NS_MAX: u64 = 3 * 3600 * SECOND_NS;
 
+/// Runs of an old rule that an upgrade keeps. Fixed by the cluster version.
+const OVERDUE_RUNS_MAX: usize = 10_000;
+
 impl Machine {
-    /// Runs a schedule's command, and plans the next run. If due times are skipped, `timer` gets the id of the one that ran.
+    /// Runs a schedule's command, and plans the next run. `timer` gets the id and the due time of what ran.
     pub(super) fn run_schedule(
         &mut self,
         moment: &Moment<'_>,
@@ -35,7 +39,13 @@ impl Machine {
             let message =
                 "the plugin does not have this schedule any more; roll it back, or drop the run";
             let code = RejectionCode::Rejected("no_handler".into());
-            return Ok(Err(Rejection::new(code, message)));
+            let outcome = Err(Rejection::new(code, message));
+            let whose = (&installed.name, origin.cause, "");
+            self.log_run(moment, whose, Vec::new(), outcome.as_ref().err());
+            let name = command.to_owned();
+            let called = Called::Schedule { name, due };
+            self.record_call(moment, "", Some(installed), called, (&outcome, 0));
+            return Ok(outcome);
         };
         // A failed run that is retried does not move the schedule.
         let progress = scheduled.progress(layers)?.filter(|it| it.next == due);
@@ -53,6 +63,11 @@ impl Machine {
             timer.id = run_id(command, due);
             self.advance_schedule(moment, &scheduled, progress.last, due)?;
         }
+        timer.due = self
+            .state
+            .system
+            .dates
+            .reached_at((due as u64).saturating_mul(SECOND_NS));
         Ok(outcome)
     }
 
@@ -87,7 +102,7 @@ impl Machine {
                 moment,
                 "",
                 Some(installed),
-                Called::Command { name, arguments },
+                Called::Schedule { name, due },
                 came_to,
             );
         }
@@ -105,7 +120,7 @@ impl Machine {
     ) -> Result<(), Fault> {
         let (layers, dates) = (&self.state.layers, self.state.system.dates);
         let next = scheduled.next(due);
-        let mut writes = scheduled.plan(layers, dates, due, next)?;
+        let mut writes = scheduled.plan(layers, (dates, moment.now), due, next)?;
         if scheduled.declared.missed == Missed::Latest {
             scheduled.cancel(layers, &mut writes, before)?;
         }
@@ -135,21 +150,45 @@ impl Machine {
             }
         }
         for scheduled in new {
-            if old
-                .iter()
-                .any(|it| (it.command, it.declared) == (scheduled.command, scheduled.declared))
-            {
+            let before = old.iter().find(|it| it.command == scheduled.command);
+            if before.is_some_and(|it| it.declared == scheduled.declared) {
                 continue;
             }
-            let last = match scheduled.progress(&self.state.layers)? {
-                // It has waited, as for a migration.
-                Some(progress) if progress.next <= now => continue,
-                Some(progress) => progress.last,
-                None => now,
-            };
+            let progress = scheduled.progress(&self.state.layers)?;
+            let last = progress.map_or(now, |it| it.last);
             self.plan(moment, &scheduled, (last, scheduled.next(last.max(now))))?;
+            if let Some((before, progress)) = before.zip(progress) {
+                self.keep_overdue(moment, before, progress.next)?;
+            }
         }
         Ok(())
+    }
+
+    /// Sets timers for the due times of a rule that ends, from `due` until now. They have waited, as for a migration.
+    fn keep_overdue(
+        &mut self,
+        moment: &Moment<'_>,
+        ended: &Scheduled<'_>,
+        mut due: i64,
+    ) -> Result<(), Fault> {
+        let (clock, now) = (
+            (self.state.system.dates, moment.now),
+            self.date_in_seconds(moment),
+        );
+        if ended.declared.missed == Missed::Latest {
+            due = ended.rule.latest(&ended.zone, due, now);
+        }
+        let mut overdue = std::iter::successors(Some(due), |due| Some(ended.next(*due)))
+            .take_while(|due| *due <= now);
+        let mut writes = Writes::new();
+        for due in overdue.by_ref().take(OVERDUE_RUNS_MAX) {
+            ended.set_timer(&self.state.layers, &mut writes, clock, due)?;
+        }
+        if let Some(due) = overdue.next().filter(|_| !self.is_replay) {
+            let (command, from) = (ended.command, Zone::UTC.show(due));
+            tracing::warn!(command, from, "a schedule has skipped missed runs");
+        }
+        self.state.write(writes, moment.revision)
     }
 
     /// Moves the timers of all schedules, after dates were corrected by so many nanoseconds.
@@ -231,7 +270,12 @@ impl Machine {
         scheduled: &Scheduled<'_>,
         (last, next): (i64, i64),
     ) -> Result<(), Fault> {
-        let writes = scheduled.plan(&self.state.layers, self.state.system.dates, last, next)?;
+        let writes = scheduled.plan(
+            &self.state.layers,
+            (self.state.system.dates, moment.now),
+            last,
+            next,
+        )?;
         self.state.write(writes, moment.revision)
     }
 

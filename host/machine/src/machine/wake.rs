@@ -71,7 +71,7 @@ impl Machine {
                 self.state.advance(moment.now)
             };
             let firing = Moment { now, ..*moment };
-            let run = parse_run(&timer.id).filter(|_| self.cluster_version() >= VERSION_TRIGGERS);
+            let run = self.run_of(&timer);
             let outcome = if let Some((command, due)) = run {
                 let command = command.to_owned();
                 let origin = Origin::of_timer(Cause::Schedule(&command), fired, database);
@@ -99,6 +99,11 @@ impl Machine {
             }
         }
         Ok(Ok(Reply::Integer(i64::from(fired))))
+    }
+
+    /// The command and the due time, if a timer is a schedule's.
+    fn run_of<'a>(&self, timer: &'a Timer) -> Option<(&'a str, i64)> {
+        parse_run(&timer.id).filter(|_| self.cluster_version() >= VERSION_TRIGGERS)
     }
 
     /// Removes a timer that is due, or puts it off if its handler has to wait.
@@ -156,7 +161,9 @@ impl Machine {
             return Ok(());
         }
         let mut writes = Writes::new();
-        if rejection.code == RejectionCode::NoSpace && attempts < NO_SPACE_ATTEMPTS {
+        // The next run of a schedule could replace one that waits, and then none would ever show as failed.
+        let may_wait = attempts < NO_SPACE_ATTEMPTS && self.run_of(timer).is_none();
+        if rejection.code == RejectionCode::NoSpace && may_wait {
             let later = moment.now + (NO_SPACE_WAIT_NS << (attempts - 1));
             timers::insert(&mut writes, timer.plugin, &timer.id, later, attempts);
         } else {

@@ -100,7 +100,9 @@ impl Engine {
         let component_type = component.component_type();
         let has = |name| component_type.get_import(&self.wasmtime, name).is_some();
         let is_typed = has(imports::typed::INTERFACE);
-        let (mut schema, schema_problem) = match self.schema(&code, &description, is_typed)? {
+        let has_triggers = has(imports::triggers::INTERFACE);
+        let schema = self.schema(&code, &description, is_typed, has_triggers)?;
+        let (mut schema, schema_problem) = match schema {
             Ok(schema) => (schema, None),
             Err(problem) if is_typed => return Err(problem.into()),
             Err(problem) => {
@@ -112,9 +114,11 @@ impl Engine {
         if has_host_tables {
             schema = schema.with_host_tables().map_err(PluginError::Schema)?;
         }
-        let has_triggers = has(imports::triggers::INTERFACE);
-        check_triggers(&schema, has_triggers, has(imports::databases::INTERFACE))?;
         let mut schedules = schema.commands.iter().flat_map(|it| &it.schedule);
+        if has(imports::databases::INTERFACE) && schedules.clone().next().is_some() {
+            let problem = "a plugin that imports `databases` cannot have schedules: emptying a database removes its timers";
+            return Err(PluginError::Schema(problem.into()).into());
+        }
         let needs_zones = has(imports::zones::INTERFACE) || schedules.any(|it| it.zone.is_some());
         let is_application =
             has_host_tables || has_triggers || needs_zones || has(imports::hashes::INTERFACE);
@@ -190,10 +194,16 @@ impl Engine {
         code: &InstancePre<HostState>,
         description: &PluginDescription,
         is_typed: bool,
+        has_triggers: bool,
     ) -> Result<Result<Schema, PluginError>, Fault> {
         let exported = ask::<String>(self, code, "schema", (DESCRIBE_MEMORY_BYTES, DESCRIBE_FUEL));
         let exported = sorted(exported)?.map_err(|rejection| rejection.to_string());
-        let schema = exported.and_then(|text| {
+        let schema = exported.and_then(|mut text| {
+            if !has_triggers && let Some(rest) = without_triggers(&text) {
+                let (plugin, import) = (&description.name, imports::triggers::INTERFACE);
+                tracing::warn!(plugin, "routes and schedules are ignored without the import {import}");
+                text = rest;
+            }
             let schema = Schema::new(description, Some(&*text).filter(|text| !text.is_empty()))?;
             if schema.needs_host() && !is_typed {
                 return Err(format!(
@@ -224,18 +234,18 @@ impl Engine {
     }
 }
 
-/// Checks routes and schedules against the imports.
-fn check_triggers(schema: &Schema, triggers: bool, databases: bool) -> Result<(), PluginError> {
-    let has_schedules = schema.commands.iter().any(|it| it.schedule.is_some());
-    let has_routes = schema.commands.iter().any(|it| it.route.is_some());
-    let problem = if (has_schedules || has_routes) && !triggers {
-        "a plugin with routes or schedules must import `hostd:plugin/triggers`"
-    } else if has_schedules && databases {
-        "a plugin that imports `databases` cannot have schedules, because emptying a database removes its timers"
-    } else {
-        return Ok(());
-    };
-    Err(PluginError::Schema(problem.into()))
+/// A schema without `route` and `schedule`, if it has any. A plugin that does not import `triggers` may be older than
+/// these properties, and must stay what it was.
+fn without_triggers(exported: &str) -> Option<String> {
+    if exported.len() > hostd_schema::SCHEMA_BYTES_MAX {
+        return None;
+    }
+    let mut document: serde_json::Value = serde_json::from_str(exported).ok()?;
+    let commands = document.get_mut("commands")?.as_array_mut()?.iter_mut();
+    let removed = commands
+        .filter_map(serde_json::Value::as_object_mut)
+        .flat_map(|command| ["route", "schedule"].map(|name| command.remove(name)));
+    (removed.flatten().count() > 0).then(|| document.to_string())
 }
 
 /// An argument with a secret field is secret as a whole, wherever calls are shown.
@@ -335,6 +345,14 @@ pub fn is_name(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn properties_of_an_older_plugin_are_no_triggers() {
+        let own = r#"{"commands":[{"name":"a","route":7},{"schedule":"daily"}]}"#;
+        let rest = super::without_triggers(own).unwrap();
+        assert_eq!(rest, r#"{"commands":[{"name":"a"},{}]}"#);
+        assert_eq!(super::without_triggers(&rest), None);
+    }
 
     #[test]
     fn a_description_has_a_size_limit() {

@@ -10,7 +10,7 @@
 //! | `table` | `hostctl data`: the rows of a declared table |
 //! | `read`, `feed`, `sizes`, `edit` | the data tools: scans, changed rows, sizes of tables, trials of writes |
 //! | `past` | what admins read of an earlier state |
-//! | `timers` | failed timers |
+//! | `timers` | pending and failed timers |
 //! | `outbox` | endpoints and their requests |
 //!
 //! It must not know: the machine, and where entries come from.
@@ -27,6 +27,7 @@ mod rows;
 mod sizes;
 mod table;
 mod timers;
+mod zones;
 
 use std::fmt;
 use std::sync::Arc;
@@ -52,6 +53,7 @@ use crate::failed_timers::Groups;
 use crate::indexes::Indexes;
 use crate::migrations::Migrations;
 use crate::outbox::OutboxVersion;
+use crate::plugin_logs::PluginLogs;
 use crate::policy;
 use crate::sandbox::{Engine, Plugin};
 use crate::state::State;
@@ -88,6 +90,8 @@ pub struct View {
     recycle: bool,
     /// How many queries have begun: each draws other random numbers.
     queries: AtomicU64,
+    /// Gets the output of queries.
+    pub(crate) logs: Option<Arc<PluginLogs>>,
 }
 
 /// Access to the newest published view. Cloning is cheap, and all clones see the same view.
@@ -188,6 +192,7 @@ impl View {
             runs: state.system.engine().cloned(),
             recycle,
             queries: AtomicU64::new(0),
+            logs: None,
         }
     }
 

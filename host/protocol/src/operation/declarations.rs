@@ -72,10 +72,25 @@ const PAST: Feature = Feature {
     lack: "cannot search its log or read the past",
 };
 
+const PLUGIN_LOGS: Feature = Feature {
+    version: 13,
+    lack: "does not gather the logs of plugins",
+};
+
+const PENDING_TIMERS: Feature = Feature {
+    version: 13,
+    lack: "cannot list pending timers",
+};
+
 /// The data tools.
 pub const TABLES: Feature = Feature {
     version: 13,
     lack: "cannot query, export or write tables",
+};
+
+const ZONES: Feature = Feature {
+    version: 13,
+    lack: "has no time zones",
 };
 
 impl Request {
@@ -134,6 +149,13 @@ impl Request {
             Self::FailedTimers { .. } => {
                 declare(Administer, Read, "timer list").sent_since(FAILED_TIMERS)
             }
+            Self::PendingTimers { .. } => {
+                declare(Administer, Read, "timer list --pending").sent_since(PENDING_TIMERS)
+            }
+            Self::PluginLogs(query) => {
+                let words = format!("plugin logs {}", shortened(&query.plugin, 64));
+                declare(Administer, Read, words).since(PLUGIN_LOGS)
+            }
             Self::Outbox(_) => declare(Administer, Read, "outbox list").since(OUTBOX),
             Self::Token(TokenRequest::List) => declare(Administer, Read, "token list"),
 
@@ -142,6 +164,8 @@ impl Request {
             Self::Snapshot(request) => snapshot(request),
             Self::Plugin { change, .. } => plugin(change),
             Self::ChangePolicy { change, .. } => policy(change),
+            Self::ZonesVersion => declare(Observe, Read, "zones show").sent_since(ZONES),
+            Self::UpdateZones(data) => zones(&data.version),
             Self::ChangeTimers(change) => timers(change),
             Self::ChangeOutbox(change) => outbox(change),
             Self::Migration { request, .. } => match &**request {
@@ -166,6 +190,10 @@ impl Command {
             Self::Outbox { principal, change } => (principal, outbox(change)),
             Self::Migration { principal, change } => (principal, migration(change)),
             Self::Rows { principal, write } => (principal, rows(write)),
+            Self::Zones { principal, data } => match principal {
+                Some(principal) => (principal, zones(&data.version)),
+                None => ("", by_node("zones", data.version.clone()).since(ZONES)),
+            },
 
             // The plugin's schema says how a call is shown, and whether low-disk mode accepts it.
             Self::Call {
@@ -213,6 +241,11 @@ impl Command {
             Self::Respond(delivery) => ("", response(delivery)),
         }
     }
+}
+
+fn zones(version: &str) -> Operation {
+    let words = format!("zones update {}", shortened(version, 64));
+    declare(Administer, Idempotent, words).since(ZONES)
 }
 
 fn past(question: &Question) -> Operation {

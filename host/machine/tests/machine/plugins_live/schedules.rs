@@ -135,3 +135,32 @@ fn a_schedule_needs_its_zone_and_cluster_version_13() {
             .contains("upgrade it")
     );
 }
+
+fn beat_after(seconds: u64) -> Cluster {
+    let mut cluster = Cluster::new(Vec::new());
+    move_berlin(&mut cluster, "Europe/Berlin");
+    cluster.upgrade(&component("tests/fixtures/beat")).unwrap();
+    cluster.time = seconds * 1_000_000_000;
+    cluster
+}
+
+#[test]
+fn runs_that_wait_follow_the_rule_of_their_time() {
+    let mut cluster = beat_after(11);
+    cluster
+        .upgrade(&component("tests/fixtures/beat-next"))
+        .unwrap();
+    cluster.time = 20_000_000_000;
+    cluster.one(Command::Wake).unwrap();
+    let expected = [3, 6, 9, 15, 20].map(|second| format!("1970-01-01T00:00:{second:02}Z"));
+    let runs = of_reply(&cluster.rig.query("runs changed").unwrap());
+    assert_eq!(runs, serde_json::json!(expected));
+}
+
+#[test]
+fn a_backlog_does_not_come_before_all_other_timers() {
+    let mut cluster = beat_after(86_400);
+    cluster.one(Command::Wake).unwrap();
+    let first = cluster.rig.machine.views().latest().next_timer().unwrap();
+    assert!((cluster.time - 10_000_000..cluster.time).contains(&first));
+}
