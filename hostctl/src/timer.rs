@@ -37,7 +37,8 @@ or cancels it.")]
 pub(crate) enum Command {
     /// List timers, jobs and schedules that have failed, or are pending
     #[command(after_help = "\
-A job is shown as job:NAME:KEY. Special bytes are shown as %XX. `retry` and `drop` take these names.
+A job is shown as job:NAME:KEY, and a failed run as schedule:COMMAND@DUE. \
+Special bytes are shown as %XX. `retry` and `drop` take these names.
 
 The JSON is an array, one object per timer: plugin timer id due failed attempts version code message. With --pending: \
 plugin kind timer due rule local.")]
@@ -47,6 +48,9 @@ plugin kind timer due rule local.")]
         /// List those that have not run yet, the next one first
         #[arg(long)]
         pending: bool,
+        /// Of those, only the schedules
+        #[arg(long, requires = "pending")]
+        schedules: bool,
         /// How many at most
         #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
         limit: u32,
@@ -76,7 +80,8 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
             plugin,
             limit,
             pending: true,
-        } => list_pending(global, &client, plugin.as_deref(), limit).await,
+            schedules,
+        } => list_pending(global, &client, plugin.as_deref(), schedules, limit).await,
         Command::List { plugin, limit, .. } => {
             list(global, &client, plugin.as_deref(), limit).await
         }
@@ -139,14 +144,20 @@ async fn list_pending(
     global: &Global,
     client: &Client,
     plugin: Option<&str>,
+    only_schedules: bool,
     limit: u32,
 ) -> Result<(), Exit> {
     // One more tells whether there are more: the rest may be those of other plugins.
     let (mut timers, mut next) = (Vec::new(), None);
     while let Some(left) = limit.checked_sub(timers.len() as u32) {
-        let page = client
-            .pending_timers(plugin, next, left.saturating_add(1))
-            .await?;
+        let count = if only_schedules {
+            TIMERS_MAX as u32
+        } else {
+            left.saturating_add(1)
+        };
+        let mut page = client.pending_timers(plugin, next, count).await?;
+        page.timers
+            .retain(|it| !only_schedules || it.schedule.is_some());
         timers.extend(page.timers);
         next = page.next;
         if next.is_none() {

@@ -174,6 +174,7 @@ fn pending_timers_are_listed_by_their_due_times() {
         };
         let timers = pending("hostile")?;
         assert_eq!(column(&timers, "timer"), json!(["b%20c", "d", "a"]));
+        assert_eq!(pending("--schedules")?, pending("web")?);
         let morning = pending("web")?
             .into_iter()
             .find(|it| it["timer"] == "morning");

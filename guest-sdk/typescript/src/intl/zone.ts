@@ -16,6 +16,14 @@ const IRREGULAR =
   /Argentina|Asuncion|Buenos_Aires|Catamarca|Cordoba|Davis|Havana|Jujuy|Mendoza|Novosibirsk|Tehran|Volgograd/;
 const IRREGULAR_UNTIL = Date.UTC(2013) / 1000;
 
+/** The beginning of the last year that CLDR's names cover. */
+const NAMED_YEAR = Date.UTC(2025) / 1000;
+
+/** The offsets of the year from an instant on. */
+function offsetsFrom(offset: (instant: number) => number, instant: number): string {
+  return [...new Set([0, 1, 2, 3].map((at) => offset(instant + at * QUARTER_SECONDS)))].sort().join();
+}
+
 /** The cluster knows only offsets. Daylight saving time is one that is lower both some months before and after. */
 function isDaylight(offset: (instant: number) => number, instant: number): boolean | undefined {
   const now = offset(instant);
@@ -51,6 +59,9 @@ zones.find = (given) => {
     const of = (key?: string) => section<Record<string, Texts> | undefined>(locale, `names ${key}`)?.[width];
     const { standard, daylight } = { ...of(metazone), ...of(id()) };
     if (!standard && !daylight) return undefined;
+    // The old name of a zone with newer rules would mean another time, so it is shown by its offset.
+    const isLater = instant > NAMED_YEAR + 4 * QUARTER_SECONDS;
+    if (isLater && offsetsFrom(offset, instant) !== offsetsFrom(offset, NAMED_YEAR)) return undefined;
     const isSummer = isDaylight(offset, instant);
     const hasMoved = Math.min(from ? instant - from : Infinity, to - instant) < 4 * QUARTER_SECONDS;
     if (isSummer === undefined || hasMoved || (instant < IRREGULAR_UNTIL && IRREGULAR.test(id()))) {

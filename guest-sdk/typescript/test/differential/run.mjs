@@ -33,6 +33,7 @@ const ATTEMPTS = {
   decoder: /no TextDecoder for "shift_jis"/,
   process: /src\/plugin.ts:\d+: ReferenceError: a plugin has no process: /,
   test: /undefined undefined/,
+  moved: /5:00:00.{1,12}PM GMT-7/,
   validator: /trapped .*no time zone "PST"/,
 };
 

@@ -129,18 +129,11 @@ impl Service {
             checked = check(&self.views.latest(), call, submission);
         }
         let checked = checked.map_err(|error| self.with_hint(call, error));
-        if let Err(error) = &checked
+        if let Err(CallError::Rejected(rejection)) = &checked
             && let Some(Credential::Signature(_)) = submission.caller.credential
         {
-            let rejection = match error.clone() {
-                CallError::Rejected(rejection) => rejection,
-                // The sender has no access rule at all.
-                CallError::Failed(it) => {
-                    Rejection::new(RejectionCode::PermissionDenied, it.message)
-                }
-            };
             let view = self.views.latest();
-            view.log_refusal(&call.call, &submission.caller.identity, &rejection);
+            view.log_refusal(&call.call, &submission.caller.identity, rejection);
         }
         checked
     }
@@ -420,7 +413,10 @@ pub(super) fn check(
 ) -> Result<(), CallError> {
     let (caller, arguments) = (submission.caller, &call.call.arguments);
     check_credential(view.policy(), view.cluster_version(), caller)?;
-    permit_entry(view.policy(), &caller.identity)?;
+    // The refusal of a delivery's command names the rule that it needs.
+    if !matches!(caller.credential, Some(Credential::Signature(_))) {
+        permit_entry(view.policy(), &caller.identity)?;
+    }
     let command = call.command.as_ref().map_err(Rejection::clone)?;
     let claims = caller.claims.as_deref();
     judge_trigger(view.policy(), (&caller.identity, claims), &command.spec)?;

@@ -73,6 +73,8 @@ fn a_follower_serves_the_routes_of_a_new_plugin() {
         web.put("a%2Fb", "image/png", &bytes)?;
         let file = web.plain(200, "GET /files/a%2Fb?utm_source=mail")?;
         ensure!(file.body == bytes && file.header("content-type") == Some("image/png"));
+        let named = web.plain(200, "GET /answer?status=200&name=X-Name&value=%C3%BC")?;
+        ensure!(named.header("x-name") == Some("ü"));
         let head = web.plain(200, "HEAD /files/a%2Fb")?;
         ensure!(head.body.is_empty() && head.header("content-length") == Some("256"));
         let again = |status, headers: &[_]| web.send(status, "GET /files/a%2Fb", headers, b"");

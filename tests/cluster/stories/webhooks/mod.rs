@@ -188,7 +188,7 @@ fn a_refused_delivery_can_succeed_later(
     delivery.gets(node, 503, "hostctl plugin limits once_keys_max");
     hostctl("plugin limits once_keys_max=default")?;
     hostctl("policy allow admin admin")?;
-    delivery.gets(node, 403, "hostctl policy allow");
+    delivery.gets(node, 403, "call web.github");
     hostctl("policy allow webhook:github call web.github")?;
     delivery.gets(node, 200, "5");
     Ok(())

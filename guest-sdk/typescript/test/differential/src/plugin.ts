@@ -13,6 +13,8 @@ const attempts: Record<string, () => unknown> = {
   decoder: () => new TextDecoder("shift_jis"),
   process: () => process.env,
   test: () => `${typeof process} ${typeof Intl.Segmenter}`,
+  // The zone has left Pacific time, and the names do not know.
+  moved: () => new Date("2028-01-01").toLocaleString("en", { timeZone: "America/Vancouver", timeStyle: "long" }),
   // luxon catches every error, and answers false.
   validator: () => IANAZone.isValidZone("PST"),
 };

@@ -70,8 +70,9 @@ pub(super) fn of(answer: Answer, request: &Parts) -> Result<Response, Refused> {
     Ok((status, headers, Body::from(body)).into_response())
 }
 
+/// From bytes, so that it can be UTF-8, as in the name of a file.
 fn value(text: String) -> Result<HeaderValue, Refused> {
-    HeaderValue::try_from(text).map_err(|_| Refused::misunderstood())
+    HeaderValue::try_from(text.into_bytes()).map_err(|_| Refused::misunderstood())
 }
 
 /// A `Cache-Control` for the client's own cache only. A shared one would serve others without the access rules.
