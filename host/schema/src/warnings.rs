@@ -1,11 +1,13 @@
 //! What the author of a valid schema should know about it.
 
 use crate::merge::types_containing;
+use crate::route::Source;
 use crate::zone::bundled_zones_version;
 use crate::{Schema, Type};
 
 impl Schema {
-    /// One sentence for each table that stores a `time`, at any depth, and for each schedule whose zone this build lacks.
+    /// One sentence for each table that stores a `time`, at any depth, for each schedule whose zone this build lacks, and
+    /// for each route that is likely a mistake.
     pub fn warnings(&self) -> Vec<String> {
         let named = types_containing(&self.types, |ty| *ty == Type::Time);
         let is_time = |ty: &Type| match ty {
@@ -42,6 +44,26 @@ impl Schema {
                 ));
             }
         }
+        for (command, route) in self.routes() {
+            let (name, prefix) = (&command.name, format!("/app/{}", self.name));
+            if route.path.starts_with(&format!("{prefix}/")) {
+                warnings.push(format!(
+                    "`{name}` is served at {prefix}{}; leave {prefix} out of its route",
+                    route.path
+                ));
+            }
+            let has = |source| {
+                command
+                    .arguments
+                    .iter()
+                    .any(|it| route.source(it) == source)
+            };
+            if route.signature.is_some() && has(Source::Query) && !has(Source::Body) {
+                warnings.push(format!(
+                    "`{name}` takes arguments from the query, which is not signed; for the delivery, name one `body`"
+                ));
+            }
+        }
         warnings
     }
 }
@@ -51,6 +73,23 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn mistakes_in_a_route_are_named() {
+        let mistakes = |path: &str, argument: &str, secret: &str| {
+            let signature = json!({"style": "stripe", "secret": secret});
+            let route = json!({"method": "POST", "path": path, "signature": signature});
+            let arguments = json!([{"name": argument, "type": "text"}]);
+            let command = json!({"writes": true, "arguments": arguments, "route": route});
+            let schema = json!({"name": "shop", "commands": [command]});
+            let schema: Schema = serde_json::from_value(schema).unwrap();
+            schema.validate_routes().err().unwrap_or_default() + &schema.warnings().concat()
+        };
+        assert_eq!(mistakes("/paid", "body", "stripe"), "");
+        assert!(mistakes("/app/shop/paid", "body", "stripe").contains("leave /app/shop out"));
+        assert!(mistakes("/paid", "payload", "stripe").contains("not signed"));
+        assert!(mistakes("/paid", "body", "whsec_a").contains("The secret itself"));
+    }
 
     #[test]
     fn an_unknown_zone_is_named() {

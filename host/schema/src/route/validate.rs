@@ -97,8 +97,10 @@ fn handler(command: &Command, route: &Route) -> Checked {
             "a signed route must be a write, so that each delivery is recorded"
         }
         (_, Some(_)) if command.blocks.is_some() => "a signed route cannot block",
-        (_, Some(signature)) if !is_file_name(&signature.secret) => {
-            "its secret must be the name of a file in the directory of --webhook-secrets, such as `github`: letters, digits and -_."
+        (_, Some(signature))
+            if !is_file_name(&signature.secret) || signature.secret.starts_with("whsec_") =>
+        {
+            "its secret must be the name of a file in the directory of --webhook-secrets, such as `github`: letters, digits and -_. The secret itself belongs in that file"
         }
         _ => return Ok(()),
     };
