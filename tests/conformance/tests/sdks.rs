@@ -263,7 +263,7 @@ fn a_step_decides_about_its_own_job(host: &mut Host) {
 fn passes_the_web_script(component: &str) -> Result<()> {
     let script = "tests/conformance/web.script";
     plugin(
-        &workspace_root(),
+        workspace_root(),
         &[
             "test",
             "tests/fixtures/web",

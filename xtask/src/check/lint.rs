@@ -115,8 +115,10 @@ fn javascript(place: &Path) -> Result<Outcome> {
     passes(&mut tsc(&[DASHBOARD]))?;
     let sender = workspace_root().join(WEBHOOK_SENDER);
     passes(command("npm", &install).current_dir(&sender))?;
-    let mut strict = tsc(&["--strict", "sign.mjs", "--types", "node", "--typeRoots"]);
-    strict.arg(place.join("node_modules/@types"));
+    let mut strict = tsc(&["--strict", "sign.mjs", "--types", "node"]);
+    strict
+        .arg("--typeRoots")
+        .arg(place.join("node_modules/@types"));
     passes(strict.current_dir(sender))
 }
 
