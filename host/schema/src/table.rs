@@ -204,6 +204,39 @@ impl Schema {
         Ok(key)
     }
 
+    /// The whole state key of a row's entry in an index. The entry's value is the primary key. It is for clients, and knows
+    /// only encoding 0; hostd itself uses a [`Layout`](crate::Layout).
+    pub fn index_key(
+        &self,
+        table: &Table,
+        index: &Index,
+        primary_key: &[u8],
+        row: &[u8],
+    ) -> Result<Vec<u8>, Invalid> {
+        if index.encoding > 0 {
+            return Err(Invalid::new("has entries that only hostd makes").within(&index.name));
+        }
+        let mut key = table.index_prefix(index).to_vec();
+        let mut is_unique = index.unique;
+        for name in &index.fields {
+            let (ty, is_optional) = self.field_type(table, name)?;
+            match value::field(row, name)? {
+                Some(value) => {
+                    key::push(ty, value, &mut key).map_err(|error| error.within(name))?;
+                }
+                None if is_optional => {
+                    key.push(key::NONE);
+                    is_unique = false;
+                }
+                None => return Err(Invalid::missing(name)),
+            }
+        }
+        if !is_unique {
+            key.extend(primary_key);
+        }
+        Ok(key)
+    }
+
     /// Chooses the encodings of the indexes. Those that hostd keeps get the newer one only where it makes a difference, so
     /// that an upgrade rebuilds no others.
     pub(crate) fn choose_encodings(&mut self, is_kept_by_host: bool) {

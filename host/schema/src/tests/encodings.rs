@@ -86,6 +86,10 @@ fn rows_and_index_entries_match_the_vectors() {
             .iter()
             .map(|index| hex(&layout.index_keys(index, key, &row).unwrap().concat()));
         assert_eq!(entries.collect::<Value>(), vector["index_keys"]);
+        for (at, index) in table.indexes.iter().enumerate() {
+            let entry = schema.index_key(table, index, key, &row).unwrap();
+            assert_eq!(hex(&entry), vector["index_keys"][at]);
+        }
         let fields = schema
             .key_json(table, &schema.key_text(table, key, UTC).unwrap())
             .unwrap();
