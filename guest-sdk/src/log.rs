@@ -4,16 +4,22 @@
 //! and [`trace!`](crate::trace), which take what [`format!`] takes. Do not log clients' secrets.
 
 use core::fmt;
+use std::panic::{Location, PanicHookInfo};
 
 use crate::bindings::hostd::plugin::log;
 pub use crate::bindings::hostd::plugin::log::Level;
 
-/// Writes a line to the node's log.
+/// Writes a line to the node's log, with the caller's source line. `hostctl plugin logs` shows it.
+#[track_caller]
 pub fn write(level: Level, message: fmt::Arguments<'_>) {
-    match message.as_str() {
-        Some(text) => log::write(level, text),
-        None => log::write(level, &message.to_string()),
-    }
+    // hostd takes `PATH:LINE: ` off the message, as its source.
+    let (path, line) = (Location::caller().file(), Location::caller().line());
+    log::write(level, &format!("{path}:{line}: {message}"));
+}
+
+/// hostd finds the source in the text of a panic.
+pub(crate) fn write_panic(panic: &PanicHookInfo<'_>) {
+    log::write(Level::Error, &panic.to_string());
 }
 
 /// Logs a problem that an operator must deal with.

@@ -8,6 +8,8 @@ import { dirname, join, resolve } from "node:path";
 import process from "node:process";
 import { URL, fileURLToPath } from "node:url";
 
+import { adviseOnTypes, redeclared } from "./globals.mjs";
+
 /** An error whose message is all that the author needs. */
 export class BuildError extends Error {}
 
@@ -53,8 +55,15 @@ export async function checkTypes() {
   const directory = tool("typescript");
   const command = [join(directory, manifest(directory).bin.tsc), "--noEmit", "--pretty", "false"];
   await new Promise((done, fail) => {
-    execFile(process.execPath, command, (error, stdout, stderr) =>
-      error ? fail(new BuildError(`${stdout}${stderr}`.trim() || error.message)) : done(undefined),
-    );
+    execFile(process.execPath, command, (error, stdout, stderr) => {
+      if (!error) return done(undefined);
+      const errors = adviseOnTypes(`${stdout}${stderr}`.trim() || error.message);
+      const names = redeclared(errors).join(", ");
+      if (!names) return fail(new BuildError(errors));
+      process.stdout.write(
+        `warning: the SDK has ${names}; until you remove your own, errors of types only warn\n${errors}\n`,
+      );
+      done(undefined);
+    });
   });
 }
