@@ -113,6 +113,12 @@ pub trait Authenticator {
         AnonymousAccess::default()
     }
 
+    /// Whether [`Self::anonymous`] keeps all clients without a certificate out, or one that `is_forwarded` by a proxy. Open
+    /// connections ask this for every request.
+    fn is_closed_to(&self, is_forwarded: bool) -> bool {
+        self.anonymous().closed_to(is_forwarded).is_some()
+    }
+
     /// The client that has this password and perhaps this user name, or this token.
     fn authenticate(
         &self,

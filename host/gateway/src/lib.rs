@@ -29,6 +29,7 @@ mod proxies;
 mod quic;
 mod refused;
 mod resp;
+mod seldom;
 mod service;
 mod shown;
 mod similar;

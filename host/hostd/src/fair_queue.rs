@@ -45,13 +45,6 @@ impl FairQueue {
         })))
     }
 
-    /// A turn, if one is free now.
-    pub(crate) fn try_take(&self) -> Option<Turn> {
-        let mut state = self.0.lock();
-        state.free = state.free.checked_sub(1)?;
-        Some(Turn(self.clone()))
-    }
-
     /// Waits for the turn of a client. Dropping the future leaves the queue.
     pub(crate) async fn take(&self, client: ClientKey) -> Turn {
         let turn = {

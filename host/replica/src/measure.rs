@@ -32,12 +32,19 @@ pub struct Distribution {
 impl Distribution {
     /// Records a duration.
     pub fn observe(&self, took: Duration) {
+        self.observe_many(took, 1);
+    }
+
+    /// Records the same duration `count` times.
+    pub fn observe_many(&self, took: Duration, count: u64) {
         let parts = took.as_nanos().div_ceil(FIRST_BOUND.as_nanos()).max(1);
         // The bucket is the logarithm, rounded up.
         let bucket = (u128::BITS - (parts - 1).leading_zeros()) as usize;
-        self.buckets[bucket.min(BUCKETS)].fetch_add(1, Ordering::Relaxed);
-        self.nanos
-            .fetch_add(took.as_nanos() as u64, Ordering::Relaxed);
+        self.buckets[bucket.min(BUCKETS)].fetch_add(count, Ordering::Relaxed);
+        self.nanos.fetch_add(
+            (took.as_nanos() as u64).wrapping_mul(count),
+            Ordering::Relaxed,
+        );
     }
 
     /// Sum of all durations, in seconds.
@@ -135,5 +142,13 @@ mod tests {
         let (found, buckets) = observed(3_600_000_000_000);
         assert_eq!((found, buckets[found].0), (BUCKETS, f64::INFINITY));
         assert_eq!(buckets.len(), BUCKETS + 1);
+    }
+
+    #[test]
+    fn a_duration_counts_as_often_as_it_was_observed() {
+        let distribution = Distribution::default();
+        distribution.observe_many(Duration::from_nanos(5), 3);
+        assert_eq!(distribution.buckets()[0].1, 3);
+        assert_eq!(distribution.nanos.into_inner(), 15);
     }
 }

@@ -85,6 +85,19 @@ impl ConnectionPermit {
         fits(more, own, address, all, max, free)
     }
 
+    /// Whether the connection is within its share after it has taken `more`. Then that also fits piece by piece.
+    fn fits_after(
+        &self,
+        of: fn(&Usage) -> &AtomicUsize,
+        more: usize,
+        max: usize,
+        free: usize,
+    ) -> bool {
+        let usages = [&self.usage, &*self.address, &self.load.usage];
+        let [own, address, all] = usages.map(|usage| of(usage).load(Ordering::Relaxed) + more);
+        fits(0, own, address, all, max, free)
+    }
+
     fn has_budget(&self, bytes: usize) -> bool {
         let max = self.load.memory_bytes_max;
         self.fits(|usage| &usage.bytes, bytes, max, FREE_BYTES)
@@ -212,6 +225,32 @@ impl RequestPermit {
         let permit = &self.memory.permit;
         permit.count(|usage| &usage.calls, self.calls, self.calls + 1);
         self.calls += 1;
+    }
+
+    /// Counts `count` calls that have `bytes` together, or none of them. Close to a limit it refuses what [`Self::add`] and
+    /// [`Self::add_call`] still admit.
+    pub(crate) fn add_calls(&mut self, count: usize, bytes: usize) -> bool {
+        let permit = &self.memory.permit;
+        let of_address = permit.address.calls.load(Ordering::Relaxed) + count;
+        let may = (!permit.is_end_user() || of_address <= END_USER_CALLS_MAX)
+            && permit.fits_after(
+                |usage| &usage.calls,
+                count,
+                permit.load.calls_max,
+                FREE_CALLS,
+            )
+            && permit.fits_after(
+                |usage| &usage.bytes,
+                bytes,
+                permit.load.memory_bytes_max,
+                FREE_BYTES,
+            );
+        if may {
+            permit.count(|usage| &usage.calls, self.calls, self.calls + count);
+            self.calls += count;
+            self.memory.force(self.memory.bytes + bytes);
+        }
+        may
     }
 }
 

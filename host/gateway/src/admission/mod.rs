@@ -224,4 +224,23 @@ mod tests {
         let alone = shares(1, 1, 10_000)[0];
         assert!((5_900..=6_000).contains(&alone), "{alone}");
     }
+
+    #[test]
+    fn a_run_of_calls_gets_no_more_than_single_calls() {
+        let load = Arc::new(Load::new(&Limits::default()));
+        let client = load.permit([192, 0, 2, 1].into(), Transport::Tcp);
+        let end_user = client.for_end_user("jwt:ann".into()).unwrap();
+        for (permit, bytes) in [(&client, 1), (&client, 1 << 20), (&end_user, 1)] {
+            let mut single = permit.begin_vital(0);
+            let add = || (single.add(bytes) && single.add_call()).then_some(());
+            let most = std::iter::from_fn(add).count();
+            drop(single);
+            let mut run = permit.begin_vital(0);
+            assert!(!run.add_calls(most + 1, (most + 1) * bytes));
+            assert!(run.add_calls(most - 1, (most - 1) * bytes));
+            assert!(!run.add_calls(2, 2 * bytes));
+        }
+        assert_eq!(load.memory_bytes(), 0);
+        assert_eq!(load.usage.calls.load(Ordering::Relaxed), 0);
+    }
 }

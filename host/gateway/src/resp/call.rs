@@ -16,7 +16,7 @@ pub(crate) const PUBLISH: &str = "publish";
 const CALL_TIMEOUT_MS: u32 = 10_000;
 
 /// What the first word of a command means.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Lookup {
     plugin: Option<String>,
     /// The error is boxed because thousands of commands can be queued.
@@ -26,7 +26,8 @@ pub(crate) struct Lookup {
 impl Lookup {
     /// Looks a name up in a database. The plugin that the operator has chosen has precedence.
     pub(crate) fn of<S: Service>(shared: &Shared<S>, database: u32, name: &[u8]) -> Self {
-        let name = String::from_utf8_lossy(name);
+        // The strict check is faster.
+        let name = str::from_utf8(name).map_or_else(|_| String::from_utf8_lossy(name), Into::into);
         let in_plugin = |plugin: &str| {
             let plugin = Some(database::name(plugin, database)).filter(|plugin| !plugin.is_empty());
             let command = shared
@@ -93,7 +94,9 @@ pub(crate) async fn count_subscribers(
         if let (Ok(Reply::Ok), [channel, _]) = (&*result, &call.arguments[..])
             && call.command.eq_ignore_ascii_case(PUBLISH)
         {
-            *result = Ok(Reply::Integer(subscribers.told_of(channel).await as i64));
+            // Boxed so that the future of every other call stays small.
+            let count = Box::pin(subscribers.told_of(channel)).await;
+            *result = Ok(Reply::Integer(count as i64));
         }
     }
 }

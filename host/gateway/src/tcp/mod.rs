@@ -33,6 +33,7 @@ use tracing::{debug, info, warn};
 use crate::admission::{Transport, VISITORS_MAX};
 use crate::auth::audit_refusal;
 use crate::context::Shared;
+use crate::seldom::Seldom;
 use crate::tcp_client::{Io, TcpClient};
 use crate::{Caller, Limits, Proxies, Service, http, resp};
 pub use listener::Connector;
@@ -277,7 +278,7 @@ async fn serve<S: Service>(
     };
     tokio::select! {
         () = negotiate(wire, read, peer, tls, &server) => {}
-        () = permit.evicted() => info!(%from, "connection closed: the limit of connections is reached, and a new one took its place"),
+        () = Seldom::new(permit.evicted()) => info!(%from, "connection closed: the limit of connections is reached, and a new one took its place"),
         () = visit => debug!(%from, "connection closed: the limit of connections is reached"),
     }
 }

@@ -29,7 +29,7 @@ use crate::support::{eventually, open};
 /// Commands: `push key element…`, `blpop key… timeout`, `brpoplpush source destination timeout`, `xread BLOCK ms STREAMS key
 /// id`, and `xrevrange`, whose entries have their places in the list as IDs.
 #[derive(Clone, Default)]
-struct Lists(Arc<Mutex<State>>);
+pub(crate) struct Lists(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
@@ -533,4 +533,24 @@ async fn a_blocked_call_of_a_websocket_ends_with_cancel_or_with_its_connection()
     eventually(|| world.gateway.load().requests() == 0).await;
     world.push("jobs a").await;
     assert_eq!(world.client("BLPOP jobs 0").await.popped().await, "a");
+}
+
+#[tokio::test]
+async fn a_run_of_like_commands_keeps_its_order_and_ends_before_one_that_blocks() {
+    let world = World::new().await;
+    let mut stream = BufReader::new(TcpStream::connect(world.address).await.unwrap());
+    let sent = "push a x\r\n".repeat(40)
+        + &"XREAD COUNT 1 STREAMS a 0\r\n".repeat(3)
+        + "XREAD BLOCK 0 STREAMS b 0\r\n";
+    stream.write_all(sent.as_bytes()).await.unwrap();
+    let lengths = (1..=40).map(|length| format!(":{length}"));
+    let reads = ["$1", "x", "$1", "x", "$1", "x"].map(String::from);
+    let mut lines = stream.lines();
+    for expected in lengths.chain(reads) {
+        assert_eq!(lines.next_line().await.unwrap(), Some(expected));
+    }
+    world.lists.attempts(4).await;
+    let mut writer = TcpStream::connect(world.address).await.unwrap();
+    writer.write_all(b"push b yy\r\n").await.unwrap();
+    assert_eq!(lines.next_line().await.unwrap().unwrap(), "$2");
 }

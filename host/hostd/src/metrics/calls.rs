@@ -1,6 +1,6 @@
 //! Counts the calls of this node's clients, their duration, and their errors.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ pub(crate) struct Calls(Arc<RwLock<Table>>);
 
 /// Has only commands that a plugin has or had, so that clients cannot make it grow. Calls of unknown commands are
 /// counted under an empty name.
-type Table = HashMap<String, HashMap<String, Arc<CommandCalls>>>;
+type Table = BTreeMap<String, BTreeMap<String, Arc<CommandCalls>>>;
 
 /// Calls of one command.
 #[derive(Debug, Default)]
@@ -26,12 +26,13 @@ pub(crate) struct CommandCalls {
 }
 
 impl CommandCalls {
-    /// Counts a call that has been answered.
-    fn ended(&self, took: Duration, result: &CallResult) {
-        self.took.observe(took);
-        if let Err(error) = result
-            && !matches!(error, CallError::Rejected(rejection) if rejection.is_would_block())
-        {
+    /// Counts calls that were answered together.
+    fn ended(&self, took: Duration, results: &[CallResult]) {
+        self.took.observe_many(took, results.len() as u64);
+        for error in results.iter().filter_map(|result| result.as_ref().err()) {
+            if matches!(error, CallError::Rejected(rejection) if rejection.is_would_block()) {
+                continue;
+            }
             let mut failed = self.failed.lock();
             match failed.get_mut(error.code()) {
                 Some(count) => *count += 1,
@@ -50,12 +51,13 @@ impl Calls {
     /// Counts calls that were answered together.
     pub(crate) fn count(&self, calls: &[ResolvedCall], results: &[CallResult], took: Duration) {
         // Most calls of a pipeline repeat the command before.
-        let mut last: Option<(_, Arc<CommandCalls>)> = None;
-        for (call, result) in calls.iter().zip(results) {
-            let command = call.spec().map(Arc::as_ptr);
-            let same = last.take().filter(|(before, _)| *before == command);
-            let counters = same.unwrap_or_else(|| (command, self.of(call)));
-            last.insert(counters).1.ended(took, result);
+        let command = |call: &ResolvedCall| call.spec().map(Arc::as_ptr);
+        let answered = &calls[..calls.len().min(results.len())];
+        let mut first = 0;
+        for run in answered.chunk_by(|one, next| command(one) == command(next)) {
+            self.of(&run[0])
+                .ended(took, &results[first..first + run.len()]);
+            first += run.len();
         }
     }
 

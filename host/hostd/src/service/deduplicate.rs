@@ -57,16 +57,17 @@ impl Service {
         is_attempt: bool,
         deadline: Instant,
     ) -> Vec<Proposed> {
-        if (is_attempt || !self.replica.is_leader())
+        let has_ids = have_ids(commands);
+        if !has_ids
+            && (is_attempt || !self.replica.is_leader())
             && let Some((principal, parts)) = self.parts(commands, is_read)
             // Boxed because it is large, and the leader seldom needs it.
             && let Some(results) = Box::pin(self.propose_with_ids(principal, commands, &parts, visitor, is_attempt, deadline)).await
         {
             return results;
         }
-        let has_id = matches!(commands, [Command::Call { once: Some(_), .. }]);
         self.replica
-            .propose(commands, visitor, has_id, deadline)
+            .propose(commands, visitor, has_ids, deadline)
             .await
     }
 
@@ -173,6 +174,13 @@ impl Service {
             _ => Ok(None),
         }
     }
+}
+
+/// Whether each command has a request id from its client. Such calls can be repeated, and none depends on another.
+pub(super) fn have_ids(commands: &[Command]) -> bool {
+    commands
+        .iter()
+        .all(|command| matches!(command, Command::Call { once: Some(_), .. }))
 }
 
 /// Whether a command could not run now: it waits for a migration, for memory for its reply, or for the next leader.

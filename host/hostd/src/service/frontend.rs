@@ -177,6 +177,12 @@ impl Authenticator for Service {
         }
     }
 
+    fn is_closed_to(&self, is_forwarded: bool) -> bool {
+        let view = self.views.latest();
+        self.logins.closed(view.policy()).is_some()
+            || (is_forwarded && !self.logins.is_guarded(view.policy()))
+    }
+
     fn authenticate(&self, from: SocketAddr, name: Option<&str>, secret: &str) -> Option<Caller> {
         let view = self.views.latest();
         self.logins.authenticate(view.policy(), from, name, secret)

@@ -195,7 +195,7 @@ impl Service {
     pub(crate) async fn until_open(&self) -> Result<(), CallError> {
         if !self.replica.has_joined() {
             // If this fails, the error below says why.
-            drop(timeout(JOIN_TIMEOUT, self.replica.until_joined()).await);
+            drop(Box::pin(timeout(JOIN_TIMEOUT, self.replica.until_joined())).await);
         }
         self.refuse_while_closed()
     }

@@ -1,6 +1,7 @@
 //! Runs a read command on a view: briefly on the thread that serves its client, and on another thread if it takes longer.
 
 use std::net::{IpAddr, Ipv6Addr};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
@@ -14,10 +15,17 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::time::{Duration, Instant, timeout_at};
 
 use super::{failure, unreadable};
-use crate::fair_queue::{FairQueue, Turn};
+use crate::fair_queue::FairQueue;
 
 /// How long reads run before other tasks get the thread.
 pub(super) const SLICE: Duration = Duration::from_micros(500);
+
+/// How long a command that was long waits for a turn before it tries a short run.
+const TURN_WAIT: Duration = Duration::from_millis(5);
+
+/// A command that was long counts as short again below this fuel. Without the gap, one whose fuel varies around the short
+/// budget would often run twice.
+const SHORT_AGAIN_FUEL: u64 = Budget::SHORT_FUEL / 4 * 3;
 
 /// Memory for the replies to the reads of one pipeline.
 const REPLIES_BYTES_MAX: usize = 64 << 20;
@@ -33,7 +41,8 @@ const FROM: ClientKey = ClientKey::Network(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
 #[derive(Clone, Debug)]
 pub(super) struct LongQueries {
     pub(super) turns: FairQueue,
-    /// A bit for the hash of each command whose last run was long. A wrong guess only costs a change of thread.
+    /// A bit for the hash of each command whose last run was long. A wrong guess costs a change of thread, or
+    /// [`TURN_WAIT`].
     commands: Arc<AtomicU64>,
 }
 
@@ -45,16 +54,15 @@ impl LongQueries {
         }
     }
 
-    /// A turn for a command whose short run would probably be wasted. It may be short this time, so it never waits for one.
-    fn turn_at_once(&self, command: &str) -> Option<Turn> {
-        let was_long = self.commands.load(Ordering::Relaxed) & bit_of(command) != 0;
-        was_long.then(|| self.turns.try_take())?
+    fn was_long(&self, command: &str) -> bool {
+        let commands = self.commands.load(Ordering::Relaxed);
+        commands != 0 && commands & bit_of(command) != 0
     }
 
     fn note(&self, command: &str, fuel: u64) {
         if fuel > Budget::SHORT_FUEL {
             self.commands.fetch_or(bit_of(command), Ordering::Relaxed);
-        } else {
+        } else if fuel < SHORT_AGAIN_FUEL {
             self.commands.fetch_and(!bit_of(command), Ordering::Relaxed);
         }
     }
@@ -93,29 +101,50 @@ impl<'a> Query<'a> {
         view: impl Fn() -> Arc<View>,
         long_queries: &LongQueries,
     ) -> Result<Option<Found>, CallError> {
-        let Query {
-            principal,
-            claims,
-            ref from,
-            call,
-            deadline,
-        } = *self;
-        let _turn = if let Some(turn) = long_queries.turn_at_once(&call.command) {
-            turn
-        } else {
-            let found = run_query(&view(), time, (principal, claims), call, Budget::Short)?;
-            let is_long = found.as_ref().is_some_and(|found| {
-                matches!(&found.outcome, Err(rejection) if rejection.code == RejectionCode::FuelExhausted)
-            });
-            if !is_long {
+        let was_long = long_queries.was_long(&self.call.command);
+        if !was_long {
+            let found = self.run_short(time, &view())?;
+            if !found.as_ref().is_some_and(Found::is_out_of_fuel) {
                 return Ok(found);
             }
-            let turn = timeout_at(deadline, long_queries.turns.take(from.clone()));
-            turn.await.map_err(|_| too_many_long_queries())?
+        }
+        // Boxed because it is large, and most reads are short.
+        Box::pin(self.run_long(was_long, time, view, long_queries)).await
+    }
+
+    fn run_short(&self, time: QueryTime, view: &View) -> Result<Option<Found>, CallError> {
+        let caller = (self.principal, self.claims);
+        run_query(view, time, caller, self.call, Budget::Short)
+    }
+
+    /// Runs it on another thread when its turn comes. One that `may_be_short` tries a short run if that is not soon, and keeps
+    /// its place in the queue meanwhile.
+    async fn run_long(
+        &self,
+        may_be_short: bool,
+        time: QueryTime,
+        view: impl Fn() -> Arc<View>,
+        long_queries: &LongQueries,
+    ) -> Result<Option<Found>, CallError> {
+        let mut place = pin!(long_queries.turns.take(self.from.clone()));
+        let soon = self.deadline.min(Instant::now() + TURN_WAIT);
+        let _turn = if let Ok(turn) = timeout_at(soon, &mut place).await {
+            turn
+        } else {
+            if may_be_short {
+                let found = self.run_short(time, &view())?;
+                if !found.as_ref().is_some_and(Found::is_out_of_fuel) {
+                    // The next call must not wait in vain too.
+                    long_queries.note(&self.call.command, 0);
+                    return Ok(found);
+                }
+            }
+            let turn = timeout_at(self.deadline, place).await;
+            turn.map_err(|_| too_many_long_queries())?
         };
         let view = view();
-        let (principal, claims) = (principal.to_owned(), claims.map(str::to_owned));
-        let call = call.clone();
+        let (principal, claims) = (self.principal.to_owned(), self.claims.map(str::to_owned));
+        let call = self.call.clone();
         let found = off_thread(move || {
             let caller = (principal.as_str(), claims.as_deref());
             run_query(&view, time, caller, &call, Budget::Full)
@@ -146,6 +175,12 @@ pub(super) struct Found {
     pub(super) fuel: u64,
     /// Log index of the last entry that the query saw.
     pub(super) revision: u64,
+}
+
+impl Found {
+    fn is_out_of_fuel(&self) -> bool {
+        matches!(&self.outcome, Err(rejection) if rejection.code == RejectionCode::FuelExhausted)
+    }
 }
 
 /// `None` when the outcome depends on time that is not logged yet.
@@ -323,14 +358,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_that_was_long_begins_as_a_long_query_unless_it_would_wait() {
+    fn a_command_stays_long_until_it_is_clearly_short() {
         let long_queries = LongQueries::new(1);
-        long_queries.note("report", Budget::SHORT_FUEL + 1);
-        assert!(long_queries.turn_at_once("get").is_none());
-        let turn = long_queries.turn_at_once("report").unwrap();
-        assert!(long_queries.turn_at_once("report").is_none());
-        drop(turn);
-        long_queries.note("report", 5);
-        assert!(long_queries.turn_at_once("report").is_none());
+        let is_long_after = |fuel| {
+            long_queries.note("report", fuel);
+            long_queries.was_long("report")
+        };
+        assert!(!is_long_after(Budget::SHORT_FUEL));
+        assert!(is_long_after(Budget::SHORT_FUEL + 1));
+        assert!(!long_queries.was_long("get"));
+        assert!(is_long_after(Budget::SHORT_FUEL));
+        assert!(!is_long_after(5));
     }
 }

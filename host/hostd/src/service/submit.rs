@@ -3,9 +3,12 @@
 //!
 //! [`Service::submit`] cuts calls into batches. A batch is either a write with the writes and reads after it, which
 //! [`Service::write`] proposes as one piece of the log, or consecutive reads, which [`Service::read`] answers on this node.
+//!
+//! The future of `submit` is allocated and copied for every request, so the futures of rare paths are boxed.
 
-use std::mem::take;
+use std::mem::{replace, take};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use hostd_gateway::{CallResult, Caller, Credential, Mode, Submission, Submitted};
@@ -19,7 +22,7 @@ use hostd_protocol::{
 use hostd_schema::ResolvedCall;
 use tokio::time::{Duration, Instant, sleep};
 
-use super::deduplicate::{Proposed, must_wait};
+use super::deduplicate::{Proposed, have_ids, must_wait};
 use super::query::{Found, Query, SLICE};
 use super::{Service, TIMEOUT, failure, timeout_of};
 use crate::access::{check_credential, permit, permit_entry};
@@ -42,7 +45,7 @@ impl Service {
         calls: &mut [ResolvedCall],
         mut submission: Submission<'_>,
     ) -> Submitted {
-        let mut done = Submitted::with_capacity(calls.len());
+        let mut done = Submitted::with_capacity(0);
         let is_transaction = matches!(submission.mode, Mode::Transaction(_));
         if let Err(closed) = self.until_open().await {
             let count = if is_transaction { 1 } else { calls.len() };
@@ -65,7 +68,11 @@ impl Service {
                 Ok(()) => {
                     let count = self.batch_length(rest, &submission);
                     let written = self.write(&mut rest[..count], &submission, deadline).await;
-                    done.results.extend(written);
+                    if first == 0 {
+                        done.results = written;
+                    } else {
+                        done.results.extend(written);
+                    }
                     submission.has_written = true;
                 }
             }
@@ -140,11 +147,19 @@ impl Service {
 
     /// How many calls go through the log together with the first one, which writes.
     fn batch_length(&self, calls: &[ResolvedCall], submission: &Submission<'_>) -> usize {
+        if calls.len() == 1 {
+            return 1;
+        }
         let view = self.views.latest();
         // `hostd dev` sees only the reads that run by themselves.
         let takes_reads = self.read_sink.is_none();
+        let mut permitted = None;
         let joins = |call: &&ResolvedCall| {
-            (takes_reads || !call.is_read()) && check(&view, call, submission).is_ok()
+            let command = call.spec().map(Arc::as_ptr);
+            let is_repeat = command.is_some() && replace(&mut permitted, command) == command;
+            (takes_reads || !call.is_read())
+                && (is_repeat || check_command(&view, call, submission.caller).is_ok())
+                && check_call(&view, call, submission).is_ok()
         };
         1 + calls[1..].iter().take_while(joins).count()
     }
@@ -160,39 +175,25 @@ impl Service {
     ) -> Vec<CallResult> {
         let (caller, mode) = (submission.caller, &submission.mode);
         let (commands, is_read) = take_commands(calls, caller, mode);
-        let mut proposed: Vec<Proposed> = Vec::new();
-        if let Err(refused) = self.confirm_credential(caller, deadline).await {
-            proposed.resize(commands.len(), Err(refused));
-        }
-        let visitor = self.visitor(caller);
-        // Why the commands that are left could not run.
-        let mut reason: Option<Rejection> = None;
-        while proposed.len() < commands.len() {
-            let first = proposed.len();
-            let (commands, is_read) = (&commands[first..], &is_read[first..]);
-            let is_attempt = matches!(mode, Mode::Attempt);
-            let mut round = self
-                .propose_once(commands, is_read, visitor, is_attempt, deadline)
+        let proposed = if let Err(refused) = self.confirm_credential(caller, deadline).await {
+            vec![Err(refused); commands.len()]
+        } else {
+            let (visitor, is_attempt) = (self.visitor(caller), matches!(mode, Mode::Attempt));
+            let mut proposed = self
+                .propose_once(&commands, &is_read, visitor, is_attempt, deadline)
                 .await;
-            if let (Some(reason), [Command::Call { once: Some(_), .. }], [result @ Err(_)]) =
-                (&reason, commands, &mut round[..])
-            {
-                // No session remembers a call that had to wait, so an earlier copy of it may still run.
-                *result = Err(waited_too_long(reason.clone()));
+            if proposed.iter().any(must_wait) {
+                let proposed = &mut proposed;
+                if have_ids(&commands) {
+                    Box::pin(self.retry_each(&commands, proposed, visitor, deadline)).await;
+                } else {
+                    let retry =
+                        self.retry_tail(&commands, &is_read, mode, proposed, visitor, deadline);
+                    Box::pin(retry).await;
+                }
             }
-            let again = match mode {
-                Mode::Transaction(_) if round.first().is_some_and(must_wait) => round.len(),
-                Mode::Transaction(_) => 0,
-                _ => tail_length(&round, is_read, must_wait),
-            };
-            proposed.append(&mut round);
-            if again > 0 && may_retry(&proposed, deadline) {
-                let mut left = proposed.drain(proposed.len() - again..);
-                reason = left.find_map(|result| result.ok()?.err());
-                drop(left);
-                sleep(RETRY_PAUSE).await;
-            }
-        }
+            proposed
+        };
         restore_calls(calls, commands);
         let mut results = self.results(calls, proposed);
         let not_logged = tail_length(&results, &is_read, was_not_logged);
@@ -205,6 +206,56 @@ impl Service {
             Box::pin(self.read_instead(caller, tail.collect(), has_written, deadline)).await;
         }
         results
+    }
+
+    /// Proposes a transaction or the end of a pipeline again while it must wait. No write runs after a later one.
+    async fn retry_tail(
+        &self,
+        commands: &[Command],
+        is_read: &[bool],
+        mode: &Mode,
+        proposed: &mut Vec<Proposed>,
+        visitor: Option<IpAddr>,
+        deadline: Instant,
+    ) {
+        let is_attempt = matches!(mode, Mode::Attempt);
+        loop {
+            let again = match mode {
+                Mode::Transaction(_) if proposed.first().is_some_and(must_wait) => proposed.len(),
+                Mode::Transaction(_) => 0,
+                _ => tail_length(proposed, is_read, must_wait),
+            };
+            if again == 0 || !may_retry(proposed, deadline) {
+                return;
+            }
+            let first = proposed.len() - again;
+            proposed.truncate(first);
+            sleep(RETRY_PAUSE).await;
+            let (commands, is_read) = (&commands[first..], &is_read[first..]);
+            let round = self.propose_once(commands, is_read, visitor, is_attempt, deadline);
+            proposed.extend(round.await);
+        }
+    }
+
+    /// Proposes calls with request ids again while they must wait, wherever they are in their batch.
+    async fn retry_each(
+        &self,
+        commands: &[Command],
+        proposed: &mut [Proposed],
+        visitor: Option<IpAddr>,
+        deadline: Instant,
+    ) {
+        while proposed.iter().any(must_wait) && may_retry(proposed, deadline) {
+            sleep(RETRY_PAUSE).await;
+            let again: Vec<_> = commands
+                .iter()
+                .zip(&*proposed)
+                .filter(|(_, result)| must_wait(result))
+                .map(|(command, _)| command.clone())
+                .collect();
+            let round = self.replica.propose(&again, visitor, true, deadline).await;
+            replace_waiting(proposed, round);
+        }
     }
 
     /// The address of a visitor: a client that has not logged in, and that the access rules restrict.
@@ -238,6 +289,7 @@ impl Service {
             let length = done.results.len() + count;
             return done.results.resize(length, Err(failure.into()));
         }
+        done.results.reserve(count);
         if count > 1 {
             let ahead = calls[..count.min(PREFETCHED_MAX)].iter();
             self.views.latest().prefetch(ahead.map(|call| &call.call));
@@ -353,7 +405,7 @@ impl Service {
         if caller.credential.is_none() || self.caught_up.load(Ordering::Relaxed) {
             return Ok(());
         }
-        self.read_barrier(deadline, true).await?;
+        Box::pin(self.read_barrier(deadline, true)).await?;
         self.check_credential(caller)
     }
 
@@ -363,23 +415,25 @@ impl Service {
         let view = self.views.latest();
         let (plugin, name) = (call.call.plugin.as_deref(), &call.call.command);
         call.command = view.catalogue().command(plugin, name);
-        before.as_ref().map(std::sync::Arc::as_ptr) != call.spec().map(std::sync::Arc::as_ptr)
+        before.as_ref().map(Arc::as_ptr) != call.spec().map(Arc::as_ptr)
     }
 
     /// The results of a transaction's beginning, if there is one, and of calls that went through the log.
     fn results(&self, calls: &[ResolvedCall], proposed: Vec<Proposed>) -> Vec<CallResult> {
         let begins = proposed.len() - calls.len();
         let calls = std::iter::repeat_n(None, begins).chain(calls.iter().map(Some));
-        let results = calls
-            .zip(proposed)
-            .map(|(call, proposed)| match (call, proposed?) {
-                (_, Ok(reply)) => Ok(reply),
-                (None, Err(rejection)) => Err(rejection.into()),
-                (Some(_), Err(rejection)) if rejection.code == RejectionCode::Migrating => {
-                    Err(waited_too_long(rejection).into())
-                }
-                (Some(call), Err(rejection)) => Err(self.with_hint(call, rejection.into())),
-            });
+        let results =
+            proposed
+                .into_iter()
+                .zip(calls)
+                .map(|(proposed, call)| match (call, proposed?) {
+                    (_, Ok(reply)) => Ok(reply),
+                    (None, Err(rejection)) => Err(rejection.into()),
+                    (Some(_), Err(rejection)) if rejection.code == RejectionCode::Migrating => {
+                        Err(waited_too_long(rejection).into())
+                    }
+                    (Some(call), Err(rejection)) => Err(self.with_hint(call, rejection.into())),
+                });
         results.collect()
     }
 
@@ -411,7 +465,12 @@ pub(super) fn check(
     call: &ResolvedCall,
     submission: &Submission<'_>,
 ) -> Result<(), CallError> {
-    let (caller, arguments) = (submission.caller, &call.call.arguments);
+    check_command(view, call, submission.caller)?;
+    check_call(view, call, submission)
+}
+
+/// The checks that are the same for all calls of one command by one client.
+fn check_command(view: &View, call: &ResolvedCall, caller: &Caller) -> Result<(), CallError> {
     check_credential(view.policy(), view.cluster_version(), caller)?;
     // The refusal of a delivery's command names the rule that it needs.
     if !matches!(caller.credential, Some(Credential::Signature(_))) {
@@ -420,6 +479,17 @@ pub(super) fn check(
     let command = call.command.as_ref().map_err(Rejection::clone)?;
     let claims = caller.claims.as_deref();
     judge_trigger(view.policy(), (&caller.identity, claims), &command.spec)?;
+    Ok(())
+}
+
+/// The checks of each call: its keys, sizes and request id.
+fn check_call(
+    view: &View,
+    call: &ResolvedCall,
+    submission: &Submission<'_>,
+) -> Result<(), CallError> {
+    let (caller, arguments) = (submission.caller, &call.call.arguments);
+    let command = call.command.as_ref().map_err(Rejection::clone)?;
     view.authorize(&caller.identity, &command.spec, arguments)?;
     command
         .spec
@@ -464,11 +534,12 @@ fn take_commands(
         ));
         is_read.push(false);
     }
-    for resolved in calls {
+    let principal = principal::join(&caller.identity, caller.claims.as_deref());
+    for (principal, resolved) in std::iter::repeat_n(principal, calls.len()).zip(calls) {
         is_read.push(resolved.is_read() && !matches!(mode, Mode::Transaction(_)));
         let call = &mut resolved.call;
         commands.push(Command::Call {
-            principal: principal::join(&caller.identity, caller.claims.as_deref()),
+            principal,
             plugin: call.plugin.take(),
             command: take(&mut call.command),
             arguments: take(&mut call.arguments),
@@ -496,6 +567,18 @@ fn restore_calls(calls: &mut [ResolvedCall], commands: Vec<Command>) {
             let call = &mut resolved.call;
             (call.plugin, call.command, call.arguments) = (plugin, command, arguments);
         }
+    }
+}
+
+/// Replaces the results of the calls with request ids that had to wait by those of their next `round`.
+fn replace_waiting(proposed: &mut [Proposed], round: Vec<Proposed>) {
+    let waiting = proposed.iter_mut().filter(|result| must_wait(result));
+    for (result, next) in waiting.zip(round) {
+        *result = match (&*result, next) {
+            // No session remembers a call that had to wait, so an earlier copy of it may still run.
+            (Ok(Err(reason)), Err(_)) => Err(waited_too_long(reason.clone())),
+            (_, next) => next,
+        };
     }
 }
 
@@ -553,5 +636,15 @@ mod tests {
             "never past a write that has taken effect"
         );
         assert_eq!(again("wr"), 2);
+    }
+
+    #[test]
+    fn only_calls_that_had_to_wait_get_new_results_and_a_failed_retry_is_uncertain() {
+        let busy = Rejection::new(RejectionCode::Busy, "busy");
+        let done = |number| -> Proposed { Ok(Ok(Reply::Integer(number))) };
+        let mut proposed = [Ok(Err(busy.clone())), done(1), Ok(Err(busy.clone()))];
+        let no_leader = Err(Failure::new(FailureCode::NoLeader, ""));
+        replace_waiting(&mut proposed, vec![done(2), no_leader]);
+        assert_eq!(proposed, [done(2), done(1), Err(waited_too_long(busy))]);
     }
 }

@@ -156,8 +156,10 @@ impl Statistics {
         self.connections.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn count_command(&self) {
-        self.commands.fetch_add(1, Ordering::Relaxed);
+    pub(crate) fn count_commands(&self, count: u64) {
+        if count > 0 {
+            self.commands.fetch_add(count, Ordering::Relaxed);
+        }
     }
 
     pub(crate) fn errors(&self) -> Errors {

@@ -3,6 +3,7 @@
 //! That is either writes with the reads between them, which share a log entry, or consecutive reads, which share a read
 //! barrier. Later commands wait until these are answered.
 
+use std::iter::{repeat_n, successors};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -45,6 +46,7 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
         caller: Arc<Caller>,
         first: ResolvedCall,
         mut request_permit: RequestPermit,
+        now: Instant,
     ) {
         let pipeline = Pipeline {
             shared: self.shared,
@@ -61,7 +63,7 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
         let calls = match first.spec() {
             None => vec![first],
             Some(_) if first.is_read() => self.reads_from(first, &mut request_permit),
-            Some(_) => self.writes_from(first, &mut request_permit),
+            Some(_) => self.writes_from(first, &mut request_permit, now),
         };
         if let Some(tracking) = &mut self.session.tracking {
             tracking.begin(&self.shared.service, &calls, 1);
@@ -129,12 +131,20 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
         &mut self,
         first: ResolvedCall,
         request_permit: &mut RequestPermit,
+        now: Instant,
     ) -> Vec<ResolvedCall> {
         let (mut calls, mut writes) = (vec![first], 1);
         // Commands up to the next write.
         let mut ahead = 0;
         while calls.len() < self.batch_size.calls_max() && writes < self.batch_size.writes_max() {
             if ahead == 0 {
+                let most = (self.batch_size.calls_max() - calls.len())
+                    .min(self.batch_size.writes_max() - writes);
+                if let Some(count) = self.take_run(Access::Write, most, &mut calls, request_permit)
+                {
+                    writes += count;
+                    continue;
+                }
                 ahead = self.up_to_write();
             }
             if ahead == 0 {
@@ -147,7 +157,7 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
             calls.push(next);
             ahead -= 1;
         }
-        self.batch_size.begin(writes, Instant::now());
+        self.batch_size.begin(writes, now);
         calls
     }
 
@@ -170,12 +180,61 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
         request_permit: &mut RequestPermit,
     ) -> Vec<ResolvedCall> {
         let mut calls = vec![first];
-        while calls.len() < COMMANDS_MAX
-            && let Some(next) = self.next_call(|access| access == Access::Read, request_permit)
-        {
+        while calls.len() < COMMANDS_MAX {
+            let most = COMMANDS_MAX - calls.len();
+            if self
+                .take_run(Access::Read, most, &mut calls, request_permit)
+                .is_some()
+            {
+                continue;
+            }
+            let Some(next) = self.next_call(|access| access == Access::Read, request_permit) else {
+                break;
+            };
             calls.push(next);
         }
         calls
+    }
+
+    /// Moves up to `most` commands with the same name and this access from the queue to `calls`, with one look-up and one
+    /// admission for all. Returns their number, or `None` if the next command must be taken by itself.
+    fn take_run(
+        &mut self,
+        access: Access,
+        most: usize,
+        calls: &mut Vec<ResolvedCall>,
+        request_permit: &mut RequestPermit,
+    ) -> Option<usize> {
+        let commands = self.queue.iter().map_while(|queued| match queued {
+            Queued::Command { words, bytes, .. } => Some((words, *bytes)),
+            _ => None,
+        });
+        let mut names = commands.clone().map(|(words, _)| &words[0]);
+        let name = names.next()?;
+        if names.next()? != name || self.session.skips() {
+            return None;
+        }
+        let Kind::Plugin(lookup) = self.kind(name) else {
+            return None;
+        };
+        let run = commands
+            .clone()
+            .take(most)
+            .take_while(|(words, _)| words[0] == *name && lookup.access(words) == Some(access));
+        // Close to a limit, a part of the run may still fit.
+        let mut counts =
+            successors(Some(run.count()), |count| Some(count / 2)).take_while(|count| *count > 0);
+        let bytes_of = |count| commands.clone().take(count).map(|(_, bytes)| bytes).sum();
+        let count = counts.find(|&count| request_permit.add_calls(count, bytes_of(count)))?;
+        calls.reserve(count);
+        for lookup in repeat_n(lookup, count) {
+            if let Some(Queued::Command { words, bytes, .. }) = self.queue.pop_front() {
+                self.queued_bytes -= bytes;
+                self.show(&lookup, &words);
+                calls.push(lookup.into_call(words));
+            }
+        }
+        Some(count)
     }
 
     /// Whether a queued command reads or writes; `None` unless it can run together with others.

@@ -38,6 +38,7 @@ use crate::resp::wire::encode::Value;
 use crate::resp::wire::errors;
 use crate::resp::wire::socket::Socket;
 use crate::resp::{Frontend, SLICE};
+use crate::seldom::Seldom;
 use crate::shown::word;
 use crate::tcp_client::Io;
 
@@ -139,7 +140,7 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
             tokio::select! {
                 biased;
                 ended = poll_fn(|context| self.poll(context)) => break ended,
-                _ = stop.wait_for(|stop| *stop), if !stopping => stopping = true,
+                _ = Seldom::new(stop.wait_for(|stop| *stop)), if !stopping => stopping = true,
             }
             // The node is stopping. Commands that have arrived are still answered.
             self.socket.reading = false;
@@ -180,18 +181,24 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
             )));
         }
         // Without its last access rule, the node would let this client do everything.
-        if peer.certificate.is_none() && service.anonymous().closed_to(peer.is_forwarded).is_some()
-        {
+        if peer.certificate.is_none() && service.is_closed_to(peer.is_forwarded) {
             return Poll::Ready(Err(Ended::Cut(
                 "the node serves only clients with a certificate now",
             )));
         }
+        // Calls that are pending wake this task, so they are not polled again in this turn.
+        let mut calls_are_pending = false;
         loop {
-            let mut moved = self.take_in(context)?;
+            let mut arrived = 0;
+            let read = self.take_in(context, begun, &mut arrived);
+            self.frontend.statistics.count_commands(arrived);
+            let mut moved = read?;
             if self.socket.is_peer_closed && self.in_flight.is_blocked() {
                 return Poll::Ready(Err(Ended::Gone));
             }
-            moved |= self.run_commands(context, begun, &in_time);
+            if !calls_are_pending {
+                moved |= self.run_commands(context, begun, &in_time, &mut calls_are_pending);
+            }
             let subscriptions = self.session.subscriptions.as_ref();
             if self.in_flight.is_blocked() && subscriptions.and_then(Subscriptions::ended).is_some()
             {
@@ -257,6 +264,7 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
         context: &mut Context<'_>,
         now: Instant,
         in_time: &impl Fn() -> bool,
+        calls_are_pending: &mut bool,
     ) -> bool {
         let mut moved = false;
         // A blocked client is in a wait queue with others, so it must notice when it is woken.
@@ -269,10 +277,11 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
             }
             if !self.in_flight.is_nothing() {
                 if self.poll_in_flight(context).is_pending() {
+                    *calls_are_pending = matches!(self.in_flight, InFlight::Calls { .. });
                     break;
                 }
                 if self.in_flight.is_nothing() {
-                    self.batch_size.end(Instant::now());
+                    self.batch_size.end(now);
                 }
             }
             moved = true;
@@ -331,14 +340,20 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
     }
 
     /// Queues commands that have arrived, as many as may wait. Reads from the connection at most once, and returns
-    /// whether it did.
-    fn take_in(&mut self, context: &mut Context<'_>) -> Result<bool, Ended> {
+    /// whether it did. Counts the commands in `arrived`.
+    fn take_in(
+        &mut self,
+        context: &mut Context<'_>,
+        now: Instant,
+        arrived: &mut u64,
+    ) -> Result<bool, Ended> {
+        let bounds = self.bounds();
         let mut read = false;
         loop {
             if !self.may_take_more() {
                 return Ok(read);
             }
-            let next = match self.socket.next(&self.bounds()) {
+            let next = match self.socket.next(&bounds) {
                 Ok(next) => next,
                 Err(malformed) => {
                     self.socket.reading = false;
@@ -352,10 +367,13 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
                 }
             };
             match next {
-                Next::Command(words) => self.enqueue(words),
+                Next::Command(words) => {
+                    *arrived += 1;
+                    self.enqueue(words);
+                }
                 Next::TooLarge(bytes) => {
                     let name = self.socket.dropped().to_vec();
-                    let limit = self.bounds().command_bytes_max;
+                    let limit = bounds.command_bytes_max;
                     let refusal = if bytes > limit {
                         Value::error(format!(
                             "too_large the limit of a command is {limit} bytes, and this one has {bytes}"
@@ -366,7 +384,7 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
                     self.queue.push_back(Queued::Refused(name, refusal));
                 }
                 Next::Partial if read => return Ok(read),
-                Next::Partial => match self.socket.poll_fill(context) {
+                Next::Partial => match self.socket.poll_fill(context, now) {
                     Poll::Pending => return Ok(false),
                     Poll::Ready(Ok(0)) => {
                         self.socket.reading = false;
@@ -430,7 +448,6 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
     fn enqueue(&mut self, words: Vec<Vec<u8>>) {
         let bytes: usize = words.iter().map(|word| word.len() + WORD_BYTES).sum();
         self.queued_bytes += bytes;
-        self.frontend.statistics.count_command();
         let kind = OnceCell::new();
         self.queue.push_back(Queued::Command { words, bytes, kind });
     }
@@ -512,7 +529,7 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
                 };
                 match redirect_error(&self.shared.service, &self.session, access) {
                     Some(redirection) => self.answer(&redirection),
-                    None => self.begin_calls(caller, call, request_permit),
+                    None => self.begin_calls(caller, call, request_permit, now),
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! Decodes commands: arrays of bulk strings, and inline commands as people type them.
 //!
-//! Takes bytes as they arrive and looks at each once. Its memory grows with the bytes that have arrived, not with the
-//! lengths that a client announces. It must not know what a command means, nor where the bytes come from.
+//! Takes bytes as they arrive and looks at each at most twice. Its memory grows with the bytes that have arrived, not with
+//! the lengths that a client announces. It must not know what a command means, nor where the bytes come from.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -160,6 +160,13 @@ impl Decoder {
 
     /// Returns the next command. Call it until it returns [`Next::Partial`] before you push more bytes.
     pub(crate) fn next(&mut self, bounds: &Bounds) -> Result<Next, Malformed> {
+        if self.coming.is_none()
+            && let Some((words, rest)) = whole_command(&self.input[self.passed..], bounds)
+        {
+            self.passed = self.input.len() - rest.len();
+            self.searched = 0;
+            return Ok(Next::Command(words));
+        }
         loop {
             let found = match self.coming.take() {
                 None => self.begin(bounds)?,
@@ -345,6 +352,40 @@ impl Coming {
         });
         Ok(())
     }
+}
+
+/// The fast path: an array that has arrived in full, is well-formed and is within all bounds. Returns its words and the bytes
+/// after it.
+fn whole_command<'a>(input: &'a [u8], bounds: &Bounds) -> Option<(Vec<Vec<u8>>, &'a [u8])> {
+    const SHORTEST_WORD: &[u8] = b"$0\r\n\r\n";
+    let (count, mut rest) = short_length(input.strip_prefix(b"*")?)?;
+    if count == 0 || count > bounds.words_max || count * SHORTEST_WORD.len() > rest.len() {
+        return None;
+    }
+    let mut bytes_left = bounds.command_bytes_max.min(bounds.skip_bytes_max);
+    let mut words = Vec::with_capacity(count);
+    for _ in 0..count {
+        let (length, after) = short_length(rest.strip_prefix(b"$")?)?;
+        bytes_left = bytes_left.checked_sub(length + ARGUMENT_BYTES)?;
+        let (word, after) = after.split_at_checked(length)?;
+        rest = after.strip_prefix(b"\r\n")?;
+        words.push(word.to_vec());
+    }
+    Some((words, rest))
+}
+
+/// A length of up to five digits, and the bytes after its line.
+#[inline]
+fn short_length(input: &[u8]) -> Option<(usize, &[u8])> {
+    let mut length = 0;
+    for (position, byte) in input.iter().enumerate() {
+        match byte {
+            b'0'..=b'9' if position < 5 => length = length * 10 + usize::from(byte - b'0'),
+            _ if position == 0 => break,
+            _ => return Some((length, input[position..].strip_prefix(b"\r\n")?)),
+        }
+    }
+    None
 }
 
 /// A decimal number, as lengths are written.
@@ -543,5 +584,22 @@ mod tests {
         decoder.push(&[b'x'; 100]);
         assert_eq!(decoder.next(&BOUNDS), Ok(Next::Partial));
         assert!((100..200).contains(&decoder.held()));
+    }
+
+    #[test]
+    fn a_whole_command_has_the_same_bounds_as_one_in_pieces() {
+        let with = |word: &str| all(format!("*1\r\n${}\r\n{word}\r\n", word.len()).as_bytes());
+        let longest = "x".repeat(BOUNDS.command_bytes_max - ARGUMENT_BYTES);
+        assert_eq!(with(&longest), Ok(vec![command(&[&longest])]));
+        assert_eq!(with(&format!("{longest}x")), Ok(vec![Next::TooLarge(201)]));
+        assert_eq!(all(b"*1\r\n$\r\n\r\n\r\n"), Err(Malformed::Length("bulk")));
+        assert_eq!(all(b"*1\r\n$000001\r\nk\r\n"), Ok(vec![command(&["k"])]));
+        let one_word = Bounds {
+            words_max: 1,
+            ..BOUNDS
+        };
+        let two_words = b"*2\r\n$1\r\na\r\n$1\r\nb\r\n";
+        assert!(whole_command(two_words, &BOUNDS).is_some());
+        assert!(whole_command(two_words, &one_word).is_none());
     }
 }

@@ -3,8 +3,6 @@
 //! It writes directly into the connection's buffer. The crate `redis-protocol` would need a tree of frames with a copy
 //! of every byte; the tests use it to decode the result.
 
-use std::io::Write as _;
-
 use hostd_protocol::Reply;
 use hostd_protocol::text::one_line;
 
@@ -221,10 +219,21 @@ fn error(output: &mut Vec<u8>, text: &str) {
     output.extend_from_slice(b"\r\n");
 }
 
+/// Nearly every answer has a number, and `write!` costs more than the rest of its encoding.
 fn integer(output: &mut Vec<u8>, kind: u8, number: i64) {
     output.push(kind);
-    // Writing to memory does not fail.
-    let _ = write!(output, "{number}");
+    if number < 0 {
+        output.push(b'-');
+    }
+    let (start, mut rest) = (output.len(), number.unsigned_abs());
+    loop {
+        output.push(b'0' + (rest % 10) as u8);
+        rest /= 10;
+        if rest == 0 {
+            break;
+        }
+    }
+    output[start..].reverse();
     output.extend_from_slice(b"\r\n");
 }
 
@@ -369,5 +378,14 @@ mod tests {
         assert_eq!(double(f64::INFINITY), ",inf\r\n");
         assert_eq!(double(f64::NEG_INFINITY), ",-inf\r\n");
         assert_eq!(double(f64::NAN), ",nan\r\n");
+    }
+
+    #[test]
+    fn integers_are_decimal() {
+        for number in [i64::MIN, -10, -1, 0, 9, 10, 120, i64::MAX] {
+            let mut output = Vec::new();
+            integer(&mut output, b':', number);
+            assert_eq!(output, format!(":{number}\r\n").into_bytes());
+        }
     }
 }

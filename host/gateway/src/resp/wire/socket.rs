@@ -13,6 +13,7 @@ use super::encode::{Value, Version, encode};
 use crate::Limits;
 use crate::admission::{Backlog, ConnectionPermit};
 use crate::output::{Broken, Output, linger};
+use crate::seldom::Seldom;
 use crate::tcp_client::Io;
 
 /// Bytes that are read at a time.
@@ -35,7 +36,7 @@ pub(crate) struct Socket<'a, T> {
     come: usize,
     /// When the last bytes arrived.
     active: Instant,
-    idle: Pin<Box<Sleep>>,
+    idle: Seldom<Sleep>,
 }
 
 impl<'a, T: Io> Socket<'a, T> {
@@ -60,7 +61,7 @@ impl<'a, T: Io> Socket<'a, T> {
             rest: Backlog::new(permit),
             come: 0,
             active,
-            idle: Box::pin(sleep_until(active + limits.idle_timeout)),
+            idle: Seldom::new(sleep_until(active + limits.idle_timeout)),
         }
     }
 
@@ -115,13 +116,17 @@ impl<'a, T: Io> Socket<'a, T> {
     }
 
     /// Reads more. Returns 0 when the client will send nothing more.
-    pub(crate) fn poll_fill(&mut self, context: &mut Context<'_>) -> Poll<Result<usize, Broken>> {
+    pub(crate) fn poll_fill(
+        &mut self,
+        context: &mut Context<'_>,
+        now: Instant,
+    ) -> Poll<Result<usize, Broken>> {
         // On the stack, so that an idle connection needs no buffer.
         let mut room = [const { MaybeUninit::uninit() }; READ_BYTES];
         let mut read = ReadBuf::uninit(&mut room);
         let filled = ready!(Pin::new(&mut self.stream).poll_read(context, &mut read));
         filled.map_err(|_| Broken::Gone)?;
-        self.active = Instant::now();
+        self.active = now;
         self.is_peer_closed = read.filled().is_empty();
         self.decoder.push(read.filled());
         self.come += read.filled().len();
@@ -136,12 +141,12 @@ impl<'a, T: Io> Socket<'a, T> {
 
     /// Whether the client has sent nothing for too long.
     pub(crate) fn poll_idle(&mut self, context: &mut Context<'_>) -> bool {
-        while self.idle.as_mut().poll(context).is_ready() {
+        while Pin::new(&mut self.idle).poll(context).is_ready() {
             let until = self.active + self.limits.idle_timeout;
+            self.idle = Seldom::new(sleep_until(until));
             if until <= Instant::now() {
                 return true;
             }
-            self.idle.as_mut().reset(until);
         }
         false
     }
