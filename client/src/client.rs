@@ -530,6 +530,8 @@ impl Client {
     }
 
     /// Sends a call. If the node answers that it blocks, sends it again as such.
+    ///
+    /// Every call allocates and copies this future. So the steps that few calls take are boxed, here and in its callees.
     // Boxed and not inlined, so that it is compiled here and not again in every program.
     #[inline(never)]
     fn send_call(
@@ -574,14 +576,14 @@ impl Client {
             };
             if self.inner.one_shot {
                 // It may know only this node, which may be lost during the wait. Without the list it just has fewer to ask.
-                let _ = self.members().await;
+                let _ = Box::pin(self.members()).await;
             }
             call.timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
             let wait = wait_ms.map_or(FOREVER, Duration::from_millis).min(FOREVER);
             let deadline = Instant::now() + wait + Duration::from_millis(call.timeout_ms.into());
             let mut request = Request::Block { call, wait_ms: 0 };
             let sessions = SpareSessions::take(&self.inner.spare_sessions);
-            reply(send(&mut request, &sessions, deadline).await?)
+            reply(Box::pin(send(&mut request, &sessions, deadline)).await?)
         })
     }
 
@@ -606,7 +608,7 @@ impl Client {
                     timeout_ms: u32::MAX,
                     ..call.clone()
                 };
-                let last = self.ask_until(Request::Block { call, wait_ms: 0 }, deadline);
+                let last = Box::pin(self.ask_until(Request::Block { call, wait_ms: 0 }, deadline));
                 return match last.await? {
                     Response::Reply(Reply::Nil) => outcome.answer,
                     found => Ok(found),
@@ -621,7 +623,8 @@ impl Client {
                     }
                 }
                 // The cluster's window is narrower than this client's. No attempt has run.
-                Err("session_full") => match timeout_at(deadline, ticket.move_up()).await {
+                Err("session_full") => match Box::pin(timeout_at(deadline, ticket.move_up())).await
+                {
                     Ok(true) => continue,
                     Ok(false) => {}
                     Err(_) => return outcome.answer,
@@ -634,6 +637,9 @@ impl Client {
     }
 
     async fn ticket(&self, sessions: &Sessions, deadline: Instant) -> Result<Ticket, CallError> {
+        if let Some(ticket) = sessions.try_ticket() {
+            return Ok(ticket);
+        }
         let open = || async {
             let opened = self.ask_until(Request::OpenSession, deadline);
             match opened.await? {
@@ -642,7 +648,7 @@ impl Client {
             }
         };
         let begun = Instant::now();
-        timeout_at(deadline, sessions.ticket(open))
+        Box::pin(timeout_at(deadline, sessions.ticket(open)))
             .await
             .unwrap_or_else(|_| Err(failure::timeout(begun.elapsed(), false)))
     }
@@ -657,7 +663,7 @@ impl Client {
         }
         // Descriptions of unknown commands are loaded each time, because a plugin may just have been installed. If it
         // was not, the cluster refuses the call anyway.
-        Ok(look(&*self.table(deadline).await?))
+        Ok(look(&*Box::pin(self.table(deadline)).await?))
     }
 
     async fn table(&self, deadline: Instant) -> Result<Arc<Table>, CallError> {

@@ -11,6 +11,7 @@ use hostd_protocol::codec::{FRAME_BYTES_MAX, decode};
 use hostd_protocol::{CallError, Failure, FailureCode, Request, Response};
 use hostd_quic::{Close, Ended, FrameStream, Mux, MuxConfig};
 use quinn::Connection;
+use tokio::time::{Instant, timeout_at};
 
 /// How long to wait for the reason after a connection's stream has ended.
 pub(crate) const LAST_WORDS: Duration = Duration::from_millis(100);
@@ -24,6 +25,14 @@ pub(crate) enum Pending {
 }
 
 impl Pending {
+    /// Waits for the answer; `None` if the deadline passes first, and the request stays pending.
+    pub(crate) async fn until(&mut self, deadline: Instant) -> Option<Completion> {
+        match self {
+            Self::Shared(pending) => pending.until(deadline).await,
+            Self::Blocked(pending) => timeout_at(deadline, pending).await.ok(),
+        }
+    }
+
     /// The size of the request on the wire, if it can be large.
     pub(crate) fn size_bytes(&self) -> usize {
         match self {

@@ -17,7 +17,7 @@ use futures_util::future::BoxFuture;
 use hostd_protocol::operation::Retry;
 use hostd_protocol::{CallError, Failure, FailureCode, Once, Request, Response};
 use hostd_quic::{Ended, transfer_time};
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until};
 
 use crate::cluster::{Cluster, NoRoute, Route};
 use crate::failure;
@@ -79,8 +79,7 @@ pub(crate) struct Outcome {
     pub(crate) sends: u32,
 }
 
-/// Sends a request until there is a final answer, or `deadline` has passed. Boxed and not inlined, so that it is
-/// compiled here and not again in every program.
+/// Sends a request until there is a final answer, or `deadline` has passed.
 // Boxed and not inlined, so that it is compiled here and not again in every program.
 #[inline(never)]
 pub(crate) fn send<'a>(
@@ -119,7 +118,7 @@ pub(crate) fn send<'a>(
                 attempts.sends = 1;
                 let wait = attempts.attempt_timeout + transfer_time(pending.size_bytes());
                 let attempt_deadline = (begun + wait).min(deadline);
-                if let Ok(answer) = timeout_at(attempt_deadline, &mut pending).await {
+                if let Some(answer) = pending.until(attempt_deadline).await {
                     if let Some(answer) = attempts.judge(&route.node, answer) {
                         return Outcome { answer, sends: 1 };
                     }
@@ -131,7 +130,8 @@ pub(crate) fn send<'a>(
                 cluster.unsettle(&route.node);
             }
         }
-        let answer = attempts.run(request).await;
+        // Boxed because it is large, and few requests get here.
+        let answer = Box::pin(attempts.run(request)).await;
         Outcome {
             answer,
             sends: attempts.sends,

@@ -43,6 +43,11 @@ struct Window {
 }
 
 impl Sessions {
+    /// A number for one more write, if the session is open and its window has room.
+    pub(crate) fn try_ticket(&self) -> Option<Ticket> {
+        self.current.lock().as_ref()?.begin()
+    }
+
     /// A number for one more write. `open` opens a session and gives its number.
     pub(crate) async fn ticket<F>(&self, open: impl Fn() -> F) -> Result<Ticket, CallError>
     where
@@ -233,7 +238,7 @@ mod tests {
         let opened = AtomicU64::new(6);
         let open = || async { Ok(opened.fetch_add(1, Ordering::Relaxed) + 1) };
         let first = sessions.ticket(open).await.unwrap();
-        let second = sessions.ticket(open).await.unwrap();
+        let second = sessions.try_ticket().unwrap();
         assert_eq!(numbers(&first), (1, 0));
         assert_eq!(numbers(&second), (2, 0));
         drop(second);
@@ -274,6 +279,7 @@ mod tests {
         let oldest = tickets.pop_front().unwrap();
         // Answers to later writes do not help: the cluster keeps all replies from the oldest unanswered write on.
         drop(tickets);
+        assert!(sessions.try_ticket().is_none());
         let waiting = tokio::spawn({
             let sessions = sessions.clone();
             async move { numbers(&sessions.ticket(open).await.unwrap()) }

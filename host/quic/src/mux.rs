@@ -2,15 +2,12 @@
 //! them when the stream ends.
 //!
 //! Callers encode their requests into a shared buffer. One task writes everything that is in the buffer, reads the
-//! answers that have arrived, and wakes their callers. A request needs no task of its own, and no channel except the
-//! one-shot for its answer.
-//!
-//! Deadlines are the caller's: it drops a request that takes too long.
+//! answers that have arrived, and wakes their callers. A request has no task, channel or timer of its own.
 
-use std::collections::HashMap;
+use std::collections::hash_map::{Entry, HashMap};
 use std::future::{Future, poll_fn};
 use std::hash::{BuildHasherDefault, Hasher};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, Waker};
@@ -20,8 +17,7 @@ use hostd_protocol::codec::{DecodeError, encode_frame};
 use parking_lot::Mutex;
 use quinn::{Connection, ReadError, WriteError};
 use serde::Serialize;
-use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
 use crate::{Close, Ended, FrameStream, Next};
 
@@ -58,7 +54,12 @@ struct Shared<A> {
 struct State<A> {
     /// Encoded requests that the task has not taken yet.
     outgoing: Vec<u8>,
-    waiting: HashMap<u64, oneshot::Sender<Result<A, Ended>>, BuildHasherDefault<IdHasher>>,
+    /// One for each [`Pending`] that has not returned its answer.
+    slots: HashMap<u64, Slot<A>, BuildHasherDefault<IdHasher>>,
+    /// The number of slots that have an answer.
+    answered: usize,
+    /// When the task next looks for deadlines that have passed. No slot has an earlier one. Answers do not move it.
+    alarm: Option<Instant>,
     next_id: u64,
     /// Wakes the task. Set while it has nothing to do.
     waker: Option<Waker>,
@@ -70,13 +71,24 @@ struct State<A> {
     ended: Option<Ended>,
 }
 
+/// Where the task and the caller of a request meet.
+#[derive(Debug)]
+struct Slot<A> {
+    answer: Option<A>,
+    caller: Option<Waker>,
+    /// The task removes it when it has passed.
+    deadline: Option<Instant>,
+}
+
 impl<A: Send + 'static> Mux<A> {
     /// Uses a stream for requests. When that ends, the connection is closed.
     pub fn new(connection: Connection, stream: FrameStream, config: MuxConfig<A>) -> Self {
         let shared = Arc::new(Shared {
             state: Mutex::new(State {
                 outgoing: Vec::new(),
-                waiting: HashMap::default(),
+                slots: HashMap::default(),
+                answered: 0,
+                alarm: None,
                 next_id: 0,
                 waker: None,
                 unheard_since: None,
@@ -90,7 +102,10 @@ impl<A: Send + 'static> Mux<A> {
             shared: shared.clone(),
             connection,
             stream,
-            answered: Vec::new(),
+            answers: Vec::new(),
+            callers: Vec::new(),
+            timer: None,
+            has_yielded: false,
         };
         tokio::spawn(task.run());
         Self(shared)
@@ -99,7 +114,6 @@ impl<A: Send + 'static> Mux<A> {
     /// Sends a request, together with others that are waiting. `request` gets its number, and returns the content of its
     /// frame. If this fails, nothing was sent.
     pub fn send<Q: Serialize>(&self, request: impl FnOnce(u64) -> Q) -> Result<Pending<A>, Ended> {
-        let (sender, receiver) = oneshot::channel();
         let mut state = self.0.state.lock();
         if let Some(ended) = &state.ended {
             return Err(ended.clone());
@@ -113,7 +127,12 @@ impl<A: Send + 'static> Mux<A> {
         let before = state.outgoing.len();
         encode_frame(&request(id), &mut state.outgoing);
         let bytes = state.outgoing.len() - before;
-        state.waiting.insert(id, sender);
+        let slot = Slot {
+            answer: None,
+            caller: None,
+            deadline: None,
+        };
+        state.slots.insert(id, slot);
         if state.unheard_since.is_none() {
             state.unheard_since = Some(Instant::now());
         }
@@ -123,7 +142,6 @@ impl<A: Send + 'static> Mux<A> {
             waker.wake();
         }
         Ok(Pending {
-            receiver,
             id,
             bytes,
             shared: self.0.clone(),
@@ -147,7 +165,6 @@ impl<A: Send + 'static> Mux<A> {
 /// request.
 #[derive(Debug)]
 pub struct Pending<A> {
-    receiver: oneshot::Receiver<Result<A, Ended>>,
     id: u64,
     bytes: usize,
     shared: Arc<Shared<A>>,
@@ -165,25 +182,73 @@ impl<A> Pending<A> {
         let partial_at = self.shared.state.lock().partial_at;
         partial_at.is_some_and(|at| at.elapsed() < within)
     }
+
+    /// Waits for the answer; `None` if the deadline passes first, and the request stays pending. It uses the stream's one
+    /// timer, which is much cheaper than a timeout around this future.
+    pub fn until(&mut self, deadline: Instant) -> impl Future<Output = Option<Result<A, Ended>>> {
+        let mut deadline = Some(deadline);
+        poll_fn(move |context| self.poll_slot(context, deadline.take()))
+    }
+
+    /// Takes the answer, or registers the caller and its `new_deadline`. Ready with `None` if the slot has no deadline.
+    fn poll_slot(
+        &mut self,
+        context: &Context<'_>,
+        new_deadline: Option<Instant>,
+    ) -> Poll<Option<Result<A, Ended>>> {
+        let mut guard = self.shared.state.lock();
+        let state = &mut *guard;
+        let Entry::Occupied(mut entry) = state.slots.entry(self.id) else {
+            panic!("a request was polled after its answer");
+        };
+        let slot = entry.get_mut();
+        if let Some(answer) = slot.answer.take() {
+            entry.remove();
+            state.answered -= 1;
+            self.answered = true;
+            return Poll::Ready(Some(Ok(answer)));
+        }
+        if let Some(ended) = &state.ended {
+            return Poll::Ready(Some(Err(ended.clone())));
+        }
+        let replaced = slot.caller.replace(context.waker().clone());
+        slot.deadline = new_deadline.or(slot.deadline);
+        let deadline = slot.deadline;
+        let mut task = None;
+        if deadline.is_some_and(|deadline| state.alarm.is_none_or(|alarm| deadline < alarm)) {
+            state.alarm = deadline;
+            task = state.waker.take();
+        }
+        drop(guard);
+        // A waker may own other requests, so none is dropped under the lock.
+        drop(replaced);
+        if let Some(task) = task {
+            task.wake();
+        }
+        deadline.map_or(Poll::Ready(None), |_| Poll::Pending)
+    }
 }
 
 impl<A> Future for Pending<A> {
     type Output = Result<A, Ended>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.receiver).poll(context).map(|answer| {
-            self.answered = true;
-            // The sender is dropped unused only together with the runtime.
-            answer.unwrap_or_else(|_| Err(Ended::Lost("the client is shutting down".to_owned())))
-        })
+        match self.poll_slot(context, None) {
+            Poll::Ready(Some(answer)) => Poll::Ready(answer),
+            Poll::Ready(None) | Poll::Pending => Poll::Pending,
+        }
     }
 }
 
 impl<A> Drop for Pending<A> {
     fn drop(&mut self) {
-        if !self.answered {
-            self.shared.state.lock().waiting.remove(&self.id);
+        if self.answered {
+            return;
         }
+        let mut state = self.shared.state.lock();
+        let slot = state.slots.remove(&self.id);
+        state.answered -= usize::from(slot.as_ref().is_some_and(|slot| slot.answer.is_some()));
+        drop(state);
     }
 }
 
@@ -193,7 +258,13 @@ struct Task<A> {
     connection: Connection,
     stream: FrameStream,
     /// Decoded answers of one round, so that the lock is taken once for all of them.
-    answered: Vec<(u64, A)>,
+    answers: Vec<(u64, A)>,
+    /// Callers to wake once the lock is released.
+    callers: Vec<Waker>,
+    /// Follows [`State::alarm`].
+    timer: Option<Pin<Box<Sleep>>>,
+    /// Whether the requests in [`State::outgoing`] have waited for others already.
+    has_yielded: bool,
 }
 
 /// Why the task stops.
@@ -210,7 +281,13 @@ impl<A> Task<A> {
             Stop::Ended(ended) => ended,
             Stop::Stream => {
                 let last_words = self.shared.config.last_words;
-                match timeout(last_words, self.connection.closed()).await {
+                let connection = self.connection.clone();
+                let mut closed = pin!(timeout(last_words, connection.closed()));
+                let closed = poll_fn(|context| {
+                    self.poll_deadlines(context);
+                    closed.as_mut().poll(context)
+                });
+                match closed.await {
                     Ok(error) => Ended::new(&error),
                     Err(_) => Ended::Lost("the node ended the stream".to_owned()),
                 }
@@ -219,18 +296,61 @@ impl<A> Task<A> {
         if self.connection.close_reason().is_none() {
             Close::Done.close(&self.connection, ended.message());
         }
+        self.end(ended);
+    }
+
+    /// Tells all callers that no answer will come. The first reason counts.
+    fn end(&mut self, ended: Ended) {
         let mut state = self.shared.state.lock();
-        let waiting = std::mem::take(&mut state.waiting);
-        state.ended = Some(ended.clone());
+        state.ended.get_or_insert(ended);
         state.unheard_since = None;
         state.outgoing = Vec::new();
+        let slots = state.slots.values_mut();
+        self.callers
+            .extend(slots.filter_map(|slot| slot.caller.take()));
         drop(state);
-        for sender in waiting.into_values() {
-            let _ = sender.send(Err(ended.clone()));
-        }
+        self.callers.drain(..).for_each(Waker::wake);
     }
 
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Stop> {
+        let polled = self.poll_stream(context);
+        // After reading, so that an answer that has arrived wins over its deadline.
+        self.poll_deadlines(context);
+        polled
+    }
+
+    /// Wakes the callers whose deadlines have passed, and sets the timer for the next one.
+    fn poll_deadlines(&mut self, context: &mut Context<'_>) {
+        loop {
+            let alarm = {
+                let mut state = self.shared.state.lock();
+                state.waker.get_or_insert_with(|| context.waker().clone());
+                state.alarm
+            };
+            let Some(alarm) = alarm else { return };
+            let timer = self
+                .timer
+                .get_or_insert_with(|| Box::pin(sleep_until(alarm)));
+            if timer.deadline() != alarm {
+                timer.as_mut().reset(alarm);
+            }
+            if timer.as_mut().poll(context).is_pending() {
+                return;
+            }
+            let now = Instant::now().max(alarm);
+            let mut state = self.shared.state.lock();
+            for slot in state.slots.values_mut() {
+                if slot.deadline.take_if(|deadline| *deadline <= now).is_some() {
+                    self.callers.extend(slot.caller.take());
+                }
+            }
+            state.alarm = state.slots.values().filter_map(|slot| slot.deadline).min();
+            drop(state);
+            self.callers.drain(..).for_each(Waker::wake);
+        }
+    }
+
+    fn poll_stream(&mut self, context: &mut Context<'_>) -> Poll<Stop> {
         for _ in 0..ROUNDS_MAX {
             match self.round(context) {
                 Ok(true) => {}
@@ -254,12 +374,17 @@ impl<A> Task<A> {
             let mut state = self.shared.state.lock();
             // While the other side reads slowly, requests stay where they are, so that none is copied.
             if writer.pending_bytes() == 0 && !state.outgoing.is_empty() {
+                // Callers that are about to take their answers often send again. tokio runs a woken task next, so
+                // each of their requests would get a packet of its own unless they have their turn first.
+                self.has_yielded = state.answered > 0 && !self.has_yielded;
+                if self.has_yielded {
+                    drop(state);
+                    context.waker().wake_by_ref();
+                    return Ok(false);
+                }
                 writer.take(&mut state.outgoing);
             }
-            match &mut state.waker {
-                Some(waker) => waker.clone_from(context.waker()),
-                None => state.waker = Some(context.waker().clone()),
-            }
+            state.waker.get_or_insert_with(|| context.waker().clone());
             !state.outgoing.is_empty()
         };
         let written = writer.poll_write(context, send);
@@ -286,7 +411,7 @@ impl<A> Task<A> {
             match reader.next() {
                 Next::Partial => break,
                 Next::Frame(payload) => match (self.shared.config.decode)(payload) {
-                    Ok(answer) => self.answered.push(answer),
+                    Ok(answer) => self.answers.push(answer),
                     Err(error) => return Err(Stop::Ended(Ended::Lost(error.to_string()))),
                 },
                 Next::Oversized { length, .. } => {
@@ -301,19 +426,27 @@ impl<A> Task<A> {
     }
 
     fn deliver(&mut self) {
-        let mut state = self.shared.state.lock();
-        let found: Vec<_> = self
-            .answered
-            .drain(..)
+        let mut guard = self.shared.state.lock();
+        let state = &mut *guard;
+        for (id, answer) in self.answers.drain(..) {
             // Answers whose callers have given up are dropped here.
-            .filter_map(|(id, answer)| Some((state.waiting.remove(&id)?, answer)))
-            .collect();
-        state.partial_at = (!self.stream.reader.at_boundary()).then(Instant::now);
-        state.unheard_since = (!state.waiting.is_empty()).then(Instant::now);
-        drop(state);
-        for (sender, answer) in found {
-            let _ = sender.send(Ok(answer));
+            if let Some(slot @ Slot { answer: None, .. }) = state.slots.get_mut(&id) {
+                slot.answer = Some(answer);
+                self.callers.extend(slot.caller.take());
+                state.answered += 1;
+            }
         }
+        state.partial_at = (!self.stream.reader.at_boundary()).then(Instant::now);
+        state.unheard_since = (state.slots.len() > state.answered).then(Instant::now);
+        drop(guard);
+        self.callers.drain(..).for_each(Waker::wake);
+    }
+}
+
+impl<A> Drop for Task<A> {
+    /// A task that has not ended is dropped only together with its runtime.
+    fn drop(&mut self) {
+        self.end(Ended::Lost("the client is shutting down".to_owned()));
     }
 }
 

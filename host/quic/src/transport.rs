@@ -8,8 +8,8 @@ use std::time::Duration;
 use quinn::congestion::CubicConfig;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use quinn::{
-    AsyncUdpSocket, ClientConfig, Connection, Endpoint, EndpointConfig, IdleTimeout,
-    MtuDiscoveryConfig, ServerConfig, TokioRuntime, TransportConfig, VarInt,
+    AckFrequencyConfig, AsyncUdpSocket, ClientConfig, Connection, Endpoint, EndpointConfig,
+    IdleTimeout, MtuDiscoveryConfig, ServerConfig, TokioRuntime, TransportConfig, VarInt,
 };
 use rustls::pki_types::CertificateDer;
 use socket2::{Domain, Protocol, Socket, Type};
@@ -52,6 +52,11 @@ const DATAGRAM_BYTES_MAX: u16 = 6500;
 /// so a single probe of the path's limit would delay everything else. Much more overflows the queue of a slow link.
 const INITIAL_WINDOW_BYTES: u64 = 64 << 10;
 
+/// Packets that one ACK covers (draft-ietf-quic-ack-frequency). With QUIC's default of two, a third of the packets between
+/// a caller and a node only acknowledge. It must stay small: a sender whose congestion window has fewer packets, as after
+/// heavy loss, waits 25 ms for each ACK.
+const PACKETS_PER_ACK: u32 = 4;
+
 /// The slowest link that time limits allow for: 0.5 Mbit/s.
 const BYTES_PER_SECOND_MIN: u32 = 64 << 10;
 
@@ -80,8 +85,13 @@ fn transport(streams: u32, window_bytes: u32) -> Arc<TransportConfig> {
     mtu.upper_bound(DATAGRAM_BYTES_MAX);
     let mut congestion = CubicConfig::default();
     congestion.initial_window(INITIAL_WINDOW_BYTES);
+    let mut acks = AckFrequencyConfig::default();
+    acks.ack_eliciting_threshold(VarInt::from_u32(PACKETS_PER_ACK - 1))
+        // A gap is reported at once, as without the extension.
+        .reordering_threshold(VarInt::from_u32(1));
     let mut config = TransportConfig::default();
     config
+        .ack_frequency_config(Some(acks))
         .congestion_controller_factory(Arc::new(congestion))
         .max_concurrent_bidi_streams(VarInt::from_u32(streams))
         .max_concurrent_uni_streams(VarInt::from_u32(0))

@@ -7,6 +7,7 @@ use hostd_protocol::codec::decode;
 use hostd_quic::{Ended, FrameStream, Mux, MuxConfig, Profile, connect};
 use quinn::{Connection, Endpoint};
 use tempfile::TempDir;
+use tokio::time::{Instant, timeout};
 
 const FRAME_BYTES_MAX: usize = 1 << 20;
 
@@ -103,4 +104,75 @@ async fn a_side_that_reads_nothing_gets_no_more_than_the_limit() {
         tokio::task::yield_now().await;
     }
     assert!(mux.is_up());
+}
+
+#[tokio::test]
+async fn each_request_has_its_own_deadline_and_can_be_answered_after_it() {
+    let pair = Pair::new().await;
+    let mux = pair.mux().await;
+    let [mut patient, mut first, mut second] = [(); 3].map(|()| mux.send(|id| id).unwrap());
+    let begun = Instant::now();
+    let patient = tokio::spawn(async move { patient.until(begun + Duration::from_hours(1)).await });
+    // The timer is set for the latest deadline first.
+    let mut stream = pair.answering().await;
+    let [soon, later] = [10, 30].map(|ms| Instant::now() + Duration::from_millis(ms));
+    let both = async { tokio::join!(second.until(later), first.until(soon)) };
+    assert_eq!(
+        timeout(Duration::from_secs(30), both).await,
+        Ok((None, None))
+    );
+    assert!(Instant::now() >= later);
+    assert_eq!(first.until(begun).await, None);
+    for id in 0..3u64 {
+        stream.write(&(id, id * 10)).await.unwrap();
+    }
+    assert_eq!(patient.await.unwrap(), Some(Ok(0)));
+    assert_eq!(second.await, Ok(20));
+    assert_eq!(first.until(begun).await, Some(Ok(10)));
+}
+
+#[tokio::test]
+async fn an_answer_that_is_not_taken_holds_up_no_request_and_outlasts_the_stream() {
+    let pair = Pair::new().await;
+    let mux = pair.mux().await;
+    let [left, taken] = [(); 2].map(|()| mux.send(|id| id).unwrap());
+    let mut stream = pair.answering().await;
+    for _ in 0..2 {
+        let id: u64 = stream.read().await.unwrap();
+        stream.write(&(id, id)).await.unwrap();
+    }
+    assert_eq!(taken.await, Ok(1));
+    let next = mux.send(|id| id).unwrap();
+    assert_eq!(stream.read::<u64>().await, Ok(2));
+    drop(stream);
+    assert!(next.await.is_err());
+    assert_eq!(left.await, Ok(0));
+}
+
+#[test]
+fn callers_learn_that_the_runtime_of_the_stream_is_gone() {
+    let runtime = || {
+        tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap()
+    };
+    let first = runtime();
+    let pair = first.block_on(Pair::new());
+    let asked = first.block_on(pair.mux()).send(|id| id).unwrap();
+    drop(first);
+    assert!(matches!(runtime().block_on(asked), Err(Ended::Lost(_))));
+}
+
+#[tokio::test]
+async fn both_sides_ask_for_fewer_acks() {
+    let pair = Pair::new().await;
+    let mux = pair.mux().await;
+    let asked = mux.send(|id| id).unwrap();
+    let mut stream = pair.answering().await;
+    stream.write(&(0u64, 7u64)).await.unwrap();
+    assert_eq!(asked.await, Ok(7));
+    for side in [&pair.asks, &pair.answers] {
+        assert!(side.stats().frame_tx.ack_frequency > 0);
+    }
 }
