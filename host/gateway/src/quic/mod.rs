@@ -2,10 +2,12 @@
 //! nodes go to the [`PeerHandler`](crate::PeerHandler). It must not know what a command does, nor how nodes talk to
 //! each other.
 
+mod batch;
 mod client;
 mod frames;
 mod live;
 mod requests;
+mod running;
 mod stream;
 mod watch;
 

@@ -1,23 +1,25 @@
 //! Serves one stream: reads requests, and writes the answers in any order.
 //!
-//! A single task does all of it. It reads all frames that have arrived, starts a future for each, polls those that can
-//! continue, and writes all answers that are ready together. There is no task, channel or timer per request, because at
-//! high rates those cost more than the requests.
+//! A single task does all of it. It reads all frames that have arrived, starts a future for each request or
+//! [batch of writes](super::batch), polls those that can continue, and writes all answers that are ready together. There is
+//! no task, channel or timer per request, because at high rates those cost more than the requests.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 
-use futures_util::stream::{FuturesUnordered, StreamExt};
+use futures_util::FutureExt as _;
 use hostd_protocol::{CallError, Failure, FailureCode, Request};
 use hostd_quic::Close;
 use quinn::{RecvStream, SendStream};
 use tokio::time::Instant;
 
+use super::batch::{Admitted, Batch};
 use super::finish;
 use super::frames::{Finished, ResponseFrame, Stream, overloaded};
-use crate::admission::{BUFFER_BYTES, ConnectionPermit, RequestPermit};
+use super::running::Running;
+use crate::admission::{BUFFER_BYTES, ConnectionPermit};
 use crate::call::{Client, IfBlocking, SLICE, live};
 use crate::context::Shared;
 use crate::{Caller, Mode, Service};
@@ -30,18 +32,10 @@ pub(crate) struct RequestStream<S> {
     pub(crate) if_blocking: IfBlocking,
 }
 
-/// A request that has arrived in full.
-struct Admitted {
-    id: u64,
-    request: Request,
-    bytes: usize,
-    request_permit: RequestPermit,
-}
-
-impl Admitted {
-    fn is_call(&self) -> bool {
-        matches!(self.request, Request::Call(_) | Request::Read(_))
-    }
+/// The output of a future of the stream.
+enum Answered {
+    One(ResponseFrame),
+    Batch(Vec<ResponseFrame>),
 }
 
 impl<S: Service> RequestStream<S> {
@@ -65,7 +59,9 @@ impl<S: Service> RequestStream<S> {
         let mut stream = Stream::new(send, recv, &shared.limits, permit);
         stream.feed(prefix);
         let mut busy = None;
-        let mut answers = FuturesUnordered::new();
+        let mut running = Running::new();
+        // Answers of a batch that wait for room in the stream.
+        let mut ready = Vec::new().into_iter();
         // Calls that start when others of the connection are answered.
         let mut waiting = VecDeque::new();
         let answer = |admitted: Admitted| async move {
@@ -77,7 +73,7 @@ impl<S: Service> RequestStream<S> {
                 request => shared.service.handle(caller, request).await,
             };
             drop(admitted.request_permit);
-            (admitted.id, answer)
+            Answered::One((admitted.id, answer))
         };
 
         let finished = loop {
@@ -89,23 +85,33 @@ impl<S: Service> RequestStream<S> {
                     while let Some(frame) = stream.poll_request(context, &mut moved)? {
                         match frame.and_then(|frame| admit(permit, frame)) {
                             Ok(admitted) if admitted.is_call() => waiting.push_back(admitted),
-                            Ok(admitted) => answers.push(answer(admitted)),
+                            Ok(admitted) => running.push(answer(admitted).left_future()),
                             Err((id, refusal)) => stream.push(&(id, Err(refusal))),
                         }
                     }
                     while let Some(next) = waiting.front_mut() {
                         if !next.request_permit.add_call() {
-                            if !answers.is_empty() {
+                            if !running.is_empty() {
                                 break;
                             }
                             // Answers on the connection's other streams would not wake this one.
                             next.request_permit.force_call();
                         }
-                        answers.extend(waiting.pop_front().map(answer));
+                        if let Some(batch) = Batch::take(&mut waiting, &shared.service) {
+                            running.push(batch.run(client).map(Answered::Batch).right_future());
+                        } else if let Some(admitted) = waiting.pop_front() {
+                            running.push(answer(admitted).left_future());
+                        }
                     }
                     while stream.has_room() {
-                        let Poll::Ready(Some(answer)) = answers.poll_next_unpin(context) else {
-                            break;
+                        let next = ready.next().map(Answered::One);
+                        let answer = match next.or_else(|| running.poll_ended(context)) {
+                            Some(Answered::One(answer)) => answer,
+                            Some(Answered::Batch(answers)) => {
+                                ready = answers.into_iter();
+                                continue;
+                            }
+                            None => break,
                         };
                         if let Some(reason) = refusal(&answer) {
                             revoked = Some(reason.to_owned());
@@ -113,7 +119,7 @@ impl<S: Service> RequestStream<S> {
                         }
                         stream.push(&answer);
                         moved = true;
-                        if started.elapsed() >= SLICE {
+                        if ready.as_slice().is_empty() && started.elapsed() >= SLICE {
                             break;
                         }
                     }
@@ -122,7 +128,8 @@ impl<S: Service> RequestStream<S> {
                     stream.poll_rest(context)?;
                     // What waited for room can go on, and nothing else would wake it.
                     moved |= full && stream.has_room();
-                    let is_answered = answers.is_empty() && waiting.is_empty();
+                    let is_answered =
+                        running.is_empty() && ready.as_slice().is_empty() && waiting.is_empty();
                     let is_quiet = is_answered && stream.is_quiet();
                     if stream.is_done() && (is_quiet || is_answered && revoked.is_some()) {
                         return Poll::Ready(Ok(()));

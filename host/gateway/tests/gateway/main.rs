@@ -4,6 +4,7 @@
 
 #![allow(missing_docs)]
 
+mod batches;
 mod blocking;
 mod connections;
 mod credentials;
