@@ -54,7 +54,7 @@ impl Sessions {
                 ),
             )
         };
-        let session = self
+        let mut session = self
             .open
             .get_mut(&number)
             .filter(|session| session.principal == principal)
@@ -64,13 +64,17 @@ impl Sessions {
             return Err(expired());
         }
         session.last_used = now;
-        self.dirty.insert(number);
+        if !std::mem::replace(&mut session.is_dirty, true) {
+            self.dirty.insert(number);
+        }
         if acknowledged > session.acknowledged {
             session.acknowledged = acknowledged;
-            self.forget_acknowledged(number);
+            let mut ran = std::mem::take(&mut session.ran);
+            self.forget_up_to((number, acknowledged), &mut ran);
+            session = self.open.get_mut(&number).ok_or_else(expired)?;
+            session.ran = ran;
         }
-        let session = &self.open[&number];
-        if let Some(ran) = session.ran.get(&sequence) {
+        if let Some(ran) = session.ran.get(sequence) {
             return ran.replay();
         }
         if sequence <= session.acknowledged {
@@ -121,7 +125,7 @@ impl Sessions {
                     .filter(|ran| **ran > acknowledged)
                     .count() as u64
             });
-            let is_new = *sequence > acknowledged && !session.ran.contains_key(sequence);
+            let is_new = *sequence > acknowledged && session.ran.get(*sequence).is_none();
             if is_new && fits(kept + admitted, sequence - acknowledged, limits) {
                 admitted += 1;
             } else {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use hostd_protocol::principal::JWT_PREFIX;
 use hostd_protocol::{Limits, Once, Outcome, RejectionCode, TimeNs};
 
-use super::{CallIdentity, Holder, Kept, OnceKey, Ran, RequestId, Session, Sessions};
+use super::{CallIdentity, Holder, Kept, OnceKey, Ran, RequestId, Session, Sessions, Window};
 
 impl Sessions {
     /// Keeps the outcome of an admitted command.
@@ -24,6 +24,7 @@ impl Sessions {
             outcome: Some(outcome.clone()),
             of: of.map(CallIdentity::fingerprint),
             saved: false,
+            unindexed_bytes: None,
         };
         match once {
             Once::Session {
@@ -32,9 +33,20 @@ impl Sessions {
             | Once::SessionAttempt {
                 session, sequence, ..
             } => {
-                self.keep(Holder::Session((*session, *sequence)), principal, &ran);
-                if let Some(session) = self.open.get_mut(session) {
+                if !self.indexes_all
+                    && !principal.starts_with(JWT_PREFIX)
+                    && let Some(session) = self.open.get_mut(session)
+                {
+                    debug_assert!(session.is_dirty, "the command was admitted");
+                    let bytes = outcome_bytes(outcome);
+                    self.kept_bytes += bytes;
+                    ran.unindexed_bytes = Some(bytes);
                     session.ran.insert(*sequence, ran);
+                } else {
+                    self.keep(Holder::Session((*session, *sequence)), principal, &ran);
+                    if let Some(session) = self.open.get_mut(session) {
+                        session.ran.insert(*sequence, ran);
+                    }
                 }
             }
             Once::Key(key) | Once::KeyAttempt(key) => {
@@ -67,6 +79,25 @@ impl Sessions {
         }
     }
 
+    /// Adds the outcomes that [`Sessions::kept`] lacks. All are in sessions that were used since the last checkpoint.
+    pub(super) fn index_outcomes(&mut self) {
+        for number in &self.dirty {
+            let Some(session) = self.open.get_mut(number) else {
+                continue;
+            };
+            for (sequence, ran) in session.ran.iter_mut() {
+                if let Some(bytes) = ran.unindexed_bytes.take() {
+                    let kept = Kept {
+                        holder: Holder::Session((*number, sequence)),
+                        bytes,
+                        owner: None,
+                    };
+                    self.kept.insert(ran.time, kept);
+                }
+            }
+        }
+    }
+
     /// Stops counting the outcome of the command that ran at this time. Returns what it was kept for.
     fn release(&mut self, time: TimeNs) -> Option<Holder> {
         let kept = self.kept.remove(&time)?;
@@ -87,7 +118,7 @@ impl Sessions {
                 Holder::Session(request_id) => {
                     let (number, sequence) = request_id;
                     let session = self.open.get_mut(&number);
-                    if let Some(ran) = session.and_then(|held| held.ran.get_mut(&sequence)) {
+                    if let Some(ran) = session.and_then(|held| held.ran.get_mut(sequence)) {
                         ran.outcome = None;
                         self.dirty_ran.insert(request_id);
                     }
@@ -102,7 +133,7 @@ impl Sessions {
         }
     }
 
-    fn next_to_forget(&self, principal: &str, limits: &Limits) -> Option<TimeNs> {
+    fn next_to_forget(&mut self, principal: &str, limits: &Limits) -> Option<TimeNs> {
         if self.is_end_user(principal)
             && let Some(own) = self.shares.excess(principal, limits)
         {
@@ -110,6 +141,9 @@ impl Sessions {
         }
         if self.kept_bytes as u64 <= limits.session_reply_bytes_max {
             return None;
+        }
+        if !std::mem::replace(&mut self.indexes_all, true) {
+            self.index_outcomes();
         }
         self.kept.keys().next().copied()
     }
@@ -202,30 +236,23 @@ impl Sessions {
     }
 
     pub(super) fn remove_session(&mut self, number: u64) {
-        if let Some(session) = self.open.remove(&number) {
+        if let Some(mut session) = self.open.remove(&number) {
             self.shares.remove_session(&session.principal, number);
-            for (sequence, ran) in session.ran {
-                self.forget((number, sequence), &ran);
-            }
+            self.forget_up_to((number, u64::MAX), &mut session.ran);
             self.dirty.insert(number);
         }
     }
 
-    /// Forgets the commands of a session whose replies its client has received.
-    pub(super) fn forget_acknowledged(&mut self, number: u64) {
-        while let Some(session) = self.open.get_mut(&number)
-            && let Some(first) = session.ran.first_entry()
-            && *first.key() <= session.acknowledged
-        {
-            let (sequence, ran) = first.remove_entry();
-            self.forget((number, sequence), &ran);
+    /// Forgets the commands in a session's window, up to and including this one.
+    pub(super) fn forget_up_to(&mut self, (number, last): RequestId, window: &mut Window<Ran>) {
+        while let Some((sequence, ran)) = window.pop_up_to(last) {
+            if let Some(bytes) = ran.unindexed_bytes {
+                self.kept_bytes -= bytes;
+            } else {
+                self.release(ran.time);
+            }
+            mark_removed(&mut self.dirty_ran, (number, sequence), &ran);
         }
-    }
-
-    /// Forgets a command that its session no longer lists.
-    fn forget(&mut self, request_id: RequestId, ran: &Ran) {
-        self.release(ran.time);
-        mark_removed(&mut self.dirty_ran, request_id, ran);
     }
 }
 

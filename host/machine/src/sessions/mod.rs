@@ -17,6 +17,7 @@ mod rows;
 mod shares;
 #[cfg(test)]
 mod tests;
+mod window;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::fingerprint::CallIdentity;
 use self::fingerprint::Fingerprint;
 use self::shares::Shares;
+use self::window::Window;
 
 /// A client's session.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -38,7 +40,10 @@ struct Session {
     acknowledged: u64,
     /// Commands after `acknowledged` that ran. Each has a row of its own.
     #[serde(skip)]
-    ran: BTreeMap<u64, Ran>,
+    ran: Window<Ran>,
+    /// Whether it is in [`Sessions::dirty`].
+    #[serde(skip)]
+    is_dirty: bool,
 }
 
 /// A command that ran.
@@ -54,6 +59,9 @@ struct Ran {
     /// Whether the last checkpoint has a row for it, which must then be removed with it.
     #[serde(skip)]
     saved: bool,
+    /// The size of its outcome, while that is counted in [`Sessions::kept_bytes`] but is not in [`Sessions::kept`].
+    #[serde(skip)]
+    unindexed_bytes: Option<usize>,
 }
 
 /// A command of a session: the session's number and the command's sequence.
@@ -98,9 +106,12 @@ pub(crate) struct Sessions {
     keys_by_age: VecDeque<(TimeNs, Arc<OnceKey>)>,
     /// How many keys each principal has.
     keys_of: BTreeMap<String, u64>,
-    /// Kept outcomes, oldest first.
+    /// Kept outcomes, oldest first. Most outcomes in sessions are acknowledged before their age matters, so they are added only
+    /// at a checkpoint, or when one must be dropped. Those of end users are added at once.
     kept: BTreeMap<TimeNs, Kept>,
     kept_bytes: usize,
+    /// The size limit was reached since the last checkpoint, so `kept` has all outcomes.
+    indexes_all: bool,
     /// Whether the cluster version has end users, who are held to their `shares`.
     pub(crate) has_end_users: bool,
     shares: Shares,
@@ -120,7 +131,8 @@ impl Sessions {
             principal: principal.to_owned(),
             last_used: now,
             acknowledged: 0,
-            ran: BTreeMap::new(),
+            ran: Window::default(),
+            is_dirty: true,
         };
         self.open.insert(number, session);
         self.shares.add_session(principal, number);

@@ -63,18 +63,21 @@ impl Sessions {
     /// Writes everything that changed since the last checkpoint to the state.
     pub(crate) fn save(&mut self, layers: &mut Layers, revision: Revision) -> Result<(), Fault> {
         let mut rows = Writes::new();
+        self.index_outcomes();
+        self.indexes_all = false;
         for number in std::mem::take(&mut self.dirty) {
-            let session = self.open.get(&number);
-            let ran = session.iter().flat_map(|session| &session.ran);
-            let new = ran.filter(|(_, ran)| !ran.saved);
-            self.dirty_ran
-                .extend(new.map(|(sequence, _)| (number, *sequence)));
-            let row = session.map(|session| encode(session).into());
+            let row = self.open.get_mut(&number).map(|session| {
+                session.is_dirty = false;
+                let new = session.ran.iter_mut().filter(|(_, ran)| !ran.saved);
+                self.dirty_ran
+                    .extend(new.map(|(sequence, _)| (number, sequence)));
+                encode(&*session).into()
+            });
             rows.insert(Table::Session.key(&[&number.to_be_bytes()]), row);
         }
         for (number, sequence) in std::mem::take(&mut self.dirty_ran) {
             let session = self.open.get_mut(&number);
-            let ran = session.and_then(|session| session.ran.get_mut(&sequence));
+            let ran = session.and_then(|session| session.ran.get_mut(sequence));
             let key = Table::Session.key(&[&number.to_be_bytes(), &sequence.to_be_bytes()]);
             rows.insert(key, ran.map(|ran| encode(ran.saved()).into()));
         }

@@ -75,7 +75,7 @@ fn acknowledged_commands_are_forgotten_and_never_run_again() {
         code(run(&mut sessions, &once(1, 0), 12)),
         RejectionCode::ReplyForgotten
     );
-    assert_eq!(sessions.kept.len(), 1);
+    assert_eq!(sessions.kept_bytes, Reply::Integer(11).size_bytes());
 }
 
 #[test]
@@ -257,4 +257,60 @@ fn the_principal_with_the_most_sessions_loses_one() {
         sessions.open(number, principal, number, &LIMITS());
     }
     assert!(sessions.open.into_keys().eq([1, 3, 4, 5]));
+}
+
+#[test]
+fn commands_that_arrive_out_of_order_run_once() {
+    let mut sessions = opened();
+    for later in [0, 10] {
+        for (sequence, now) in [(3, 10), (1, 11), (2, 12)] {
+            let outcome = run(&mut sessions, &once(sequence, 0), now + later);
+            assert_eq!(outcome, Ok(Reply::Integer(now as i64)));
+        }
+    }
+    run(&mut sessions, &once(4, 2), 30).unwrap();
+    assert!(sessions.open[&1].ran.keys().eq(&[3, 4]));
+}
+
+#[test]
+fn the_same_outcomes_are_forgotten_whenever_they_are_indexed() {
+    let limits = Limits {
+        session_reply_bytes_max: 1_000,
+        ..Limits::default()
+    };
+    let states = |is_eager: bool, restarts: bool| {
+        let store = crate::store::Store::in_memory();
+        let mut layers = Layers::new(store.base());
+        let mut sessions = Sessions::default();
+        for number in 0..3 {
+            sessions.open(number, "ann", number, &limits);
+        }
+        let mut states = Vec::new();
+        for now in 30..300u64 {
+            sessions.indexes_all |= is_eager;
+            let once = match now % 11 {
+                0 => Once::Key(now.to_string()),
+                _ => Once::Session {
+                    session: now % 3,
+                    sequence: now,
+                    acknowledged: now - 1 - now % 13,
+                },
+            };
+            let admitted = sessions.admit(&once, None, "ann", now, &limits);
+            assert!(matches!(admitted, Ok(Admission::Run)));
+            let outcome = Ok(Reply::Bytes(vec![0; (now * 37 % 300) as usize]));
+            sessions.record(&once, None, "ann", &outcome, now, &limits);
+            states.push((sessions.kept_bytes, sessions.dirty_ran.clone()));
+            if now.is_multiple_of(7) {
+                sessions.save(&mut layers, Revision::default()).unwrap();
+                if restarts {
+                    sessions = Sessions::load(&layers).unwrap();
+                }
+            }
+        }
+        states
+    };
+    let eager = states(true, false);
+    assert_eq!(states(false, false), eager);
+    assert_eq!(states(false, true), eager);
 }
