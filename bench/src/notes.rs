@@ -117,9 +117,8 @@ pub(crate) fn transfers() -> Vec<String> {
          accounts and write them by compare-and-swap, again and again until that succeeds; what still has conflicts \
          at the end of a load does not count. All \
          sync before they answer.",
-        "Every client of the transfers has a connection of its own. Over RESP (the Redis protocol) \
-         and to PostgreSQL it sends a pipeline and waits for all answers; over QUIC and to etcd it \
-         sends a new transfer for each answer.",
+        "Every client of the transfers has a connection of its own. It sends a pipeline and waits for all \
+         answers; only to etcd it sends a new transfer for each answer.",
         "PostgreSQL gets its load from pgbench, which reports the latency of whole pipelines. Each \
          transfer in a pipeline has its own BEGIN and COMMIT. Its CPU time includes the start of a \
          process for each client.",

@@ -69,6 +69,11 @@ pub(crate) struct Options {
     #[arg(default_value = "resp,quic")]
     pub(crate) protocols: Vec<Protocol>,
 
+    /// transfer: only the loads that its targets compare, and --baseline at 64x40. A --peer counts as uhaha if its name begins
+    /// with that
+    #[arg(long, conflicts_with_all = ["accounts", "distributions", "nodes", "protocols", "languages", "script"])]
+    pub(crate) targets: bool,
+
     /// transfer: run the Go and TypeScript twins of the plugin too, each on clusters of its own
     #[arg(long)]
     pub(crate) languages: bool,
@@ -97,9 +102,10 @@ pub(crate) struct Options {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(crate) clients: Option<u64>,
 
-    /// tpcc: clients of PostgreSQL, which can be faster with fewer [default: as --clients]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10_000))]
-    pub(crate) postgres_clients: Option<u64>,
+    /// tpcc: clients of PostgreSQL, which can be faster with fewer. Of several, as in 4,8,16, it gets the number that is fastest
+    /// in trials before the rounds [default: as --clients]
+    #[arg(long, value_name = "N", value_delimiter = ',', value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    pub(crate) postgres_clients: Vec<u64>,
 
     /// tpcc: compare hostd without and with --backup-to a directory, and leave out PostgreSQL
     #[arg(long)]
@@ -312,8 +318,9 @@ impl Options {
                 || (self.baseline.is_none()
                     && self.chart.is_none()
                     && !self.languages
-                    && !self.script),
-            "--baseline, --chart, --languages and --script are for the scenario transfer: `cargo xtask bench transfer …`"
+                    && !self.script
+                    && !self.targets),
+            "--baseline, --chart, --languages, --script and --targets are for the scenario transfer: `cargo xtask bench transfer …`"
         );
         ensure!(
             !self.backup || self.wants(Scenario::Tpcc),

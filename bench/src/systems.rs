@@ -244,7 +244,7 @@ impl Systems {
         let (bank, servers) = self.bank(case.contender, accounts.count).await?;
         let load = if let Contender::Plugin(cluster, Protocol::Quic) = case.contender {
             let hostd = self.banks.get(&(cluster, accounts.count)).context(GONE)?;
-            Load::QuicTransfers(QuicPayer::lanes(hostd, accounts, case.shape).await?)
+            Load::QuicTransfers(QuicPayer::clients(hostd, accounts, case.shape.clients).await?)
         } else {
             Load::RespTransfers(bank.clients(accounts, case.shape.clients).await?)
         };
@@ -346,7 +346,9 @@ impl Load<'_> {
             Load::Etcd(etcd, connections) => {
                 etcd.run(case.work, case.shape, connections, timing).await
             }
-            Load::QuicTransfers(lanes) => load::run(lanes, timing).await,
+            Load::QuicTransfers(clients) => {
+                load::run_pipelines(clients, case.shape.in_flight, timing).await
+            }
             Load::RespTransfers(clients) => {
                 load::run_pipelines(clients, case.shape.in_flight, timing).await
             }

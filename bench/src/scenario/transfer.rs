@@ -21,6 +21,7 @@ use crate::shape::Shape;
 use crate::system::bank::{Bank, QuicPayer};
 use crate::system::etcd::{self, Etcd};
 use crate::system::hostd::{Binaries, Hostd, NODES};
+use crate::system::peer::Peer;
 use crate::system::postgres::Postgres;
 use crate::system::redis::Redis;
 use crate::system::{Rows, Work};
@@ -36,8 +37,64 @@ const PLUGIN: &str = "bank";
 /// The languages of its twins, each with the share of its transfers at 64×40 that the twin must reach.
 pub(crate) const TWINS: [(Language, f64); 2] = [(Language::Go, 0.6), (Language::TypeScript, 0.2)];
 
+/// The number of accounts for which the targets hold: the default of `--accounts`.
+const TARGET_ACCOUNTS: u64 = 100_000;
+
 /// The load before the leader is killed, and again after the election.
 const AROUND_KILL: Duration = Duration::from_millis(500);
+
+/// What hostd must reach in uniform transfers.
+pub(crate) struct Target {
+    pub(crate) what: &'static str,
+    pub(crate) own: Case,
+    pub(crate) other: Case,
+    /// The least throughput of `own`, divided by that of `other`.
+    pub(crate) ratio_min: f64,
+}
+
+/// The targets. Those beside uhaha need a peer whose name begins with that.
+pub(crate) fn targets(peers: impl IntoIterator<Item = Peer>) -> Vec<Target> {
+    let uhaha = peers.into_iter().find(|it| it.name.starts_with("uhaha"));
+    let hostd = |nodes, protocol| Contender::Plugin(Cluster::of(nodes), protocol);
+    let (resp, quic) = (hostd(NODES, Protocol::Resp), hostd(NODES, Protocol::Quic));
+    let target = |what, own, other, shape, ratio_min| Target {
+        what,
+        own: uniform(own, TARGET_ACCOUNTS, shape),
+        other: uniform(other, TARGET_ACCOUNTS, shape),
+        ratio_min,
+    };
+    let [single, many, pipelined] = SHAPES;
+    let mut all = vec![
+        target("QUIC over RESP", quic, resp, many, 0.8),
+        target("QUIC over RESP", quic, resp, pipelined, 0.9),
+    ];
+    if let Some(uhaha) = uhaha.map(Contender::Peer) {
+        for (shape, ratio) in [(single, 1.4), (many, 1.1), (pipelined, 1.0)] {
+            all.push(target("three nodes over uhaha", resp, uhaha, shape, ratio));
+        }
+    }
+    all.push(Target {
+        own: uniform(resp, 1_000_000, pipelined),
+        ..target(
+            "a million accounts over 100 000",
+            resp,
+            resp,
+            pipelined,
+            0.8,
+        )
+    });
+    let (alone, redis) = (hostd(1, Protocol::Resp), Contender::Redis);
+    all.push(target("one node over Redis", alone, redis, pipelined, 2.5));
+    all
+}
+
+fn uniform(contender: Contender, count: u64, shape: Shape) -> Case {
+    let accounts = Accounts {
+        count,
+        distribution: Distribution::Uniform,
+    };
+    Case::new(Work::Transfer(accounts), shape, contender)
+}
 
 /// The results.
 #[derive(Clone, Debug, Serialize)]
@@ -107,6 +164,9 @@ pub(crate) async fn run(
 
 /// The loads in the order of a round. Systems that are compared run soon after each other.
 fn cases(options: &Options) -> Vec<Case> {
+    if options.targets {
+        return target_cases(options);
+    }
     let mut shapes = options.shapes.clone();
     if shapes.is_empty() {
         shapes.extend(SHAPES);
@@ -127,6 +187,27 @@ fn cases(options: &Options) -> Vec<Case> {
             }
         }
     }
+    cases
+}
+
+/// The loads of `--targets`.
+fn target_cases(options: &Options) -> Vec<Case> {
+    let baseline = options.baseline.iter().map(|_| {
+        let cluster = Cluster {
+            baseline: true,
+            ..Cluster::of(NODES)
+        };
+        let contender = Contender::Plugin(cluster, Protocol::Resp);
+        uniform(contender, TARGET_ACCOUNTS, SHAPES[2])
+    });
+    let targets = targets(options.peers.iter().copied());
+    let mut cases = Vec::new();
+    for case in baseline.chain(targets.iter().flat_map(|it| [it.own, it.other])) {
+        if case.is_wanted(options) && !cases.contains(&case) {
+            cases.push(case);
+        }
+    }
+    cases.sort_by_key(|case| (case.shape.clients, case.shape.in_flight));
     cases
 }
 
@@ -291,15 +372,17 @@ async fn kill_leader(hostd: &mut Hostd, count: u64) -> Result<Vec<Sum>> {
         duration,
     };
     let leader = hostd.leader().await?;
-    let lanes = QuicPayer::lanes(hostd, accounts, SHAPES[2]).await?;
+    let Shape { clients, in_flight } = SHAPES[2];
+    let payers = QuicPayer::clients(hostd, accounts, clients).await?;
+    let before = load::run_pipelines(payers, in_flight, lasting(2 * AROUND_KILL));
     // The load ends when the next leader has answered what is in flight.
-    let (before, killed) = tokio::join!(load::run(lanes, lasting(2 * AROUND_KILL)), async {
+    let (before, killed) = tokio::join!(before, async {
         sleep(AROUND_KILL).await;
         hostd.kill(leader)
     });
     killed?;
-    let lanes = QuicPayer::lanes(hostd, accounts, Shape::MANY).await?;
-    let after = load::run(lanes, lasting(AROUND_KILL)).await?;
+    let payers = QuicPayer::clients(hostd, accounts, clients).await?;
+    let after = load::run_pipelines(payers, 1, lasting(AROUND_KILL)).await?;
     for (when, load) in [("before", before?), ("after", after)] {
         ensure!(
             load.total > 0,
@@ -351,6 +434,14 @@ pub(crate) mod tests {
             selected("--without hostd,postgres --distribution zipf").len(),
             3 * 3
         );
+    }
+
+    #[test]
+    fn targets_select_each_compared_load_once() {
+        let all = selected("--targets --peer uhaha=127.0.0.1:1 --baseline old");
+        let of_shape = |shape| all.iter().filter(|case| case.shape == shape).count();
+        assert_eq!(SHAPES.map(of_shape), [2, 3, 7]);
+        assert_eq!(selected("--targets --shape 64x1").len(), 2);
     }
 
     #[test]

@@ -2,7 +2,10 @@
 
 use std::net::SocketAddr;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail};
+use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesOrdered;
 use hostd_client::Client;
 use hostd_protocol::Reply;
 
@@ -10,8 +13,7 @@ use super::hostd::{Hostd, Via};
 use super::resp::{self, Connection, RespReply};
 use crate::accounts::{self, Accounts, OPENING_BALANCE, Picker};
 use crate::case::Contender;
-use crate::load::{Lane, Pipeline};
-use crate::shape::Shape;
+use crate::load::Pipeline;
 
 /// Accounts that one connection opens or reads in one pipeline.
 const AT_ONCE: u64 = 256;
@@ -118,37 +120,48 @@ impl Pipeline for RespPayer {
     }
 }
 
-/// One transfer in flight at a time, over QUIC.
+/// The client library with pipelines of ordinary calls. One task drives them all, as it does for a [`RespPayer`].
 #[derive(Debug)]
 pub(crate) struct QuicPayer {
     client: Client,
     picker: Picker,
+    calls: FuturesOrdered<BoxFuture<'static, Result<()>>>,
 }
 
 impl QuicPayer {
-    /// The lanes of a load. Each client has a connection of its own.
-    pub(crate) async fn lanes(
+    /// The clients of a load, each with a connection of its own.
+    pub(crate) async fn clients(
         hostd: &Hostd,
         accounts: Accounts,
-        shape: Shape,
+        count: usize,
     ) -> Result<Vec<Self>> {
-        let clients = hostd.clients(shape.clients, Via::Leader).await?;
-        let lanes = clients.into_iter().cycle().zip(Picker::many(accounts));
-        Ok(lanes
-            .take(shape.clients * shape.in_flight)
-            .map(|(client, picker)| Self { client, picker })
-            .collect())
+        let clients = hostd.clients(count, Via::Leader).await?.into_iter();
+        let payer = |(client, picker)| Self {
+            client,
+            picker,
+            calls: FuturesOrdered::new(),
+        };
+        Ok(clients.zip(Picker::many(accounts)).map(payer).collect())
     }
 }
 
-impl Lane for QuicPayer {
-    async fn once(&mut self) -> Result<()> {
-        let reply = self.client.call("transfer", self.picker.transfer()).await?;
-        ensure!(
-            matches!(reply, Reply::Integer(_)),
-            "transfer answered {reply:?}"
-        );
+impl Pipeline for QuicPayer {
+    /// All of the calls begin when the first answer is awaited.
+    async fn send(&mut self, requests: usize) -> Result<()> {
+        for _ in 0..requests {
+            let (client, arguments) = (self.client.clone(), self.picker.transfer());
+            self.calls.push_back(Box::pin(async move {
+                match client.call("transfer", arguments).await? {
+                    Reply::Integer(_) => Ok(()),
+                    reply => bail!("transfer answered {reply:?}"),
+                }
+            }));
+        }
         Ok(())
+    }
+
+    async fn receive(&mut self) -> Result<Result<()>> {
+        self.calls.next().await.context("no call is in flight")
     }
 }
 

@@ -15,7 +15,6 @@ use crate::scenario::memory::Memory;
 use crate::scenario::transfer::{self, Transfers};
 use crate::shape::Shape;
 use crate::system::Work;
-use crate::system::hostd::NODES;
 
 /// A target and the measured value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -30,11 +29,6 @@ pub(crate) struct Check {
     pub(crate) ok: bool,
 }
 
-/// Transfers per second at each of [`transfer::SHAPES`]: of three nodes over uhaha's three, and of one node over Redis's.
-const OVER_UHAHA: [f64; 3] = [1.5, 1.2, 1.1];
-const OVER_REDIS: [f64; 3] = [0.9, 1.2, 2.0];
-/// Transfers per second between a million accounts, over those between 100 000.
-const MILLION_OVER_USUAL: f64 = 0.7;
 /// Writes per second, over etcd's.
 const OVER_ETCD: [(Shape, f64); 2] = [(Shape::MANY, 5.0), (Shape::PIPELINED, 20.0)];
 /// Writes per second of the Go client, over those of etcd's.
@@ -55,48 +49,25 @@ const FLAT_SHARE: f64 = 0.10;
 /// From the kill to the next acknowledged write.
 const FAILOVER_SECONDS: f64 = 2.0;
 
-/// Targets for uniform transfers over the Redis protocol. A peer counts as uhaha if its name begins with that.
+/// Those of [`transfer::targets`] whose loads ran.
 pub(crate) fn of_transfers(transfers: &Transfers) -> Vec<Check> {
-    let uniform = |count| Accounts {
-        count,
-        distribution: Distribution::Uniform,
+    let loads = &transfers.loads;
+    let peers = loads.iter().filter_map(|it| match it.case.contender {
+        Contender::Peer(peer) => Some(peer),
+        _ => None,
+    });
+    let check = |target: &transfer::Target| {
+        let [own, other] =
+            [target.own, target.other].map(|it| find(loads, it.work, it.shape, it.contender));
+        let ratio = own?.ratio(other?);
+        Some(Check {
+            what: format!("transfer {}, {}", target.own.shape, target.what),
+            target: format!("≥ {}×", target.ratio_min),
+            measured: exact_times(ratio),
+            ok: ratio >= target.ratio_min,
+        })
     };
-    let (usual, million) = (uniform(100_000), uniform(1_000_000));
-    let hostd = |nodes| Contender::Plugin(Cluster::of(nodes), Protocol::Resp);
-    let mut contenders = transfers.loads.iter().map(|series| series.case.contender);
-    let uhaha = contenders.find(|it| it.system().starts_with("uhaha"));
-    let comparisons = [
-        (hostd(NODES), usual, uhaha, OVER_UHAHA),
-        (hostd(1), usual, Some(Contender::Redis), OVER_REDIS),
-        (
-            hostd(NODES),
-            million,
-            Some(hostd(NODES)),
-            [MILLION_OVER_USUAL; 3],
-        ),
-        (hostd(1), million, Some(hostd(1)), [MILLION_OVER_USUAL; 3]),
-    ];
-    let mut checks = Vec::new();
-    for (own, accounts, other, targets) in comparisons {
-        let check = |(shape, target): (Shape, f64)| {
-            let other = other?;
-            let series = transfers.find(own, accounts, shape)?;
-            let ratio = series.ratio(transfers.find(other, usual, shape)?);
-            let over = if own == other {
-                ": a million accounts over 100 000".to_owned()
-            } else {
-                format!(" over {}", other.system())
-            };
-            Some(Check {
-                what: format!("transfer {shape}, {}{over}", own.system()),
-                target: format!("≥ {target}×"),
-                measured: exact_times(ratio),
-                ok: ratio >= target,
-            })
-        };
-        checks.extend(transfer::SHAPES.into_iter().zip(targets).filter_map(check));
-    }
-    checks
+    transfer::targets(peers).iter().filter_map(check).collect()
 }
 
 /// The target for Redis's script in kv.
@@ -310,7 +281,7 @@ mod tests {
             if is_hostd { 130.0 } else { 100.0 }
         });
         let verdicts: Vec<bool> = of_transfers(&transfers).iter().map(|it| it.ok).collect();
-        assert_eq!(verdicts, [false, true, true, true, true, false]);
+        assert_eq!(verdicts, [true, true, false, true, true, false]);
     }
 
     #[test]

@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use crate::cpu::Meter;
 use crate::figures::{Figures, mib};
 use crate::load::{self, Lane, Measured};
+use crate::median::median;
 use crate::notes::kept;
 use crate::options::{Options, System, Timing};
 use crate::paths::sub;
@@ -27,6 +28,9 @@ use crate::usage::{self, Usage};
 use backup::Backup;
 use database::{Database, Link};
 use workload::{Call, DISTRICTS, Scale, Terminal};
+
+/// How often each number of clients is tried, for a quarter of a round's time.
+const TRIALS: usize = 3;
 
 /// Measures both systems with so many nodes each. PostgreSQL's figures come first, or with `--backup` those without one.
 pub(crate) async fn run(
@@ -44,17 +48,22 @@ pub(crate) async fn run(
     let scale = Scale::new(options.warehouses, percent);
     let mut sides = Box::pin(fill(options, binaries, dir, nodes, scale, notes)).await?;
     compare_replies(&sides, scale, compared).await?;
-    let mut before = Vec::new();
-    for side in &mut sides {
-        before.push(side.database.settled_usage().await?);
-        if let Some(backup) = &mut side.backup {
-            backup.take_uploaded_bytes().await?;
-        }
-    }
     let (rounds, timing) = options.short_rounds(Timing {
         duration: Duration::from_secs(seconds),
         ..options.timing()
     });
+    let mut before = Vec::new();
+    // hostd comes to rest first, so that it does not disturb PostgreSQL's trials.
+    for side in sides.iter_mut().rev() {
+        if matches!(side.database, Database::Postgres(_)) && options.postgres_clients.len() > 1 {
+            side.choose_clients(&options.postgres_clients, timing)
+                .await?;
+        }
+        before.insert(0, side.database.settled_usage().await?);
+        if let Some(backup) = &mut side.backup {
+            backup.take_uploaded_bytes().await?;
+        }
+    }
     for round in 1..=rounds {
         for (side, before) in sides.iter_mut().zip(&before) {
             let ended = side.round(round, timing).await;
@@ -120,7 +129,8 @@ async fn fill(
         if !is_wanted {
             return anyhow::Ok(None);
         }
-        let clients = options.postgres_clients.unwrap_or(clients);
+        let most = options.postgres_clients.iter().copied().max();
+        let clients = most.unwrap_or(clients);
         let filled = database::filled_postgres(&sub(dir, "postgres")?, nodes, scale, clients).await;
         let filled = kept(filled, "PostgreSQL", notes);
         Ok(filled.map(|it| side("PostgreSQL", Database::Postgres(it), clients)))
@@ -227,7 +237,7 @@ impl Side {
             };
             self.connected.push(Arc::new(Mutex::new(client)));
         }
-        let load = load::run(self.connected.clone(), timing);
+        let load = load::run(self.connected[..self.clients as usize].to_vec(), timing);
         let measured = match &mut self.backup {
             Some(backup) => tokio::select! {
                 measured = load => measured?,
@@ -238,6 +248,36 @@ impl Side {
         let error = &measured.first_error;
         ensure!(error.is_empty(), "a call failed: {error}");
         Ok(measured)
+    }
+
+    /// Tries these numbers of clients in turns, and keeps the one with the highest median.
+    async fn choose_clients(&mut self, numbers: &[u64], timing: Timing) -> Result<()> {
+        let trial = Timing {
+            warmup: Duration::ZERO,
+            duration: timing.duration / 4,
+        };
+        // Warms up all connections: there are as many as the largest number.
+        self.load(trial).await?;
+        let mut rates = vec![Vec::new(); numbers.len()];
+        for _ in 0..TRIALS {
+            for (clients, rates) in numbers.iter().zip(&mut rates) {
+                self.clients = *clients;
+                rates.push(self.load(trial).await?.per_second());
+            }
+        }
+        let mut best = 0.0;
+        for (clients, rates) in numbers.iter().zip(rates) {
+            let rate = median(rates);
+            self.figures
+                .add(format!("trial of {clients} clients, a second"), rate);
+            if rate > best {
+                (best, self.clients) = (rate, *clients);
+            }
+        }
+        self.connected.truncate(self.clients as usize);
+        self.counts.transactions.store(0, Relaxed);
+        self.counts.longest_us.store(0, Relaxed);
+        Ok(())
     }
 
     async fn round(&mut self, round: usize, timing: Timing) -> Result<()> {
@@ -269,6 +309,7 @@ impl Side {
         let (rounds, nodes) = (&self.rounds, self.database.pids().len() as f64);
         let count = self.counts.transactions.load(Relaxed) as f64;
         for (name, value) in [
+            ("clients", self.clients as f64),
             ("transactions", count),
             ("transactions a second", rounds.median(|it| it.per_second)),
             ("median latency, ms", rounds.median(|it| it.p50_us) / 1e3),
