@@ -1,6 +1,6 @@
 //! The plugin world: the files of `wit/`, which are part of this program.
 
-use wit_parser::{Resolve, SourceMap, WorldId};
+use wit_parser::{Resolve, SourceMap, WorldId, WorldKey};
 
 /// Each file's name and its text.
 pub const FILES: [(&str, &str); 19] = [
@@ -39,5 +39,15 @@ pub fn parsed(world: &str) -> (Resolve, WorldId) {
     let world = resolve
         .select_world(&[package], Some(world))
         .expect("wit/world.wit has the world");
+    (resolve, world)
+}
+
+/// The world `application`, for an SDK that shares no buffer with the host.
+pub(crate) fn without_shared_buffer() -> (Resolve, WorldId) {
+    let (mut resolve, world) = parsed("application");
+    for name in ["shared-buffer", "call-in-buffer", "take-result"] {
+        let exports = &mut resolve.worlds[world].exports;
+        exports.shift_remove(&WorldKey::Name(name.into()));
+    }
     (resolve, world)
 }

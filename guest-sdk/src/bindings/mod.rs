@@ -1,5 +1,5 @@
-//! The plugin world of `wit/`, and WASI's clocks, as Rust. The `unsafe` code that calls the host is here, in `memory`
-//! and in `table::buffer`.
+//! The plugin world of `wit/`, and WASI's clocks, as Rust. The `unsafe` code that calls the host is here, in `memory`,
+//! `shared_buffer` and `table::buffer`.
 //!
 //! The files are generated and committed, so that a plugin compiles without the generator and its forty dependencies. The
 //! test `bindings` fails when they differ from the WIT files, and writes them anew.

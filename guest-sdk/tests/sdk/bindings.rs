@@ -36,6 +36,8 @@ fn plugin_world_is_current() {
             duplicate_if_necessary: false,
         },
         pub_export_macro: true,
+        // Generated code would free the list.
+        skip: vec!["shared-buffer".into()],
         export_macro_name: Some("export_plugin".into()),
         default_bindings_module: Some("::hostd_sdk::bindings".into()),
         ..Opts::default()

@@ -120,6 +120,9 @@ pub const VERSION_RESUMED_SNAPSHOTS: u32 = 13;
 /// From this version on, plugins can import `tables`, and operators can write rows.
 pub(crate) const VERSION_TABLES: u32 = 13;
 
+/// From this version on, calls go through a plugin's shared buffer, if it has one.
+pub(crate) const VERSION_SHARED_BUFFER: u32 = 13;
+
 /// From this version on, commands can have routes and schedules, and plugins can import `zones` and `hashes`.
 pub const VERSION_TRIGGERS: u32 = 13;
 

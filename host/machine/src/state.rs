@@ -15,9 +15,12 @@ use crate::outbox::OutboxVersion;
 use crate::sandbox::Engine;
 use crate::sessions::Sessions;
 use crate::store::usage::{self, Usage};
-use crate::store::{Base, Checkpoint, Layers, Old, Revision, Sizes, Table, Writes};
+use crate::store::{
+    Base, Checkpoint, Layers, Old, REUSED_WRITES_MAX, Revision, Sizes, Table, Writes,
+};
 use crate::system::System;
 use crate::timers::Front;
+use crate::writers::NotedShapes;
 use crate::{Fault, Position, indexes};
 
 /// Limit for the time that one command adds to the clock by which sessions and keys expire. If all nodes were off for
@@ -51,19 +54,22 @@ pub(crate) struct State {
     pub(crate) sizes: Sizes,
     /// The catalogue whose tables `sizes` tracks.
     sized: Weak<Catalogue>,
+    pub(crate) noted_shapes: NotedShapes,
+    /// Memory that one commit leaves for the next.
+    spare: Counted,
 }
 
 /// The rows. A plugin that runs for a command has them, and nobody else may ask for them meanwhile.
-pub(crate) struct Lendable(Option<Layers>);
+pub(crate) struct Lendable(Option<Box<Layers>>);
 
 impl Lendable {
-    pub(crate) fn lend(&mut self) -> Layers {
+    pub(crate) fn lend(&mut self) -> Box<Layers> {
         let mut layers = self.0.take().expect("commands run one at a time");
         layers.forget_reads();
         layers
     }
 
-    pub(crate) fn take_back(&mut self, layers: Layers) {
+    pub(crate) fn take_back(&mut self, layers: Box<Layers>) {
         self.0 = Some(layers);
     }
 }
@@ -83,6 +89,7 @@ impl DerefMut for Lendable {
 }
 
 /// What some writes change, before they are part of the state.
+#[derive(Default)]
 pub(crate) struct Counted {
     old: Vec<Old>,
     usage: Vec<(u32, Usage)>,
@@ -143,7 +150,9 @@ impl State {
             outbox: OutboxVersion::load(&layers)?,
             sizes: Sizes::default(),
             sized: Weak::new(),
-            layers: Lendable(Some(layers)),
+            noted_shapes: NotedShapes::default(),
+            spare: Counted::default(),
+            layers: Lendable(Some(Box::new(layers))),
             system,
         };
         engine.check_plugins(state.running_versions())?;
@@ -196,9 +205,10 @@ impl State {
     }
 
     /// Finds out what writes change.
-    pub(crate) fn count(&self, writes: &Writes) -> Result<Counted, Fault> {
-        let old = self.layers.before(writes)?;
-        let usage = usage::after(&self.system.running.usage, &old, writes)?;
+    pub(crate) fn count(&mut self, writes: &Writes) -> Result<Counted, Fault> {
+        let Counted { mut old, mut usage } = std::mem::take(&mut self.spare);
+        self.layers.before(writes, &mut old)?;
+        usage::after(&self.system.running.usage, &old, writes, &mut usage)?;
         Ok(Counted { old, usage })
     }
 
@@ -228,14 +238,21 @@ impl State {
         counted: Counted,
         revision: Revision,
     ) -> Result<(), Fault> {
-        self.system.running.usage.extend(counted.usage);
+        self.system
+            .running
+            .usage
+            .extend(counted.usage.iter().copied());
         self.sizes.note(&writes, &counted.old);
         self.timers.note(&writes);
         self.outbox.note(&writes)?;
         if self.failed.note(&writes, &counted.old) {
             self.failed.save(&mut self.layers, revision);
         }
-        self.layers.merge_over(&counted.old, writes, revision)
+        self.layers.merge_over(&counted.old, writes, revision);
+        if counted.old.capacity() <= REUSED_WRITES_MAX {
+            self.spare = counted;
+        }
+        Ok(())
     }
 
     /// Makes writes of the machine itself part of the state. No quota applies to them.

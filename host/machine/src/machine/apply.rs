@@ -60,7 +60,7 @@ impl Machine {
                 self.state.system.set_membership(bytes, layers, revision);
             }
             Input::Entry(Entry::Batch(batch)) => {
-                self.apply_batch(position, batch, &[], &mut applied)?;
+                self.apply_batch(position, &batch, &[], &mut applied)?;
             }
             Input::WithSnapshots(batch, after) => {
                 self.apply_batch(position, batch, after, &mut applied)?;
@@ -85,14 +85,14 @@ impl Machine {
     fn apply_batch(
         &mut self,
         position: Position,
-        batch: Batch,
+        batch: &Batch,
         mut snapshot_after: &[u32],
         applied: &mut Applied,
     ) -> Result<(), Fault> {
         self.batch_reply_bytes = 0;
         applied.outcomes.reserve(batch.commands.len());
         applied.fuel.reserve(batch.commands.len());
-        let mut commands = batch.commands.into_iter();
+        let mut commands = batch.commands.iter();
         // The plugins as watchers know them.
         let mut plugins = Arc::clone(&self.state.catalogue);
         // The number of calls left of a transaction that did not begin, and of one that did.
@@ -120,7 +120,7 @@ impl Machine {
                 } else {
                     calls_to_run -= 1;
                 }
-                let begins = transaction::calls(&command);
+                let begins = transaction::calls(command);
                 let following = commands.as_slice();
                 let outcome =
                     self.apply_command(&moment, command, following, &mut applied.events)?;
@@ -165,11 +165,11 @@ impl Machine {
     fn apply_command(
         &mut self,
         moment: &Moment<'_>,
-        command: Command,
+        command: &Command,
         following: &[Command],
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
-        if let Err(rejection) = self.check_declared(&command) {
+        if let Err(rejection) = self.check_declared(command) {
             return Ok(Err(rejection));
         }
         match command {
@@ -180,13 +180,13 @@ impl Machine {
                 arguments,
                 once,
             } => {
-                let (principal, claims) = policy::caller_of(&self.state.policy, &principal);
+                let (principal, claims) = policy::caller_of(&self.state.policy, principal);
                 let call = Call {
                     principal,
                     claims,
                     plugin: plugin.as_deref(),
-                    command: &command,
-                    arguments,
+                    command,
+                    arguments: arguments.into(),
                 };
                 self.call(moment, call, once.as_ref(), events)
             }
@@ -195,54 +195,52 @@ impl Machine {
                 calls,
                 seen,
             } => {
-                let seen: Vec<_> = seen.into_iter().map(|key| (0, key)).collect();
-                self.begin_transaction(moment, (&principal, calls, &seen), following, events)
+                let seen: Vec<_> = seen.iter().cloned().map(|key| (0, key)).collect();
+                self.begin_transaction(moment, (principal, *calls, &seen), following, events)
             }
             Command::TransactionOfDatabases {
                 principal,
                 calls,
                 seen,
-            } => self.begin_transaction(moment, (&principal, calls, &seen), following, events),
+            } => self.begin_transaction(moment, (principal, *calls, seen), following, events),
             Command::Wake => self.wake(moment, events),
-            Command::OpenSession { principal } => Ok(self.open_session(moment, &principal)),
+            Command::OpenSession { principal } => Ok(self.open_session(moment, principal)),
             Command::CloseSession { principal, session } => {
-                self.state.sessions.close(session, &principal);
+                self.state.sessions.close(*session, principal);
                 Ok(Ok(Reply::Ok))
             }
             Command::Bootstrap {
                 cluster,
                 engine,
                 limits,
-            } => self.bootstrap(moment, cluster, engine, limits),
-            Command::Engine { engine } => self.change_engine(moment, engine),
+            } => self.bootstrap(moment, cluster.clone(), engine.clone(), limits.clone()),
+            Command::Engine { engine } => self.change_engine(moment, engine.clone()),
             Command::Install {
                 principal,
                 component,
-            } => self.install_at_once(moment, principal, &component),
-            Command::Plugin { principal, change } => self.change_plugins(moment, principal, change),
+            } => self.install_at_once(moment, principal.clone(), component),
+            Command::Plugin { principal, change } => {
+                self.change_plugins(moment, principal.clone(), change.clone())
+            }
             Command::Migration { principal, change } => {
-                self.change_migration(moment, principal, change)
+                self.change_migration(moment, principal.clone(), change.clone())
             }
-            Command::Rows { principal, write } => self.write_rows(moment, &principal, &write),
-            Command::Zones { principal, data } => {
-                self.set_zones(moment, &data, principal.is_some())
-            }
+            Command::Rows { principal, write } => self.write_rows(moment, principal, write),
+            Command::Zones { principal, data } => self.set_zones(moment, data, principal.is_some()),
             Command::Work => self.work(moment),
             Command::Policy { principal, change } => {
-                Ok(self.change_policy(moment, &principal, change))
+                Ok(self.change_policy(moment, principal, change.clone()))
             }
             Command::Token { principal, change } => {
                 let version = self.cluster_version();
                 let (layers, policy) = (&mut self.state.layers, &self.state.policy);
-                tokens::change(layers, policy, version, moment, &principal, change)
+                tokens::change(layers, policy, version, moment, principal, change.clone())
             }
-            Command::Timers { principal, change } => {
-                self.change_timers(moment, &principal, &change)
-            }
-            Command::Outbox { change, .. } => self.change_outbox(moment, &change, events),
-            Command::Respond(delivery) => self.respond(moment, *delivery, events),
+            Command::Timers { principal, change } => self.change_timers(moment, principal, change),
+            Command::Outbox { change, .. } => self.change_outbox(moment, change, events),
+            Command::Respond(delivery) => self.respond(moment, (**delivery).clone(), events),
             Command::Dates { correction } => {
-                self.correct_dates(moment, correction)?;
+                self.correct_dates(moment, *correction)?;
                 Ok(Ok(Reply::Ok))
             }
         }

@@ -3,6 +3,7 @@
 //! `call` (deduplication) → `call_plugin` (arguments, access rules) → `run` → `run_guest`, and then `commit` in the file
 //! of that name. Timers and responses enter at `run`, and migrations at `run_guest`.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use hostd_protocol::{Access, Once, Outcome, Rejection, RejectionCode, Reply};
@@ -32,7 +33,7 @@ pub(super) struct Call<'a> {
     pub(super) claims: Option<&'a str>,
     pub(super) plugin: Option<&'a str>,
     pub(super) command: &'a str,
-    pub(super) arguments: Vec<ByteBuf>,
+    pub(super) arguments: Cow<'a, [ByteBuf]>,
 }
 
 /// Which code runs, and on what.
@@ -138,7 +139,7 @@ impl Machine {
         let principal = call.principal;
         let called = Called::Command {
             name: call.command.to_owned(),
-            arguments: call.arguments.clone(),
+            arguments: call.arguments.to_vec(),
         };
         let fuel_before = self.state.system.running.fuel;
         let outcome = self.call_plugin(moment, call, events)?;
@@ -170,7 +171,7 @@ impl Machine {
         if cluster_version >= VERSION_SCHEMA {
             let clock = (moment.now, self.schema_dates(moment));
             match target.typed_arguments(&call.arguments, clock, cluster_version) {
-                Ok(Some(encoded)) => call.arguments = encoded,
+                Ok(Some(encoded)) => call.arguments = encoded.into(),
                 Ok(None) => {}
                 Err(rejection) => return Ok(self.refuse_call(moment, &call, rejection)),
             }
@@ -231,7 +232,7 @@ impl Machine {
         installed: &Installed,
         access: Access,
         events: &mut Vec<Event>,
-        call: impl FnOnce(&mut Instance, Task) -> Finished,
+        call: impl FnOnce(&mut Instance, Box<Task>) -> Finished,
     ) -> Result<Outcome, Fault> {
         let code = Code {
             databases: Arc::clone(&installed.databases),
@@ -260,7 +261,7 @@ impl Machine {
         installed: &Installed,
         code: Code<'_>,
         access: Access,
-        call: impl FnOnce(&mut Instance, Task) -> Finished,
+        call: impl FnOnce(&mut Instance, Box<Task>) -> Finished,
     ) -> Result<Result<Ran, Rejection>, Fault> {
         let limits = &installed.limits;
         // The migration of a command's writes must not depend on earlier commands.
@@ -286,7 +287,7 @@ impl Machine {
             };
         let makes_calls = !code.migrating && !code.plugin.schema().calls.is_empty();
         let next_number = self.state.system.running.next_plugin;
-        let task = Task {
+        let task = Box::new(Task {
             databases: Selection::new(code.databases, origin.database, next_number),
             caller: code.plugin.caller(origin.principal),
             claims: code.plugin.claims(origin.claims),
@@ -308,7 +309,7 @@ impl Machine {
             },
             published: Published::default(),
             nesting: makes_calls.then(|| self.begin_nesting() as _),
-        };
+        });
         let mut finished = call(&mut instance, task);
         let callees = finished
             .nesting

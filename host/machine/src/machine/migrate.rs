@@ -247,7 +247,7 @@ impl Machine {
         installed: &Installed,
         moving: &Moving,
         access: Access,
-        call: impl FnOnce(&mut Instance, Task) -> Finished,
+        call: impl FnOnce(&mut Instance, Box<Task>) -> Finished,
     ) -> Result<Result<Ran, Rejection>, Fault> {
         let code = Code {
             databases: moving.row.databases(&installed.databases).into(),

@@ -62,7 +62,7 @@ pub enum Input<'a> {
     Entry(Entry),
     /// A batch that this node proposed, with the numbers of commands after which it wants a mid-batch snapshot, in
     /// rising order. The batch has the same effect as without them.
-    WithSnapshots(Batch, &'a [u32]),
+    WithSnapshots(&'a Batch, &'a [u32]),
     /// The cluster's members, opaque to the machine. They are part of the state, so that snapshots contain them.
     Membership(&'a [u8]),
     /// An empty entry: the first one of a new leader.

@@ -11,6 +11,7 @@ use super::errors::{out_of_fuel, out_of_memory, trapped};
 use super::output::{Level, Messages, Output};
 use super::random::Generator;
 use super::reply::ReplyBudget;
+use super::shared_buffer::SharedBuffer;
 use super::target::Named;
 use crate::cluster_version::VERSION_FREE_TOMBSTONES;
 use crate::databases::Selection;
@@ -38,6 +39,13 @@ pub(super) struct HostState {
     pub(super) is_typed: bool,
     pub(super) layouts: Arc<Layouts>,
     pub(super) scratch: Scratch,
+    pub(super) shared: SharedBuffer,
+}
+
+impl AsMut<SharedBuffer> for HostState {
+    fn as_mut(&mut self) -> &mut SharedBuffer {
+        &mut self.shared
+    }
 }
 
 /// An event that a plugin has published.
@@ -54,7 +62,7 @@ pub struct Event {
 /// What one command works on, and what it has done so far.
 pub(crate) struct Scope {
     /// `None` between commands.
-    pub(super) task: Option<Task>,
+    pub(super) task: Option<Box<Task>>,
     pub(super) writes: Writes,
     pub(super) events: Vec<Event>,
     /// The fuel that the plugins that it called have used.
@@ -70,7 +78,7 @@ pub(crate) struct Scope {
     beginning: Generator,
 }
 
-/// What a command needs to run.
+/// What a command needs to run. It is large and passes through many hands, so it travels in a box.
 pub(crate) struct Task {
     /// Where it has its keys and timers.
     pub(crate) databases: Selection,
@@ -86,7 +94,7 @@ pub(crate) struct Task {
     pub(crate) revision: Revision,
     pub(crate) time: CommandTime,
     pub(crate) generator: Generator,
-    pub(crate) layers: Layers,
+    pub(crate) layers: Box<Layers>,
     pub(crate) limits: Arc<Limits>,
     pub(crate) fuel_max: u64,
     /// The cluster version, which decides how fuel is counted.
@@ -231,7 +239,7 @@ impl Scope {
     }
 
     pub(super) fn task(&mut self) -> Result<&mut Task, Rejection> {
-        self.task.as_mut().ok_or_else(outside)
+        self.task.as_deref_mut().ok_or_else(outside)
     }
 
     /// Notes that the command has used a row, if its keys are asked for.
@@ -256,7 +264,7 @@ impl Scope {
 
     /// The task and the writes of a command that may write.
     pub(super) fn writable(&mut self) -> Result<(&mut Task, &mut Writes), Rejection> {
-        let task = self.task.as_mut().ok_or_else(outside)?;
+        let task = self.task.as_deref_mut().ok_or_else(outside)?;
         match task.access {
             Access::Write => Ok((task, &mut self.writes)),
             Access::Read => Err(Rejection::new(
@@ -268,7 +276,7 @@ impl Scope {
 
     /// The task and the writes of a command that only reads here.
     pub(super) fn readable(&self) -> Result<(&Task, &Writes), Rejection> {
-        let task = self.task.as_ref().ok_or_else(outside)?;
+        let task = self.task.as_deref().ok_or_else(outside)?;
         Ok((task, &self.writes))
     }
 

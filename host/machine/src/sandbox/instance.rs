@@ -6,7 +6,9 @@ use hostd_protocol::outbox::{self, HttpResponse};
 use hostd_protocol::{Access, Outcome, PluginDescription, Rejection, RejectionCode, Reply};
 use serde_bytes::ByteBuf;
 use wasmtime::Store;
-use wasmtime::component::{self, ComponentNamedList, InstancePre, Lift, Lower, TypedFunc};
+use wasmtime::component::{
+    self, ComponentNamedList, InstancePre, Lift, Lower, TypedFunc, WasmList,
+};
 
 use super::errors::{is_recoverable, loses_fuel, sort, sorted};
 use super::host::{
@@ -16,11 +18,12 @@ use super::host::{
 use super::imports::outbox::{Response, Undelivered};
 use super::imports::typed;
 use super::output::Message;
+use super::shared_buffer::{ABSENT, PACKED_BYTES_MAX, SharedBuffer};
 use super::slots::{Purpose, Slot};
 use super::types::{Description, Refused, Token, pack};
 use super::{Engine, Plugin, reply};
 use crate::Fault;
-use crate::cluster_version::{VERSION_PACKED_CALLS, VERSION_TRAP_FUEL};
+use crate::cluster_version::{VERSION_PACKED_CALLS, VERSION_SHARED_BUFFER, VERSION_TRAP_FUEL};
 use crate::databases::Selection;
 use crate::prefetch::KeyPatterns;
 use crate::store::{Layers, Writes};
@@ -30,10 +33,6 @@ use crate::tables::Scratch;
 /// the same memory cannot become gigabytes here. Fixed by the cluster version.
 const LIFTED_BYTES_MAX: usize = 64 << 20;
 
-/// Size up to which a call is packed. A plugin copies packed arguments once more, which costs larger ones more than
-/// it saves. Fixed by the cluster version.
-const PACKED_BYTES_MAX: usize = 4 << 10;
-
 /// One of so many calls shows which keys its command uses. A prime, so that each command of a repeated sequence has
 /// its turn.
 const SAMPLED_EVERY: u32 = 127;
@@ -42,7 +41,7 @@ const SAMPLED_EVERY: u32 = 127;
 pub(crate) struct Finished {
     pub(crate) outcome: Result<Outcome, Fault>,
     /// The state that the task had, unchanged.
-    pub(crate) layers: Layers,
+    pub(crate) layers: Box<Layers>,
     /// The task's databases, as the command has left them.
     pub(crate) databases: Selection,
     /// Empty unless the outcome is ok.
@@ -85,6 +84,10 @@ pub(crate) struct Instance {
     apply: TypedFunc<CallParameters<'static>, CallResults>,
     query: TypedFunc<CallParameters<'static>, CallResults>,
     call_packed: Option<TypedFunc<PackedParameters<'static>, CallResults>>,
+    /// `None` once it was called.
+    shared_buffer: Option<TypedFunc<(), (WasmList<u8>,)>>,
+    call_in_buffer: Option<TypedFunc<(bool, u32), (u32,)>>,
+    take_result: Option<TypedFunc<(), CallResults>>,
     wake: TypedFunc<(Vec<u8>,), (Result<(), Refused>,)>,
     respond: Option<TypedFunc<RespondParameters, (Result<(), Refused>,)>>,
     migrate: TypedFunc<(u32, Vec<u8>), StepResults>,
@@ -118,6 +121,9 @@ impl Instance {
                 apply: instance.get_typed_func(&mut store, "apply")?,
                 query: instance.get_typed_func(&mut store, "query")?,
                 call_packed: instance.get_typed_func(&mut store, "call-packed").ok(),
+                shared_buffer: instance.get_typed_func(&mut store, "shared-buffer").ok(),
+                call_in_buffer: instance.get_typed_func(&mut store, "call-in-buffer").ok(),
+                take_result: instance.get_typed_func(&mut store, "take-result").ok(),
                 wake: instance.get_typed_func(&mut store, "wake")?,
                 respond: instance.get_typed_func(&mut store, "respond").ok(),
                 migrate: instance.get_typed_func(&mut store, "migrate")?,
@@ -142,7 +148,7 @@ impl Instance {
     /// Runs a command. Now and then, `patterns` learns which keys it uses.
     pub(crate) fn call(
         &mut self,
-        task: Task,
+        task: Box<Task>,
         command: &str,
         arguments: &[ByteBuf],
         patterns: &KeyPatterns,
@@ -156,17 +162,28 @@ impl Instance {
         let packed_bytes = 4 * (1 + arguments.len()) + command.len() + handed;
         let packs =
             task.cluster_version >= VERSION_PACKED_CALLS && packed_bytes <= PACKED_BYTES_MAX;
-        let call_packed = self.call_packed.filter(|_| packs);
-        let function = if writes { self.apply } else { self.query };
-        let mut packed = std::mem::take(&mut self.packed);
-        let finished = self.run(task, handed, |store| {
+        let finished = self.run(task, handed, |this| {
+            let (store, packed) = (&mut this.store, &mut this.packed);
             let arguments = arguments.iter().map(|argument| &argument[..]);
-            let (result,) = if let Some(function) = call_packed {
+            let (result,) = if packs && let Some(call_packed) = &this.call_packed {
                 packed.clear();
-                pack(&mut packed, command.as_bytes());
-                arguments.for_each(|argument| pack(&mut packed, argument));
-                function.call(store, (writes, &packed))?
+                pack(packed, command.as_bytes());
+                arguments.for_each(|argument| pack(packed, argument));
+                if let (Some(call), Some(take_result)) = (&this.call_in_buffer, &this.take_result)
+                    && store.data().shared.is_attached()
+                {
+                    let bytes = store.data_mut().shared.put_call(packed)?;
+                    let (bytes,) = call.call(&mut *store, (writes, bytes))?;
+                    if bytes != ABSENT {
+                        let [tokens] = store.data_mut().shared.read([bytes])?;
+                        return Ok(reply::decode(tokens, reply_budget));
+                    }
+                    take_result.call(store, ())?
+                } else {
+                    call_packed.call(store, (writes, packed))?
+                }
             } else {
+                let function = if writes { this.apply } else { this.query };
                 function.call(store, (command, &arguments.collect::<Vec<_>>()))?
             };
             Ok(match result {
@@ -174,7 +191,6 @@ impl Instance {
                 Err(refused) => Err(refused.into()),
             })
         });
-        self.packed = packed;
         if let Some(keys) = self.store.data_mut().scope.used_keys.take() {
             patterns.learn(arguments, &keys);
         }
@@ -182,9 +198,9 @@ impl Instance {
     }
 
     /// Runs the timer handler.
-    pub(crate) fn wake(&mut self, task: Task, id: Vec<u8>) -> Finished {
+    pub(crate) fn wake(&mut self, task: Box<Task>, id: Vec<u8>) -> Finished {
         let function = self.wake;
-        self.run(task, id.len(), |store| {
+        self.run(task, id.len(), |Self { store, .. }| {
             match function.call(store, (id,))? {
                 (Ok(()),) => Ok(Ok(Reply::Ok)),
                 (Err(refused),) => Ok(Err(refused.into())),
@@ -195,14 +211,14 @@ impl Instance {
     /// Runs the handler of a response.
     pub(crate) fn respond(
         &mut self,
-        task: Task,
+        task: Box<Task>,
         (handler, context): (String, Vec<u8>),
         outcome: Result<HttpResponse, outbox::Undelivered>,
     ) -> Finished {
         let function = self.respond;
         let outcome = outcome.map(Response::from).map_err(Undelivered::from);
         let handed = handler.len() + context.len() + outcome.as_ref().map_or(0, Response::bytes);
-        self.run(task, handed, |store| {
+        self.run(task, handed, |Self { store, .. }| {
             let Some(function) = function else {
                 let message = "this version of the plugin has no handlers for responses";
                 return Ok(Err(Rejection::new(RejectionCode::NotFound, message)));
@@ -216,13 +232,13 @@ impl Instance {
     /// nothing is left.
     pub(crate) fn migrate(
         &mut self,
-        task: Task,
+        task: Box<Task>,
         from: u32,
         cursor: Vec<u8>,
         next: &mut Option<Vec<u8>>,
     ) -> Finished {
         let function = self.migrate;
-        self.run(task, cursor.len(), |store| {
+        self.run(task, cursor.len(), |Self { store, .. }| {
             match function.call(store, (from, cursor))? {
                 (Ok(cursor),) => {
                     *next = cursor;
@@ -236,40 +252,58 @@ impl Instance {
     /// Translates a pair of an older schema version; the pairs that it becomes are added to `pairs`.
     pub(crate) fn migrate_key(
         &mut self,
-        task: Task,
+        task: Box<Task>,
         from: u32,
         (key, value): (Arc<[u8]>, Arc<[u8]>),
         pairs: &mut Vec<GuestPair>,
     ) -> Finished {
         let function = self.migrate_key;
-        self.run(task, key.len() + value.len(), |store| {
-            match function.call(store, (from, key, value))? {
+        self.run(
+            task,
+            key.len() + value.len(),
+            |Self { store, .. }| match function.call(store, (from, key, value))? {
                 (Ok(mut new),) => {
                     pairs.append(&mut new);
                     Ok(Ok(Reply::Ok))
                 }
                 (Err(refused),) => Ok(Err(refused.into())),
-            }
-        })
+            },
+        )
+    }
+
+    /// Asks for the shared buffer, with the fuel of the first call that can use it.
+    #[inline]
+    fn attach_buffer(&mut self, cluster_version: u32) -> wasmtime::Result<()> {
+        if let Some(function) = self
+            .shared_buffer
+            .take_if(|_| cluster_version >= VERSION_SHARED_BUFFER)
+        {
+            let (list,) = function.call(&mut self.store, ())?;
+            SharedBuffer::attach(&mut self.store, &list);
+        }
+        Ok(())
     }
 
     /// Makes a call. `handed` is the size of what the plugin is given.
     #[hostd_planted::site("keep-trapped-writes", "keep-rejected-call")]
     fn run(
         &mut self,
-        mut task: Task,
+        mut task: Box<Task>,
         handed: usize,
-        call: impl FnOnce(&mut Store<HostState>) -> wasmtime::Result<Outcome>,
+        call: impl FnOnce(&mut Self) -> wasmtime::Result<Outcome>,
     ) -> Finished {
         let (fuel_max, cluster_version) = (task.fuel_max, task.cluster_version);
         let scope = &mut self.store.data_mut().scope;
         scope.output.begin(std::mem::take(&mut task.messages));
+        scope.writes = task.layers.empty_writes();
         scope.task = Some(task);
         // Copying costs time, whether or not the plugin reads what it is given.
         self.store
             .set_fuel(fuel_max.saturating_sub(handed as u64))
             .expect("the engine consumes fuel");
-        let result = call(&mut self.store);
+        let result = self
+            .attach_buffer(cluster_version)
+            .and_then(|()| call(self));
         let left = match &result {
             Err(error) if cluster_version >= VERSION_TRAP_FUEL && loses_fuel(error) => 0,
             _ => self.store.get_fuel().expect("the engine consumes fuel"),
@@ -442,6 +476,7 @@ fn new_store(
             is_typed,
             layouts: Arc::default(),
             scratch: Scratch::default(),
+            shared: SharedBuffer::default(),
         },
     );
     store.limiter(|state| &mut state.memory);

@@ -8,7 +8,7 @@
 //! | `compile`, `compile_cost`, `inspect` | make a [`Plugin`] of a component, or say what is wrong with it |
 //! | `parts`, `shapes` | what follows from its declarations: what watchers see, and how it stores rows |
 //! | `engine`, `instruction_costs`, `compiled`, `code_cache` | wasmtime with the settings that all nodes share, and compiled code |
-//! | `instance` | calls a plugin |
+//! | `instance`, `shared_buffer` | call a plugin, and pass small data through its memory |
 //! | `nested`, `target` | runs a command of another plugin inside the running one |
 //! | `instances`, `instance_pool` | where commands and queries get instances; idle ones for the next query |
 //! | `slots`, `address_space` | how many instances there can be, and which of them get a slot first |
@@ -39,6 +39,7 @@ mod plugin;
 mod random;
 mod reply;
 mod shapes;
+mod shared_buffer;
 mod slots;
 mod target;
 mod types;
@@ -66,3 +67,4 @@ pub(crate) use shapes::Shape;
 pub(crate) use slots::Purpose;
 pub(crate) use target::Named;
 pub use usage_metrics::UsageMetrics;
+pub(crate) use usage_metrics::{CommandUsage, Counters};

@@ -185,7 +185,7 @@ fn run(
     callee: Callee<'_>,
     traced: usize,
 ) -> wasmtime::Result<Outcome> {
-    let caller = scope.task.as_mut().expect("a command runs");
+    let caller = scope.task.as_deref_mut().expect("a command runs");
     let nesting = nesting_of(caller);
     let fuel_max = callee
         .limits
@@ -203,7 +203,7 @@ fn run(
     let ran = stacker::maybe_grow(STACK_BYTES_MIN, CALL_DEPTH_MAX * STACK_BYTES_MIN, || {
         let instances = &mut nesting_of(caller).instances;
         let mut instance = instances.take(callee.blueprint, depth)??;
-        let mut task = task_for(caller, &callee, fuel_max);
+        let mut task = Box::new(task_for(caller, &callee, fuel_max));
         task.messages = scope.output.for_callee();
         task.layers.callers.push(std::mem::take(&mut scope.writes));
         let finished = instance.call(task, command, arguments, callee.key_patterns);
@@ -288,7 +288,7 @@ fn task_for(caller: &mut Task, callee: &Callee<'_>, fuel_max: u64) -> Task {
         revision: caller.revision,
         time: caller.time.clone(),
         generator: caller.generator.for_call(nesting.calls),
-        layers: caller.layers.take(),
+        layers: Box::new(caller.layers.take()),
         limits: Arc::clone(callee.limits),
         fuel_max,
         cluster_version: caller.cluster_version,

@@ -26,7 +26,39 @@ pub(crate) fn busy() -> Rejection {
 /// A list that is not exactly one value, too deep or too large is the plugin's fault and rejected, identically on
 /// every replica.
 pub(super) fn assemble(tokens: Vec<Token>, budget: ReplyBudget) -> Outcome {
-    let reply = tree(tokens)?;
+    within(tree(tokens)?, budget)
+}
+
+/// As [`assemble`], for tokens as `call-in-buffer` writes them.
+pub(super) fn decode(mut bytes: &[u8], budget: ReplyBudget) -> Outcome {
+    let reply = value(&mut std::iter::from_fn(|| take_token(&mut bytes)), 0)?;
+    if !bytes.is_empty() {
+        return Err(malformed());
+    }
+    within(reply, budget)
+}
+
+#[inline]
+fn take_token(bytes: &mut &[u8]) -> Option<Token> {
+    let (&[case, ref number @ ..], rest) = bytes.split_first_chunk::<9>()?;
+    *bytes = rest;
+    let number = u64::from_le_bytes(*number);
+    let mut content = || bytes.split_off(..usize::try_from(number).ok()?);
+    Some(match case {
+        0 => Token::Nil,
+        1 => Token::Ok,
+        2 => Token::Integer(number as i64),
+        3 => Token::Double(f64::from_bits(number)),
+        4 => Token::Text(str::from_utf8(content()?).ok()?.into()),
+        5 => Token::Bytes(content()?.into()),
+        6 => Token::Array(number.try_into().ok()?),
+        7 => Token::Map(number.try_into().ok()?),
+        _ => return None,
+    })
+}
+
+#[inline]
+fn within(reply: Reply, budget: ReplyBudget) -> Outcome {
     let ReplyBudget { bytes_max, grows } = budget;
     if reply.size_bytes() > bytes_max {
         if grows {
@@ -81,7 +113,7 @@ fn flatten(reply: Reply, tokens: &mut Vec<Token>) {
     }
 }
 
-fn value(tokens: &mut std::vec::IntoIter<Token>, depth: usize) -> Outcome {
+fn value(tokens: &mut impl Iterator<Item = Token>, depth: usize) -> Outcome {
     if depth > REPLY_DEPTH_MAX {
         return Err(malformed());
     }
@@ -136,6 +168,31 @@ mod tests {
             Reply::Nil,
         ]);
         assert_eq!(assemble(tokens, budget(1000)), Ok(expected));
+    }
+
+    #[test]
+    fn tokens_in_the_shared_buffer_are_exactly_one_value() {
+        let token = |case: u8, number: u64, content: &[u8]| {
+            [&[case][..], &number.to_le_bytes(), content].concat()
+        };
+        let whole = [token(7, 1, b""), token(4, 1, b"a"), token(2, u64::MAX, b"")].concat();
+        let expected = Reply::Map(vec![(Reply::Text("a".into()), Reply::Integer(-1))]);
+        assert_eq!(decode(&whole, budget(1000)), Ok(expected));
+        assert_eq!(
+            decode(&whole, budget(1)).unwrap_err().code,
+            RejectionCode::TooLarge
+        );
+        let cut = (0..whole.len()).map(|bytes| whole[..bytes].to_vec());
+        let wrong = [
+            token(0, 0, b"x"),
+            token(4, 1, b"\xff"),
+            token(5, u64::MAX, b""),
+            token(6, 1 << 32, b""),
+            token(8, 0, b""),
+        ];
+        for bytes in cut.chain(wrong) {
+            assert_eq!(decode(&bytes, budget(1000)), Err(malformed()), "{bytes:?}");
+        }
     }
 
     #[test]

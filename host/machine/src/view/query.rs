@@ -13,7 +13,7 @@ use crate::catalogue::{QUERY_FUEL_TIMES, Target};
 use crate::databases::Selection;
 use crate::policy::{self, Action};
 use crate::sandbox::{
-    CommandTime, Generator, Instances, Message, Messages, Nesting, Published, QueryInstances,
+    CommandTime, Counters, Generator, Instances, Message, Messages, Nesting, Published, QueryInstances,
     ReplyBudget, Task, TimeUse, end_run, is_failure,
 };
 use crate::store::ReadSet;
@@ -86,7 +86,9 @@ struct Run {
 }
 
 /// The result of one run of a query.
-struct Ran {
+struct Ran<'a> {
+    /// `None` if the plugin has not run.
+    counters: Option<&'a Counters>,
     outcome: Outcome,
     fuel: u64,
     time_use: TimeUse,
@@ -99,10 +101,11 @@ struct Ran {
     slots_needed: Option<usize>,
 }
 
-impl Ran {
+impl Ran<'_> {
     /// A query that was refused before its plugin ran.
     fn refused(rejection: Rejection) -> Self {
         Self {
+            counters: None,
             outcome: Err(rejection),
             fuel: 0,
             time_use: TimeUse::default(),
@@ -113,11 +116,15 @@ impl Ran {
         }
     }
 
-    /// The outcome and the fuel of the run that gives the answer. Logs its messages, unless the query runs again because this
-    /// budget was too short.
+    /// The outcome and the fuel of the run that gives the answer. Counts the call and logs its messages, unless the query
+    /// runs again because this budget was too short.
     fn ended(self, view: &View, budget: Budget) -> (Outcome, u64) {
         let is_exhausted = matches!(&self.outcome, Err(rejection) if rejection.code == RejectionCode::FuelExhausted);
-        if !self.messages.is_empty() && (budget == Budget::Full || !is_exhausted) {
+        let is_last = budget == Budget::Full || !is_exhausted;
+        if is_last && let Some(counters) = self.counters {
+            counters.end_call(self.outcome.is_err());
+        }
+        if is_last && !self.messages.is_empty() {
             self.messages.iter().for_each(Message::log);
             if let Some(logs) = &view.logs {
                 logs.add(
@@ -271,12 +278,12 @@ impl View {
         Ok((target, database))
     }
 
-    fn run_query(
+    fn run_query<'a>(
         &self,
-        (target, database): (&Target, u32),
+        (target, database): (&'a Target, u32),
         query: Query<'_>,
         run: &Run,
-    ) -> Result<Ran, Fault> {
+    ) -> Result<Ran<'a>, Fault> {
         let refused = |rejection| Ok(Ran::refused(rejection));
         if let Err(rejection) = target.check_arguments(query.arguments, self.cluster_version()) {
             return refused(rejection);
@@ -307,13 +314,13 @@ impl View {
     }
 
     /// Runs the plugin once. With `reserved`, it first waits until it has so many slots for itself and its callees.
-    fn run_plugin(
+    fn run_plugin<'a>(
         &self,
-        (target, database): (&Target, u32),
+        (target, database): (&'a Target, u32),
         query: Query<'_>,
         run: Run,
         reserved: Option<usize>,
-    ) -> Result<Ran, Fault> {
+    ) -> Result<Ran<'a>, Fault> {
         let Run {
             budget,
             time,
@@ -335,7 +342,7 @@ impl View {
         let mut seed = [0; 16];
         seed[..8].copy_from_slice(&self.time.to_le_bytes());
         seed[8..].copy_from_slice(&number.to_le_bytes());
-        let mut layers = self.layers.snapshot();
+        let mut layers = Box::new(self.layers.snapshot());
         layers.reads = is_tracked.then(Box::default);
         let task = Task {
             databases: Selection::new(Arc::clone(&target.installed.databases), database, 0),
@@ -364,8 +371,15 @@ impl View {
             nesting: instances.map(|instances| self.nesting(instances) as _),
         };
         let command = &target.description().name;
-        let mut finished = instance.call(task, command, query.arguments, &target.key_patterns);
-        target.installed.usage_metrics.add(&finished);
+        let counters = &target.usage.queried;
+        let sample = counters.begin_run(self.engine.stopwatch);
+        let mut finished = instance.call(
+            Box::new(task),
+            command,
+            query.arguments,
+            &target.key_patterns,
+        );
+        counters.end_run(sample, &finished);
         if !instance.poisoned && !self.recycle {
             blueprint.pool.put(instance, self.checkpoint);
         }
@@ -386,6 +400,7 @@ impl View {
             end_run(&mut finished.messages, whose, failure);
         }
         Ok(Ran {
+            counters: Some(counters),
             outcome,
             fuel: finished.fuel,
             time_use: finished.time_use,

@@ -119,6 +119,8 @@ fn module(data: &[u8], describe: u32, apply: u32) -> Vec<u8> {
             body.instruction(&Instruction::I32Const(describe as i32));
         } else if matches!(*name, "watched" | "waiting-commands" | "schema")
             && describe == DESCRIPTION
+            // Without a shared buffer, calls reach `call-packed`.
+            || *name == "shared-buffer" && !data.len().is_multiple_of(3)
         {
             body.instruction(&Instruction::I32Const(NOTHING as i32));
         } else if !results.is_empty() {

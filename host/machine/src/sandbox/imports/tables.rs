@@ -6,11 +6,12 @@ use hostd_protocol::Access::{self, Read, Write};
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::Layout;
 use wasmtime::StoreContextMut;
-use wasmtime::component::{Linker, LinkerInstance, WasmList};
+use wasmtime::component::{ComponentType, Lift, Linker, LinkerInstance, WasmList};
 
 use crate::sandbox::errors::{out_of_fuel, trapped};
 use crate::sandbox::host::{HostState, charge, outside};
-use crate::store::{Key, space_prefix};
+use crate::sandbox::shared_buffer::SharedBuffer;
+use crate::store::{Value, space_prefix};
 use crate::tables::{Mode, Stop, Tables};
 
 pub(in crate::sandbox) const INTERFACE: &str = "hostd:plugin/tables@0.1.0";
@@ -23,6 +24,18 @@ type Bytes = WasmList<u8>;
 /// Table, index, conditions, fields, position or cursor, and limit.
 type Query = (u32, u32, Bytes, Bytes, Bytes, u32);
 
+#[derive(Clone, Copy, ComponentType, Lift)]
+#[component(enum)]
+#[repr(u8)]
+enum WriteMode {
+    #[component(name = "insert")]
+    Insert,
+    #[component(name = "put")]
+    Put,
+    #[component(name = "replace")]
+    Replace,
+}
+
 pub(super) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
     let mut interface = linker.instance(INTERFACE)?;
     add_reads(&mut interface)?;
@@ -34,28 +47,21 @@ fn add_reads(interface: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<
     interface.func_wrap(
         "get",
         |mut store: Store<'_>, (table, key, fields): (u32, Bytes, Bytes)| {
-            let ((key, row),) = run(
-                &mut store,
-                Read,
-                table,
-                [key, fields],
-                |tables, table, [key, fields]| {
-                    let key = tables.key(table, key)?;
-                    let row: Option<Arc<[u8]>> = match tables.get(&key)? {
-                        Some(row) if !fields.is_empty() => {
-                            let mut packer = tables.packer(table, fields)?;
-                            packer.push(Some(&row), &mut tables.fuel)?;
-                            Some(packer.bytes[4..].into())
-                        }
-                        whole => whole.map(Arc::from),
-                    };
-                    Ok((key, row))
-                },
-            )?;
-            store.data_mut().scope.note_used(&key);
-            Ok((row,))
+            let row = get(&mut store, table, [key, fields])?;
+            Ok((row.map(Arc::<[u8]>::from),))
         },
     )?;
+    interface.func_wrap(
+        "get-in-buffer",
+        |mut store: Store<'_>, (table, key, fields): (u32, u32, u32)| {
+            let row = get(&mut store, table, [key, fields])?;
+            Ok((store.data_mut().shared.put_result(row.as_deref())?,))
+        },
+    )?;
+    interface.func_wrap("take-overflow", |mut store: Store<'_>, (): ()| {
+        charge(&mut store, 0)?;
+        Ok((std::mem::take(&mut store.data_mut().shared.overflow),))
+    })?;
     interface.func_wrap(
         "get-many",
         |mut store: Store<'_>, (table, keys, fields): (u32, Bytes, Bytes)| {
@@ -66,6 +72,8 @@ fn add_reads(interface: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<
                 [keys, fields],
                 |tables, table, [mut keys, fields]| {
                     let mut rows = tables.packer(table, fields)?;
+                    let mut ahead = keys;
+                    tables.prefetch(table, std::iter::from_fn(|| unpack(&mut ahead)));
                     while !keys.is_empty() {
                         let key = unpack(&mut keys)
                             .ok_or_else(|| trapped("the plugin's keys are not packed"))?;
@@ -144,32 +152,26 @@ fn add_queries(interface: &mut LinkerInstance<'_, HostState>) -> wasmtime::Resul
 }
 
 fn add_writes(interface: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<()> {
-    for (name, mode) in [("insert", Mode::Insert), ("put", Mode::Put)] {
+    for (name, mode) in [("insert", WriteMode::Insert), ("put", WriteMode::Put)] {
         interface.func_wrap(
             name,
             move |mut store: Store<'_>, (table, row): (u32, Bytes)| {
-                let (written,) = run(&mut store, Write, table, [row], |tables, table, [row]| {
-                    or_duplicate(tables.write(table, row, mode))
-                })?;
-                Ok((written
-                    .map(|key| store.data_mut().scope.note_used(&key))
-                    .err(),))
+                Ok((write(&mut store, table, mode, [row])?,))
             },
         )?;
     }
     interface.func_wrap(
         "replace",
         |mut store: Store<'_>, (table, key, row): (u32, Bytes, Bytes)| {
-            run(
-                &mut store,
-                Write,
-                table,
-                [key, row],
-                |tables, table, [key, row]| {
-                    let key = tables.key(table, key)?;
-                    Ok(or_duplicate(tables.write(table, row, Mode::Replace(&key)))?.err())
-                },
-            )
+            Ok((write(&mut store, table, WriteMode::Replace, [key, row])?,))
+        },
+    )?;
+    interface.func_wrap(
+        "write-in-buffer",
+        |mut store: Store<'_>, (table, mode, key, row): (u32, WriteMode, u32, u32)| {
+            let duplicate = write(&mut store, table, mode, [key, row])?;
+            let message = duplicate.as_ref().map(String::as_bytes);
+            Ok((store.data_mut().shared.put_result(message)?,))
         },
     )?;
     interface.func_wrap(
@@ -182,18 +184,58 @@ fn add_writes(interface: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result
         },
     )?;
     interface.func_wrap("next-id", |mut store: Store<'_>, (table,): (u32,)| {
-        run(&mut store, Write, table, [], |tables, table, []| {
+        run::<_, Bytes, 0>(&mut store, Write, table, [], |tables, table, []| {
             Ok(tables.advance_sequence(table, |last| last.checked_add(1))? as u64)
         })
     })
 }
 
-/// A duplicate is the one failure after which the plugin goes on.
-fn or_duplicate(written: Result<Key, Stop>) -> Result<Result<Key, String>, Stop> {
-    match written {
-        Err(Stop::Duplicate(message)) => Ok(Err(message)),
-        other => other.map(Ok),
-    }
+/// Reads a row. The lists are its key and the wanted fields.
+#[inline]
+fn get(
+    store: &mut Store<'_>,
+    table: u32,
+    lists: [impl List; 2],
+) -> wasmtime::Result<Option<Value>> {
+    let ((key, row),) = run(store, Read, table, lists, |tables, table, [key, fields]| {
+        let key = tables.key(table, key)?;
+        let row = match tables.get(&key)? {
+            Some(row) if !fields.is_empty() => {
+                let mut packer = tables.packer(table, fields)?;
+                packer.push(Some(&row), &mut tables.fuel)?;
+                Some(packer.bytes[4..].into())
+            }
+            whole => whole,
+        };
+        Ok((key, row))
+    })?;
+    store.data_mut().scope.note_used(&key);
+    Ok(row)
+}
+
+/// Writes the row in the last list. To replace one, the first list has its key. Returns the message for a duplicate, the one
+/// failure after which the plugin goes on.
+#[inline]
+fn write<const N: usize>(
+    store: &mut Store<'_>,
+    table: u32,
+    mode: WriteMode,
+    lists: [impl List; N],
+) -> wasmtime::Result<Option<String>> {
+    let (written,) = run(store, Write, table, lists, |tables, table, lists| {
+        let mode = match mode {
+            WriteMode::Insert => Mode::Insert,
+            WriteMode::Put => Mode::Put,
+            WriteMode::Replace => Mode::Replace(&tables.key(table, lists[0])?),
+        };
+        match tables.write(table, lists[N - 1], mode) {
+            Err(Stop::Duplicate(message)) => Ok(Err(message)),
+            other => other.map(Ok),
+        }
+    })?;
+    Ok(written
+        .map(|key| store.data_mut().scope.note_used(&key))
+        .err())
 }
 
 fn unpack<'a>(packed: &mut &'a [u8]) -> Option<&'a [u8]> {
@@ -202,54 +244,100 @@ fn unpack<'a>(packed: &mut &'a [u8]) -> Option<&'a [u8]> {
     packed.split_off(..u32::from_le_bytes(*length) as usize)
 }
 
-/// Does the work of a call with the command's fuel. The guest's lists are copied, because its memory cannot be borrowed
-/// together with the command's data.
-fn run<T, const N: usize>(
+/// Bytes that a plugin hands over: a list in its memory, or the size of the next part of its shared buffer.
+trait List: Sized {
+    fn size(&self) -> usize;
+
+    /// Makes the bytes readable together with the command's data.
+    fn fetch<const N: usize>(lists: &[Self; N], store: &mut Store<'_>);
+
+    fn read<'a, const N: usize>(
+        lists: [Self; N],
+        copy: &'a [u8],
+        shared: &'a mut SharedBuffer,
+    ) -> Result<[&'a [u8]; N], Rejection>;
+}
+
+impl List for Bytes {
+    fn size(&self) -> usize {
+        self.len()
+    }
+
+    fn fetch<const N: usize>(lists: &[Self; N], store: &mut Store<'_>) {
+        let mut copy = std::mem::take(&mut store.data_mut().scope.buffer);
+        copy.clear();
+        // Finding the memory costs as much as copying a row.
+        for list in lists.iter().filter(|list| list.len() > 0) {
+            copy.extend_from_slice(list.as_le_slice(&*store));
+        }
+        store.data_mut().scope.buffer = copy;
+    }
+
+    fn read<'a, const N: usize>(
+        lists: [Self; N],
+        mut copy: &'a [u8],
+        _: &'a mut SharedBuffer,
+    ) -> Result<[&'a [u8]; N], Rejection> {
+        Ok(lists.map(|list| copy.split_off(..list.len()).expect("it was fetched")))
+    }
+}
+
+impl List for u32 {
+    fn size(&self) -> usize {
+        *self as usize
+    }
+
+    fn fetch<const N: usize>(_: &[Self; N], _: &mut Store<'_>) {}
+
+    fn read<'a, const N: usize>(
+        sizes: [Self; N],
+        _: &'a [u8],
+        shared: &'a mut SharedBuffer,
+    ) -> Result<[&'a [u8]; N], Rejection> {
+        shared.read(sizes)
+    }
+}
+
+/// Does the work of a call with the command's fuel.
+#[inline]
+fn run<T, L: List, const N: usize>(
     store: &mut Store<'_>,
     access: Access,
     table: u32,
-    lists: [Bytes; N],
+    lists: [L; N],
     work: impl FnOnce(&mut Tables<'_>, &Layout, [&[u8]; N]) -> Result<T, Stop>,
 ) -> wasmtime::Result<(T,)> {
-    let price = CALL_FUEL + lists.iter().map(WasmList::len).sum::<usize>();
+    let price = CALL_FUEL + lists.iter().map(L::size).sum::<usize>();
     let Some(fuel) = store.get_fuel()?.checked_sub(price as u64) else {
         store.set_fuel(0)?;
         return Err(out_of_fuel().into());
     };
-    let mut buffer = std::mem::take(&mut store.data_mut().scope.buffer);
-    buffer.clear();
-    let ranges = lists.map(|list| {
-        let start = buffer.len();
-        // Finding the memory costs as much as copying a row.
-        if list.len() > 0 {
-            buffer.extend_from_slice(list.as_le_slice(&*store));
-        }
-        start..buffer.len()
-    });
+    L::fetch(&lists, store);
     let HostState {
         scope,
         layouts,
         scratch,
+        shared,
         ..
     } = store.data_mut();
-    let (task, writes) = match access {
-        Write => scope.writable()?,
-        Read => (scope.task.as_mut().ok_or_else(outside)?, &mut scope.writes),
-    };
+    if access == Write {
+        scope.writable()?;
+    }
+    let lists = L::read(lists, &scope.buffer, shared)?;
+    let task = scope.task.as_deref_mut().ok_or_else(outside)?;
     let table = layouts
         .by_id(table)
         .ok_or_else(|| trapped("the plugin used a table that its schema does not list"))?;
     let mut tables = Tables {
         space: space_prefix(task.databases.get().space),
         layers: &mut task.layers,
-        writes,
+        writes: &mut scope.writes,
         limits: &task.limits,
         fuel,
         scratch,
     };
-    let result = work(&mut tables, table, ranges.map(|range| &buffer[range]));
+    let result = work(&mut tables, table, lists);
     let fuel = tables.fuel;
-    scope.buffer = buffer;
     store.set_fuel(fuel)?;
     match result {
         Ok(value) => Ok((value,)),

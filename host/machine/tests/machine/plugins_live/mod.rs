@@ -13,6 +13,7 @@ mod quotas;
 mod request_ids;
 mod schedules;
 mod schemas;
+mod shared_buffer;
 mod tables;
 mod time;
 mod uploads;
