@@ -35,7 +35,7 @@ const PREFETCHED_MAX: usize = 64;
 /// The pause before a write that could not run, as during a migration, is proposed again.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// Writes of a batch are not proposed again once its replies have this size. The client repeats them.
+/// Writes of a pipeline are not proposed again once its replies have this size. The client repeats them.
 const RETRIED_BYTES_MAX: usize = 64 << 20;
 
 impl Service {
@@ -237,7 +237,8 @@ impl Service {
         }
     }
 
-    /// Proposes calls with request ids again while they must wait, wherever they are in their batch.
+    /// Proposes calls with request ids again while they must wait, wherever they are in their batch. The size of the other
+    /// replies does not end that, because the client has sent each call by itself.
     async fn retry_each(
         &self,
         commands: &[Command],
@@ -245,7 +246,7 @@ impl Service {
         visitor: Option<IpAddr>,
         deadline: Instant,
     ) {
-        while proposed.iter().any(must_wait) && may_retry(proposed, deadline) {
+        while proposed.iter().any(must_wait) && Instant::now() + RETRY_PAUSE < deadline {
             sleep(RETRY_PAUSE).await;
             let again: Vec<_> = commands
                 .iter()
