@@ -7,7 +7,7 @@ use crate::codec;
 use crate::entry::Command;
 
 /// The number of [`Entry::Batch`](crate::Entry::Batch) among the kinds of entries.
-const BATCH: u32 = 0;
+pub(crate) const BATCH: u32 = 0;
 /// Room for the kind of an entry, its time, its seed and the number of its commands.
 const HEAD_BYTES_MAX: usize = 40;
 /// Room that is reserved for each command. Most are smaller.

@@ -12,6 +12,7 @@ mod call;
 pub mod codec;
 
 pub mod database;
+mod decoder;
 pub mod description;
 mod encoded;
 pub mod enroll;
@@ -30,6 +31,7 @@ pub mod plugin;
 pub mod plugin_logs;
 pub mod policy;
 pub mod principal;
+pub mod profile;
 pub mod reply;
 pub mod request;
 pub mod revision;
@@ -46,6 +48,7 @@ pub mod watch;
 pub mod zones;
 
 pub use call::{ARGUMENTS_MAX, Call, Consistency};
+pub use decoder::EntryDecoder;
 pub use description::{
     Access, Argument, ArgumentKind, ArgumentType, CommandDescription, PluginDescription,
 };

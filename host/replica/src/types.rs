@@ -160,11 +160,6 @@ impl Payload {
     pub fn bytes(&self) -> &Bytes {
         &self.bytes
     }
-
-    /// Decodes the entry.
-    pub fn take_entry(&self) -> Result<Entry, codec::DecodeError> {
-        codec::decode(&self.bytes)
-    }
 }
 
 impl fmt::Debug for Payload {
@@ -271,9 +266,7 @@ mod tests {
         let wire = codec::encode(&sent);
         let received: Payload = codec::decode(&wire).unwrap();
         assert_eq!(received, sent);
-        assert_eq!(received.take_entry().unwrap(), entry());
-        assert_eq!(received.take_entry().unwrap(), entry());
-        assert_eq!(sent.take_entry().unwrap(), entry());
+        assert_eq!(codec::decode::<Entry>(received.bytes()), Ok(entry()));
     }
 
     #[test]

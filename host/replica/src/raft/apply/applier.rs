@@ -12,7 +12,7 @@ use hostd_machine::{
     Durable, Flushed, Frozen, Input, InstallError, LazyChanged, Machine, OutboxVersion, Position,
     SnapshotReader, View, Views,
 };
-use hostd_protocol::{Batch, Failure, FailureCode, Policy, Revision, codec};
+use hostd_protocol::{Batch, EntryDecoder, Failure, FailureCode, Policy, Revision, codec};
 use openraft::{EntryPayload, storage::ApplyResponder};
 use tokio::{sync::watch, time::Instant};
 
@@ -38,6 +38,7 @@ pub(crate) type Item = (LogEntry, Option<ApplyResponder<TypeConfig>>);
 /// Owns the machine.
 pub(crate) struct Applier {
     pub(super) machine: Machine,
+    pub(super) decoder: EntryDecoder,
     pub(super) membership: watch::Sender<Arc<StoredMembership>>,
     pub(super) flusher: Flusher,
     pub(super) stopped: bool,
@@ -161,9 +162,11 @@ impl Applier {
                 self.dirty.store(true, Ordering::Relaxed);
                 return self.apply_input(position, Input::Membership(&bytes));
             }
-            EntryPayload::Normal(payload) => payload.take_entry().map_err(|error| {
-                ApplyFault::failed(format!("log entry {}: {error}", position.index))
-            })?,
+            EntryPayload::Normal(payload) => {
+                self.decoder.decode(payload.bytes()).map_err(|error| {
+                    ApplyFault::failed(format!("log entry {}: {error}", position.index))
+                })?
+            }
         };
         let checkpoint = matches!(input, hostd_protocol::Entry::Checkpoint { .. });
         if checkpoint {
@@ -187,7 +190,8 @@ impl Applier {
         let seed = batch.seed;
         let after = self.mid_batch.wanted(&seed);
         let (applied, views) =
-            self.apply_with_snapshots(position, Input::WithSnapshots(batch, &after))?;
+            self.apply_with_snapshots(position, Input::WithSnapshots(&batch, &after))?;
+        self.decoder.recycle(batch);
         if !views.is_empty() {
             self.mid_batch.keep(&seed, views);
         }

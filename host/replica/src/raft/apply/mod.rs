@@ -23,6 +23,7 @@ use std::{
 };
 
 use hostd_machine::{Durable, Machine, Maintenance, OutboxVersion};
+use hostd_protocol::EntryDecoder;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
 
@@ -145,6 +146,7 @@ impl ApplyHandle {
         let maintenance = machine.maintenance();
         let applier = |flusher| Applier {
             machine,
+            decoder: EntryDecoder::default(),
             membership,
             flusher,
             stopped: false,
