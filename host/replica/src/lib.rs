@@ -54,6 +54,7 @@ mod pace;
 mod peers;
 mod plugin_logs;
 mod prepare;
+mod profile;
 mod proposer;
 mod raft;
 mod refusal;
@@ -89,6 +90,7 @@ pub use open::OpenError;
 pub use pace::{Pace, Work, WriterMode};
 pub use raft::{
     apply::quarantined,
+    apply_groups::NewViews,
     log_store::OpenLogError,
     state_machine::{ReceivedSnapshot, SnapshotData},
 };

@@ -30,6 +30,7 @@ use crate::{
     raft::{
         Raft,
         apply::{ApplyFault, ApplyHandle},
+        apply_groups::ApplyGroups,
         backlog::Backlog,
         lease::Lease,
         log_store::{Fact, LogDatabase, LogStore, LogWriter, OpenLogError},
@@ -233,6 +234,7 @@ impl Replica {
             log,
             archiving,
             backlog: Backlog::default(),
+            apply_groups: ApplyGroups::default(),
             retention: Mutex::default(),
             incoming: Incoming::new(config.spool.clone()),
             writer,

@@ -19,7 +19,7 @@ use crate::{
     pace::WriterMode,
     raft::{Raft, lease::Lease, promise::Promise},
     replica::{Replica, ReplicaInner},
-    types::{Node, Nodes, TypeConfig},
+    types::{LogId, Node, Nodes, TypeConfig},
 };
 
 /// The receiving side of a transport.
@@ -161,10 +161,7 @@ impl PeerService {
         let term = request.vote.leader_id.term;
         contradiction::refuse(&self.replica()?, from, &request.vote, committed, entries).await?;
         if let Ok(replica) = self.replica() {
-            let inner = replica.inner();
-            let queued_upto = inner.log.reader().committed_index();
-            let queued = queued_upto.saturating_sub(replica.applied_index());
-            request.leader_commit = inner.backlog.admit(committed, queued);
+            request.leader_commit = admitted_commit(&replica, &request);
         }
         let answered = raft.append_entries(request).await;
         if let (Ok(_), Some(replica)) = (&answered, self.0.replica.upgrade()) {
@@ -298,4 +295,21 @@ impl PeerService {
         let replica = self.0.replica.upgrade();
         replica.is_some_and(|replica| replica.retention.lock().keep_after(member, index))
     }
+}
+
+/// What Raft is told of the commit in a leader's request.
+fn admitted_commit(replica: &Replica, request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
+    let inner = replica.inner();
+    let last_entry = request.entries.last().map(|entry| entry.log_id);
+    // A node that is being removed may get no further message.
+    let applied_members = replica.applied_membership().log_id().map(|it| it.index());
+    if applied_members == replica.membership_index()
+        && inner.hub.watchers() == 0
+        && inner.apply_groups.defers(request.leader_commit, last_entry)
+    {
+        return None;
+    }
+    let queued_upto = inner.log.reader().committed_index();
+    let queued = queued_upto.saturating_sub(replica.applied_index());
+    inner.backlog.admit(request.leader_commit, queued)
 }

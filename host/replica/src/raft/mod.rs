@@ -5,6 +5,7 @@
 //! reach each other, or what a client is.
 
 pub(crate) mod apply;
+pub(crate) mod apply_groups;
 pub(crate) mod backlog;
 pub(crate) mod heartbeats;
 pub(crate) mod lease;

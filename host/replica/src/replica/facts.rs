@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use super::handle::{Leadership, Replica};
 use crate::{
     messages::{Destination, PeerRequest, PeerResponse, Refusal},
-    raft::log_store::Fact,
+    raft::{apply_groups::NewViews, log_store::Fact},
     types::{LogId, Membership, Node, Nodes, StoredMembership, TypeConfig},
 };
 
@@ -58,9 +58,10 @@ impl Replica {
         self.inner.progress.applied_next.borrow().saturating_sub(1)
     }
 
-    /// Changes whenever a new view is published; its value is the index of the next entry to apply.
-    pub fn applied(&self) -> watch::Receiver<u64> {
-        self.inner.progress.applied_next.clone()
+    /// Changes whenever a new view is published.
+    pub fn applied(&self) -> NewViews {
+        let applied_next = self.inner.progress.applied_next.clone();
+        self.inner.apply_groups.subscribe(applied_next)
     }
 
     /// The members as of the last entry that was applied here; changes can be awaited.

@@ -36,6 +36,7 @@ use crate::{
     raft::{
         Raft,
         apply::{ApplyHandle, Progress},
+        apply_groups::ApplyGroups,
         backlog::Backlog,
         lease::Lease,
         log_store::{LogStore, LogWriter},
@@ -105,6 +106,7 @@ pub(crate) struct ReplicaInner {
     pub(crate) retention: Mutex<Retention>,
     pub(crate) archiving: Option<Archiving>,
     pub(crate) backlog: Backlog,
+    pub(crate) apply_groups: ApplyGroups,
     pub(crate) incoming: Incoming,
     pub(crate) writer: Arc<LogWriter>,
     pub(crate) apply: Arc<ApplyHandle>,

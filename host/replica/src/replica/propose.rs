@@ -65,7 +65,7 @@ impl Replica {
                     Err(refusal) => refusal,
                 };
                 may_have_run |= !refusal.untouched;
-                if let Err(failure) = retry.back_off(refusal).await {
+                if let Err(failure) = Box::pin(retry.back_off(refusal)).await {
                     return vec![Err(failure); commands.len()];
                 }
             };
@@ -86,6 +86,7 @@ impl Replica {
         visitor: Option<IpAddr>,
         deadline: Instant,
     ) -> Result<Outcomes, Refusal> {
+        self.inner.apply_groups.note_client();
         let within = remaining(deadline);
         let visitor = visitor
             .filter(|_| self.inner.views.latest().cluster_version() >= VERSION_VISITOR_WRITES);
@@ -142,9 +143,7 @@ impl Replica {
         }
         Ok(match reader.filter(|_| !reads.is_empty()) {
             Some(reader) => {
-                reads
-                    .run(reader, applied, self.quarantined(), deadline)
-                    .await
+                Box::pin(reads.run(reader, applied, self.quarantined(), deadline)).await
             }
             None => applied.outcomes.into_iter().map(Ok).collect(),
         })

@@ -103,6 +103,7 @@ impl Replica {
         if let Some(index) = shown.and_then(|shown| self.inner.lease.read_index(shown)) {
             return Ok(index);
         }
+        self.inner.apply_groups.note_client();
         let replica = self.clone();
         let round = self.inner.reads.get(move || {
             let replica = replica.clone();
