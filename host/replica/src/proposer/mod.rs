@@ -367,7 +367,13 @@ impl Shared {
             } else {
                 Vec::new()
             };
-            complete_all(waiters, result, views);
+            // Each task that the apply thread wakes can cost a system call, so it wakes one that wakes the others.
+            if waiters.len() > 1 && tokio::runtime::Handle::try_current().is_err() {
+                let complete = async move { complete_all(waiters, result, views) };
+                shared.runtime.spawn(complete);
+            } else {
+                complete_all(waiters, result, views);
+            }
         });
         let raft = self.raft.clone();
         let mut send = Box::pin(async move {
@@ -388,7 +394,12 @@ impl Shared {
         queue.has_linger_timer = true;
         let shared = Arc::clone(self);
         self.runtime.spawn(async move {
-            while let Some(until) = shared.expire_linger() {
+            loop {
+                // Sending the answers can take all of the time. Calls that have arrived meanwhile are not late.
+                tokio::task::yield_now().await;
+                let Some(until) = shared.expire_linger() else {
+                    break;
+                };
                 sleep_until(until).await;
             }
             shared.submit_all();

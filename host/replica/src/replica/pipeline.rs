@@ -44,7 +44,7 @@ pub(super) struct Writes<'a> {
 pub(super) struct Reads {
     /// Each with the index of the view that it needs.
     commands: Vec<(usize, Command)>,
-    /// For each command of the pipeline, whether it is one of these.
+    /// For each command of the pipeline, whether it is one of these. Empty if none is.
     is_read: Vec<bool>,
 }
 
@@ -61,20 +61,29 @@ pub(super) fn split<'a>(
     };
     let mut reads = Reads {
         commands: Vec::new(),
-        is_read: Vec::with_capacity(commands.len()),
+        is_read: Vec::new(),
     };
     let is_transaction = commands
         .first()
         .and_then(Command::begins_transaction)
         .is_some();
-    for command in commands {
+    let mut last = None;
+    let mut only_reads = |command: &'a Command| {
+        let name = name_of_possible_read(command);
+        let known = last.filter(|(other, _)| *other == name);
+        let is_read = known.map_or_else(|| view.only_reads(command), |(_, is_read)| is_read);
+        last = Some((name, is_read));
+        is_read
+    };
+    for (position, command) in commands.iter().enumerate() {
         let before = writes.commands.len() as u32;
-        let is_read = before > 0 && has_reader && !is_transaction && view.only_reads(command);
-        reads.is_read.push(is_read);
+        let is_read = before > 0 && has_reader && !is_transaction && only_reads(command);
         if !is_read {
             writes.commands.push(command);
             continue;
         }
+        reads.is_read.resize(commands.len(), false);
+        reads.is_read[position] = true;
         if writes.views_after.last() != Some(&before) {
             writes.views_after.push(before);
         }
@@ -83,6 +92,19 @@ pub(super) fn split<'a>(
             .push((writes.views_after.len() - 1, command.clone()));
     }
     (writes, reads)
+}
+
+/// All that [`View::only_reads`] depends on, so that a run of like calls needs one look-up.
+fn name_of_possible_read(command: &Command) -> Option<(Option<&str>, &str)> {
+    match command {
+        Command::Call {
+            plugin,
+            command,
+            once: None,
+            ..
+        } => Some((plugin.as_deref(), command.as_str())),
+        _ => None,
+    }
 }
 
 impl Reads {
