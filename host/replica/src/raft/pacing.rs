@@ -31,7 +31,7 @@ use crate::types::TypeConfig;
 /// How long a commit waits for an entry. The next write of a single client comes within that time.
 const COMMIT_DELAY: Duration = Duration::from_millis(2);
 /// Pause between two messages to a spare follower, and so the longest that it delays a write.
-const REST: Duration = Duration::from_millis(4);
+const REST: Duration = Duration::from_millis(8);
 /// No pause follows a message of this size, so that a follower catches up as fast as the network allows.
 const LARGE_BYTES: usize = 256 << 10;
 /// A follower is not spare for so long after a read of one of its clients: reads wait for the newest entries.
