@@ -80,7 +80,7 @@ impl<'a> Indexes<'a> {
         // A row's old entry is its new one. Removing it first only decides in which order an error names two duplicates.
         let is_unique = self.all.iter().any(|(_, index)| index.unique);
         self.changes((layers, layouts), bounds, rows, |key| {
-            Ok(if is_unique { rows[key].clone() } else { None })
+            Ok(is_unique.then(|| rows.get(key)?.clone()).flatten())
         })
     }
 

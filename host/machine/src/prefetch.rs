@@ -30,6 +30,8 @@ struct Pattern {
     argument: usize,
     /// Whether the argument is a decimal number that the key has in binary.
     is_binary: bool,
+    /// Length of that number in the sampled key, in bytes.
+    digits: usize,
     suffix: Vec<u8>,
 }
 
@@ -57,6 +59,7 @@ impl KeyPatterns {
                 let argument = arguments.get(pattern.argument);
                 if let Some(part) = argument.and_then(|it| in_key(it, pattern.is_binary, number)) {
                     data_key(&mut key, space, &pattern.prefix);
+                    pattern.fit_prefix(&mut key, part.len());
                     key.extend_from_slice(part);
                     key.extend_from_slice(&pattern.suffix);
                     rows.push(&key);
@@ -67,6 +70,17 @@ impl KeyPatterns {
 }
 
 impl Pattern {
+    /// Adapts the prefix in `key` to a number of another length than the sampled one. Ordered encodings of integers begin
+    /// with leading zeros or with a byte that counts the digits.
+    fn fit_prefix(&self, key: &mut Vec<u8>, digits: usize) {
+        if self.is_binary {
+            match key.last_mut() {
+                Some(0) | None => key.resize((key.len() + self.digits).saturating_sub(digits), 0),
+                Some(count) => *count = count.wrapping_add(digits.wrapping_sub(self.digits) as u8),
+            }
+        }
+    }
+
     /// The pattern with the longest argument that is part of a key.
     fn of(key: &[u8], arguments: &[ByteBuf]) -> Option<Self> {
         let forms =
@@ -82,13 +96,14 @@ impl Pattern {
             prefix: key[..start].to_vec(),
             argument,
             is_binary,
+            digits: if is_binary { length } else { 0 },
             suffix: key[start + length..].to_vec(),
         })
     }
 }
 
 /// The bytes that an argument may have in a key. Ordered encodings of integers are big-endian; a length or leading zeros
-/// become part of the prefix, which is right for numbers of about the same size.
+/// become part of the prefix.
 fn in_key<'a>(argument: &'a [u8], is_binary: bool, buffer: &'a mut [u8; 8]) -> Option<&'a [u8]> {
     let bytes = if is_binary {
         let number: u64 = str::from_utf8(argument.get(..20).unwrap_or(argument))
@@ -137,6 +152,8 @@ mod tests {
             ("y 772", &[b"t\x16\x03\x04"]),
         );
         assert_predicts(("x 258", &[b"t\x16\x01\x02"]), ("y z", &[]));
+        assert_predicts(("258", &[b"t\x16\x01\x02"]), ("7", &[b"t\x15\x07"]));
+        assert_predicts(("7", &[b"t\0\0\0\x07"]), ("258", &[b"t\0\0\x01\x02"]));
         assert_predicts(("a b", &[b"/b"]), ("a", &[]));
         assert_predicts((" 0", &[b"\0"]), (" 0", &[]));
     }

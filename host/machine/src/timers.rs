@@ -122,8 +122,10 @@ impl Default for Front {
 impl Front {
     /// Updates the first timer after a command's writes.
     pub(crate) fn note(&mut self, writes: &Writes) {
-        let (start, end) = Table::TimerByTime.bounds();
-        for (key, write) in writes.range(start..end) {
+        let table = Table::TimerByTime as u8;
+        // Nearly all commands end here with their first key.
+        let first = writes.iter().take_while(|(key, _)| key[0] <= table);
+        for (key, write) in first.filter(|(key, _)| key[0] == table) {
             let earlier = match self {
                 Self::From(first) | Self::At(Some(first)) => key < first,
                 Self::At(None) => true,

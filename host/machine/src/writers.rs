@@ -4,6 +4,7 @@
 //!
 //! It must not know: how a version is activated, and what happens to one that is refused.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hostd_protocol::migration::UpgradeOptions;
@@ -21,28 +22,38 @@ use crate::sandbox::{Plugin, Shape};
 use crate::store::{Key, Layers, Span, Table, Writes, prefix_end, space_prefix};
 
 fn row_key(plugin: u32, shape: &Shape) -> Key {
-    let mut key = Vec::new();
-    write_row_key(plugin, shape, &mut key);
-    key.into()
+    Table::Writer.key(&[&plugin.to_be_bytes(), &shape.prefix, &shape.digest])
 }
 
-fn write_row_key(plugin: u32, shape: &Shape, key: &mut Vec<u8>) {
-    key.clear();
-    key.reserve(128);
-    key.push(Table::Writer as u8);
-    key.extend(plugin.to_be_bytes());
-    key.extend_from_slice(&shape.prefix);
-    key.extend_from_slice(&shape.digest);
+/// Shapes that are known to have their rows, by plugin and digest. It spares each command a look-up for each table.
+#[derive(Default)]
+pub(crate) struct NotedShapes(BTreeSet<(u32, u128)>);
+
+impl NotedShapes {
+    fn has_row(&mut self, layers: &mut Layers, plugin: u32, shape: &Shape) -> Result<bool, Fault> {
+        if layers.take_removal(Table::Writer) {
+            self.0.clear();
+        }
+        let id = (plugin, u128::from_le_bytes(shape.digest));
+        if !self.0.contains(&id) {
+            if layers.revision(&row_key(plugin, shape))?.is_none() {
+                return Ok(false);
+            }
+            self.0.insert(id);
+        }
+        Ok(true)
+    }
 }
 
 /// Adds the rows for shapes in which a command is the first to write to these databases of a plugin.
 pub(crate) fn note(
-    layers: &Layers,
+    layers: &mut Layers,
+    noted: &mut NotedShapes,
     (plugin, databases): (u32, &[Database]),
     shapes: &[Shape],
     writes: &mut Writes,
 ) -> Result<(), Fault> {
-    let (mut last, mut new, mut noted) = (None::<&Shape>, Vec::new(), Vec::new());
+    let (mut last, mut new) = (None::<&Shape>, Vec::new());
     for (key, write) in &*writes {
         let Some((space, own)) = write.as_ref().and_then(|_| key.split_first_chunk()) else {
             continue;
@@ -59,8 +70,7 @@ pub(crate) fn note(
             && let Some(shape) = shapes.iter().find(|shape| own.starts_with(&shape.prefix))
         {
             last = Some(shape);
-            write_row_key(plugin, shape, &mut noted);
-            if layers.revision(&noted)?.is_none() {
+            if !noted.has_row(layers, plugin, shape)? {
                 new.push(shape);
             }
         }
@@ -285,4 +295,29 @@ pub(crate) fn take_over(
 pub(crate) fn forget(layers: &Layers, plugin: u32, writes: &mut Writes) -> Result<(), Fault> {
     writes.extend(all(layers, plugin)?.into_iter().map(|(key, _)| (key, None)));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::{Revision, Store, Value};
+
+    #[test]
+    fn a_shape_whose_row_was_removed_is_no_longer_noted() {
+        let (store, mut noted) = (Store::in_memory(), NotedShapes::default());
+        let mut layers = Layers::new(store.base());
+        let shape = Shape {
+            prefix: vec![ROW_TAG],
+            digest: [1; 16],
+            json: Value::default(),
+        };
+        for has_row in [false, true, false, true] {
+            let writes = Writes::from([(row_key(1, &shape), has_row.then(Value::default))]);
+            layers.merge(writes, Revision::default()).unwrap();
+            assert_eq!(noted.has_row(&mut layers, 1, &shape).unwrap(), has_row);
+            assert!(!noted.has_row(&mut layers, 2, &shape).unwrap());
+        }
+        layers.set(row_key(1, &shape), None, Revision::default());
+        assert!(!noted.has_row(&mut layers, 1, &shape).unwrap());
+    }
 }

@@ -169,10 +169,11 @@ impl Machine {
         let shapes = installed.plugin.shapes();
         if !shapes.is_empty() && self.cluster_version() >= VERSION_SCHEMA {
             let plugin = (installed.id, part.databases());
-            writers::note(&self.state.layers, plugin, shapes, writes)?;
+            let (layers, noted) = (&mut *self.state.layers, &mut self.state.noted_shapes);
+            writers::note(layers, noted, plugin, shapes, writes)?;
         }
         // A command that replaces a database restarts the migration instead.
-        if part.databases.is_none() {
+        if part.databases.is_none() && !self.state.migrations.is_empty() {
             match self.mirrored(moment, installed, writes)? {
                 Ok(mirrored) => writes.extend(mirrored),
                 Err(reason) => part.halted = Some(reason),

@@ -9,16 +9,38 @@ use std::{borrow::Borrow, cmp::Ordering, fmt, ops::Deref};
 pub(crate) enum SmallBytes {
     /// The length, and the bytes, padded with zeros.
     Inline(u8, [u8; INLINE_BYTES]),
+    /// More than [`INLINE_BYTES`].
     Shared(Arc<[u8]>),
 }
 
 /// The most bytes that need no memory of their own. With so many, the type takes 40 bytes.
 const INLINE_BYTES: usize = 38;
 
+/// The processor's own prefetcher takes over in longer values.
+const TOUCHED_BYTES_MAX: usize = 512;
+const CACHE_LINE_BYTES: usize = 64;
+
 impl SmallBytes {
-    /// Brings both ends into the processor's cache.
+    /// Brings the bytes that are not inline into the processor's cache, with their reference count.
+    #[inline]
     pub(super) fn touch(&self) {
-        std::hint::black_box((self.first().copied(), self.last().copied()));
+        if let Self::Shared(bytes) = self {
+            let first = &bytes[..bytes.len().min(TOUCHED_BYTES_MAX)];
+            std::hint::black_box((Arc::strong_count(bytes), first.last().copied()));
+            for line in first.chunks(CACHE_LINE_BYTES) {
+                std::hint::black_box(line[0]);
+            }
+        }
+    }
+
+    /// The first 32 bytes as numbers. Where those of two keys differ, they have the order of the keys.
+    pub(super) fn sort_prefix(&self) -> (u128, u128) {
+        let padded: &[u8] = match self {
+            Self::Inline(_, bytes) => bytes,
+            Self::Shared(bytes) => bytes,
+        };
+        let (words, _) = padded.as_chunks();
+        (u128::from_be_bytes(words[0]), u128::from_be_bytes(words[1]))
     }
 }
 
@@ -31,6 +53,7 @@ impl Default for SmallBytes {
 impl Deref for SmallBytes {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         match self {
             Self::Inline(length, bytes) => &bytes[..usize::from(*length)],
@@ -46,6 +69,7 @@ impl Borrow<[u8]> for SmallBytes {
 }
 
 impl From<&[u8]> for SmallBytes {
+    #[inline]
     fn from(bytes: &[u8]) -> Self {
         if bytes.len() > INLINE_BYTES {
             return Self::Shared(bytes.into());
@@ -72,6 +96,7 @@ impl From<SmallBytes> for Arc<[u8]> {
 }
 
 impl PartialEq for SmallBytes {
+    #[inline]
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             // A fixed size needs no call of `memcmp`.
@@ -86,12 +111,14 @@ impl PartialEq for SmallBytes {
 impl Eq for SmallBytes {}
 
 impl PartialOrd for SmallBytes {
+    #[inline]
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
 impl Ord for SmallBytes {
+    #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         let (Self::Inline(length, one), Self::Inline(other_length, other)) = (self, other) else {
             return (**self).cmp(&**other);
@@ -130,7 +157,7 @@ mod tests {
             assert_eq!(**bytes, whole[..length]);
             assert_eq!(*Arc::<[u8]>::from(bytes.clone()), whole[..length]);
         }
-        assert!(all.is_sorted());
+        assert!(all.is_sorted() && all.is_sorted_by_key(SmallBytes::sort_prefix));
         for at in 0..INLINE_BYTES {
             let greater = SmallBytes::from([&whole[..at], &[255]].concat());
             assert!(all.iter().all(|bytes| *bytes < greater), "{at}");

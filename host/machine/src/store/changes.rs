@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use hashbrown::HashTable;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use super::gaps::{Gap, Gaps};
+use super::gaps::{Gap, Gaps, Heads};
 use super::key::{Remaining, Sought};
 use super::versions::{Change, Readers, UndoLog, Version, VersionGuard, value_bytes};
 use super::{Key, Row};
@@ -34,6 +34,7 @@ struct Table {
     added: BTreeMap<Key, u32>,
     retired: BTreeMap<Key, u32>,
     gaps: Mutex<Gaps>,
+    heads: Mutex<Heads>,
     /// The version that is being written.
     number: u64,
     readers: Readers,
@@ -42,13 +43,74 @@ struct Table {
     unswept: VecDeque<(u64, u32)>,
 }
 
-/// It fills two cache lines.
+/// It fills a pair of cache lines, and has `hash` in the first and `listing` in the second.
 #[derive(Debug)]
-#[repr(align(64))]
+#[repr(C, align(128))]
 struct Slot {
+    hash: u64,
     key: Key,
     newest: Version,
     listing: Listing,
+}
+
+/// What a look-up has learnt about a key, so that a write of that key need not search again.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Hint {
+    hash: u64,
+    /// It is checked before use, because slots are freed and reused.
+    slot: Option<u32>,
+}
+
+impl Hint {
+    fn of(key: &[u8]) -> Self {
+        let hash = Sought::new(key).hash;
+        Self { hash, slot: None }
+    }
+}
+
+/// Looks up many keys under one lock.
+pub(super) struct Reading<'a> {
+    table: RwLockReadGuard<'a, Table>,
+    number: u64,
+}
+
+impl Reading<'_> {
+    #[inline]
+    pub(super) fn find(&self, key: &Key, hash: u64) -> (Option<&Change>, Hint) {
+        let (table, slot) = (&*self.table, self.table.slot_of(key, hash));
+        let newest = slot.map(|slot| &table.slots[slot as usize].newest);
+        let change = newest.and_then(|it| table.undo.at(it, self.number)?.change.as_ref());
+        (change, Hint { hash, slot })
+    }
+}
+
+/// Changes many keys under one lock.
+pub(super) struct Writing<'a> {
+    table: RwLockWriteGuard<'a, Table>,
+    bytes: &'a mut u64,
+    count: usize,
+}
+
+/// Views that wait for the lock get it after this many writes.
+const LOCKED_WRITES_MAX: usize = 256;
+
+impl Writing<'_> {
+    /// Sets the change of `key`. `added` means that the key may be missing in the layers below. `None` forgets the change of
+    /// a key that is missing there.
+    #[inline]
+    pub(super) fn put(&mut self, key: Key, hint: Hint, change: Option<Change>, added: bool) {
+        let key_bytes = change_bytes(&key, 0);
+        if let Some(change) = &change {
+            *self.bytes += key_bytes + value_bytes(change) as u64;
+        }
+        if let Some(value_bytes) = self.table.put(key, hint, change, added) {
+            *self.bytes -= key_bytes + value_bytes as u64;
+        }
+        self.count += 1;
+        if self.count.is_multiple_of(LOCKED_WRITES_MAX) {
+            RwLockWriteGuard::bump(&mut self.table);
+        }
+    }
 }
 
 /// How scans find a changed key.
@@ -77,7 +139,7 @@ pub(super) fn change_bytes(key: &[u8], value_bytes: usize) -> u64 {
     CHANGE_BYTES + (key.len() + value_bytes) as u64
 }
 
-/// A scan copies this many rows while it holds the lock: first a few, then twice as many each time, up to the
+/// A scan copies this many rows while it holds the lock: first a few, then four times as many each time, up to the
 /// maximum.
 const FIRST_ROWS: usize = 4;
 const ROWS_MAX: usize = 256;
@@ -88,7 +150,8 @@ impl Changes {
         let rows = before.table.read().index.len();
         let table = Table {
             index: HashTable::with_capacity(rows),
-            slots: Vec::with_capacity(rows),
+            // Growing copies all slots.
+            slots: Vec::with_capacity(rows + rows / 4),
             ..Table::default()
         };
         Self {
@@ -155,6 +218,15 @@ impl Changes {
         self.table.read().gaps.lock().add(gap);
     }
 
+    /// The first of these keys that the layers below have, if it is known.
+    pub(super) fn head(&self, keys: &Remaining) -> Option<Key> {
+        self.table.read().heads.lock().get(keys).cloned()
+    }
+
+    pub(super) fn add_head(&self, keys: &Remaining, head: &Key) {
+        self.table.read().heads.lock().add(keys, head);
+    }
+
     /// The oldest version that is read.
     pub(super) fn oldest(&self) -> u64 {
         let table = self.table.read();
@@ -170,36 +242,48 @@ impl Changes {
         let table = self.table.read();
         let mut found = Vec::with_capacity(hashes.len());
         hashes.retain(|hash| {
-            // Comparing keys would wait for memory, and a wrong row does no harm.
+            // Comparing keys would wait for memory.
             let slot = table.index.find(*hash, |_| true);
-            found.extend(slot.map(|slot| &table.slots[*slot as usize]));
+            found.extend(slot.map(|slot| (*hash, slot)));
             slot.is_none()
         });
-        // This loop has no branch that depends on what it reads, so its cache misses overlap.
-        for slot in &found {
-            std::hint::black_box((
-                slot.newest.since,
-                slot.listing,
-                std::mem::discriminant(&slot.key),
-            ));
+        // This loop does not wait for the slots that it reads, so its cache misses overlap.
+        for &(_, slot) in &found {
+            let slot = &table.slots[*slot as usize];
+            std::hint::black_box((slot.hash, slot.listing));
         }
-        for slot in found {
-            slot.key.touch();
-            if let Some(Some(row)) = &slot.newest.change {
+        for (hash, slot) in found {
+            let slot = &table.slots[*slot as usize];
+            // The index compares only seven bits, so the row may be in a layer below.
+            if slot.hash != hash {
+                hashes.push(hash);
+            } else if let Some(Some(row)) = &slot.newest.change {
+                slot.key.touch();
                 row.value.touch();
             }
         }
     }
 
-    /// Sets the change of `key`. `added` means that the key may be missing in the layers below.
-    pub(crate) fn insert(&mut self, key: Key, change: Change, added: bool) {
-        self.bytes += change_bytes(&key, value_bytes(&change));
-        self.put(key, Some(change), added);
+    pub(super) fn reading(&self) -> Reading<'_> {
+        Reading {
+            table: self.table.read(),
+            number: self.number(),
+        }
     }
 
-    /// Forgets the change of `key`, which must be missing in the layers below.
-    pub(crate) fn remove(&mut self, key: Key) {
-        self.put(key, None, true);
+    pub(super) fn writing(&mut self) -> Writing<'_> {
+        assert!(self.version.is_none(), "a snapshot stays as it is");
+        Writing {
+            table: self.table.write(),
+            bytes: &mut self.bytes,
+            count: 0,
+        }
+    }
+
+    /// Sets the change of `key`. `added` means that the key may be missing in the layers below.
+    pub(crate) fn insert(&mut self, key: Key, change: Change, added: bool) {
+        let hint = Hint::of(&key);
+        self.writing().put(key, hint, Some(change), added);
     }
 
     /// Adds newer changes.
@@ -209,27 +293,20 @@ impl Changes {
         }
     }
 
-    fn put(&mut self, key: Key, change: Option<Change>, added: bool) {
-        assert!(self.version.is_none(), "a snapshot stays as it is");
-        let key_bytes = change_bytes(&key, 0);
-        let old = self.table.write().put(key, change, added);
-        if let Some(value_bytes) = old {
-            self.bytes -= key_bytes + value_bytes as u64;
-        }
-    }
-
     /// All changes, in order.
     pub(crate) fn all(&self) -> Vec<(Key, Change)> {
         let (table, number) = (self.table.read(), self.number());
         let changed = table.slots.iter().filter_map(|slot| {
-            let change = table.undo.at(&slot.newest, number)?.change.clone()?;
-            Some((slot.key.clone(), change))
+            let change = table.undo.at(&slot.newest, number)?.change.as_ref()?;
+            Some((slot.key.sort_prefix(), &slot.key, change))
         });
-        let mut rows = Vec::with_capacity(table.index.len());
-        rows.extend(changed);
-        drop(table);
-        rows.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
-        rows
+        // These are half the size of rows, and quicker to compare.
+        let mut order = Vec::with_capacity(table.index.len());
+        order.extend(changed);
+        order.sort_unstable_by_key(|(prefix, key, _)| (*prefix, *key));
+        let rows = order.iter();
+        rows.map(|&(_, key, change)| (key.clone(), change.clone()))
+            .collect()
     }
 
     /// The changes of those keys that a scan may not find in the layers below, in order.
@@ -237,7 +314,7 @@ impl Changes {
         Added {
             changes: self,
             keys,
-            rows: Vec::new().into_iter(),
+            rows: VecDeque::new(),
             rows_next: FIRST_ROWS,
         }
     }
@@ -254,6 +331,12 @@ impl Table {
         let slot = |slot: &u32| &self.slots[*slot as usize];
         let found = self.index.find(key.hash, |it| *slot(it).key == *key.key)?;
         self.undo.at(&slot(found).newest, number)
+    }
+
+    #[inline]
+    fn slot_of(&self, key: &Key, hash: u64) -> Option<u32> {
+        let is_own = |slot: &u32| self.slots[*slot as usize].key == *key;
+        self.index.find(hash, is_own).copied()
     }
 
     /// Keeps the current version readable, starts the next one, and drops what nobody reads any more.
@@ -274,13 +357,15 @@ impl Table {
     }
 
     /// Changes a row. Returns the size of the value that this replaces, if the row had a change.
-    fn put(&mut self, key: Key, change: Option<Change>, added: bool) -> Option<usize> {
-        let hash = Sought::new(&key).hash;
-        let is_own = |slot: &u32| self.slots[*slot as usize].key == key;
-        let number = match self.index.find(hash, is_own) {
-            Some(number) => *number,
+    fn put(&mut self, key: Key, hint: Hint, change: Option<Change>, added: bool) -> Option<usize> {
+        let hinted = hint.slot.filter(|slot| {
+            let slot = self.slots.get(*slot as usize);
+            slot.is_some_and(|slot| slot.newest.change.is_some() && slot.key == key)
+        });
+        let number = match hinted.or_else(|| self.slot_of(&key, hint.hash)) {
+            Some(number) => number,
             None if change.is_none() => return None,
-            None => self.allocate(key, hash),
+            None => self.allocate(key, hint.hash),
         };
         let slot = &mut self.slots[number as usize];
         let was_added = slot.listing == Listing::Added;
@@ -320,6 +405,7 @@ impl Table {
     /// Gives a key a slot without a change.
     fn allocate(&mut self, key: Key, hash: u64) -> u32 {
         let slot = Slot {
+            hash,
             key,
             newest: Version::new(self.number, None),
             listing: Listing::Below,
@@ -331,7 +417,7 @@ impl Table {
             self.slots.push(slot);
             u32::try_from(self.slots.len() - 1).expect("the limit of changes allows fewer rows")
         };
-        let rehash = |slot: &u32| Sought::new(&self.slots[*slot as usize].key).hash;
+        let rehash = |slot: &u32| self.slots[*slot as usize].hash;
         self.index.insert_unique(hash, number, rehash);
         number
     }
@@ -356,9 +442,8 @@ impl Table {
             self.list(number, Listing::Below);
         }
         let slot = &mut self.slots[number as usize];
-        let hash = Sought::new(&slot.key).hash;
         if slot.newest.change.is_none()
-            && let Ok(entry) = self.index.find_entry(hash, |other| *other == number)
+            && let Ok(entry) = self.index.find_entry(slot.hash, |other| *other == number)
         {
             entry.remove();
             slot.key = Key::default();
@@ -371,7 +456,7 @@ impl Table {
 pub(crate) struct Added<'a> {
     changes: &'a Changes,
     keys: Remaining,
-    rows: std::vec::IntoIter<(Key, Change)>,
+    rows: VecDeque<(Key, Change)>,
     /// How many keys to read next; 0 at the end.
     rows_next: usize,
 }
@@ -408,7 +493,7 @@ impl Added<'_> {
         }
         if let Some((last, _)) = listed.get(count - 1) {
             self.keys.pass(Key::clone(last));
-            self.rows_next = (2 * count).min(ROWS_MAX);
+            self.rows_next = (4 * count).min(ROWS_MAX);
         }
         // Copying a row takes an atomic instruction, which would wait for each cache miss in turn.
         for (_, slot) in &listed {
@@ -416,13 +501,13 @@ impl Added<'_> {
                 row.value.touch();
             }
         }
-        let mut rows = Vec::with_capacity(listed.len());
-        rows.extend(listed.into_iter().filter_map(|(key, slot)| {
-            let newest = &table.slots[*slot as usize].newest;
-            let version = table.undo.at(newest, self.changes.number())?;
-            Some((key.clone(), version.change.clone()?))
-        }));
-        self.rows = rows.into_iter();
+        self.rows.reserve(listed.len());
+        self.rows
+            .extend(listed.into_iter().filter_map(|(key, slot)| {
+                let newest = &table.slots[*slot as usize].newest;
+                let version = table.undo.at(newest, self.changes.number())?;
+                Some((key.clone(), version.change.clone()?))
+            }));
     }
 }
 
@@ -431,7 +516,7 @@ impl Iterator for Added<'_> {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            if let Some(row) = self.rows.next() {
+            if let Some(row) = self.rows.pop_front() {
                 return Some(row);
             }
             if self.rows_next == 0 {
@@ -460,6 +545,11 @@ mod tests {
     fn rows(rows: impl IntoIterator<Item = (Key, Change)>) -> Vec<(Vec<u8>, Change)> {
         let rows = rows.into_iter();
         rows.map(|(key, change)| (key.to_vec(), change)).collect()
+    }
+
+    fn remove(changes: &mut Changes, key: Key) {
+        let hint = Hint::of(&key);
+        changes.writing().put(key, hint, None, true);
     }
 
     fn is_added(key: &[u8]) -> bool {
@@ -510,7 +600,7 @@ mod tests {
                     now.insert(key.to_vec(), change);
                 }
                 8..12 if is_added(&key) => {
-                    changes.remove(key.as_slice().into());
+                    remove(&mut changes, key.as_slice().into());
                     now.remove(&key[..]);
                 }
                 12 if held.len() < 6 => held.push((changes.snapshot(), now.clone())),
@@ -526,6 +616,31 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_hint_of_a_slot_that_another_key_has_taken_is_ignored() {
+        // Keys that differ only behind their sort prefixes.
+        let [one, other] = [40, 41].map(|length| Key::from(vec![1; length]));
+        let (mut changes, row) = (Changes::default(), Some(Row::default()));
+        changes.insert(one.clone(), row.clone(), true);
+        let hint = changes.reading().find(&one, Sought::new(&one).hash).1;
+        remove(&mut changes, one.clone());
+        changes.insert(other.clone(), row.clone(), true);
+        changes.writing().put(one.clone(), hint, Some(None), true);
+        assert_eq!(changes.all(), [(one, None), (other, row)]);
+    }
+
+    #[test]
+    fn prefetching_leaves_all_unchanged_keys_to_the_layers_below() {
+        let mut changes = Changes::default();
+        for number in 0..400_u16 {
+            changes.insert(Key::from(&number.to_be_bytes()[..]), None, false);
+        }
+        let others = (400..1_400_u16).map(|number| Hint::of(&number.to_be_bytes()).hash);
+        let mut hashes: Vec<u64> = others.collect();
+        changes.prefetch(&mut hashes);
+        assert_eq!(hashes.len(), 1_000);
     }
 
     #[test]
@@ -572,7 +687,7 @@ mod tests {
             // As a queue does it: what came is taken.
             changes.insert(key(1_000), value(1), true);
             let _view = changes.snapshot();
-            changes.remove(key(1_000));
+            remove(&mut changes, key(1_000));
         }
         assert_eq!(oldest.all().len(), 0);
         let kept = changes.kept_bytes();

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use super::Key;
+use super::key::Remaining;
 
 /// Seeking takes as long as stepping over so many tombstones.
 const SEEK_STEPS: usize = 16;
@@ -67,6 +68,34 @@ impl Gaps {
     fn from(&self, key: &[u8]) -> Option<&Gap> {
         let bounds = (Bound::Included(key), Bound::Unbounded);
         self.0.range::<[u8], _>(bounds).next().map(|(_, gap)| gap)
+    }
+}
+
+/// For scans that have begun with a tombstone: the first row of the layers below, by the scan's origin. Those layers never
+/// change, so the next scan of a queue goes straight to the gap around that row, and seeks on disk only behind it.
+#[derive(Debug, Default)]
+pub(super) struct Heads(BTreeMap<(Key, bool), Key>);
+
+/// Limits for the number of heads, and for the two keys of each.
+const HEADS_MAX: usize = 4 << 10;
+const HEAD_BYTES_MAX: usize = 512;
+
+impl Heads {
+    pub(super) fn get(&self, keys: &Remaining) -> Option<&Key> {
+        self.0
+            .get(&keys.origin()?)
+            .filter(|head| keys.contains(head))
+    }
+
+    pub(super) fn add(&mut self, keys: &Remaining, head: &Key) {
+        if let Some(origin) = keys.origin()
+            && origin.0.len() + head.len() <= HEAD_BYTES_MAX
+        {
+            if self.0.len() == HEADS_MAX {
+                self.0.clear();
+            }
+            self.0.insert(origin, head.clone());
+        }
     }
 }
 

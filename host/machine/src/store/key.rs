@@ -1,7 +1,7 @@
 //! Row keys: a table number, then the table's own key.
 
 use std::hash::{BuildHasher, Hasher};
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 use std::sync::LazyLock;
 
 use hashbrown::DefaultHashBuilder;
@@ -38,6 +38,20 @@ impl Remaining {
         }
     }
 
+    /// The bound at which the scan begins, with its direction. `None` once a forward scan has passed a key.
+    pub(super) fn origin(&self) -> Option<(Key, bool)> {
+        match (&self.start, &self.end, self.reverse) {
+            (Bound::Included(key), _, false) | (_, Bound::Excluded(key), true) => {
+                Some((key.clone(), self.reverse))
+            }
+            _ => None,
+        }
+    }
+
+    pub(super) fn contains(&self, key: &Key) -> bool {
+        RangeBounds::<Key>::contains(&(self.start.as_ref(), self.end.as_ref()), key)
+    }
+
     /// As [`Self::bounds`]. Short keys are compared faster than slices.
     pub(super) fn keys(&self) -> Option<(Bound<&Key>, Bound<&Key>)> {
         self.bounds()
@@ -67,6 +81,7 @@ pub(super) struct Sought<'a> {
 }
 
 impl<'a> Sought<'a> {
+    #[inline]
     pub(super) fn new(key: &'a [u8]) -> Self {
         // Each process has another seed, so that nobody can choose keys that collide. Nothing depends on the order of
         // a hash table.

@@ -1,6 +1,5 @@
 //! Reads rows through all layers, the newest first.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hashbrown::HashTable;
@@ -8,17 +7,14 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::changes::{Changes, change_bytes};
+use super::changes::{Changes, Hint, change_bytes};
 use super::encoding::{decode, encode};
 use super::footprint::Footprint;
 use super::key::{KeyHashes, Sought};
 use super::tracking::{ReadSet, WriteSet};
 use super::versions::Change;
-use super::{Base, Key, Revision, Row, Value};
+use super::{Base, Key, Revision, Row, Table, Value, Writes};
 use crate::Fault;
-
-/// What the running command has written so far; `None` for a removed row.
-pub(crate) type Writes = BTreeMap<Key, Option<Value>>;
 
 /// The most rows that a command remembers, and the size of the largest.
 const SEEN_MAX: usize = 1 << 15;
@@ -37,9 +33,13 @@ pub(crate) struct Layers {
     /// What was written since the last view was published. Keys are noted only while there are live queries.
     pub(crate) written: Mutex<WriteSet>,
     footprint: Footprint,
-    /// Rows below `active` that the running command has read, with their keys' hashes. Neither its writes nor its commit
-    /// search for them again.
+    /// Committed rows that the running command has read, with their keys' hashes. Neither its writes nor its commit
+    /// search for them below `active` again.
     seen: HashTable<(u64, Key, Option<Value>)>,
+    /// An empty write set with the memory of the last one.
+    spare: Writes,
+    /// A bit for each table from which a row was removed; see [`Self::take_removal`].
+    removals: u64,
 }
 
 /// What a key had before a write.
@@ -47,8 +47,10 @@ pub(crate) struct Layers {
 pub(crate) struct Old {
     /// Size of the value, if there was a row.
     pub(crate) value_bytes: Option<usize>,
-    /// Whether the key has changed since the last checkpoint.
-    changed: bool,
+    /// Whether the key had a row at the last checkpoint. False if it has changed since and the write sets it again, where
+    /// that does not matter.
+    is_below: bool,
+    hint: Hint,
 }
 
 /// The size that a command's writes count towards the limits.
@@ -70,6 +72,8 @@ impl Layers {
             written: Mutex::default(),
             footprint: Footprint::default(),
             seen: HashTable::new(),
+            spare: Writes::new(),
+            removals: 0,
         }
     }
 
@@ -89,6 +93,8 @@ impl Layers {
             written: Mutex::default(),
             footprint: self.footprint.snapshot(),
             seen: HashTable::new(),
+            spare: Writes::new(),
+            removals: 0,
         }
     }
 
@@ -193,27 +199,31 @@ impl Layers {
         Ok(bytes)
     }
 
-    /// What the keys have that a command has written, in the order of its writes.
-    pub(crate) fn before(&self, writes: &Writes) -> Result<Vec<Old>, Fault> {
-        let old = |key: &Key| -> Result<Old, Fault> {
-            let key = Sought::new(key);
-            let changed = self.active.get(key, value_bytes);
-            Ok(Old {
-                value_bytes: match changed {
-                    Some(bytes) => bytes,
-                    None => match self.seen(key) {
-                        Some((_, _, value)) => value.as_ref().map(|value| value.len()),
-                        None => self.value_bytes_then(key)?,
-                    },
-                },
-                changed: changed.is_some(),
-            })
-        };
-        let mut all = Vec::with_capacity(writes.len());
-        for key in writes.keys() {
-            all.push(old(key)?);
+    /// Fills `all` with what the keys have that a command has written, in the order of its writes.
+    pub(crate) fn before(&self, writes: &Writes, all: &mut Vec<Old>) -> Result<(), Fault> {
+        all.clear();
+        all.reserve(writes.len());
+        let active = self.active.reading();
+        for (key, write) in writes {
+            let sought = Sought::new(key);
+            let (change, hint) = active.find(key, sought.hash);
+            let (value_bytes, is_below) = if let Some(change) = change {
+                let is_below = write.is_none() && self.value_bytes_then(sought)?.is_some();
+                (value_bytes(change), is_below)
+            } else {
+                let bytes = match self.seen(key, sought.hash) {
+                    Some(value) => value.as_ref().map(|value| value.len()),
+                    None => self.value_bytes_then(sought)?,
+                };
+                (bytes, bytes.is_some())
+            };
+            all.push(Old {
+                value_bytes,
+                is_below,
+                hint,
+            });
         }
-        Ok(all)
+        Ok(())
     }
 
     /// When the row at `key` was written, if there is one.
@@ -249,10 +259,10 @@ impl Layers {
             return Ok(write.clone());
         }
         let sought = Sought::new(key);
-        if let Some(row) = self.active.get(sought, Clone::clone) {
-            return Ok(row.map(|row| row.value));
+        if let (Some(row), _) = self.active.reading().find(key, sought.hash) {
+            return Ok(row.as_ref().map(|row| row.value.clone()));
         }
-        if let Some((_, _, value)) = self.seen(sought) {
+        if let Some(value) = self.seen(key, sought.hash) {
             return Ok(value.clone());
         }
         let value = if is_likely || self.value_bytes_then(sought)?.is_some() {
@@ -272,15 +282,31 @@ impl Layers {
     /// Spares the commit the search for a key that the running command writes for the first time, and knows to be new.
     pub(crate) fn note_absent(&mut self, key: &Key) {
         let sought = Sought::new(key);
-        if self.seen(sought).is_none()
+        if self.seen(key, sought.hash).is_none()
             && !self.callers.iter().any(|writes| writes.contains_key(key))
         {
             self.remember(sought.hash, key, None);
         }
     }
 
-    fn seen(&self, key: Sought<'_>) -> Option<&(u64, Key, Option<Value>)> {
-        self.seen.find(key.hash, |(_, seen, _)| **seen == *key.key)
+    /// Whether [`Self::note_scanned`] has a use for a row of a scan. Uncommitted rows have the default revision.
+    pub(crate) fn is_worth_noting(&self, row: &Row) -> bool {
+        !self.active.is_snapshot()
+            && row.revision != Revision::default()
+            && row.value.len() <= SEEN_BYTES_MAX
+    }
+
+    /// Spares the running command and its commit the search for a committed row that its scan has read.
+    pub(crate) fn note_scanned(&mut self, key: &Key, value: Value) {
+        let hash = Sought::new(key).hash;
+        if self.seen(key, hash).is_none() {
+            self.remember(hash, key, Some(value));
+        }
+    }
+
+    fn seen(&self, key: &Key, hash: u64) -> Option<&Option<Value>> {
+        let found = self.seen.find(hash, |(_, seen, _)| seen == key);
+        found.map(|(_, _, value)| value)
     }
 
     fn remember(&mut self, hash: u64, key: &Key, value: Option<Value>) {
@@ -291,54 +317,65 @@ impl Layers {
     }
 
     /// Forgets what [`Self::get_for_update`] has remembered.
+    #[inline]
     pub(crate) fn forget_reads(&mut self) {
+        if self.seen.is_empty() {
+            return;
+        }
         // Emptying a large table would cost each small command more than it saves.
-        if !self.seen.is_empty() && self.seen.capacity() > 32 * (32 + self.seen.len()) {
+        if self.seen.capacity() > 32 * (32 + self.seen.len()) {
             self.seen = HashTable::new();
         }
         self.seen.clear();
     }
 
+    /// A write set for the next command.
+    pub(crate) fn empty_writes(&mut self) -> Writes {
+        std::mem::take(&mut self.spare)
+    }
+
+    /// Whether a row of this table was removed since the last call.
+    pub(crate) fn take_removal(&mut self, table: Table) -> bool {
+        let bit = self.removals & table_bit(&[table as u8]);
+        self.removals ^= bit;
+        bit != 0
+    }
+
     /// Makes a command's writes part of the state.
     pub(crate) fn merge(&mut self, writes: Writes, revision: Revision) -> Result<(), Fault> {
-        let before = self.before(&writes)?;
-        self.merge_over(&before, writes, revision)
+        let mut before = Vec::new();
+        self.before(&writes, &mut before)?;
+        self.merge_over(&before, writes, revision);
+        Ok(())
     }
 
     /// As [`Self::merge`], if it is known what the keys had [before](Self::before).
     #[hostd_planted::site("live-misses-removals")]
-    pub(crate) fn merge_over(
-        &mut self,
-        before: &[Old],
-        writes: Writes,
-        revision: Revision,
-    ) -> Result<(), Fault> {
+    pub(crate) fn merge_over(&mut self, before: &[Old], mut writes: Writes, revision: Revision) {
         self.forget_reads();
-        for ((key, write), old) in writes.into_iter().zip(before) {
+        let (mut active, mut before) = (self.active.writing(), before.iter());
+        writes.drain(|key, write| {
+            let old = before.next().expect("there is one for each write");
             self.written.get_mut().add(&key);
-            let was_there = if old.changed {
-                // This matters only if the row is removed.
-                write.is_none() && self.value_bytes_then(Sought::new(&key))?.is_some()
+            let change = if let Some(value) = write {
+                Some(Some(Row { revision, value }))
             } else {
-                old.value_bytes.is_some()
-            };
-            match write {
-                Some(value) => {
-                    let row = Row { revision, value };
-                    self.active.insert(key, Some(row), !was_there);
-                }
+                self.removals |= table_bit(&key);
                 // A row that was added and removed since the checkpoint leaves no trace. Otherwise a scan over the
                 // front of a queue, or over timers, would step over every row that was ever there.
-                None if was_there => self.active.insert(key, None, false),
-                None => self.active.remove(key),
-            }
-        }
-        Ok(())
+                old.is_below.then_some(None)
+            };
+            active.put(key, old.hint, change, !old.is_below);
+        });
+        self.spare = writes;
     }
 
     /// Sets or removes one row outside of any command's scope.
     pub(crate) fn set(&mut self, key: Key, value: Option<Value>, revision: Revision) {
         self.written.get_mut().add(&key);
+        if value.is_none() {
+            self.removals |= table_bit(&key);
+        }
         let change = value.map(|value| Row { revision, value });
         self.active.insert(key, change, true);
     }
@@ -356,4 +393,8 @@ impl Layers {
 
 fn value_bytes(change: &Change) -> Option<usize> {
     change.as_ref().map(|row| row.value.len())
+}
+
+fn table_bit(key: &[u8]) -> u64 {
+    key.first().map_or(0, |table| 1 << (table % 64))
 }

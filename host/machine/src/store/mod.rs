@@ -50,6 +50,7 @@ mod tracking;
 mod tree;
 pub(crate) mod usage;
 mod versions;
+mod writes;
 
 pub(crate) use base::Base;
 pub use caches::{CacheMetrics, StoreMetrics, set_row_cache_bytes};
@@ -62,7 +63,7 @@ pub(crate) use flush::{Beside, Format};
 pub use flush::{FlushJob, Flushed, Frozen};
 pub(crate) use hostd_protocol::Revision;
 pub(crate) use key::{Key, KeyHashes, Table, data_key, prefix_end, space_prefix};
-pub(crate) use layers::{Layers, Old, Writes, writes_bytes};
+pub(crate) use layers::{Layers, Old, writes_bytes};
 pub use maintenance::Maintenance;
 pub use options::{StateFile, StoreOptions};
 pub(crate) use record::Checkpoint;
@@ -75,3 +76,4 @@ pub use snapshot::{InstallError, SnapshotReader};
 #[cfg(test)]
 pub(crate) use tests::overwrite;
 pub use tracking::{ReadIndex, ReadSet, WriteSet, WrittenKeys};
+pub(crate) use writes::{REUSED_WRITES_MAX, Writes};

@@ -31,13 +31,14 @@ impl AddAssign for Usage {
 /// Usage by number.
 pub(crate) type Usages = BTreeMap<u32, Usage>;
 
-/// How a command's writes change the usage. `old` has the rows from before these writes.
+/// Fills `changed` with the usages that a command's writes lead to. `old` has the rows from before these writes.
 pub(crate) fn after(
     before: &Usages,
     old: &[Old],
     writes: &Writes,
-) -> Result<Vec<(u32, Usage)>, Fault> {
-    let mut changed: Vec<(u32, Usage)> = Vec::new();
+    changed: &mut Vec<(u32, Usage)>,
+) -> Result<(), Fault> {
+    changed.clear();
     for ((key, write), old) in writes.iter().zip(old) {
         let table = key[0];
         if table != Table::Data as u8 && table != Table::TimerById as u8 {
@@ -66,7 +67,7 @@ pub(crate) fn after(
         usage.bytes = (usage.bytes + write.as_ref().map_or(0, |value| size(value.len())))
             .saturating_sub(old.map_or(0, size));
     }
-    Ok(changed)
+    Ok(())
 }
 
 /// Why a command's writes exceed the quota, if they do: they take more than before, and more than allowed. Writes

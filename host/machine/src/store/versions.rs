@@ -146,6 +146,7 @@ impl UndoLog {
     }
 
     /// Changes the row in `slot` in the version `number`, which no view reads yet.
+    #[inline]
     pub(super) fn overwrite(
         &mut self,
         (slot, newest): (usize, &mut Version),
@@ -158,13 +159,16 @@ impl UndoLog {
             return;
         }
         let version = std::mem::replace(newest, Version::new(number, change));
+        let has_chain = self.index(version.older).is_some();
         let replaced = Replaced {
             slot,
             version,
             until: number,
         };
         self.push(replaced, newest);
-        self.unlink_unread(self.entries.len() - 1, readers);
+        if has_chain {
+            self.unlink_unread(self.entries.len() - 1, readers);
+        }
     }
 
     /// Takes versions that nobody reads out of the chain behind an entry. Otherwise an old view would walk through all

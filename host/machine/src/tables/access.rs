@@ -5,10 +5,13 @@ use hostd_schema::{Fields, Layout};
 
 use super::refusals;
 use crate::Fault;
-use crate::store::{Key, Layers, Value, Writes};
+use crate::store::{Key, KeyHashes, Layers, Value, Writes};
 
 /// Fuel of finding or writing one key, on top of the bytes of key and value. Fixed by the cluster version.
 pub(super) const KEY_FUEL: usize = 300;
+
+/// More rows would push each other out of the processor's cache.
+const PREFETCHED_MAX: usize = 256;
 
 /// The tables of one key space, as a command sees them.
 pub(crate) struct Tables<'a> {
@@ -31,6 +34,10 @@ pub(crate) struct Scratch {
     pub(super) removed: Vec<Key>,
     /// Each with the number of its index, if no other row may have it.
     pub(super) added: Vec<(Key, Option<usize>)>,
+    /// The first rows of the running query.
+    pub(super) scanned: Vec<(Key, Value)>,
+    /// Rows that were asked for by key or passed by queries, for the usage metrics.
+    pub(crate) rows_read: u64,
 }
 
 /// Why an operation has failed.
@@ -73,6 +80,7 @@ impl Tables<'_> {
         Ok(self.scratch.key[..].into())
     }
 
+    #[inline]
     pub(super) fn begin_key(&mut self, prefix: &[u8]) {
         self.scratch.key.clear();
         self.scratch.key.extend_from_slice(&self.space);
@@ -84,8 +92,24 @@ impl Tables<'_> {
         &key[self.space.len() + table.prefix().len()..]
     }
 
+    /// Brings the rows with these primary keys into the processor's cache, so that their cache misses overlap.
+    pub(crate) fn prefetch<'k>(&mut self, table: &Layout, keys: impl Iterator<Item = &'k [u8]>) {
+        let mut hashes = KeyHashes::with_capacity(PREFETCHED_MAX);
+        self.begin_key(table.prefix());
+        let (shared, key) = (self.scratch.key.len(), &mut self.scratch.key);
+        for primary_key in keys.take(PREFETCHED_MAX) {
+            key.truncate(shared);
+            if table.push_given_key(primary_key, key).is_err() {
+                break;
+            }
+            hashes.push(key);
+        }
+        self.layers.prefetch(hashes);
+    }
+
     /// The row at a [`Self::key`].
     pub(crate) fn get(&mut self, key: &Key) -> Result<Option<Value>, Stop> {
+        self.scratch.rows_read += 1;
         self.read(key, true)
     }
 

@@ -3,7 +3,7 @@
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::{Layout, Selection, project};
 
-use super::access::{KEY_FUEL, Stop, Tables, spend};
+use super::access::{KEY_FUEL, Scratch, Stop, Tables, spend};
 use super::refusals;
 use crate::store::{Key, Layers, Scan, Span, Step, Value, Writes};
 
@@ -13,6 +13,9 @@ const BATCH_BYTES: usize = 64 << 10;
 const STEP_FUEL: usize = 64;
 const REMOVED_FUEL: usize = 16;
 
+/// A command often changes the rows that it has queried, so this many of each batch are remembered.
+const NOTED_MAX: usize = 32;
+
 /// Goes through the keys of a selection.
 struct Walk<'a> {
     selection: &'a Selection<'a>,
@@ -21,8 +24,8 @@ struct Walk<'a> {
     layers: &'a Layers,
     writes: &'a Writes,
     fuel: &'a mut u64,
-    /// What the keys of the table's rows begin with.
-    row_key: &'a mut Vec<u8>,
+    /// Its `key` is what the keys of the table's rows begin with.
+    scratch: &'a mut Scratch,
 }
 
 /// What a walk knows of a row.
@@ -41,7 +44,13 @@ impl Walk<'_> {
             // Rows in memory have their values at hand even where only keys are asked for.
             let value_bytes = if self.keys_only { 0 } else { row.value.len() };
             spend(self.fuel, STEP_FUEL + key.len() + value_bytes)?;
+            self.scratch.rows_read += 1;
             if self.selection.order.index.is_none() {
+                let scanned = &mut self.scratch.scanned;
+                if !self.keys_only && scanned.len() < NOTED_MAX && self.layers.is_worth_noting(&row)
+                {
+                    scanned.push((key.clone(), row.value.clone()));
+                }
                 return Ok(Some((key, Found::Row(row.value))));
             }
             if !self.selection.filters() {
@@ -60,10 +69,11 @@ impl Walk<'_> {
     }
 
     fn row(&mut self, primary_key: &[u8]) -> Result<Value, Stop> {
-        let shared = self.row_key.len();
-        self.row_key.extend_from_slice(primary_key);
-        let row = self.layers.get_with(self.writes, self.row_key)?;
-        self.row_key.truncate(shared);
+        let row_key = &mut self.scratch.key;
+        let shared = row_key.len();
+        row_key.extend_from_slice(primary_key);
+        let row = self.layers.get_with(self.writes, row_key)?;
+        row_key.truncate(shared);
         let row = row.ok_or_else(|| {
             let table = self.selection.layout;
             let (name, key) = (&table.table().name, table.key_text(primary_key));
@@ -175,6 +185,7 @@ impl Tables<'_> {
         keys_only: bool,
     ) -> Result<Walk<'w>, Stop> {
         self.begin_key(selection.layout.prefix());
+        self.scratch.scanned.clear();
         let span = Span {
             reverse: selection.reverse,
             keys_only,
@@ -187,7 +198,7 @@ impl Tables<'_> {
             layers: self.layers,
             writes: self.writes,
             fuel: &mut self.fuel,
-            row_key: &mut self.scratch.key,
+            scratch: self.scratch,
         })
     }
 
@@ -215,6 +226,10 @@ impl Tables<'_> {
             if last.is_none() || rows.bytes.len() >= BATCH_BYTES {
                 break;
             }
+        }
+        drop(walk);
+        for (key, row) in self.scratch.scanned.drain(..) {
+            self.layers.note_scanned(&key, row);
         }
         let position = last.map(|last| selection.position(Some(&last)));
         Ok(rows.after(&position.unwrap_or_default()))

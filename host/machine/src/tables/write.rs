@@ -69,11 +69,14 @@ impl Tables<'_> {
             )));
         }
         if table.orders.len() > 1 {
-            let old = replaced.map(|key| self.get(key)).transpose()?.flatten();
+            let old = replaced
+                .map(|key| self.read(key, true))
+                .transpose()?
+                .flatten();
             self.update_entries(table, replaced.zip(old.as_deref()), Some((&key, row)))?;
         }
         if let Some(moved) = replaced.filter(|_| !stays)
-            && self.get(moved)?.is_some()
+            && self.read(moved, true)?.is_some()
         {
             self.set(moved.clone(), None)?;
         }
@@ -83,7 +86,7 @@ impl Tables<'_> {
 
     /// Removes the row at a [`Self::key`], and returns it.
     pub(crate) fn delete(&mut self, table: &Layout, key: &Key) -> Result<Option<Value>, Stop> {
-        let Some(old) = self.get(key)? else {
+        let Some(old) = self.read(key, true)? else {
             return Ok(None);
         };
         if table.orders.len() > 1 {
@@ -101,7 +104,7 @@ impl Tables<'_> {
     ) -> Result<i64, Stop> {
         self.begin_key(&table.table().sequence_key());
         let key = Key::from(&self.scratch.key[..]);
-        let stored = self.get(&key)?;
+        let stored = self.read(&key, true)?;
         let last = stored.map_or(Some(0), |last| {
             last[..].try_into().ok().map(i64::from_le_bytes)
         });

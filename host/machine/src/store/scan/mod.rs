@@ -97,6 +97,10 @@ impl Drop for Tracked<'_> {
 impl Layers {
     /// Existing rows of a span, in order, as the command that made `writes` sees them. Rows that
     /// the command wrote itself carry the default revision.
+    #[expect(
+        clippy::unnecessary_wraps,
+        reason = "callers need not know when a scan first reads the disk"
+    )]
     pub(crate) fn scan<'a>(
         &'a self,
         writes: &'a Writes,
@@ -108,7 +112,11 @@ impl Layers {
             let Some(bounds) = keys.keys().filter(|_| !writes.is_empty()) else {
                 continue;
             };
-            let written = writes.range::<Key, _>(bounds).map(|(key, write)| {
+            let written = writes.range::<Key, _>(bounds);
+            if written.clone().next().is_none() {
+                continue;
+            }
+            let written = written.map(|(key, write)| {
                 let revision = Revision::default();
                 let row = write.clone().map(|value| Row { revision, value });
                 Ok((key.clone(), Found::of(row, true)))
@@ -126,7 +134,7 @@ impl Layers {
         } else {
             Steps::None
         };
-        stack.add_to(&mut merge, keys, steps)?;
+        stack.add_to(&mut merge, keys, steps);
         let tracked = self.reads.as_deref().map(|reads| {
             Box::new(Tracked {
                 reads,
@@ -260,10 +268,10 @@ impl<'a> Stack<'a> {
     }
 
     /// Adds the sources that make up its rows.
-    fn add_to(self, merge: &mut Merge<'a>, keys: Remaining, steps: Steps) -> Result<(), Fault> {
+    fn add_to(self, merge: &mut Merge<'a>, keys: Remaining, steps: Steps) {
         let Some((changes, below)) = self.split() else {
-            merge.add(self.rows(&keys)?);
-            return Ok(());
+            merge.add(self.rows(&keys));
+            return;
         };
         // Whether a frozen layer is still there depends on when this node has finished writing the checkpoint.
         let is_frozen = below.changes[1].is_none() && self.changes[1].is_some();
@@ -275,25 +283,27 @@ impl<'a> Stack<'a> {
         ));
         merge.add(Box::new(Covered {
             changes,
-            rows: below.rows(&keys)?,
+            rows: None,
+            is_first: true,
             below,
             keys,
             steps,
             run: None,
         }));
-        Ok(())
     }
 
     /// Its rows, and some tombstones.
-    fn rows(self, keys: &Remaining) -> Result<Source<'a>, Fault> {
+    fn rows(self, keys: &Remaining) -> Source<'a> {
         let Some(bounds) = keys.bounds() else {
-            return Ok(Box::new(std::iter::empty()));
+            return Box::new(std::iter::empty());
         };
         if self.split().is_some() {
             let mut merge = Merge::new(keys.reverse);
-            self.add_to(&mut merge, keys.clone(), Steps::None)?;
-            return Ok(Box::new(merge));
+            self.add_to(&mut merge, keys.clone(), Steps::None);
+            return Box::new(merge);
         }
+        #[cfg(test)]
+        tests::SEEKS.set(tests::SEEKS.get() + 1);
         let after = |key: &[u8]| Key::from([key, &[0]].concat());
         let stored = self.base.tree.load_full().range(KeyRange {
             start: match bounds.0 {
@@ -309,9 +319,7 @@ impl<'a> Stack<'a> {
             reverse: keys.reverse,
             caching: Caching::Use,
         });
-        Ok(Box::new(stored.map(|item| {
-            item.map(|(key, row)| (key, Found::Stored(row)))
-        })))
+        Box::new(stored.map(|item| item.map(|(key, row)| (key, Found::Stored(row)))))
     }
 }
 
@@ -320,7 +328,10 @@ impl<'a> Stack<'a> {
 struct Covered<'a> {
     changes: &'a Changes,
     below: Stack<'a>,
-    rows: Source<'a>,
+    /// `None` until the next row is needed, so that no seek is in vain.
+    rows: Option<Source<'a>>,
+    /// Whether it has met no row of the layers below yet.
+    is_first: bool,
     keys: Remaining,
     steps: Steps,
     run: Option<Run>,
@@ -328,21 +339,32 @@ struct Covered<'a> {
 
 impl Covered<'_> {
     fn next_row(&mut self) -> Result<Option<(Key, Found)>, Fault> {
-        while let Some((key, found)) = self.rows.next().transpose()? {
+        if self.is_first
+            && let Some(head) = self.changes.head(&self.keys)
+            && let Some(Cover::Removed(since)) = self.changes.cover(&head)
+        {
+            self.is_first = false;
+            self.keys.pass(head.clone());
+            if let Some(step) = self.removed(head, since) {
+                return Ok(Some(step));
+            }
+        }
+        while let Some((key, found)) = self.next_below().transpose()? {
             if matches!(found, Found::Tombstone { .. }) {
                 continue;
             }
+            let is_first = std::mem::take(&mut self.is_first);
             let found = match self.changes.cover(&key) {
                 None => found,
                 Some(Cover::Row(row)) => Found::Row(row),
                 Some(Cover::Removed(since)) => {
-                    if self.steps != Steps::All {
-                        self.pass(key.clone(), since)?;
+                    if is_first {
+                        self.changes.add_head(&self.keys, &key);
                     }
-                    if self.steps == Steps::None {
-                        continue;
+                    match self.removed(key, since) {
+                        None => continue,
+                        step => return Ok(step),
                     }
-                    return Ok(Some((key, Found::Tombstone { is_step: true })));
                 }
             };
             self.end_run();
@@ -351,15 +373,28 @@ impl Covered<'_> {
         Ok(None)
     }
 
+    fn next_below(&mut self) -> Option<Item> {
+        let seek = || self.below.rows(&self.keys);
+        self.rows.get_or_insert_with(seek).next()
+    }
+
+    /// Goes over a tombstone, and returns it if it is a step.
+    fn removed(&mut self, key: Key, since: u64) -> Option<(Key, Found)> {
+        if self.steps != Steps::All {
+            self.pass(key.clone(), since);
+        }
+        (self.steps != Steps::None).then_some((key, Found::Tombstone { is_step: true }))
+    }
+
     /// Passes a tombstone, and the gap around it.
-    fn pass(&mut self, key: Key, since: u64) -> Result<(), Fault> {
+    fn pass(&mut self, key: Key, since: u64) {
         #[cfg(test)]
         tests::PASSED.set(tests::PASSED.get() + 1);
         let gap = match self.changes.gap_at(&key) {
             None => Gap::of(key, since),
             Some(gap) if gap.since > self.changes.number() => {
                 self.end_run();
-                return Ok(());
+                return;
             }
             Some(gap) => {
                 let far_end = if self.keys.reverse {
@@ -368,7 +403,7 @@ impl Covered<'_> {
                     &gap.last
                 };
                 self.keys.pass(far_end.clone());
-                self.rows = self.below.rows(&self.keys)?;
+                self.rows = None;
                 gap
             }
         };
@@ -380,7 +415,6 @@ impl Covered<'_> {
                 }
             }
         }
-        Ok(())
     }
 
     fn end_run(&mut self) {
@@ -425,10 +459,15 @@ impl Iterator for Merge<'_> {
     type Item = Item;
 
     fn next(&mut self) -> Option<Item> {
+        // The rows of most ranges come from one source.
+        if let [only] = &mut self.sources[..] {
+            return only.next();
+        }
         let mut first: Option<(usize, &Key)> = None;
+        let mut ended = None;
         for (index, source) in self.sources.iter_mut().enumerate() {
             match source.peek() {
-                None => {}
+                None => ended = Some(index),
                 Some(Err(_)) => return self.sources[index].next(),
                 Some(Ok((key, _))) => {
                     let is_earlier = |best| if self.reverse { key > best } else { key < best };
@@ -444,6 +483,9 @@ impl Iterator for Merge<'_> {
             for source in &mut self.sources[index + 1..] {
                 source.next_if(|other| matches!(other, Ok((other, _)) if other == key));
             }
+        }
+        if let Some(index) = ended {
+            drop(self.sources.remove(index));
         }
         Some(next)
     }

@@ -11,6 +11,8 @@ use crate::store::{FlushJob, Format, Store, WriteSet};
 thread_local! {
     /// How many tombstones and gaps the scans of this thread have passed.
     pub(super) static PASSED: Cell<usize> = const { Cell::new(0) };
+    /// How often they have sought a key on disk.
+    pub(super) static SEEKS: Cell<usize> = const { Cell::new(0) };
 }
 
 type Model = BTreeMap<u16, u8>;
@@ -190,6 +192,54 @@ fn a_queue_does_not_step_over_the_rows_that_it_has_taken() {
         let each = PASSED.get() / usize::from(ROWS);
         assert!(each < 16, "{each} steps for each row");
     }
+}
+
+#[test]
+fn a_scan_of_a_queue_seeks_on_disk_once() {
+    let mut state = State::with_rows(100);
+    let before = state.layers.snapshot();
+    state.write((0..40).chain(60..100), None);
+    for (reverse, head, first) in [(false, 0, 40), (true, 99, 59)] {
+        for _ in 0..2 {
+            SEEKS.set(0);
+            assert_eq!(scan(&state.layers, [0, 100], reverse, 1), [(first, 0)]);
+            assert_eq!(SEEKS.get(), 1);
+        }
+        assert_eq!(scan(&before, [0, 100], reverse, 1), [(head, 0)]);
+        state.write([head], Some(1));
+        assert_eq!(
+            scan(&state.layers, [0, 100], reverse, 2),
+            [(head, 1), (first, 0)]
+        );
+    }
+}
+
+#[test]
+fn a_scanned_row_is_not_looked_up_again_unless_the_command_wrote_it() {
+    let mut state = State::with_rows(0);
+    let key = |number: u8| Key::from(vec![0, number]);
+    state
+        .layers
+        .set(key(1), Some(key(9)), Revision::start_of(1));
+    state.freeze();
+    state.finish_flush();
+    let (layers, mut writes) = (&mut state.layers, Writes::from([(key(2), Some(key(9)))]));
+    let rows = layers.scan(&writes, Span::new(&[], &[255])).unwrap();
+    let rows: Vec<_> = rows.map(Result::unwrap).collect();
+    for (key, row) in rows {
+        if layers.is_worth_noting(&row) {
+            layers.note_scanned(&key, row.value);
+        }
+        writes.insert(key, None);
+    }
+    let look_ups = || {
+        let cache = layers.base.metrics().rows;
+        cache.hits + cache.misses
+    };
+    let (earlier, mut old) = (look_ups(), Vec::new());
+    layers.before(&writes, &mut old).unwrap();
+    assert_eq!((old[0].value_bytes, old[1].value_bytes), (Some(2), None));
+    assert!(look_ups() <= earlier + 1);
 }
 
 #[test]
