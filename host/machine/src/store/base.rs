@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use arc_swap::ArcSwap;
 
 use super::caches::StoreMetrics;
+use super::digest::RowHash;
 use super::key::Sought;
 use super::lsm::KeyRange;
 use super::row_cache::RowCache;
@@ -33,11 +34,16 @@ impl Base {
         })
     }
 
-    /// The rows of the next checkpoint, which has these changes.
-    pub(super) fn followed_by(&self, tree: Tree, changes: &[(Key, Change)]) -> Arc<Self> {
+    /// The rows of the next checkpoint, which has these changes. `hashes` is as for [`RowCache::update`].
+    pub(super) fn followed_by(
+        &self,
+        tree: Tree,
+        changes: &[(Key, Change)],
+        hashes: &[RowHash],
+    ) -> Arc<Self> {
         let number = self.number + 1;
         self.row_cache.resize(tree.pages.cache_bytes());
-        self.row_cache.update(number, changes);
+        self.row_cache.update(number, changes, hashes);
         Arc::new(Self {
             tree: ArcSwap::from_pointee(tree),
             row_cache: Arc::clone(&self.row_cache),

@@ -49,21 +49,57 @@ fn words(hash: &[u8; 32]) -> [u64; 4] {
     })
 }
 
+/// A row's part of the digest.
+pub(super) type RowHash = [u8; 32];
+
+/// Input up to this size is copied and hashed in one piece, which costs less than an incremental hasher.
+const SHORT_BYTES_MAX: usize = 192;
+
 /// BLAKE3 of one row. The key's length is part of it, so that no two rows have the same input.
 #[hostd_planted::site("digest-skips-sessions")]
 pub(crate) fn row_hash(key: &[u8], revision: Revision, value: &[u8]) -> [u8; 32] {
+    let parts: [&[u8]; 5] = [
+        &(key.len() as u32).to_le_bytes(),
+        key,
+        &revision.index.to_le_bytes(),
+        &revision.position.to_le_bytes(),
+        value,
+    ];
+    if parts.iter().map(|part| part.len()).sum::<usize>() <= SHORT_BYTES_MAX {
+        let (mut input, mut length) = ([0; SHORT_BYTES_MAX], 0);
+        for part in parts {
+            input[length..length + part.len()].copy_from_slice(part);
+            length += part.len();
+        }
+        return *blake3::hash(&input[..length]).as_bytes();
+    }
     let mut hasher = blake3::Hasher::new();
-    hasher.update(&(key.len() as u32).to_le_bytes());
-    hasher.update(key);
-    hasher.update(&revision.index.to_le_bytes());
-    hasher.update(&revision.position.to_le_bytes());
-    hasher.update(value);
+    for part in parts {
+        hasher.update(part);
+    }
     *hasher.finalize().as_bytes()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn short_and_long_rows_are_hashed_alike() {
+        let revision = Revision {
+            index: 2,
+            position: 3,
+        };
+        for bytes in 0..2 * SHORT_BYTES_MAX {
+            let value = vec![9; bytes];
+            let mut input = vec![1, 0, 0, 0, 7, 2, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0];
+            input.extend_from_slice(&value);
+            assert_eq!(
+                row_hash(&[7], revision, &value),
+                *blake3::hash(&input).as_bytes()
+            );
+        }
+    }
 
     #[test]
     fn order_does_not_matter_and_removal_undoes() {

@@ -7,14 +7,14 @@ use redb::WriteTransaction;
 
 use super::changed::{ChangedRows, KeptChanges};
 use super::database::{Writer, begin, free_replaced};
-use super::digest::row_hash;
+use super::digest::RowHash;
 use super::key::Sought;
 use super::legacy::ROWS;
 use super::lsm::{PageWriter, Partition, Run, RunRow, RunWriter, row_bytes, unwound};
-use super::row_cache::BATCH_CHANGES;
+use super::row_cache::{BATCH_CHANGES, NO_HASH, Summary};
 use super::tree::Tree;
 use super::versions::Change;
-use super::{Base, Changes, Checkpoint, Key, Layers, Revision, StateDigest, Store};
+use super::{Base, Changes, Checkpoint, Key, Layers, StateDigest, Store};
 use crate::{Fault, Position};
 
 /// A checkpoint does overdue merges of up to so many times its own size: more than its rows cause in the long run.
@@ -132,7 +132,7 @@ impl FlushJob {
         }
         let in_runs = changes.partition_point(|(key, _)| tree.legacy_of(key).is_none());
         let disk_bytes = tree.disk_bytes();
-        let runs = add_runs(
+        let (runs, hashes) = add_runs(
             &transaction,
             &mut tree,
             &before,
@@ -152,7 +152,7 @@ impl FlushJob {
         }
         let checkpoint = Checkpoint::new(self.position, digest);
         writer.commit(transaction, &checkpoint, &mut tree)?;
-        let base = before.followed_by(tree, &changes);
+        let base = before.followed_by(tree, &changes, &hashes);
         if let Some((kept, time)) = self.keep {
             kept.push(ChangedRows {
                 first: last.position.map_or(0, |position| position.index + 1),
@@ -168,7 +168,8 @@ impl FlushJob {
     }
 }
 
-/// Adds a run to each partition that has some of these sorted changes, and updates the digest. Returns the runs.
+/// Adds a run to each partition that has some of these sorted changes, and updates the digest. Returns the runs, and
+/// the hash of each change.
 #[hostd_planted::site("wrong-row")]
 fn add_runs(
     transaction: &WriteTransaction,
@@ -176,15 +177,15 @@ fn add_runs(
     before: &Base,
     mut changes: &[(Key, Change)],
     digest: &mut StateDigest,
-) -> Result<Vec<Arc<Run>>, Fault> {
-    let mut runs = Vec::new();
+) -> Result<(Vec<Arc<Run>>, Vec<RowHash>), Fault> {
+    let (mut runs, mut hashes) = (Vec::new(), Vec::with_capacity(changes.len()));
     if changes.is_empty() {
-        return Ok(runs);
+        return Ok((runs, hashes));
     }
     let mut out = PageWriter::new(transaction, &tree.pages)?;
     // The command that replaced a row has brought it into the cache.
     let batches = changes.chunks(BATCH_CHANGES);
-    let mut cached = batches.flat_map(|batch| before.row_cache.peek_all(batch, summed));
+    let mut cached = batches.flat_map(|batch| before.row_cache.summaries(batch));
     while let Some((first, _)) = changes.first() {
         let number = tree.part_of(first);
         let next = tree.partitions.get(number + 1);
@@ -192,17 +193,19 @@ fn add_runs(
         let partition = &mut tree.partitions[number];
         let (mut run, mut live) = (RunWriter::new(&mut out), partition.live_bytes);
         for (key, change) in &changes[..count] {
+            let hash = change.as_ref().map_or(NO_HASH, |row| row.hash(key));
+            hashes.push(hash);
             let replaced = cached.next().flatten();
-            match replaced.map_or_else(|| read_summed(partition, key), Ok)? {
-                Some((hash, bytes)) => {
-                    digest.remove(&hash);
-                    live = live.saturating_sub(bytes);
+            match replaced.map_or_else(|| read_summary(partition, key), Ok)? {
+                Some(old) => {
+                    digest.remove(&old.hash);
+                    live = live.saturating_sub(row_bytes(key, Some(old.value_bytes)));
                 }
                 None if change.is_none() => continue,
                 None => {}
             }
             if let Some(row) = change {
-                digest.add(&row.hash(key));
+                digest.add(&hash);
                 live += row_bytes(key, Some(row.value.len()));
             }
             run.push(key, change.as_ref().map(|row| (row.revision, &*row.value)))?;
@@ -212,20 +215,15 @@ fn add_runs(
         *partition = partition.with(partition.runs.len(), run, live);
         changes = &changes[count..];
     }
-    Ok(runs)
+    Ok((runs, hashes))
 }
 
-/// The hash and the size of a row.
-fn summed(key: &[u8], revision: Revision, value: &[u8]) -> ([u8; 32], u64) {
-    (
-        row_hash(key, revision, value),
-        row_bytes(key, Some(value.len())),
-    )
-}
-
-fn read_summed(partition: &Partition, key: &[u8]) -> Result<Option<([u8; 32], u64)>, Fault> {
+fn read_summary(partition: &Partition, key: &[u8]) -> Result<Option<Summary>, Fault> {
     let row = partition.get(key)?.map(RunRow::read).transpose()?;
-    Ok(row.map(|row| summed(key, row.revision, &row.value)))
+    Ok(row.map(|row| Summary {
+        hash: row.hash(key),
+        value_bytes: row.value.len(),
+    }))
 }
 
 impl Flushed {

@@ -7,6 +7,7 @@ use hashbrown::hash_table::Entry;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::caches::{CacheMetrics, cache_bytes};
+use super::digest::{RowHash, row_hash};
 use super::key::Sought;
 use super::versions::Change;
 use super::{Key, Revision, Row, Table};
@@ -17,6 +18,12 @@ const SHARDS: usize = 64;
 
 /// The largest value that is cached. A larger one takes longer to copy than to find on disk.
 const VALUE_BYTES_MAX: usize = 64 << 10;
+
+/// The largest value that is cached before anybody has read it.
+const UNREAD_BYTES_MAX: usize = 1 << 10;
+
+/// Stands for a hash that was not computed. A reader does not spend time on it, since the row may never change.
+pub(super) const NO_HASH: RowHash = [0; 32];
 
 /// Changes of a checkpoint that are looked up together. A shard stays locked for a 64th of them.
 pub(super) const BATCH_CHANGES: usize = 2048;
@@ -51,19 +58,25 @@ struct Rows {
     bytes: usize,
 }
 
-/// What is known about a key, in one allocation: a [`Header`], the key, and the value.
+/// What is known about a key.
 #[derive(Debug)]
-struct CachedRow(Box<[u8]>);
+struct CachedRow {
+    /// With it, the table grows without a cache miss for each row.
+    key_hash: u64,
+    /// A [`Header`] and the key. If there is a row, its value and its [`RowHash`] follow.
+    data: Box<[u8]>,
+}
+
+/// What a checkpoint needs of a row that it replaces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Summary {
+    pub(super) hash: RowHash,
+    pub(super) value_bytes: usize,
+}
 
 /// The first checkpoint for which this is known, the key's length, the revision's position, and the two halves of its
-/// index. All later checkpoints have the same row. If there is none, the revision is [`MISSING`].
+/// index. All later checkpoints have the same row.
 type Header = [[u8; 4]; 5];
-
-/// No row has this revision.
-const MISSING: Revision = Revision {
-    index: u64::MAX,
-    position: 0,
-};
 
 impl Default for RowCache {
     fn default() -> Self {
@@ -104,15 +117,10 @@ impl RowCache {
 
     /// As [`Self::get`] with the newest checkpoint for the key of each change, but it does not count as a use of the rows.
     #[expect(clippy::option_option, reason = "that a row is missing is known too")]
-    pub(super) fn peek_all<T: Clone>(
-        &self,
-        changes: &[(Key, Change)],
-        read: impl Fn(&[u8], Revision, &[u8]) -> T,
-    ) -> Vec<Option<Option<T>>> {
+    pub(super) fn summaries(&self, changes: &[(Key, Change)]) -> Vec<Option<Option<Summary>>> {
         let mut known = vec![None; changes.len()];
         self.visit(changes, |shard, number, key| {
-            let read = |revision, value: &[u8]| read(key.key, revision, value);
-            known[number] = shard.find(key).map(|cached| cached.read(read));
+            known[number] = shard.find(key).map(CachedRow::summary);
         });
         known
     }
@@ -124,17 +132,19 @@ impl RowCache {
         changes: &[(Key, Change)],
         mut visit: impl FnMut(&mut Shard, usize, Sought<'_>),
     ) {
-        let keys = changes.iter().map(|(key, _)| Sought::new(key));
-        let mut keys: Vec<_> = keys.enumerate().collect();
-        keys.sort_unstable_by_key(|(_, key)| shard_of(key.hash));
-        for keys in keys.chunk_by(|(_, one), (_, next)| shard_of(one.hash) == shard_of(next.hash)) {
-            let mut shard = self.shard(keys[0].1.hash);
-            let likely = |(_, key): &(usize, Sought<'_>)| shard.young.rows.find(key.hash, |_| true);
-            // The second loop has no branch that depends on what it reads.
-            let rows: Vec<_> = keys.iter().filter_map(likely).collect();
-            for row in rows {
-                row.touch();
-            }
+        // The new values are hashed or copied next.
+        for row in changes.iter().filter_map(|(_, row)| row.as_ref()) {
+            row.value.touch();
+        }
+        let mut by_shard: [Vec<_>; SHARDS] =
+            std::array::from_fn(|_| Vec::with_capacity(2 * changes.len() / SHARDS));
+        for (number, (key, _)) in changes.iter().enumerate() {
+            let key = Sought::new(key);
+            by_shard[shard_of(key.hash)].push((number, key));
+        }
+        for (shard, keys) in self.shards.iter().zip(&by_shard) {
+            let mut shard = shard.lock();
+            prefetch_rows(keys.iter().map(|(_, key)| shard.likely(key.hash)));
             for (number, key) in keys {
                 visit(&mut shard, *number, *key);
             }
@@ -166,11 +176,22 @@ impl RowCache {
 
     /// Brings the rows of the keys with these hashes into the processor's cache.
     pub(super) fn prefetch(&self, hashes: &[u64]) {
-        for hash in hashes {
-            if let Some(row) = self.shard(*hash).young.rows.find(*hash, |_| true) {
-                row.touch();
+        if hashes.is_empty() {
+            return;
+        }
+        // All locks are taken first, because an atomic instruction waits for the cache misses before it. A busy shard is
+        // skipped, so this cannot deadlock.
+        let mut locked: [Option<MutexGuard<'_, Shard>>; SHARDS] = [const { None }; SHARDS];
+        for number in hashes.iter().copied().map(shard_of) {
+            if locked[number].is_none() {
+                locked[number] = self.shards[number].try_lock();
             }
         }
+        prefetch_rows(
+            hashes
+                .iter()
+                .map(|hash| locked[shard_of(*hash)].as_ref()?.likely(*hash)),
+        );
     }
 
     /// Caches what the checkpoint `number` has for a key.
@@ -178,21 +199,20 @@ impl RowCache {
         let mut shard = self.shard(key.hash);
         // A later checkpoint may have another row than an older one.
         if shard.newest == number {
-            shard.cache(key, row);
+            shard.add(key, row);
         }
     }
 
-    /// Replaces the rows that the checkpoint `number` has changed. Call this before anybody reads that checkpoint.
-    pub(super) fn update(&self, number: u32, changes: &[(Key, Change)]) {
+    /// Replaces the rows that the checkpoint `number` has changed. Call this before anybody reads that checkpoint, and
+    /// after its commit, so that a failed one leaves no trace. `hashes` has those of the first changes, or of all.
+    pub(super) fn update(&self, number: u32, changes: &[(Key, Change)], hashes: &[RowHash]) {
         for shard in &self.shards {
             shard.lock().newest = number;
         }
-        for changes in changes.chunks(BATCH_CHANGES) {
+        for (batch, changes) in changes.chunks(BATCH_CHANGES).enumerate() {
             self.visit(changes, |shard, at, key| {
-                // A row that was written without being read, such as an entry of an index, may never be looked up.
-                if shard.find(key).is_some() {
-                    shard.cache(key, changes[at].1.as_ref());
-                }
+                let hash = hashes.get(batch * BATCH_CHANGES + at).unwrap_or(&NO_HASH);
+                shard.update(key, changes[at].1.as_ref(), hash);
             });
         }
     }
@@ -207,20 +227,70 @@ fn shard_of(hash: u64) -> usize {
     (hash >> 40) as usize % SHARDS
 }
 
+/// Brings rows into the processor's cache. Each loop is short and follows one pointer, so its cache misses overlap.
+fn prefetch_rows<'a>(likely: impl ExactSizeIterator<Item = Option<&'a CachedRow>>) {
+    let mut rows = Vec::with_capacity(likely.len());
+    rows.extend(likely.flatten());
+    for row in &rows {
+        std::hint::black_box((row.key_hash, row.data.len()));
+    }
+    for row in rows {
+        touch(&row.data);
+    }
+}
+
+/// Brings both ends and the middle into the processor's cache.
+fn touch(bytes: &[u8]) {
+    if let Some(last) = bytes.len().checked_sub(1) {
+        std::hint::black_box(bytes[0] ^ bytes[last / 2] ^ bytes[last]);
+    }
+}
+
 impl Shard {
+    /// The row that probably has a key with this hash. Comparing would wait for memory.
+    fn likely(&self, hash: u64) -> Option<&CachedRow> {
+        let young = self.young.rows.find(hash, |_| true);
+        young.or_else(|| self.old.rows.find(hash, |_| true))
+    }
+
     fn find(&self, key: Sought<'_>) -> Option<&CachedRow> {
         self.young.find(key).or_else(|| self.old.find(key))
     }
 
     /// Caches what the newest checkpoint has for a key.
-    fn cache(&mut self, key: Sought<'_>, row: Option<&Row>) {
-        let is_large = |row: &Row| row.value.len() > VALUE_BYTES_MAX;
-        if row.is_some_and(is_large) || is_queued(key.key) {
+    fn add(&mut self, key: Sought<'_>, row: Option<&Row>) {
+        if is_cacheable(key.key, row) {
+            self.put(key, CachedRow::new(key, row, &NO_HASH, self.newest));
+        }
+    }
+
+    /// Takes over a change of the newest checkpoint.
+    fn update(&mut self, key: Sought<'_>, row: Option<&Row>, hash: &RowHash) {
+        if !is_cacheable(key.key, row) {
             self.young.remove(key);
             self.old.remove(key);
             return;
         }
-        self.put(key, CachedRow::new(key.key, row, self.newest));
+        let was_cached = match self.young.rows.find_mut(key.hash, |it| it.has_key(key)) {
+            Some(cached) if cached.data.len() == data_bytes(key.key, row) => {
+                cached.overwrite(row, hash, self.newest);
+                return;
+            }
+            Some(_) => true,
+            None => self.old.remove(key).is_some(),
+        };
+        if was_cached || row.is_some_and(|row| self.admits_unread(key.key, row)) {
+            self.put(key, CachedRow::new(key, row, hash, self.newest));
+        }
+    }
+
+    /// Whether to cache a row that was written without being read. It may never be looked up, so it only gets memory that
+    /// was never needed for other rows. One without a value is probably an entry of an index, which only scans read.
+    fn admits_unread(&self, key: &[u8], row: &Row) -> bool {
+        key.first() == Some(&(Table::Data as u8))
+            && (1..=UNREAD_BYTES_MAX).contains(&row.value.len())
+            && self.old.rows.is_empty()
+            && !self.young.is_full(self.bytes_max)
     }
 
     fn put(&mut self, key: Sought<'_>, cached: CachedRow) {
@@ -229,6 +299,10 @@ impl Shard {
         }
         self.young.put(key, cached);
     }
+}
+
+fn is_cacheable(key: &[u8], row: Option<&Row>) -> bool {
+    row.is_none_or(|row| row.value.len() <= VALUE_BYTES_MAX) && !is_queued(key)
 }
 
 /// Whether a row is in a queue of the outbox. It is read once or twice, and never after its removal, so a backlog would
@@ -252,19 +326,15 @@ impl Rows {
     }
 
     fn find(&self, key: Sought<'_>) -> Option<&CachedRow> {
-        self.rows.find(key.hash, |cached| {
-            // The value then arrives together with the key.
-            cached.touch();
-            cached.key() == key.key
-        })
+        self.rows.find(key.hash, |cached| cached.has_key(key))
     }
 
     fn put(&mut self, key: Sought<'_>, cached: CachedRow) {
         self.bytes += cached.bytes();
         let entry = self.rows.entry(
             key.hash,
-            |cached| cached.key() == key.key,
-            |cached| Sought::new(cached.key()).hash,
+            |cached| cached.has_key(key),
+            |cached| cached.key_hash,
         );
         match entry {
             Entry::Occupied(mut entry) => {
@@ -277,65 +347,108 @@ impl Rows {
     }
 
     fn remove(&mut self, key: Sought<'_>) -> Option<CachedRow> {
-        let entry = self
-            .rows
-            .find_entry(key.hash, |cached| cached.key() == key.key);
+        let entry = self.rows.find_entry(key.hash, |cached| cached.has_key(key));
         let (cached, _) = entry.ok()?.remove();
         self.bytes -= cached.bytes();
         Some(cached)
     }
 }
 
+/// The length of [`CachedRow::data`].
+fn data_bytes(key: &[u8], row: Option<&Row>) -> usize {
+    size_of::<Header>() + key.len() + row.map_or(0, |row| row.value.len() + size_of::<RowHash>())
+}
+
+fn header(key_bytes: usize, row: Option<&Row>, since: u32) -> Header {
+    let Revision { index, position } = row.map(|row| row.revision).unwrap_or_default();
+    let (low, high) = (index as u32, (index >> 32) as u32);
+    [since, key_bytes as u32, position, low, high].map(u32::to_ne_bytes)
+}
+
 impl CachedRow {
-    fn new(key: &[u8], row: Option<&Row>, since: u32) -> Self {
-        let (revision, value) = row.map_or((MISSING, &[][..]), |row| (row.revision, &row.value));
-        let Revision { index, position } = revision;
-        let numbers = [
-            since,
-            key.len() as u32,
-            position,
-            index as u32,
-            (index >> 32) as u32,
-        ];
-        let header: Header = numbers.map(u32::to_ne_bytes);
-        Self([header.as_flattened(), key, value].concat().into())
+    fn new(key: Sought<'_>, row: Option<&Row>, hash: &RowHash, since: u32) -> Self {
+        let mut data = Vec::with_capacity(data_bytes(key.key, row));
+        data.extend_from_slice(header(key.key.len(), row, since).as_flattened());
+        data.extend_from_slice(key.key);
+        if let Some(row) = row {
+            data.extend_from_slice(&row.value);
+            data.extend_from_slice(hash);
+        }
+        Self {
+            key_hash: key.hash,
+            data: data.into(),
+        }
     }
 
-    /// Brings both ends and the middle into the processor's cache.
-    fn touch(&self) {
-        let last = self.0.len() - 1;
-        std::hint::black_box([0, last / 2, last].map(|at| self.0[at]));
+    /// Replaces its row by one of the same size.
+    fn overwrite(&mut self, row: Option<&Row>, hash: &RowHash, since: u32) {
+        let key_bytes = self.key().len();
+        let (start, rest) = self.data.split_at_mut(size_of::<Header>());
+        start.copy_from_slice(header(key_bytes, row, since).as_flattened());
+        if let Some(row) = row {
+            let (value, end) = rest[key_bytes..].split_at_mut(row.value.len());
+            value.copy_from_slice(&row.value);
+            end.copy_from_slice(hash);
+        }
+    }
+
+    fn has_key(&self, key: Sought<'_>) -> bool {
+        if self.key_hash != key.hash {
+            return false;
+        }
+        // The value then arrives together with the key.
+        touch(&self.data);
+        self.key() == key.key
     }
 
     /// A number of the header.
     fn number(&self, index: usize) -> u32 {
-        u32::from_ne_bytes(self.0.as_chunks().0[index])
+        u32::from_ne_bytes(self.data.as_chunks().0[index])
     }
 
     fn since(&self) -> u32 {
         self.number(0)
     }
 
-    fn key_and_value(&self) -> (&[u8], &[u8]) {
-        self.0[size_of::<Header>()..].split_at(self.number(1) as usize)
+    fn key_and_rest(&self) -> (&[u8], &[u8]) {
+        self.data[size_of::<Header>()..].split_at(self.number(1) as usize)
     }
 
     fn key(&self) -> &[u8] {
-        self.key_and_value().0
+        self.key_and_rest().0
     }
 
-    /// Calls `read` with its revision and value, if there is a row.
-    fn read<T>(&self, read: impl FnOnce(Revision, &[u8]) -> T) -> Option<T> {
+    /// The revision, value and hash, if there is a row.
+    fn row(&self) -> Option<(Revision, &[u8], &RowHash)> {
+        let (value, hash) = self.key_and_rest().1.split_last_chunk()?;
         let revision = Revision {
             position: self.number(2),
             index: u64::from(self.number(3)) | u64::from(self.number(4)) << 32,
         };
-        (revision != MISSING).then(|| read(revision, self.key_and_value().1))
+        Some((revision, value, hash))
+    }
+
+    /// Calls `read` with its revision and value, if there is a row.
+    fn read<T>(&self, read: impl FnOnce(Revision, &[u8]) -> T) -> Option<T> {
+        self.row().map(|(revision, value, _)| read(revision, value))
+    }
+
+    fn summary(&self) -> Option<Summary> {
+        let (revision, value, hash) = self.row()?;
+        let hash = if *hash == NO_HASH {
+            row_hash(self.key(), revision, value)
+        } else {
+            *hash
+        };
+        Some(Summary {
+            hash,
+            value_bytes: value.len(),
+        })
     }
 
     /// Its memory on the heap.
     fn bytes(&self) -> usize {
-        self.0.len() + ROUNDING_BYTES
+        self.data.len() + ROUNDING_BYTES
     }
 }
 
@@ -361,18 +474,70 @@ mod tests {
         let row_cache = RowCache::default();
         let change = |key: &[u8], row| vec![(Key::from(key), row)];
         row_cache.add(Sought::new(b"a"), 0, None);
-        row_cache.update(1, &change(b"a", row(1)));
-        row_cache.update(2, &change(b"a", row(2)));
+        row_cache.update(1, &change(b"a", row(1)), &[]);
+        row_cache.update(2, &change(b"a", row(2)), &[]);
         assert_eq!(size(&row_cache, b"a", 1), None);
         assert_eq!(size(&row_cache, b"a", 2), Some(Some(2)));
         row_cache.add(Sought::new(b"b"), 1, row(1).as_ref());
         assert_eq!(size(&row_cache, b"b", 2), None, "it may have changed since");
         row_cache.add(Sought::new(b"b"), 2, None);
-        row_cache.update(3, &change(b"a", None));
+        row_cache.update(3, &change(b"a", None), &[]);
         assert_eq!(size(&row_cache, b"a", 3), Some(None));
         assert_eq!(size(&row_cache, b"b", 3), Some(None));
-        row_cache.update(4, &change(b"b", row(VALUE_BYTES_MAX + 1)));
+        row_cache.update(4, &change(b"b", row(VALUE_BYTES_MAX + 1)), &[]);
         assert_eq!(size(&row_cache, b"b", 4), None, "too large");
+    }
+
+    #[test]
+    fn a_changed_row_has_its_new_value_and_hash_whatever_its_size() {
+        let (row_cache, key) = (RowCache::default(), Table::Data.key(&[b"a"]));
+        let sizes = [Some(3), Some(3), Some(3), Some(4), None, None, Some(0)];
+        for (number, bytes) in (1_u32..).zip(sizes) {
+            let change = bytes.map(|bytes| Row {
+                revision: Revision::start_of(number.into()),
+                value: vec![number as u8; bytes].into(),
+            });
+            // Format 1 gives no hashes.
+            let given = (number != 3).then_some([number as u8; 32]);
+            let changes = [(key.clone(), change.clone())];
+            row_cache.update(number, &changes, given.as_slice());
+            let summary = change.as_ref().map(|row| Summary {
+                hash: given.unwrap_or_else(|| row.hash(&key)),
+                value_bytes: row.value.len(),
+            });
+            assert_eq!(row_cache.summaries(&changes), [Some(summary)]);
+            let read = row_cache.get(Sought::new(&key), number, |revision, value| Row {
+                revision,
+                value: value.into(),
+            });
+            assert_eq!(read, Some(change));
+            assert_eq!(size(&row_cache, &key, number - 1), None);
+        }
+    }
+
+    #[test]
+    fn written_rows_are_cached_with_their_hashes_and_push_no_others_out() {
+        let row_cache = RowCache::default();
+        row_cache.resize(1 << 20);
+        row_cache.add(Sought::new(b"read"), 0, row(1).as_ref());
+        let change = |number: u32| (Table::Data.key(&[&number.to_be_bytes()]), row(1));
+        let changes: Vec<_> = (0..20_000).map(change).collect();
+        let hash = |(key, row): &(Key, Change)| row.as_ref().unwrap().hash(key);
+        let hashes: Vec<_> = changes.iter().map(hash).collect();
+        row_cache.update(1, &changes, &hashes);
+        assert_eq!(size(&row_cache, b"read", 1), Some(Some(1)));
+        let known = row_cache.summaries(&changes);
+        assert!(known.iter().flatten().count() > BATCH_CHANGES);
+        for (known, hash) in known.into_iter().zip(hashes) {
+            assert!(known.is_none_or(|row| row.unwrap().hash == hash));
+        }
+    }
+
+    #[test]
+    fn a_prefetch_does_not_wait_for_a_busy_shard() {
+        let row_cache = RowCache::default();
+        let _busy = row_cache.shard(0);
+        row_cache.prefetch(&[0, u64::MAX, u64::MAX]);
     }
 
     #[test]
@@ -380,7 +545,7 @@ mod tests {
         let (row_cache, key) = (RowCache::default(), Table::Request.key(&[b"a"]));
         for (number, change) in [(1, row(1)), (2, None)] {
             row_cache.add(Sought::new(&key), number - 1, None);
-            row_cache.update(number, &[(key.clone(), change)]);
+            row_cache.update(number, &[(key.clone(), change)], &[]);
             assert_eq!(size(&row_cache, &key, number), None);
         }
     }
@@ -392,7 +557,12 @@ mod tests {
             position: 3,
         };
         let value = b"value".to_vec().into();
-        let cached = CachedRow::new(b"key", Some(&Row { revision, value }), 5);
+        let cached = CachedRow::new(
+            Sought::new(b"key"),
+            Some(&Row { revision, value }),
+            &NO_HASH,
+            5,
+        );
         assert_eq!((cached.key(), cached.since()), (&b"key"[..], 5));
         let read = cached.read(|revision, value| (revision, value.to_vec()));
         assert_eq!(read, Some((revision, b"value".to_vec())));

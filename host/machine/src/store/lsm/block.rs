@@ -65,6 +65,12 @@ impl Block {
         Some((revision, content))
     }
 
+    /// The bytes of an entry whose key is at `key`, unless they refer to a large value.
+    pub(super) fn self_contained(&self, entry: usize, key: &Range<usize>) -> Option<&[u8]> {
+        let end = self.start(entry + 1);
+        (key.end == end || self.0[key.end + 12] == 0).then(|| &self.0[key.start - 4..end])
+    }
+
     /// How many entries are before a key.
     pub(super) fn count_before(&self, key: &[u8]) -> usize {
         partition_point(self.len(), |entry| self.key(entry) < key)
@@ -110,10 +116,26 @@ impl BlockWriter {
         self.entries.len() + 2 * self.starts.len()
     }
 
-    pub(super) fn push(&mut self, key: &[u8], row: Option<(Revision, Content<'_>)>) {
-        let entries = &mut self.entries;
-        let start = u16::try_from(entries.len()).expect("a full block is finished");
+    /// The key of the last entry.
+    pub(super) fn last_key(&self) -> Option<&[u8]> {
+        let start = usize::from(u16::from_le_bytes(*self.starts.last()?));
+        let (length, rest) = self.entries[start..].split_first_chunk()?;
+        rest.get(..u32::from_le_bytes(*length) as usize)
+    }
+
+    fn begin_entry(&mut self) -> &mut Vec<u8> {
+        let start = u16::try_from(self.entries.len()).expect("a full block is finished");
         self.starts.push(start.to_le_bytes());
+        &mut self.entries
+    }
+
+    /// Adds a [self-contained](Block::self_contained) entry of another block.
+    pub(super) fn push_encoded(&mut self, entry: &[u8]) {
+        self.begin_entry().extend_from_slice(entry);
+    }
+
+    pub(super) fn push(&mut self, key: &[u8], row: Option<(Revision, Content<'_>)>) {
+        let entries = self.begin_entry();
         entries.extend_from_slice(&(key.len() as u32).to_le_bytes());
         entries.extend_from_slice(key);
         let Some((revision, content)) = row else {
@@ -136,5 +158,29 @@ impl BlockWriter {
         self.entries.clear();
         self.starts.clear();
         taken
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copied_entries_make_the_same_block() {
+        let row = |value: &'static [u8]| Some((Revision::start_of(3), Content::Inline(value)));
+        let mut writer = BlockWriter::default();
+        writer.push(b"a", row(b"value"));
+        writer.push(b"bb", row(b""));
+        writer.push(b"ccc", None);
+        let block = writer.finish(|bytes| Block(bytes.into()));
+        for entry in 0..block.len() {
+            writer.push_encoded(
+                block
+                    .self_contained(entry, &block.key_range(entry))
+                    .unwrap(),
+            );
+            assert_eq!(writer.last_key(), Some(block.key(entry)));
+        }
+        assert_eq!(writer.finish(<[u8]>::to_vec), block.0.to_vec());
     }
 }

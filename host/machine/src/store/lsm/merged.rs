@@ -74,6 +74,11 @@ impl Cursor {
         self.block.row(self.entry)
     }
 
+    /// See [`Block::self_contained`].
+    pub(super) fn self_contained(&self) -> Option<&[u8]> {
+        self.block.self_contained(self.entry, &self.key)
+    }
+
     /// Moves to the entry that a scan meets next, if it stands behind `count` entries of the block. Returns whether that is
     /// in the range.
     fn move_from(&mut self, mut count: usize, keys: &KeyRange) -> Result<bool, Fault> {

@@ -147,7 +147,10 @@ impl Partition {
 }
 
 fn copy(entry: &Cursor, to: &mut RunWriter<'_, '_>) -> Result<(), Fault> {
-    read(entry, |key, row| to.push(key, row))?
+    match entry.self_contained() {
+        Some(bytes) => to.push_encoded(entry.key(), bytes),
+        None => read(entry, |key, row| to.push(key, row))?,
+    }
 }
 
 #[inline]

@@ -205,12 +205,26 @@ impl<'a, 'b> RunWriter<'a, 'b> {
             }
             Some((revision, value)) => (Some((revision, Content::Inline(value))), value_bytes),
         };
-        if self.block.bytes() + row_bytes(key, inline_bytes) as usize > self.block_bytes_max {
+        self.begin_entry(key, row_bytes(key, inline_bytes) as usize)?;
+        self.block.push(key, row);
+        Ok(())
+    }
+
+    /// Adds a [self-contained](Block::self_contained) entry of another run.
+    pub(super) fn push_encoded(&mut self, key: &[u8], entry: &[u8]) -> Result<(), Fault> {
+        // The block also notes where it begins.
+        let bytes = entry.len() + size_of::<u16>();
+        self.bytes += bytes as u64;
+        self.begin_entry(key, bytes)?;
+        self.block.push_encoded(entry);
+        Ok(())
+    }
+
+    fn begin_entry(&mut self, key: &[u8], bytes: usize) -> Result<(), Fault> {
+        if self.block.bytes() + bytes > self.block_bytes_max {
             self.begin_block(key)?;
         }
-        self.block.push(key, row);
         self.keys.push(KeyHash::of(key));
-        key.clone_into(&mut self.index.last_key);
         Ok(())
     }
 
@@ -229,6 +243,8 @@ impl<'a, 'b> RunWriter<'a, 'b> {
     }
 
     fn end_block(&mut self) -> Result<(), Fault> {
+        let last_key = self.block.last_key().expect("a block has an entry");
+        last_key.clone_into(&mut self.index.last_key);
         let extent = self.block.finish(|bytes| self.out.append_block(bytes))?;
         self.index.blocks.push(extent);
         Ok(())
