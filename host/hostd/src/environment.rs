@@ -21,6 +21,7 @@ use crate::memory::Budget;
 use crate::start_error::StartError;
 use crate::state_file::{self, STATE_GROWTH_BYTES};
 use crate::uptime;
+use crate::write_buffer::WriteBuffer;
 
 /// Disk, network, clock, entropy and threads of a node.
 pub struct Environment {
@@ -76,8 +77,10 @@ impl Environment {
         let backend = once_free(|| open_database(&state_file, config.sync, STATE_GROWTH_BYTES))
             .await
             .map_err(|error| damaged(OpenError::Storage(error.to_string())))?;
-        set_row_cache_bytes(Budget::of(config).state());
-        let options = state_file::options(config, &state_file);
+        let budget = Budget::of(config);
+        set_row_cache_bytes(budget.state());
+        let backend = WriteBuffer::new(backend, budget.write_buffer());
+        let options = state_file::options(config, &state_file, budget.write_buffer());
         let machine = Machine::open_with(engine, backend, options).map_err(damaged)?;
         let log = once_free(|| LogDisk::open(data.path(), config.sync))
             .await
@@ -95,7 +98,7 @@ impl Environment {
             entropy: system_entropy(),
             room: measure_room(data.path()),
             mode: WriterMode::Thread,
-            checkpoint: Budget::of(config).checkpoint,
+            checkpoint: budget.checkpoint,
             audit: AuditLog::open(data.path())?,
             directory: data.path().to_owned(),
         })

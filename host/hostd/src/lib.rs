@@ -17,6 +17,7 @@ mod data_dir;
 pub mod dev;
 mod end_users;
 mod endpoint_secrets;
+mod engine;
 mod enroll;
 mod environment;
 mod fair_queue;
@@ -46,6 +47,7 @@ mod values;
 mod visibility;
 mod watch;
 mod webhook_secrets;
+mod write_buffer;
 
 pub use audit::AuditLog;
 pub use config::{

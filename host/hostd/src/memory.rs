@@ -36,6 +36,9 @@ const PIPELINES_BYTES_MAX: usize = 256 << 20;
 /// Replies to live queries that are kept for further subscribers.
 const LIVE_BYTES_MAX: usize = 64 << 20;
 
+/// Enough for the pages of a usual checkpoint.
+const WRITE_BUFFER_BYTES_MAX: usize = 32 << 20;
+
 /// The shares of a node's memory, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Budget {
@@ -76,6 +79,11 @@ impl Budget {
     /// The share of the state's caches.
     pub(crate) fn state(&self) -> usize {
         self.rest().max(STATE_BYTES_MIN)
+    }
+
+    /// Pages of the state's file that wait for a sync. They take a part of the allocator's reserve for that moment.
+    pub(crate) fn write_buffer(&self) -> usize {
+        WRITE_BUFFER_BYTES_MAX.min(self.total / 64)
     }
 
     fn changes(&self) -> usize {

@@ -13,6 +13,7 @@ use hostd_replica::open_database;
 use redb::{Builder, Database, DatabaseError};
 
 use crate::config::Config;
+use crate::write_buffer::WriteBuffer;
 
 /// The steps in which the file grows.
 pub(crate) const STATE_GROWTH_BYTES: u64 = 1 << 20;
@@ -24,12 +25,13 @@ struct InFileSystem {
     path: PathBuf,
     copy: PathBuf,
     sync: bool,
+    buffer_bytes: usize,
     /// Set until the last copy has become the state's file. A copy that waited for space would hold up checkpoints.
     is_copy: Cell<Arc<AtomicBool>>,
 }
 
-/// How a node opens the file at this path.
-pub(crate) fn options(config: &Config, path: &Path) -> StoreOptions {
+/// How a node opens the file at this path. `buffer_bytes` is for the [`WriteBuffer`] of a copy.
+pub(crate) fn options(config: &Config, path: &Path, buffer_bytes: usize) -> StoreOptions {
     let mut options = StoreOptions::default();
     // To recover, a node must find the damage that has stopped it.
     if !config.recover {
@@ -41,6 +43,7 @@ pub(crate) fn options(config: &Config, path: &Path) -> StoreOptions {
         copy: path.with_extension("copy"),
         path,
         sync: config.sync,
+        buffer_bytes,
         is_copy: Cell::default(),
     }));
     options
@@ -60,7 +63,8 @@ impl StateFile for InFileSystem {
         let is_copy = Arc::new(AtomicBool::new(true));
         self.is_copy.set(Arc::clone(&is_copy));
         let file = open_database(&self.copy, self.sync, STATE_GROWTH_BYTES)?;
-        builder.create_with_backend(file.optional_while(is_copy))
+        let file = file.optional_while(is_copy);
+        builder.create_with_backend(WriteBuffer::new(file, self.buffer_bytes))
     }
 
     fn replace_by_copy(&self) -> io::Result<()> {
