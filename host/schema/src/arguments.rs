@@ -41,17 +41,18 @@ impl Schema {
         if declared.iter().all(|argument| argument.unchecked) {
             return Ok(None);
         }
-        let checked = if declared
+        let is_required = |argument: &&Argument| argument.kind == Kind::Required;
+        let (required, others) = declared.split_at(declared.iter().take_while(is_required).count());
+        let checked = if others
             .iter()
-            .all(|argument| argument.kind == Kind::Required)
+            .all(|argument| argument.kind == Kind::Repeated)
         {
-            self.check_each(
-                command,
-                declared.iter().map(Some),
-                arguments,
-                dates,
-                exact_at,
-            )
+            let places = required.iter().chain(others.iter().cycle());
+            let mut pairs = places.clone().zip(arguments);
+            if pairs.all(|(argument, bytes)| scalar::is_plainly_valid(&argument.ty, bytes)) {
+                return Ok(None);
+            }
+            self.check_each(command, places.map(Some), arguments, dates, exact_at)
         } else {
             let places = description
                 .indexes(arguments)

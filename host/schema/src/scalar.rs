@@ -1,7 +1,7 @@
 //! Scalars as text: in arguments, in strings of JSON and in keys. The syntax of numbers and the texts of errors are those
 //! of `guest-sdk/src/arguments.rs`.
 
-use crate::value::{Codec, not_a_value, push_integer, tag};
+use crate::value::{Codec, is_ascii, not_a_value, push_integer, tag};
 use crate::{Dates, Invalid, Type, Variant, calendar, time};
 
 /// A scalar that was read from text.
@@ -160,6 +160,23 @@ fn parse_date(text: &str) -> Option<u64> {
     }
 }
 
+/// Accepts the usual arguments without parsing them. Those that it does not accept need [`check_argument`].
+#[inline]
+pub(crate) fn is_plainly_valid(ty: &Type, bytes: &[u8]) -> bool {
+    let digits_max = match ty {
+        Type::Bytes => return true,
+        Type::Text => return is_ascii(bytes),
+        Type::U8 | Type::I8 => 2,
+        Type::U16 | Type::I16 => 4,
+        Type::U32 | Type::I32 => 9,
+        Type::U64 | Type::I64 => 18,
+        _ => return false,
+    };
+    bytes.len() <= digits_max
+        && !matches!(bytes, [] | [b'0', _, ..])
+        && bytes.iter().all(u8::is_ascii_digit)
+}
+
 /// Checks a scalar argument of a resolved type. Returns what the guest gets instead, if anything.
 pub(crate) fn check_argument(ty: &Type, bytes: &[u8]) -> Result<Option<Vec<u8>>, Invalid> {
     let text = || str::from_utf8(bytes).ok();
@@ -224,4 +241,31 @@ fn is_exact_time(text: &str, dates: Dates, now: u64) -> bool {
 
 fn duration_ns(text: &str) -> Option<u64> {
     time::parse_duration(text)?.as_nanos().try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plainly_valid_argument_passes_the_full_check() {
+        use Type::{I8, I16, I32, I64, Text, U8, U16, U32, U64};
+        for ty in [I8, I16, I32, I64, Text, U8, U16, U32, U64] {
+            assert!(is_plainly_valid(&ty, b"10"));
+            for length in 1..40 {
+                for (place, byte) in
+                    (0..length).flat_map(|place| b"09-\x80".map(|byte| (place, byte)))
+                {
+                    let mut bytes = vec![b'9'; length];
+                    bytes[place] = byte;
+                    if is_plainly_valid(&ty, &bytes) {
+                        assert!(
+                            matches!(check_argument(&ty, &bytes), Ok(None)),
+                            "{ty:?} {bytes:?}"
+                        );
+                    }
+                }
+            }
+        }
+    }
 }

@@ -30,6 +30,24 @@ pub(crate) fn tag(name: &str) -> Tag {
     [low, middle, high]
 }
 
+/// As `<[u8]>::is_ascii`. For 8 to 32 bytes it needs no loop: it reads both ends, which may overlap.
+#[inline]
+pub(crate) fn is_ascii(bytes: &[u8]) -> bool {
+    if let Some(last) = bytes.last_chunk() {
+        let is_clear =
+            |chunk: &[u8; 16]| u128::from_ne_bytes(*chunk) & u128::from_ne_bytes([0x80; 16]) == 0;
+        let chunks = bytes.as_chunks().0;
+        is_clear(last)
+            && is_clear(&chunks[0])
+            && (bytes.len() <= 32 || chunks[1..].iter().all(is_clear))
+    } else if let Some((first, last)) = bytes.first_chunk().zip(bytes.last_chunk()) {
+        (u64::from_ne_bytes(*first) | u64::from_ne_bytes(*last)) & u64::from_ne_bytes([0x80; 8])
+            == 0
+    } else {
+        bytes.iter().all(u8::is_ascii)
+    }
+}
+
 /// One conversion between JSON and the value encoding.
 pub(crate) struct Codec<'a> {
     pub(crate) schema: &'a Schema,

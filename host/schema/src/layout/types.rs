@@ -249,15 +249,7 @@ impl Glance {
             Self::Integer(bytes) => {
                 value.len() <= usize::from(bytes) && value.last().is_none_or(|last| *last < 0x80)
             }
-            Self::Text => match value.last_chunk() {
-                Some(last) => {
-                    let words = value.as_chunks().0.iter().chain([last]);
-                    words
-                        .map(|word| u64::from_ne_bytes(*word))
-                        .all(|word| word & 0x8080_8080_8080_8080 == 0)
-                }
-                None => value.iter().all(u8::is_ascii),
-            },
+            Self::Text => value::is_ascii(value),
             Self::Other => false,
         }
     }
