@@ -2,6 +2,7 @@
 
 use crate::arguments::Arguments;
 use crate::bindings::hostd::plugin::types::Token;
+use crate::bytes::are_short_and_equal;
 use crate::describe::CommandInfo;
 use crate::{Context, Result, View};
 
@@ -70,7 +71,9 @@ pub(crate) fn find(slots: &'static [Slot], name: &[u8]) -> Option<&'static Entry
     loop {
         let entry = slots[slot % slots.len()].as_ref()?;
         let is_same = |(own, given): (u8, &u8)| own == given.to_ascii_lowercase();
-        if entry.name.len() == name.len() && entry.name.bytes().zip(name).all(is_same) {
+        if are_short_and_equal(entry.name.as_bytes(), name)
+            || (entry.name.len() == name.len() && entry.name.bytes().zip(name).all(is_same))
+        {
             return Some(entry);
         }
         slot += 1;

@@ -147,6 +147,7 @@ mod access;
 mod arguments;
 #[doc(hidden)]
 pub mod bindings;
+mod bytes;
 mod calendar;
 pub mod calls;
 mod clock;
@@ -167,6 +168,7 @@ mod rejection;
 mod replies;
 mod routes;
 pub mod schema;
+mod shared_buffer;
 pub mod state;
 mod system_time;
 pub mod table;
@@ -232,7 +234,7 @@ pub mod __private {
     pub use crate::state::{ConversionInfo, ConversionName, ConversionSubject, target_table};
     pub use crate::state::{EncodeValue, StateValue};
     pub use crate::table::key::write_text;
-    pub use crate::value::parts::{read_child, read_fields, read_tag, write_child, write_tag};
+    pub use crate::value::parts::{read_child, read_tag, write_child, write_tag};
 
     /// The macros import all of the names above, which hides a plugin's own types of these names. Names that a plugin is
     /// likely to use are therefore here.
@@ -245,5 +247,6 @@ pub mod __private {
         pub use crate::redis::RedisInfo;
         pub use crate::table::buffer::import_realloc;
         pub use crate::table::key::{check_indexed, write_primary};
+        pub use crate::value::parts::{other_fields, take_field};
     }
 }

@@ -1,4 +1,4 @@
-//! Cheaper allocation and comparison of memory, for plugins that do much of them.
+//! Cheaper allocation and comparison of memory.
 
 #![expect(
     unsafe_code,
@@ -30,7 +30,7 @@ const ONE_THREAD: bool = cfg!(any(test, target_arch = "wasm32"));
 /// It keeps some freed blocks of each size up to 1 KiB in free lists, and hands them out again. All else is left to the
 /// system's allocator.
 ///
-/// A plugin chooses it like any other allocator:
+/// `hostctl plugin build` gives it to each plugin that has no allocator of its own. With another build, choose it like this:
 ///
 /// ```
 /// #[cfg(target_arch = "wasm32")]
@@ -188,7 +188,8 @@ unsafe impl GlobalAlloc for CommandMemory {
 /// Makes all comparisons of bytes and texts in a plugin take eight bytes at a time.
 ///
 /// Rust's `memcmp` for WebAssembly takes one, for about 25 units of fuel. That matters if long keys with a common prefix
-/// are sorted or searched. Use the macro once, and not if C code in the plugin defines `memcmp`.
+/// are sorted or searched. `hostctl plugin build` applies the macro by default. With another build, use it once, and not
+/// if C code in the plugin defines `memcmp`.
 ///
 /// ```
 /// hostd_sdk::fast_memcmp!();
@@ -204,6 +205,27 @@ macro_rules! fast_memcmp {
                 // SAFETY: the caller's promise.
                 unsafe { $crate::__private::memcmp(one, other, length) }
             }
+        };
+    };
+}
+
+/// Defines the allocator and `memcmp` if the build asks for them. Only the build can tell whether a plugin has its own.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __default_memory {
+    () => {
+        #[cfg(target_arch = "wasm32")]
+        #[allow(
+            unexpected_cfgs,
+            reason = "the plugin's manifest does not declare them"
+        )]
+        const _: () = {
+            #[cfg(hostd_allocator)]
+            #[global_allocator]
+            static MEMORY: $crate::CommandMemory = $crate::CommandMemory::new();
+
+            #[cfg(hostd_memcmp)]
+            $crate::fast_memcmp!();
         };
     };
 }

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::arguments::{Argument, Arguments, Errors};
+use crate::arguments::{Argument, Arguments, Errors, take_word};
 use crate::bindings::hostd::plugin::types::{Description, WatchedPart};
 use crate::bindings::hostd::plugin::{triggers, typed};
 use crate::bindings::{Guest, Response, Undelivered};
@@ -13,7 +13,7 @@ use crate::redis::RedisInfo;
 use crate::replies::ReplyBuffer;
 use crate::schema::Types;
 use crate::state::read_cache;
-use crate::{Context, IntoReply, Rejection, Result, View, Watched};
+use crate::{Context, IntoReply, Rejection, Result, View, Watched, shared_buffer};
 
 /// A table of commands: what `#[plugin]` and `#[commands]` make of an `impl` block.
 pub trait Commands {
@@ -128,28 +128,31 @@ impl<P: Plugin> Guest for P {
     }
 
     fn apply(command: String, arguments: Vec<Vec<u8>>) -> Result<Tokens> {
-        call::<P>(true, command.as_bytes(), arguments)
+        call::<P>(
+            true,
+            command.as_bytes(),
+            &mut Arguments::new(arguments, P::ERRORS),
+        )
     }
 
     fn query(command: String, arguments: Vec<Vec<u8>>) -> Result<Tokens> {
-        call::<P>(false, command.as_bytes(), arguments)
+        call::<P>(
+            false,
+            command.as_bytes(),
+            &mut Arguments::new(arguments, P::ERRORS),
+        )
     }
 
     fn call_packed(writes: bool, packed: Vec<u8>) -> Result<Tokens> {
-        let mut rest = packed.as_slice();
-        let mut words = core::iter::from_fn(|| {
-            let (length, after) = rest.split_first_chunk()?;
-            let word;
-            (word, rest) = after.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-            Some(word)
-        });
-        let command = words.next().unwrap_or_default();
-        // Enough for most calls. Growing costs more than the room.
-        let mut arguments = Vec::with_capacity(8);
-        for word in words {
-            arguments.push(word.to_vec());
-        }
-        call::<P>(writes, command, arguments)
+        call_packed::<P>(writes, &packed)
+    }
+
+    fn call_in_buffer(writes: bool, bytes: u32) -> u32 {
+        shared_buffer::call(bytes, |packed| call_packed::<P>(writes, packed))
+    }
+
+    fn take_result() -> Result<Tokens> {
+        shared_buffer::take_result()
     }
 
     fn wake(id: Vec<u8>) -> Result<()> {
@@ -188,11 +191,16 @@ pub(crate) fn import_typed() {
     core::hint::black_box::<fn()>(typed::require);
 }
 
+#[inline]
+fn call_packed<P: Plugin>(writes: bool, mut packed: &[u8]) -> Result<Tokens> {
+    let command = take_word(&mut packed).unwrap_or_default();
+    call::<P>(writes, command, &mut Arguments::packed(packed, P::ERRORS))
+}
+
 /// Runs a write command or a read command.
 #[inline]
-fn call<P: Plugin>(writes: bool, command: &[u8], arguments: Vec<Vec<u8>>) -> Result<Tokens> {
+fn call<P: Plugin>(writes: bool, command: &[u8], arguments: &mut Arguments) -> Result<Tokens> {
     start();
-    let arguments = &mut Arguments::new(arguments, P::ERRORS);
     match dispatch::find(P::SLOTS, command).map(|entry| entry.runner) {
         Some(Runner::Write(run)) if writes => run(&mut Context::new(), arguments),
         Some(Runner::Read(run)) if !writes => run(&View::new(), arguments),

@@ -131,6 +131,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
 
         #[cfg(target_arch = "wasm32")]
         ::hostd_sdk::__private::export_plugin!(#owner);
+        ::hostd_sdk::__default_memory!();
     })
 }
 
@@ -292,7 +293,7 @@ fn runner(owner: &Ident, index: usize, command: &Command) -> TokenStream {
     };
     quote! {
         #[allow(unused_variables, clippy::unnecessary_mut_passed, reason = "a method may want less")]
-        fn #run(ctx: #context, input: &mut Arguments) -> ::hostd_sdk::Result<Tokens> {
+        fn #run(ctx: #context, input: &mut Arguments<'_>) -> ::hostd_sdk::Result<Tokens> {
             input.begin(&<#owner as Commands>::COMMANDS[#index]);
             #(#take)*
             #rest

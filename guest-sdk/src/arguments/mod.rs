@@ -1,12 +1,13 @@
 //! Converts the arguments of a call to the parameters of a command.
 //!
 //! A caller's arguments are bytes in a row; the parameters of a command say how to read them.
-//! The expansion of `#[plugin]` takes them off the front of [`Arguments`] one by one, without
-//! copying.
+//! The expansion of `#[plugin]` takes them off the front of [`Arguments`] one by one. Only a parameter
+//! that owns its bytes gets a copy.
 
 mod types;
 
 use core::ops::Deref;
+use std::borrow::Cow;
 use std::vec;
 
 pub use crate::bindings::hostd::plugin::types::ArgumentType;
@@ -55,6 +56,13 @@ pub trait Argument: Sized {
     /// Reads an argument. The error says what it must be and completes the sentence "`name` must be". Do not quote
     /// the argument in it: it may be a secret.
     fn parse(bytes: Vec<u8>) -> Result<Self, &'static str>;
+
+    /// As [`parse`](Self::parse). Types that do not keep the bytes override it.
+    #[doc(hidden)]
+    #[inline]
+    fn __parse_slice(bytes: &[u8]) -> Result<Self, &'static str> {
+        Self::parse(crate::bytes::copy(bytes))
+    }
 
     /// The argument's type, for the schema. hostd rejects calls whose argument is not of this type. With `None`, it
     /// checks nothing, and callers see [`TYPE`](Self::TYPE).
@@ -105,22 +113,57 @@ pub enum Errors {
 
 /// The arguments of a call, taken off the front one by one.
 #[derive(Debug)]
-pub struct Arguments {
-    rest: vec::IntoIter<Vec<u8>>,
+pub struct Arguments<'call> {
+    /// What is left of a packed call: see [`take_word`].
+    packed: &'call [u8],
+    /// What is left of any other call.
+    owned: vec::IntoIter<Vec<u8>>,
     errors: Errors,
     /// The command that takes them, once it is known.
     command: &'static CommandInfo,
 }
 
+/// Takes a word off the front of a packed call. Each has its length in front, as a little-endian `u32`.
+#[inline]
+pub(crate) fn take_word<'call>(packed: &mut &'call [u8]) -> Option<&'call [u8]> {
+    let (length, rest) = packed.split_first_chunk()?;
+    let word;
+    (word, *packed) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+    Some(word)
+}
+
 // Functions that take arguments are never inlined, because a plugin's commands call them dozens of times.
-impl Arguments {
+impl<'call> Arguments<'call> {
     pub(crate) fn new(arguments: Vec<Vec<u8>>, errors: Errors) -> Self {
         const UNKNOWN: CommandInfo = CommandInfo::unknown();
         Self {
-            rest: arguments.into_iter(),
+            packed: &[],
+            owned: arguments.into_iter(),
             errors,
             command: &UNKNOWN,
         }
+    }
+
+    pub(crate) fn packed(packed: &'call [u8], errors: Errors) -> Self {
+        Self {
+            packed,
+            ..Self::new(Vec::new(), errors)
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.packed.is_empty() && self.owned.len() == 0
+    }
+
+    #[inline(never)]
+    fn count(&self) -> usize {
+        let mut packed = self.packed;
+        self.owned.len() + core::iter::from_fn(|| take_word(&mut packed)).count()
+    }
+
+    fn peek(&self) -> Option<&[u8]> {
+        let mut packed = self.packed;
+        take_word(&mut packed).or_else(|| self.owned.as_slice().first().map(Vec::as_slice))
     }
 
     /// Names the command that takes the arguments, for its error messages.
@@ -131,10 +174,19 @@ impl Arguments {
     /// Takes an argument that must be there.
     #[inline(never)]
     pub fn required<T: Argument>(&mut self, name: &'static str) -> Result<T> {
-        match self.rest.next() {
-            Some(bytes) => self.parse(bytes, name),
-            None => Err(self.wrong_arity()),
+        if T::IS_WIDER_THAN_REDIS
+            && self.errors == Errors::Redis
+            && self
+                .peek()
+                .is_some_and(|word| parse_integer(word).is_none())
+        {
+            return Err(self.invalid(name, T::TYPE, ""));
         }
+        let parsed = match take_word(&mut self.packed) {
+            Some(word) => T::__parse_slice(word),
+            None => T::parse(self.owned.next().ok_or_else(|| self.wrong_arity())?),
+        };
+        parsed.map_err(|wanted| self.invalid(name, T::TYPE, wanted))
     }
 
     /// Takes an argument that may be missing. A word of `keywords` does not count as this argument.
@@ -144,9 +196,9 @@ impl Arguments {
         name: &'static str,
         keywords: &[&str],
     ) -> Result<Option<T>> {
-        match self.rest.as_slice().first() {
+        match self.peek() {
             Some(next) if next == ABSENT => {
-                self.rest.next();
+                self.word();
                 Ok(None)
             }
             Some(next) if !keywords.iter().any(|keyword| is_keyword(next, keyword)) => {
@@ -159,19 +211,19 @@ impl Arguments {
     /// Takes all arguments that are left, at least one.
     #[inline(never)]
     pub fn repeated<T: Argument>(&mut self, name: &'static str) -> Result<Vec<T>> {
-        if self.rest.len() == 0 {
+        if self.is_empty() {
             return Err(self.wrong_arity());
         }
-        let mut items = Vec::with_capacity(self.rest.len());
-        while let Some(bytes) = self.rest.next() {
-            items.push(self.parse(bytes, name)?);
+        let mut items = Vec::with_capacity(self.count());
+        while !self.is_empty() {
+            items.push(self.required(name)?);
         }
         Ok(items)
     }
 
     /// Takes all arguments that are left, which may be none.
     pub fn rest<T: Argument>(&mut self, name: &'static str) -> Result<Vec<T>> {
-        if self.rest.len() == 0 {
+        if self.is_empty() {
             return Ok(Vec::new());
         }
         self.repeated(name)
@@ -180,20 +232,21 @@ impl Arguments {
     /// Takes all arguments that are left as groups, at least one.
     #[inline(never)]
     pub fn groups<T: ArgumentGroup>(&mut self, names: T::Names) -> Result<Vec<T>> {
-        let count = self.rest.len();
+        let count = self.count();
         if count == 0 || !count.is_multiple_of(T::LENGTH) {
             return Err(self.wrong_arity());
         }
         let mut groups = Vec::with_capacity(count / T::LENGTH);
-        while self.rest.len() > 0 {
+        while !self.is_empty() {
             groups.push(T::take(self, names)?);
         }
         Ok(groups)
     }
 
     /// Takes a word that should be a keyword.
-    pub fn word(&mut self) -> Option<Vec<u8>> {
-        self.rest.next()
+    pub fn word(&mut self) -> Option<Cow<'call, [u8]>> {
+        let packed = take_word(&mut self.packed).map(Cow::Borrowed);
+        packed.or_else(|| self.owned.next().map(Cow::Owned))
     }
 
     /// Takes the value of a keyword.
@@ -203,10 +256,10 @@ impl Arguments {
         value: &mut Option<T>,
         name: &'static str,
     ) -> Result<()> {
-        match self.rest.next() {
-            Some(bytes) if value.is_none() => *value = Some(self.parse(bytes, name)?),
-            _ => return Err(self.bad_syntax()),
+        if self.is_empty() || value.is_some() {
+            return Err(self.bad_syntax());
         }
+        *value = Some(self.required(name)?);
         Ok(())
     }
 
@@ -221,18 +274,10 @@ impl Arguments {
 
     /// Fails when arguments are left.
     pub fn finish(&mut self) -> Result<()> {
-        if self.rest.len() > 0 {
+        if !self.is_empty() {
             return Err(self.wrong_arity());
         }
         Ok(())
-    }
-
-    fn parse<T: Argument>(&self, bytes: Vec<u8>, name: &'static str) -> Result<T> {
-        if T::IS_WIDER_THAN_REDIS && self.errors == Errors::Redis && parse_integer(&bytes).is_none()
-        {
-            return Err(self.invalid(name, T::TYPE, ""));
-        }
-        T::parse(bytes).map_err(|wanted| self.invalid(name, T::TYPE, wanted))
     }
 
     /// Too few or too many arguments.
@@ -330,14 +375,15 @@ mod tests {
         ..CommandInfo::unknown()
     };
 
-    fn arguments(words: &[&str], errors: Errors) -> Arguments {
-        let words = words.iter().map(|word| word.as_bytes().to_vec()).collect();
-        let mut arguments = Arguments::new(words, errors);
+    fn arguments(words: &[&str], errors: Errors) -> Arguments<'static> {
+        let pack = |word: &&str| [&(word.len() as u32).to_le_bytes(), word.as_bytes()].concat();
+        let packed: Vec<u8> = words.iter().flat_map(pack).collect();
+        let mut arguments = Arguments::packed(packed.leak(), errors);
         arguments.begin(&SET);
         arguments
     }
 
-    fn plain(words: &[&str]) -> Arguments {
+    fn plain(words: &[&str]) -> Arguments<'static> {
         arguments(words, Errors::Plain)
     }
 

@@ -33,11 +33,19 @@ impl Argument for Vec<u8> {
     }
 }
 
+/// The error text for strings.
+const TEXT: &str = "text in UTF-8";
+
 impl Argument for String {
     const TYPE: ArgumentType = ArgumentType::Text;
 
     fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
-        crate::value::parts::text(bytes).ok_or("text in UTF-8")
+        crate::bytes::text(bytes).ok_or(TEXT)
+    }
+
+    #[inline]
+    fn __parse_slice(bytes: &[u8]) -> Result<Self, &'static str> {
+        crate::bytes::copy_text(bytes).ok_or(TEXT)
     }
 
     fn argument_type(_: &mut Types) -> Option<Type> {
@@ -52,7 +60,12 @@ impl Argument for i64 {
     const TYPE: ArgumentType = ArgumentType::Integer;
 
     fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
-        parse_integer(&bytes).ok_or(INTEGER)
+        Self::__parse_slice(&bytes)
+    }
+
+    #[inline]
+    fn __parse_slice(bytes: &[u8]) -> Result<Self, &'static str> {
+        parse_integer(bytes).ok_or(INTEGER)
     }
 
     fn argument_type(_: &mut Types) -> Option<Type> {
@@ -66,7 +79,12 @@ macro_rules! smaller_integers {
             const TYPE: ArgumentType = ArgumentType::Integer;
 
             fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
-                Self::try_from(i64::parse(bytes)?).map_err(|_| INTEGER)
+                Self::__parse_slice(&bytes)
+            }
+
+            #[inline]
+            fn __parse_slice(bytes: &[u8]) -> Result<Self, &'static str> {
+                Self::try_from(i64::__parse_slice(bytes)?).map_err(|_| INTEGER)
             }
 
             fn argument_type(_: &mut Types) -> Option<Type> {
@@ -84,7 +102,12 @@ impl Argument for u64 {
     const IS_WIDER_THAN_REDIS: bool = true;
 
     fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
-        parse_digits(&bytes).ok_or(INTEGER)
+        Self::__parse_slice(&bytes)
+    }
+
+    #[inline]
+    fn __parse_slice(bytes: &[u8]) -> Result<Self, &'static str> {
+        parse_digits(bytes).ok_or(INTEGER)
     }
 
     fn argument_type(_: &mut Types) -> Option<Type> {
@@ -202,12 +225,21 @@ fn bound_at(date: Duration) -> Time {
 #[inline]
 pub fn parse_integer(bytes: &[u8]) -> Option<i64> {
     match bytes {
+        // So few digits cannot overflow.
+        [first @ b'1'..=b'9', rest @ ..] if rest.len() < 18 => {
+            rest.iter()
+                .try_fold(i64::from(first - b'0'), |number, digit| {
+                    let digit = i64::from(*digit) - i64::from(b'0');
+                    (0..10).contains(&digit).then_some(number * 10 + digit)
+                })
+        }
         b"-0" => None,
         [b'-', digits @ ..] => 0i64.checked_sub_unsigned(parse_digits(digits)?),
         digits => parse_digits(digits)?.try_into().ok(),
     }
 }
 
+#[inline(never)]
 fn parse_digits(digits: &[u8]) -> Option<u64> {
     if !matches!(digits, [b'0'] | [b'1'..=b'9', ..]) {
         return None;
@@ -244,7 +276,12 @@ impl<T: Value> Argument for Compound<T> {
     const IS_COMPOUND: bool = true;
 
     fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
-        T::decode(&bytes).map(Self).ok_or("a value of its type")
+        Self::__parse_slice(&bytes)
+    }
+
+    #[inline]
+    fn __parse_slice(bytes: &[u8]) -> Result<Self, &'static str> {
+        T::decode(bytes).map(Self).ok_or("a value of its type")
     }
 
     fn argument_type(types: &mut Types) -> Option<Type> {

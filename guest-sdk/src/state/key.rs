@@ -1,5 +1,6 @@
 //! Encodes keys so that their bytes sort as the keys do.
 
+use crate::bytes::{is_plain, text};
 use crate::schema::{Type, Types};
 use crate::{Key, Time};
 
@@ -31,7 +32,8 @@ impl EncodeKey for [u8] {
     fn encode_key(&self, out: &mut Vec<u8>) {
         out.reserve(self.len() + 2);
         let mut rest = self;
-        while let Some(zero) = rest.iter().position(|byte| *byte == 0) {
+        let is_plain = is_plain(rest);
+        while !is_plain && let Some(zero) = rest.iter().position(|byte| *byte == 0) {
             out.extend_from_slice(&rest[..=zero]);
             out.push(0xff);
             rest = &rest[zero + 1..];
@@ -82,7 +84,7 @@ impl EncodeKey for String {
 
 impl StateKey for String {
     fn decode_key(input: &mut &[u8]) -> Option<Self> {
-        String::from_utf8(Vec::decode_key(input)?).ok()
+        text(Vec::decode_key(input)?)
     }
 
     fn key_type(_: &mut Types) -> Type {

@@ -103,11 +103,11 @@ impl EncodeValue for String {
 
 impl StateValue for String {
     fn decode_value(input: &mut &[u8]) -> Option<Self> {
-        crate::value::parts::text(Vec::decode_value(input)?)
+        crate::bytes::copy_text(decode_bytes(input)?)
     }
 
     fn from_stored(bytes: Vec<u8>) -> Option<Self> {
-        crate::value::parts::text(bytes)
+        crate::bytes::text(bytes)
     }
 
     fn stored_type(_: &mut Types) -> Type {

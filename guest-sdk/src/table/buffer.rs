@@ -2,12 +2,13 @@
 
 #![expect(unsafe_code, reason = "the host writes its results into a buffer")]
 
-use core::cell::{Cell, RefCell};
+use core::cell::Cell;
 use core::mem;
 use core::ops::{Deref, DerefMut};
 use core::ptr::NonNull;
 
-use crate::bindings::hostd::plugin::tables;
+use crate::bindings::hostd::plugin::tables::{self, WriteMode};
+use crate::shared_buffer::{ABSENT, Exchange};
 
 /// Capacity of a new buffer. Most rows fit.
 const FIRST_BYTES: usize = 1 << 10;
@@ -16,18 +17,43 @@ const KEPT_MAX: usize = 8;
 const KEPT_BYTES_MAX: usize = 128 << 10;
 
 thread_local! {
-    static UNUSED: RefCell<Vec<Vec<u8>>> = const { RefCell::new(Vec::new()) };
+    static UNUSED: Cell<Option<Box<Node>>> = const { Cell::new(None) };
+    static UNUSED_COUNT: Cell<usize> = const { Cell::new(0) };
     /// The empty vector that gets the result of the running call.
     static RECEIVER: Cell<Option<NonNull<Vec<u8>>>> = const { Cell::new(None) };
 }
 
-/// A vector whose memory goes to the next one.
-pub(super) struct Buffer(Vec<u8>);
+/// A vector whose memory goes to the next one. It is one pointer, so that it moves in a register, and is `None` only
+/// while it is dropped.
+pub(super) struct Buffer(Option<Box<Node>>);
+
+struct Node {
+    bytes: Vec<u8>,
+    next_unused: Option<Box<Node>>,
+}
 
 impl Buffer {
+    #[inline]
     pub(super) fn new() -> Self {
-        let unused = UNUSED.with_borrow_mut(Vec::pop);
-        Self(unused.unwrap_or_else(|| Vec::with_capacity(FIRST_BYTES)))
+        let Some(mut node) = UNUSED.take() else {
+            return Self::allocate();
+        };
+        UNUSED.set(node.next_unused.take());
+        UNUSED_COUNT.set(UNUSED_COUNT.get() - 1);
+        Self(Some(node))
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn allocate() -> Self {
+        Self::holding(Vec::with_capacity(FIRST_BYTES))
+    }
+
+    fn holding(bytes: Vec<u8>) -> Self {
+        Self(Some(Box::new(Node {
+            bytes,
+            next_unused: None,
+        })))
     }
 
     #[inline]
@@ -42,26 +68,35 @@ impl Buffer {
     #[inline]
     fn receive(call: impl FnOnce() -> Option<Vec<u8>>) -> Option<Self> {
         let mut buffer = Self::new();
-        RECEIVER.set(Some(NonNull::from(&mut buffer.0)));
+        RECEIVER.set(Some(NonNull::from(&mut *buffer)));
         let result = call();
         if RECEIVER.take().is_some() {
-            return result.map(Self);
+            return result.map(Self::holding);
         }
         let length = mem::ManuallyDrop::new(result?).len();
         // SAFETY: `import_realloc` has reserved so many bytes, and the host has written them.
-        unsafe { buffer.0.set_len(length) };
+        unsafe { buffer.set_len(length) };
         Some(buffer)
     }
 }
 
 impl Drop for Buffer {
+    #[inline]
     fn drop(&mut self) {
-        UNUSED.with_borrow_mut(|unused| {
-            if unused.len() < KEPT_MAX && self.0.capacity() <= KEPT_BYTES_MAX {
-                self.0.clear();
-                unused.push(mem::take(&mut self.0));
-            }
-        });
+        if let Some(node) = self.0.take() {
+            recycle(node);
+        }
+    }
+}
+
+#[inline(never)]
+fn recycle(mut node: Box<Node>) {
+    let count = UNUSED_COUNT.get();
+    if count < KEPT_MAX && node.bytes.capacity() <= KEPT_BYTES_MAX {
+        UNUSED_COUNT.set(count + 1);
+        node.bytes.clear();
+        node.next_unused = UNUSED.take();
+        UNUSED.set(Some(node));
     }
 }
 
@@ -69,13 +104,13 @@ impl Deref for Buffer {
     type Target = Vec<u8>;
 
     fn deref(&self) -> &Vec<u8> {
-        &self.0
+        &self.0.as_ref().expect("it is not dropped").bytes
     }
 }
 
 impl DerefMut for Buffer {
     fn deref_mut(&mut self) -> &mut Vec<u8> {
-        &mut self.0
+        &mut self.0.as_mut().expect("it is not dropped").bytes
     }
 }
 
@@ -90,10 +125,62 @@ macro_rules! imports {
 
 imports! {
     get(table: u32, key: &[u8], fields: &[u8]);
+    take_overflow();
     get_many(table: u32, keys: &[u8], fields: &[u8]);
     delete(table: u32, key: &[u8]);
     query(table: u32, index: u32, conditions: &[u8], fields: &[u8], position: &[u8], limit: u32);
     page(table: u32, index: u32, conditions: &[u8], fields: &[u8], cursor: &[u8], limit: u32);
+}
+
+/// A row or a message from the host.
+pub(super) enum Received {
+    Shared(Exchange, usize),
+    Own(Buffer),
+}
+
+impl Received {
+    #[inline]
+    fn of(exchange: Exchange, size: u32) -> Option<Self> {
+        match size {
+            ABSENT => None,
+            _ if size as usize > exchange.len() => take_overflow().map(Self::Own),
+            _ => Some(Self::Shared(exchange, size as usize)),
+        }
+    }
+}
+
+impl Deref for Received {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        match self {
+            Self::Shared(exchange, size) => &exchange[..*size],
+            Self::Own(buffer) => buffer,
+        }
+    }
+}
+
+/// These fields of the row with this key.
+pub(super) fn read(table: u32, key: &[u8], fields: &[u8]) -> Option<Received> {
+    let Some(exchange) = Exchange::with(key, fields) else {
+        return get(table, key, fields).map(Received::Own);
+    };
+    let size = tables::get_in_buffer(table, key.len() as u32, fields.len() as u32);
+    Received::of(exchange, size)
+}
+
+/// Writes a row, or returns the message for a duplicate. Only replacing needs the key.
+pub(super) fn write(table: u32, mode: WriteMode, key: &[u8], row: &[u8]) -> Option<String> {
+    let Some(exchange) = Exchange::with(key, row) else {
+        return match mode {
+            WriteMode::Insert => tables::insert(table, row),
+            WriteMode::Put => tables::put(table, row),
+            WriteMode::Replace => tables::replace(table, key, row),
+        };
+    };
+    let size = tables::write_in_buffer(table, mode, key.len() as u32, row.len() as u32);
+    Some(String::from_utf8_lossy(&Received::of(exchange, size)?).into())
 }
 
 /// The items of a packed list of `wit/tables.wit`. A row that does not exist is `None`.
@@ -161,4 +248,19 @@ macro_rules! __import_tables {
             }
         };
     };
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_few_small_buffers_are_kept_and_come_back_empty() {
+        let filled = |bytes| Buffer::of(|out| out.resize(bytes, 1));
+        drop([1; 2 * KEPT_MAX].map(filled));
+        assert_eq!(UNUSED_COUNT.get(), KEPT_MAX);
+        assert!(Buffer::new().is_empty());
+        drop(filled(KEPT_BYTES_MAX + 1));
+        assert_eq!(UNUSED_COUNT.get(), KEPT_MAX - 1);
+    }
 }

@@ -3,6 +3,7 @@
 use core::marker::PhantomData;
 use core::time::Duration;
 
+use crate::bytes::{append, is_plain};
 use crate::clock::stored_nanos;
 use crate::schema::{Type, Types};
 use crate::value::decode_wide;
@@ -164,10 +165,11 @@ pub fn write_text(text: &str, out: &mut Vec<u8>) {
 }
 
 fn write_escaped(code: u8, mut rest: &[u8], out: &mut Vec<u8>) {
-    out.reserve(rest.len() + 2);
+    if is_plain(rest) {
+        return append([code], rest, 1, out);
+    }
     out.push(code);
-    let is_plain = crate::value::parts::is_plain(rest);
-    while !is_plain && let Some(zero) = rest.iter().position(|byte| *byte == 0) {
+    while let Some(zero) = rest.iter().position(|byte| *byte == 0) {
         out.extend_from_slice(&rest[..=zero]);
         out.push(0xff);
         rest = &rest[zero + 1..];
@@ -184,11 +186,11 @@ fn write_integer(is_negative: bool, magnitude: u64, out: &mut Vec<u8>) {
     } else {
         (ZERO + length, magnitude)
     };
-    out.push(code);
-    let end = out.len() + usize::from(length);
-    // A copy of a fixed size is a single store.
-    out.extend_from_slice(&bits.wrapping_shl(8 * unused).to_be_bytes());
-    out.truncate(end);
+    // A copy of a fixed size needs no call.
+    let mut part = [code; 9];
+    part[1..].copy_from_slice(&bits.wrapping_shl(8 * unused).to_be_bytes());
+    out.extend_from_slice(&part);
+    out.truncate(out.len() - unused as usize);
 }
 
 /// Appends an integer whose magnitude has at most 72 bits.

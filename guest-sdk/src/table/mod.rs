@@ -102,7 +102,7 @@ pub use page::{Cursor, Page};
 pub use query::Query;
 pub use select::{Column, Projection};
 
-use crate::bindings::hostd::plugin::tables;
+use crate::bindings::hostd::plugin::tables::{self, WriteMode};
 use crate::schema::{Type, Types};
 use crate::state::read_cache;
 use crate::{Access, Context, ReadOnly, ReadWrite, Rejection, Result, Value, View};
@@ -247,7 +247,7 @@ impl<'ctx, R: Row, A: Access, S: Projection> Table<'ctx, R, A, S> {
     }
 
     fn read(key: &[u8]) -> Option<S::Output> {
-        let row = buffer::get(R::__ID, key, S::TAGS.as_flattened())?;
+        let row = buffer::read(R::__ID, key, S::TAGS.as_flattened())?;
         Some(decode_row::<R, S>(Some(key), &row))
     }
 
@@ -304,13 +304,23 @@ impl<'ctx, R: Row, A: Access, S: Projection> Table<'ctx, R, A, S> {
 impl<R: Row> Table<'_, R, ReadWrite> {
     /// Adds a row. Fails with the code `duplicate` if another row has its primary key, or its values in a unique index.
     pub fn insert(&self, row: &R) -> Result<()> {
-        written(tables::insert(R::__ID, &encode_row(row)))
+        written(buffer::write(
+            R::__ID,
+            WriteMode::Insert,
+            &[],
+            &encode_row(row),
+        ))
     }
 
     /// Adds a row, or replaces the one with its primary key. Fails with the code `duplicate` if another row has its
     /// values in a unique index. In a table without indexes it reads nothing.
     pub fn put(&self, row: &R) -> Result<()> {
-        written(tables::put(R::__ID, &encode_row(row)))
+        written(buffer::write(
+            R::__ID,
+            WriteMode::Put,
+            &[],
+            &encode_row(row),
+        ))
     }
 
     /// Changes the row with this primary key, and returns it as it is then. If `change` sets another primary key, the
@@ -321,7 +331,12 @@ impl<R: Row> Table<'_, R, ReadWrite> {
         let key = Self::key(&key);
         let mut row = Self::read(&key).ok_or_else(|| missing(R::__ID, R::TABLE.name, &key))?;
         change(&mut row);
-        written(tables::replace(R::__ID, &key, &encode_row(&row)))?;
+        written(buffer::write(
+            R::__ID,
+            WriteMode::Replace,
+            &key,
+            &encode_row(&row),
+        ))?;
         Ok(row)
     }
 

@@ -4,7 +4,7 @@ use core::marker::PhantomData;
 
 use super::Row;
 use crate::Value;
-use crate::value::parts::read_fields;
+use crate::value::parts::{other_fields, take_field};
 
 /// Stands for a field of the type `T` in the closure of [`Table::select`](super::Table::select).
 #[derive(Debug)]
@@ -48,11 +48,9 @@ macro_rules! columns {
             type Output = ($($type),*);
             const TAGS: &'static [[u8; 3]] = &[$([$tag as u8, ($tag >> 8) as u8, ($tag >> 16) as u8]),*];
 
-            fn decode_selected(record: &[u8]) -> Option<Self::Output> {
-                let tags = [$($tag),*];
-                let mut found = tags.map(|_| None);
-                read_fields(record, &tags, &mut found)?;
-                let mut found = found.into_iter();
+            fn decode_selected(mut record: &[u8]) -> Option<Self::Output> {
+                let found = [$(take_field(&mut record, $tag)),*];
+                let mut found = other_fields(record, &[$($tag),*], found)?.into_iter();
                 Some(($($type::decode_field(found.next()?)?),*))
             }
         }

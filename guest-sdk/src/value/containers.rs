@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Value;
-use super::parts::{read_child, write_child, write_tag};
+use super::parts::{read_child, write_child, write_field};
 use crate::replies::ReplyBuffer;
 use crate::schema::{Type, Types};
 use crate::{IntoReply as _, Reply, Result};
@@ -38,8 +38,7 @@ impl<T: Value> Value for Option<T> {
     // Stored like a required field, so that a field can become optional without a migration.
     fn encode_field(&self, tag: u32, out: &mut Vec<u8>) {
         if let Some(value) = self {
-            write_tag(tag, out);
-            write_child(value, out);
+            write_field(tag, value, out);
         }
     }
 

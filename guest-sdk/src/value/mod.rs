@@ -49,7 +49,7 @@ pub trait Value: FromReply {
     #[doc(hidden)]
     fn reply(self, out: &mut ReplyBuffer) -> Result<()>;
 
-    // `Option` overrides the methods for fields.
+    // `Option` overrides the methods for fields. So do integers and text, which know their length in advance.
 
     #[doc(hidden)]
     fn encode_field(&self, tag: u32, out: &mut Vec<u8>) {

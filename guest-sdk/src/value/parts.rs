@@ -16,6 +16,23 @@ pub(super) fn write_field<T: Value>(tag: u32, value: &T, out: &mut Vec<u8>) {
     write_after_length(value, out);
 }
 
+/// Appends a field of text or bytes. Its length is known, so it is never moved.
+#[inline(never)]
+pub(super) fn write_bytes_field(tag: u32, bytes: &[u8], out: &mut Vec<u8>) {
+    if bytes.len() < 0x80 {
+        let head = tag | (bytes.len() as u32) << 24;
+        return crate::bytes::append(head.to_le_bytes(), bytes, 0, out);
+    }
+    let mut length = bytes.len();
+    write_tag(tag, out);
+    while length >= 0x80 {
+        out.push(length as u8 | 0x80);
+        length >>= 7;
+    }
+    out.push(length as u8);
+    out.extend_from_slice(bytes);
+}
+
 #[inline]
 fn write_after_length<T: Value>(value: &T, out: &mut Vec<u8>) {
     let start = out.len();
@@ -55,33 +72,6 @@ fn take_child<'bytes>(input: &mut &'bytes [u8]) -> Option<&'bytes [u8]> {
     None
 }
 
-/// Whether all bytes are ASCII and none is zero. It takes eight at a time, because each round of a loop costs fuel.
-#[inline]
-pub(crate) fn is_plain(bytes: &[u8]) -> bool {
-    let Some(last) = bytes.last_chunk() else {
-        return bytes.iter().all(|byte| byte.cast_signed() > 0);
-    };
-    let marks = |word: &[u8; 8]| {
-        let word = u64::from_le_bytes(*word);
-        word | word.wrapping_sub(0x0101_0101_0101_0101)
-    };
-    let words = bytes.as_chunks().0.iter();
-    words.fold(marks(last), |all, word| all | marks(word)) & 0x8080_8080_8080_8080 == 0
-}
-
-/// The text in these bytes, if they are UTF-8.
-#[expect(
-    unsafe_code,
-    reason = "the standard check costs several times the fuel"
-)]
-pub(crate) fn text(bytes: Vec<u8>) -> Option<String> {
-    if is_plain(&bytes) {
-        // SAFETY: ASCII is UTF-8.
-        return Some(unsafe { String::from_utf8_unchecked(bytes) });
-    }
-    String::from_utf8(bytes).ok()
-}
-
 /// FNV-1a with 32 bits.
 pub(crate) fn fnv(bytes: &[u8]) -> u32 {
     let mix = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
@@ -100,27 +90,45 @@ pub fn read_tag(input: &mut &[u8]) -> Option<u32> {
     Some(u32::from_le_bytes([a, b, c, 0]))
 }
 
+/// Takes the next field off a record, if it has this tag and is so short that tag and length are one word.
+///
+/// A decoder tries this for each field in the declared order, and gives what is left to [`other_fields`].
+#[inline]
+pub fn take_field<'bytes>(record: &mut &'bytes [u8], tag: u32) -> Option<&'bytes [u8]> {
+    let (head, rest) = record.split_first_chunk()?;
+    let head = u32::from_le_bytes(*head);
+    if head & 0x80ff_ffff != tag {
+        return None;
+    }
+    let value;
+    (value, *record) = rest.split_at_checked((head >> 24) as usize)?;
+    Some(value)
+}
+
+/// Adds the fields with these tags in the `rest` of a record to those that were `found` before it.
+#[expect(clippy::inline_always, reason = "the fields stay in registers")]
+#[inline(always)]
+pub fn other_fields<'bytes, const N: usize>(
+    rest: &'bytes [u8],
+    tags: &[u32; N],
+    found: [Option<&'bytes [u8]>; N],
+) -> Option<[Option<&'bytes [u8]>; N]> {
+    if rest.is_empty() {
+        return Some(found);
+    }
+    let mut all = found;
+    read_fields(rest, tags, &mut all)?;
+    Some(all)
+}
+
 /// Finds the fields with these tags in a record, and skips the others.
-pub fn read_fields<'bytes>(
+#[inline(never)]
+fn read_fields<'bytes>(
     mut record: &'bytes [u8],
     tags: &[u32],
     found: &mut [Option<&'bytes [u8]>],
 ) -> Option<()> {
     let mut next = 0;
-    // Most fields are short, so that tag and length are one word.
-    for (tag, place) in tags.iter().zip(&mut *found) {
-        let Some((head, rest)) = record.split_first_chunk() else {
-            break;
-        };
-        let head = u32::from_le_bytes(*head);
-        if head & 0x80ff_ffff != *tag {
-            break;
-        }
-        let value;
-        (value, record) = rest.split_at_checked((head >> 24) as usize)?;
-        *place = Some(value);
-        next += 1;
-    }
     while !record.is_empty() {
         let tag = read_tag(&mut record)?;
         let value = take_child(&mut record)?;
@@ -140,19 +148,55 @@ pub fn read_fields<'bytes>(
 
 #[cfg(test)]
 mod tests {
-    use super::{is_plain, text};
+    use super::*;
+
+    fn field(name: &str, value: &impl Value) -> Vec<u8> {
+        let tag = fnv(name.as_bytes()) & 0x00ff_ffff;
+        let (mut own, mut general) = (Vec::new(), Vec::new());
+        value.encode_field(tag, &mut own);
+        write_field(tag, value, &mut general);
+        assert_eq!(own, general);
+        own
+    }
 
     #[test]
-    fn one_odd_byte_is_found_in_every_place() {
-        for length in 1..26 {
-            for (place, byte) in
-                (0..length).flat_map(|place| [0, 1, 0x7f, 0x80, 0xff].map(|byte| (place, byte)))
-            {
-                let mut bytes = vec![1; length];
-                bytes[place] = byte;
-                assert_eq!(is_plain(&bytes), matches!(byte, 1 | 0x7f));
-                assert_eq!(text(bytes).is_some(), byte < 0x80);
+    fn a_field_has_the_encoding_of_its_value() {
+        for power in (0..64).map(|bits| 1i64 << bits) {
+            for number in [power, power.wrapping_sub(1), power.wrapping_neg(), !power] {
+                assert_eq!(i64::decode(&field("a", &number)[4..]), Some(number));
+                field("a", &(number as u64));
+                field("a", &(number as u32));
             }
+        }
+        for length in [0, 8, 127, 128, 16_383, 16_384] {
+            field("a", &"x".repeat(length));
+        }
+    }
+
+    #[derive(crate::Record, Debug, PartialEq)]
+    struct Note {
+        id: u32,
+        due: Option<u32>,
+        text: String,
+    }
+
+    #[test]
+    fn fields_are_found_in_any_order_and_the_last_one_counts() {
+        for words in ["x".to_owned(), "x".repeat(200)] {
+            let (id, text) = (field("id", &7), field("text", &words));
+            let (earlier, unknown) = (field("id", &-1), field("gone", &1));
+            let note = Some(Note {
+                id: 7,
+                due: None,
+                text: words,
+            });
+            let decode = |fields: &[&[u8]]| Note::decode(&fields.concat());
+            assert_eq!(decode(&[&id, &text]), note);
+            assert_eq!(decode(&[&text, &unknown, &id]), note);
+            assert_eq!(decode(&[&earlier, &text, &id]), note);
+            assert_eq!(decode(&[&id]), None);
+            assert_eq!(decode(&[&id, &text[..text.len() - 1]]), None);
+            assert_eq!(decode(&[&id, &text, &[0]]), None);
         }
     }
 }

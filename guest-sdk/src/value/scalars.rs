@@ -3,6 +3,8 @@
 use core::time::Duration;
 
 use super::Value;
+use super::parts::{write_bytes_field, write_field};
+use crate::bytes::{copy, copy_text, ends};
 use crate::clock::stored_nanos;
 use crate::replies::ReplyBuffer;
 use crate::schema::{Type, Types};
@@ -10,7 +12,7 @@ use crate::{IntoReply as _, Key, Result, Time};
 
 /// Implements [`Value`] for a type that is a reply already.
 macro_rules! scalar {
-    ($type:ty, $schema:ident, |$value:pat_param, $out:pat_param| $encode:expr, |$bytes:ident| $decode:expr) => {
+    ($type:ty, $schema:ident, |$value:pat_param, $out:pat_param| $encode:expr, |$bytes:ident| $decode:expr $(, $field:expr)?) => {
         impl Value for $type {
             fn value_type(_: &mut Types) -> Type {
                 Type::$schema
@@ -20,6 +22,10 @@ macro_rules! scalar {
                 let $value = self;
                 $encode;
             }
+
+            $(fn encode_field(&self, tag: u32, out: &mut Vec<u8>) {
+                $field(tag, self, out);
+            })?
 
             fn decode($bytes: &[u8]) -> Option<Self> {
                 $decode
@@ -42,7 +48,8 @@ scalar!(
     i64,
     I64,
     |number, out| encode_signed(*number, out),
-    |bytes| decode_signed(bytes)
+    |bytes| decode_signed(bytes),
+    |tag, number: &i64, out| write_signed_field(tag, *number, out)
 );
 scalar!(
     f64,
@@ -54,11 +61,16 @@ scalar!(
     String,
     Text,
     |text, out| out.extend_from_slice(text.as_bytes()),
-    |bytes| super::parts::text(bytes.to_vec())
+    |bytes| copy_text(bytes),
+    |tag, text: &String, out| write_bytes_field(tag, text.as_bytes(), out)
 );
-scalar!(Key, Bytes, |key, out| out.extend_from_slice(key), |bytes| {
-    Some(Key(bytes.to_vec()))
-});
+scalar!(
+    Key,
+    Bytes,
+    |key, out| out.extend_from_slice(key),
+    |bytes| Some(Key(copy(bytes))),
+    write_bytes_field
+);
 scalar!(
     Duration,
     Duration,
@@ -66,23 +78,49 @@ scalar!(
     |bytes| u64::decode(bytes).map(Duration::from_nanos)
 );
 
-fn encode_signed(number: i64, out: &mut Vec<u8>) {
-    if number != 0 {
-        // The bits that differ from the sign, and one for the sign.
-        let bits = 65 - (number ^ (number >> 63)).leading_zeros();
-        let end = out.len() + bits.div_ceil(8) as usize;
-        // A copy of a fixed size is a single store.
-        out.extend_from_slice(&number.to_le_bytes());
-        out.truncate(end);
-    }
+/// The size of a number's encoding.
+#[inline]
+fn signed_bytes(number: i64) -> u32 {
+    // The highest bit that differs from the one below it is the sign. Zero has none.
+    (71 - (number ^ (number << 1)).leading_zeros()) / 8
 }
 
+fn encode_signed(number: i64, out: &mut Vec<u8>) {
+    let end = out.len() + signed_bytes(number) as usize;
+    // A copy of a fixed size is a single store.
+    out.extend_from_slice(&number.to_le_bytes());
+    out.truncate(end);
+}
+
+#[inline(never)]
+fn write_signed_field(tag: u32, number: i64, out: &mut Vec<u8>) {
+    let length = signed_bytes(number);
+    let mut field = [0; 12];
+    field[..4].copy_from_slice(&(tag | length << 24).to_le_bytes());
+    field[4..].copy_from_slice(&number.to_le_bytes());
+    out.extend_from_slice(&field);
+    out.truncate(out.len() - 8 + length as usize);
+}
+
+#[inline]
 fn decode_signed(bytes: &[u8]) -> Option<i64> {
-    let Some((last, rest)) = bytes.split_last() else {
-        return Some(0);
-    };
-    let shift_in = |number: i64, byte: &u8| number << 8 | i64::from(*byte);
-    (rest.len() < 8).then(|| rest.iter().rfold(i64::from(*last as i8), shift_in))
+    (bytes.len() <= 8).then(|| sign_extend(bytes))
+}
+
+/// The number in at most eight bytes.
+#[inline(never)]
+fn sign_extend(bytes: &[u8]) -> i64 {
+    match *bytes {
+        [a] => a.cast_signed().into(),
+        [a, b] => i16::from_le_bytes([a, b]).into(),
+        [a, b, c] => i64::from(a) | i64::from(i16::from_le_bytes([b, c])) << 8,
+        [] => 0,
+        _ => {
+            let [low, high] = ends(bytes);
+            let high = i64::from(i32::from_le_bytes(high)) << (8 * (bytes.len() - 4));
+            high | i64::from(u32::from_le_bytes(low))
+        }
+    }
 }
 
 /// Appends an integer of at most 72 bits.
@@ -132,6 +170,13 @@ impl Value for u64 {
         }
     }
 
+    fn encode_field(&self, tag: u32, out: &mut Vec<u8>) {
+        match i64::try_from(*self) {
+            Ok(number) => write_signed_field(tag, number, out),
+            Err(_) => write_field(tag, self, out),
+        }
+    }
+
     fn decode(bytes: &[u8]) -> Option<Self> {
         match bytes.split_first_chunk() {
             Some((number, [0])) => Some(Self::from_le_bytes(*number)),
@@ -157,6 +202,10 @@ macro_rules! narrow {
 
             fn encode(&self, out: &mut Vec<u8>) {
                 $widen(*self).encode(out);
+            }
+
+            fn encode_field(&self, tag: u32, out: &mut Vec<u8>) {
+                $widen(*self).encode_field(tag, out);
             }
 
             fn decode(bytes: &[u8]) -> Option<Self> {
@@ -197,7 +246,7 @@ narrow! {
     }
 
     fn decode_list(bytes: &[u8]) -> Option<Vec<Self>> {
-        Some(bytes.to_vec())
+        Some(copy(bytes))
     }
 
     fn reply_list(items: Vec<Self>, out: &mut ReplyBuffer) -> Result<()> {

@@ -1,6 +1,7 @@
 //! Runs cargo: where a package is, and its compilation to a WebAssembly module.
 
 pub(crate) mod advice;
+mod defaults;
 mod flags;
 pub(crate) mod inputs;
 mod turn;
@@ -145,6 +146,16 @@ pub(crate) fn compile(
 
 /// Runs `cargo rustc` and returns the module's file.
 fn rustc(toolchain: &Toolchain, package: &Package, options: &Options) -> Result<PathBuf> {
+    let sources = package.manifest.with_file_name("src");
+    defaults::compile(&sources, options.verbose, |flags, verbose| {
+        let mut command = rustc_command(toolchain, package, options)?;
+        // These flags are for the plugin's crate alone, so plugins still share their dependencies.
+        command.arg("--").args(flags);
+        run(command, package, verbose)
+    })
+}
+
+fn rustc_command(toolchain: &Toolchain, package: &Package, options: &Options) -> Result<Command> {
     let directory = package.manifest.parent().unwrap_or(&package.workspace);
     let flags = flags::of(toolchain, directory)?;
     let mut command = toolchain.cargo(&package.workspace);
@@ -167,6 +178,12 @@ fn rustc(toolchain: &Toolchain, package: &Package, options: &Options) -> Result<
         // an override share what is compiled in one target directory.
         let strip = r#"profile.release.package."*".strip="debuginfo""#;
         command.args(["--release", "--config", strip]);
+        if options.keep_names {
+            // Only for this package, so that its dependencies are not compiled again.
+            let name = &package.name;
+            let strip = format!(r#"profile.release.package."{name}".strip="debuginfo""#);
+            command.args(["--config", &strip]);
+        }
         "RELEASE"
     } else {
         "DEV"
@@ -179,13 +196,13 @@ fn rustc(toolchain: &Toolchain, package: &Package, options: &Options) -> Result<
     if package.is_locked(options) {
         command.arg("--locked");
     }
-    run(command, package, options)
+    Ok(command)
 }
 
 /// Runs the build, and finds the module's path in its messages.
-fn run(mut command: Command, package: &Package, options: &Options) -> Result<PathBuf> {
+fn run(mut command: Command, package: &Package, verbose: bool) -> Result<PathBuf> {
     command.stdin(Stdio::null()).stdout(Stdio::piped());
-    command.stderr(if options.verbose {
+    command.stderr(if verbose {
         Stdio::inherit()
     } else {
         Stdio::piped()

@@ -212,13 +212,13 @@ impl Shape {
                 bytes.is_empty().then_some(value)
             }),
             Kind::Record => {
-                let count = self.fields.len();
-                let tags = self.fields.iter().map(Field::tag);
+                let tags: Vec<_> = self.fields.iter().map(Field::tag).collect();
                 let bindings = self.fields.iter().map(|field| &field.binding);
                 quote!({
-                    let mut found = [::core::option::Option::None; #count];
-                    ::hostd_sdk::__private::read_fields(bytes, &[#(#tags),*], &mut found)?;
-                    let [#(#bindings),*] = found;
+                    let rest = &mut &*bytes;
+                    let found = [#(::hostd_sdk::__private::__sdk::take_field(rest, #tags)),*];
+                    let [#(#bindings),*] =
+                        ::hostd_sdk::__private::__sdk::other_fields(*rest, &[#(#tags),*], found)?;
                     ::core::option::Option::Some(#value)
                 })
             }
