@@ -64,6 +64,7 @@ mod outbox;
 mod pages;
 pub mod past;
 pub mod plugin_logs;
+pub mod profile;
 pub mod read;
 mod request;
 mod schema;

@@ -52,6 +52,8 @@ pub struct Options {
     pub package: Option<String>,
     /// Optimise. Unoptimised plugins are large and slow, and use more fuel.
     pub release: bool,
+    /// Keep the names of functions, for profilers. The component gets larger. It applies to Rust and Go.
+    pub keep_names: bool,
     /// Show cargo's output while it works, instead of only when it fails.
     pub verbose: bool,
     /// Use exactly the versions of `Cargo.lock`, if there is one, and fail if the file would have
@@ -67,6 +69,7 @@ impl Default for Options {
             target_dir: None,
             package: None,
             release: true,
+            keep_names: false,
             verbose: false,
             locked: true,
             toolchain: None,

@@ -40,6 +40,15 @@ fn a_plugin_of_this_workspace_is_built_by_directory_and_by_name() {
     );
 
     let options = Options {
+        keep_names: true,
+        ..Options::default()
+    };
+    let named = build(workspace().join("plugins/ticket"), &options).unwrap();
+    // A part of mangled names.
+    let has_names = |component: &[u8]| String::from_utf8_lossy(component).contains("9hostd_sdk");
+    assert!(has_names(&named.component) && !has_names(&by_directory.component));
+
+    let options = Options {
         package: Some("ticket".into()),
         ..Options::default()
     };

@@ -97,6 +97,8 @@ pub struct ExtendedConfig {
     pub backup_backlog_bytes: Option<u64>,
     /// The directory of the files that signed routes name as their secrets.
     pub webhook_secrets: Option<PathBuf>,
+    /// Whether the addresses and names of plugins' functions are written to `/tmp/perf-PID.map`, for `perf`.
+    pub perf_map: bool,
     /// `--watch-history` is given, so it counts even if it equals the default.
     pub(crate) is_watch_history_set: bool,
 }
@@ -129,6 +131,7 @@ impl From<Config> for ExtendedConfig {
             backup_recipients: Vec::new(),
             backup_backlog_bytes: None,
             webhook_secrets: None,
+            perf_map: false,
             is_watch_history_set: false,
         }
     }

@@ -8,7 +8,6 @@ use futures_util::future::BoxFuture;
 use hostd_gateway::{
     Authenticator as _, Caller, Catalogue as _, Gateway, Limits, Listeners, Settings, Submission,
 };
-use hostd_machine::Engine;
 use hostd_outbox::{Dispatcher, HttpTransport, Offline, Transport};
 use hostd_pki::CurrentCredentials;
 use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
@@ -123,11 +122,7 @@ impl Node {
         memory::resolve(&mut config)?;
         let backup = backup::open(&config)?;
         let port = progress.open_port(&config);
-        let engine = Engine::new()?.keep_compiled(data_dir::compiled(&config.data));
-        let engine = Arc::new(match config.rules_max {
-            Some(newest) => engine.up_to_cluster_version(newest),
-            None => engine,
-        });
+        let engine = Arc::new(crate::engine::open(&config, &config.data)?);
         let files = plugins::load_with_progress(&engine, &config.plugins, &progress).await?;
         restore::check(&config, &progress)?;
         progress.wait("waiting for the clock to be set");

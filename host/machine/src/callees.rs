@@ -66,7 +66,7 @@ impl Directory for Callees {
             name: &installed.name,
             blueprint: installed.blueprint(),
             limits: &installed.limits,
-            usage_metrics: &installed.usage_metrics,
+            usage: &target.usage,
             databases: &installed.databases,
             database,
             spec: &target.spec,

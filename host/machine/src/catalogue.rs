@@ -18,7 +18,9 @@ use serde_bytes::ByteBuf;
 use crate::cluster_version::{VERSION_SCHEMA, VERSION_TIMESTAMPS, VERSION_UNHANDLED_TIMERS};
 use crate::databases::Database;
 use crate::prefetch::KeyPatterns;
-use crate::sandbox::{Blueprint, CompileError, Engine, InstancePool, Plugin, UsageMetrics};
+use crate::sandbox::{
+    Blueprint, CommandUsage, CompileError, Engine, InstancePool, Plugin, UsageMetrics,
+};
 use crate::store::usage::{Usage, Usages};
 use crate::store::{
     Key, KeyHashes, Layers, Table, Value, decode_with, encode_with, prefix_end, space_prefix,
@@ -104,6 +106,7 @@ pub(crate) struct Target {
     pub(crate) installed: Arc<Installed>,
     pub(crate) spec: Arc<CommandSpec>,
     pub(crate) key_patterns: Arc<KeyPatterns>,
+    pub(crate) usage: Arc<CommandUsage>,
 }
 
 impl Target {
@@ -366,6 +369,7 @@ impl Catalogue {
                 installed: Arc::clone(&installed),
                 spec: Arc::clone(spec),
                 key_patterns: Arc::default(),
+                usage: installed.usage_metrics.command(&command),
             };
             let upper = self.commands.entry(command.to_ascii_uppercase().into());
             upper.or_default().push(target.clone());

@@ -16,6 +16,7 @@ use crate::migration::{MigrationDryRun, MigrationReport, MigrationRequest};
 use crate::outbox::{EndpointOptions, EndpointStatus, OutboxChange, OutboxPage, OutboxQuery};
 use crate::past::{Answer, Question};
 use crate::plugin_logs::{Logs, LogsQuery};
+use crate::profile::Profiles;
 use crate::rows::feed::{FeedPage, FeedQuery};
 use crate::rows::read::{ReadRequest, ReadResponse};
 use crate::rows::sizes::TableSize;
@@ -229,6 +230,9 @@ pub enum Request {
         /// How many at most.
         count: u32,
     },
+    /// What the commands of plugins have used on all members. Answered by [`Response::Profile`]. Nodes with cluster
+    /// version 13 or later know it.
+    Profile,
 }
 
 /// Work that reads the whole state.
@@ -378,4 +382,6 @@ pub enum Response {
     PluginLogs(Box<Logs>),
     /// Some timers that have not fired yet.
     PendingTimers(PendingTimerPage),
+    /// What the commands of plugins have used.
+    Profile(Profiles),
 }

@@ -225,13 +225,19 @@ fn named_run(name: &str) -> Option<Vec<u8>> {
     Some(run_id(command, due.parse().ok()?))
 }
 
-fn job_name(id: &[u8]) -> Option<String> {
+/// The name and the encoded key of a job, if this is the id of a job's timer.
+pub fn job_of(id: &[u8]) -> Option<(&[u8], &[u8])> {
     let (row, _) = id
         .strip_prefix(&[JOB_TAG])?
         .split_last_chunk::<JOB_TOKEN_BYTES>()?;
     let end = row.windows(2).position(|pair| pair == [0, 0])?;
-    let name = escaped(&row[..end]);
-    Some(match &row[end + 2..] {
+    Some((&row[..end], &row[end + 2..]))
+}
+
+fn job_name(id: &[u8]) -> Option<String> {
+    let (name, key) = job_of(id)?;
+    let name = escaped(name);
+    Some(match key {
         [] => format!("{JOB_PREFIX}{name}"),
         key => format!("{JOB_PREFIX}{name}:{}", job_key(key)),
     })

@@ -19,6 +19,7 @@
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 use hostd_machine::{RowsAnswer, RowsQuestion};
+use hostd_protocol::profile::NodeProfile;
 use hostd_protocol::{
     CertificateWarning, ClockComparison, Command, EngineIdentity, EnrollRequest, Enrolled, Failure,
     FailureCode, MemberChange, NodeId, NodeStatus, Outcome, TimeNs,
@@ -249,6 +250,8 @@ pub enum PeerRequest {
     Backup,
     /// Any node: what has this plugin logged? Sent from cluster version 13 on.
     PluginLogs(Box<LogsQuestion>),
+    /// Any node: what have the commands of plugins used? Sent from cluster version 13 on.
+    Profile,
 }
 
 /// Selects lines of a plugin on one node.
@@ -405,6 +408,8 @@ pub enum PeerResponse {
     Backup(Option<Box<BackupReport>>),
     /// To `PluginLogs`.
     PluginLogs(Box<LogsReport>),
+    /// To `Profile`.
+    Profile(Box<NodeProfile>),
 }
 
 /// The results of commands, in their order.

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use hostd_plugin_build::Options;
+
 use super::check::Report;
 use super::package;
 use crate::args::Global;
@@ -29,10 +31,19 @@ pub(crate) struct Build {
     /// Do not optimise Rust: compiles faster, and makes a large and slow plugin
     #[arg(long)]
     debug: bool,
+
+    /// Keep the names of functions in Rust and Go, for `hostd --perf-map`
+    #[arg(long)]
+    names: bool,
 }
 
 pub(super) fn run(global: &Global, arguments: Build) -> Result<(), Exit> {
-    let built = package::build(&arguments.directory, !arguments.debug)?;
+    let options = Options {
+        release: !arguments.debug,
+        keep_names: arguments.names,
+        ..Options::default()
+    };
+    let built = package::build(&arguments.directory, options)?;
     let report = Report::of(&built.component)?;
     let file = arguments.out.or(built.file).unwrap_or_else(|| {
         let name = report.name().unwrap_or("plugin");

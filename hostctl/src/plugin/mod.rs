@@ -14,6 +14,7 @@ mod list;
 mod logs;
 mod new;
 mod package;
+mod profile;
 mod remove;
 mod report;
 mod rollback;
@@ -46,6 +47,7 @@ Examples:
   hostctl plugin rollback votes        go back to the version before
   hostctl plugin show votes            show its versions, state and limits
   hostctl plugin logs votes --follow   print its output and failures
+  hostctl plugin profile votes         show what each of its commands uses
   hostctl plugin limits -p votes keys_max=1000000
 
 The first four need no server. docs/plugin-guide.md explains how to write a plugin.")]
@@ -56,6 +58,8 @@ pub(crate) enum Command {
     Show(show::Show),
     /// Print a plugin's output and failures, from all nodes
     Logs(logs::Logs),
+    /// Show the calls, time, fuel and rows of each command
+    Profile(profile::Profile),
     /// Print the types of a plugin's commands and data, as JSON
     Schema(schema::Schema),
     /// Write a typed client of a plugin, in Rust, Go, Python or TypeScript
@@ -93,6 +97,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
         Command::List => run_here(list::run(global)),
         Command::Show(show) => run_here(show::run(global, show)),
         Command::Logs(logs) => run_here(logs::run(global, logs)),
+        Command::Profile(profile) => run_here(profile::run(global, profile)),
         Command::Schema(schema) => schema::run(global, schema),
         Command::Client(client) => client::run(global, client),
         Command::Install(install) => run_here(activate::install(global, install)),

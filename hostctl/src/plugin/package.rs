@@ -16,16 +16,22 @@ pub(super) struct Built {
 }
 
 /// Builds the plugin in a directory. Its compiler writes to standard error meanwhile.
-pub(super) fn build(directory: &Path, release: bool) -> Result<Built, Exit> {
+pub(super) fn build(directory: &Path, options: Options) -> Result<Built, Exit> {
     let language = sdk::language(directory)?;
+    if options.keep_names && language == Language::TypeScript {
+        return Err(Exit::Usage(
+            "--names is for Rust and Go: TypeScript is interpreted, so perf cannot see its functions. `hostctl plugin \
+             profile` shows what each command uses"
+                .into(),
+        ));
+    }
     sdk::note_other_version(directory, language);
     let failed = |error| Exit::Build(format!("{error:#}").trim().to_owned());
     let mut options = Options {
-        release,
         verbose: true,
         // As with `cargo build`, a dependency that the author has just added gets into Cargo.lock.
         locked: false,
-        ..Options::default()
+        ..options
     };
     if language != Language::Rust {
         output::note(&format!("building the plugin in {language}"));

@@ -64,7 +64,7 @@ pub(super) fn run(global: &Global, arguments: Test) -> Result<(), Exit> {
     let (file, component) = if let Some(file) = &arguments.component {
         (file.clone(), super::read(file)?)
     } else {
-        let built = package::build(&arguments.directory, true)?;
+        let built = package::build(&arguments.directory, hostd_plugin_build::Options::default())?;
         (arguments.directory.clone(), built.component)
     };
     // Kept, so that it is compiled only once, for the report and all scripts. The report says what is wrong with it.

@@ -62,6 +62,7 @@ mod outbox;
 mod partitions;
 mod past;
 mod plugin_logs;
+mod plugin_profile;
 mod postgresql;
 mod recipes;
 mod recover;

@@ -18,7 +18,7 @@ const SDK: &str = "hostd.local/sdk";
 /// The name that the generated file has in the author's package. It exists only in the compiler's overlay.
 const GENERATED: &str = "zz_hostd_source.go";
 
-pub(crate) fn build(directory: &Path, _options: &Options) -> Result<Vec<u8>> {
+pub(crate) fn build(directory: &Path, options: &Options) -> Result<Vec<u8>> {
     let go = Go::find(directory)?;
     let package = Package::list(&go)?;
     let scratch = tempfile::tempdir().context("cannot make a temporary directory")?;
@@ -44,9 +44,10 @@ pub(crate) fn build(directory: &Path, _options: &Options) -> Result<Vec<u8>> {
         json!({"Replace": {replaced: generated}}).to_string(),
     )?;
 
+    let strip = if options.keep_names { "-w" } else { "-s -w" };
     // guest-sdk/go/internal/host explains the tag and the last two flags.
     let flags = format!(
-        "-ldflags=-s -w -buildid= -checklinkname=0 -X {SDK}/internal/host.module={}",
+        "-ldflags={strip} -buildid= -checklinkname=0 -X {SDK}/internal/host.module={}",
         package.module
     );
     let mut compiler = go.for_plugins("build");

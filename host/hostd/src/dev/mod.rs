@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use futures_util::future::BoxFuture;
 use hostd_gateway::Listeners;
-use hostd_machine::{Engine, Plugin, View};
+use hostd_machine::{Plugin, View};
 use hostd_outbox::Offline;
 use hostd_plugin_build::Inputs;
 use hostd_protocol::Activated;
@@ -181,7 +181,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     crate::memory::resolve(&mut config)?;
     let copy = PrivateCopy::prepare(options.copy, &mut config.base)?;
 
-    let engine = Arc::new(Engine::new()?.keep_compiled(data_dir::compiled(&data)));
+    let engine = Arc::new(crate::engine::open(&config, &data)?);
     let credentials = environment::credentials(&config)?;
     let directory = DataDir::open(&config.data, config.node_id)?;
     let doors = Listeners::bind(config.listen, &credentials, config.require).await?;

@@ -87,6 +87,11 @@ struct AddedOptions {
     #[arg(long, value_name = "SIZE", env = "HOSTD_BACKUP_BACKLOG")]
     #[serde(default, deserialize_with = "values::de::text")]
     backup_backlog: Option<String>,
+
+    /// Write the names of plugins' functions to /tmp/perf-PID.map, where perf looks for them
+    #[arg(long, env = "HOSTD_PERF_MAP", value_parser = values::switch)]
+    #[serde(default)]
+    perf_map: bool,
 }
 
 impl AddedOptions {
@@ -101,6 +106,7 @@ impl AddedOptions {
             backup_keep: self.backup_keep.or(file.backup_keep),
             backup_recipient: sources::list(self.backup_recipient, file.backup_recipient),
             backup_backlog: self.backup_backlog.or(file.backup_backlog),
+            perf_map: self.perf_map || file.perf_map,
         }
     }
 
@@ -118,6 +124,7 @@ impl AddedOptions {
             config.memory_bytes = Some(memory::check(bytes)?);
         }
         config.webhook_secrets = self.webhook_secrets;
+        config.perf_map = self.perf_map;
         config.backup_to = self.backup_to;
         config.backup_recipients = self.backup_recipient;
         if let Some(text) = &self.backup_keep {

@@ -31,7 +31,7 @@ impl Service {
             Request::Snapshot(SnapshotRequest::Read { id, .. }) => Some(id.clone()),
             Request::WriteRows(request) => super::write_rows::import_of(request),
             Request::Feed(query) => Some(query.audit()),
-            Request::PluginLogs(_) | Request::PendingTimers { .. } => {
+            Request::PluginLogs(_) | Request::PendingTimers { .. } | Request::Profile => {
                 Some(operation.audit.to_string())
             }
             _ => None,
@@ -225,6 +225,7 @@ impl Service {
                 count,
             } => self.pending_timers(plugin, from.into_vec(), count).await,
             Request::PluginLogs(query) => self.plugin_logs(*query).await,
+            Request::Profile => Ok(Response::Profile(self.replica.profiles().await)),
             Request::ChangeTimers(change) => self.change_timers(principal, change).await,
             Request::Endpoints => self.endpoints().await,
             Request::EndpointOptions => self.endpoint_options().await,

@@ -19,8 +19,8 @@ use crate::cluster_version::{VERSION_REQUEST_SCOPE, VERSION_SCHEMA};
 use crate::databases::{Database, Selection};
 use crate::moment::Moment;
 use crate::sandbox::{
-    Blueprint, CommandTime, Event, Finished, Generator, Instance, Instances, Messages, Nesting,
-    Plugin, Published, Purpose, Task, Writer, out_of_fuel,
+    Blueprint, CommandTime, Counters, Event, Finished, Generator, Instance, Instances, Messages,
+    Nesting, Plugin, Published, Purpose, Task, Writer, out_of_fuel,
 };
 use crate::sessions::{Admission, CallIdentity};
 use crate::state::State;
@@ -50,6 +50,8 @@ pub(super) struct Code<'a> {
 #[derive(Clone, Copy)]
 pub(super) struct Origin<'a> {
     pub(super) cause: Cause<'a>,
+    /// Its row of the plugin's profile.
+    pub(super) counters: &'a Counters,
     /// 0 for a call, and the timer's number for a timer.
     pub(super) step: u32,
     /// The database in which it begins.
@@ -182,6 +184,7 @@ impl Machine {
             } else {
                 Cause::Command(&target.description().name)
             },
+            counters: &target.usage.applied,
             step: 0,
             database,
             principal: call.principal,
@@ -240,6 +243,7 @@ impl Machine {
             plugin: &installed.plugin,
             migrating: false,
         };
+        let sample = origin.counters.begin_sample(self.engine.stopwatch);
         let (is_logged, outcome) = match self.run_guest(moment, installed, code, access, call)? {
             Ok(ran) => (
                 ran.outcome.is_err(),
@@ -247,6 +251,8 @@ impl Machine {
             ),
             Err(rejection) => (false, Ok(Err(rejection))),
         };
+        origin.counters.end_sample(sample);
+        origin.counters.add_call(!matches!(outcome, Ok(Ok(_))));
         if let (Ok(Err(rejection)), false) = (&outcome, is_logged) {
             let whose = (&installed.name, origin.cause, origin.principal);
             self.log_run(moment, whose, Vec::new(), Some(rejection));
@@ -320,7 +326,7 @@ impl Machine {
         if let Some(fuel) = &mut self.transaction_fuel {
             *fuel = fuel.saturating_sub(finished.fuel);
         }
-        installed.usage_metrics.add(&finished);
+        origin.counters.add_run(&finished);
         self.state.layers.take_back(finished.layers);
         let outcome = finished.outcome?;
         if outcome.is_err() || !finished.messages.is_empty() {

@@ -249,10 +249,12 @@ impl Machine {
         access: Access,
         call: impl FnOnce(&mut Instance, Box<Task>) -> Finished,
     ) -> Result<Result<Ran, Rejection>, Fault> {
+        let counters = installed.usage_metrics.handler("migration", b"*");
         let code = Code {
             databases: moving.row.databases(&installed.databases).into(),
             origin: Origin {
                 cause: Cause::Migration,
+                counters,
                 step: 0,
                 database: moving.row.others.database as u32,
                 principal: "",
@@ -261,7 +263,11 @@ impl Machine {
             plugin: &moving.plugin,
             migrating: true,
         };
-        self.run_guest(moment, installed, code, access, call)
+        let sample = counters.begin_sample(self.engine.stopwatch);
+        let ran = self.run_guest(moment, installed, code, access, call)?;
+        counters.end_sample(sample);
+        counters.add_call(!ran.as_ref().is_ok_and(|ran| ran.outcome.is_ok()));
+        Ok(ran)
     }
 
     /// Writes the new version's rows to the new key space, within the plugin's quota.

@@ -174,6 +174,9 @@ impl Machine {
         }
         let origin = Origin {
             cause: Cause::Response(&request.handler),
+            counters: installed
+                .usage_metrics
+                .handler("response", request.handler.as_bytes()),
             step: 0,
             database: request.database,
             principal: "",

@@ -1,5 +1,6 @@
 //! Fires due timers, and keeps those whose handlers fail or are missing.
 
+use hostd_protocol::timers::job_of;
 use hostd_protocol::timers::parse_run;
 use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply, TimeNs};
 
@@ -11,7 +12,7 @@ use crate::catalogue::Installed;
 use crate::cluster_version::{VERSION_FAILED_TIMERS, VERSION_TRIGGERS, VERSION_UNHANDLED_TIMERS};
 use crate::failed_timers::Failure;
 use crate::moment::Moment;
-use crate::sandbox::{Event, Finished};
+use crate::sandbox::{Counters, Event, Finished};
 use crate::store::Writes;
 use crate::timers::{self, Timer};
 
@@ -24,9 +25,10 @@ const NO_SPACE_WAIT_NS: TimeNs = 1_000_000_000;
 const NO_SPACE_ATTEMPTS: u32 = 7;
 
 impl<'a> Origin<'a> {
-    fn of_timer(cause: Cause<'a>, step: u32, database: u32) -> Self {
+    fn of_timer(cause: Cause<'a>, counters: &'a Counters, step: u32, database: u32) -> Self {
         Self {
             cause,
+            counters,
             step,
             database,
             principal: "",
@@ -74,11 +76,19 @@ impl Machine {
             let run = self.run_of(&timer);
             let outcome = if let Some((command, due)) = run {
                 let command = command.to_owned();
-                let origin = Origin::of_timer(Cause::Schedule(&command), fired, database);
+                let counters = installed
+                    .usage_metrics
+                    .handler("schedule", command.as_bytes());
+                let origin = Origin::of_timer(Cause::Schedule(&command), counters, fired, database);
                 let run = (&mut timer, &*command, due);
                 self.run_schedule(&firing, (origin, &installed), run, events)?
             } else {
-                let origin = Origin::of_timer(Cause::Timer(&timer.id), fired, database);
+                let counters = match job_of(&timer.id) {
+                    Some((name, _)) => installed.usage_metrics.handler("job", name),
+                    // The ids of other timers are data, so they share one row.
+                    None => installed.usage_metrics.handler("timer", b"*"),
+                };
+                let origin = Origin::of_timer(Cause::Timer(&timer.id), counters, fired, database);
                 self.fire(&firing, origin, &installed, &timer.id, events)?
             };
             match outcome {

@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use hostd_protocol::{EngineIdentity, Limits};
 use wasmtime::component::{Component, Linker};
-use wasmtime::{Config, InstanceAllocationStrategy, PoolingAllocationConfig};
+use wasmtime::{Config, InstanceAllocationStrategy, PoolingAllocationConfig, ProfilingStrategy};
 
 use super::code_cache::CodeCache;
 use super::compiled::Compiled;
@@ -56,12 +57,24 @@ pub struct Engine {
     /// Where compiled code is kept over restarts.
     code_cache: Option<Arc<CodeCache>>,
     pub(super) slots: Arc<Slots>,
+    /// Times some runs of plugins, for profiles. No result depends on it.
+    pub(crate) stopwatch: fn() -> Duration,
 }
 
 impl Engine {
     /// Sets up the engine, with as many instances as fit into the address space of this process.
     pub fn new() -> Result<Self, Fault> {
-        let (wasmtime, instances) = with_largest_pool()?;
+        Self::with_profiler(ProfilingStrategy::None)
+    }
+
+    /// Like [`Engine::new`], but it appends the address and name of each function that it loads to `/tmp/perf-PID.map`.
+    /// Compiled code is the same.
+    pub fn with_perf_map() -> Result<Self, Fault> {
+        Self::with_profiler(ProfilingStrategy::PerfMap)
+    }
+
+    fn with_profiler(profiler: ProfilingStrategy) -> Result<Self, Fault> {
+        let (wasmtime, instances) = with_largest_pool(profiler)?;
         let mut linker = Linker::new(&wasmtime);
         imports::add_all(&mut linker).map_err(|error| broken(&error))?;
         Ok(Self {
@@ -73,7 +86,14 @@ impl Engine {
             compiled: Arc::default(),
             code_cache: None,
             slots: Arc::new(Slots::new(instances)),
+            stopwatch: || Duration::ZERO,
         })
+    }
+
+    /// Times a sample of the runs of plugins with this monotonic clock. Without one, profiles show no time.
+    #[must_use]
+    pub fn with_stopwatch(self, stopwatch: fn() -> Duration) -> Self {
+        Self { stopwatch, ..self }
     }
 
     /// Keeps compiled code in a directory, which is made when there is some. A user who can write there can run code as
@@ -237,8 +257,9 @@ const TARGET: &str = env!("HOSTD_TARGET");
 
 /// wasmtime with the largest pool that can be reserved, and its number of instances. Nothing else depends on that number:
 /// compiled code is the same, and so are the components that are accepted.
-fn with_largest_pool() -> Result<(wasmtime::Engine, u32), Fault> {
+fn with_largest_pool(profiler: ProfilingStrategy) -> Result<(wasmtime::Engine, u32), Fault> {
     let mut config = config().map_err(|error| broken(&error))?;
+    config.profiler(profiler);
     let mut instances = address_space::instances_allowed().min(INSTANCES_MAX.into()) as u32;
     while instances > 0 {
         config.allocation_strategy(InstanceAllocationStrategy::Pooling(pool(instances)));

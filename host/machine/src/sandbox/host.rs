@@ -1,6 +1,7 @@
 //! The data that host functions work on while a command runs.
 
 use std::any::Any;
+use std::cell::Cell;
 use std::sync::Arc;
 
 use hostd_protocol::{Access, Limits, Outcome, Rejection, RejectionCode, Reply, Revision, TimeNs};
@@ -67,6 +68,8 @@ pub(crate) struct Scope {
     pub(super) events: Vec<Event>,
     /// The fuel that the plugins that it called have used.
     pub(super) callees_fuel: u64,
+    /// Rows that it has read by the import `state`, and those of its callees. Tables count theirs in [`Scratch`].
+    pub(super) rows_read: Cell<u64>,
     pub(super) output: Output,
     /// Whether the command has asked who calls.
     pub(super) asked_caller: bool,
@@ -230,6 +233,7 @@ impl Scope {
             writes: Writes::new(),
             events: Vec::new(),
             callees_fuel: 0,
+            rows_read: Cell::new(0),
             asked_caller: false,
             output: Output::default(),
             buffer: Vec::new(),

@@ -52,6 +52,8 @@ pub(crate) struct Finished {
     /// With that of its callees.
     pub(crate) fuel: u64,
     pub(super) callees_fuel: u64,
+    /// With those of its callees. Only profiles use it.
+    pub(super) rows_read: u64,
     /// Whether it has failed in a way that ends the whole command, if it is a nested call.
     pub(super) is_fatal: bool,
     /// The task's, after its nested calls.
@@ -310,7 +312,8 @@ impl Instance {
         };
         let fuel = fuel_max - left;
 
-        let scope = &mut self.store.data_mut().scope;
+        let HostState { scope, scratch, .. } = self.store.data_mut();
+        let rows_read = scope.rows_read.take() + std::mem::take(&mut scratch.rows_read);
         let task = scope
             .task
             .take()
@@ -338,6 +341,7 @@ impl Instance {
             published: task.published,
             fuel,
             callees_fuel,
+            rows_read,
             is_fatal,
             nesting: task.nesting,
             time_use: task.time.used(),

@@ -41,7 +41,7 @@ pub(crate) enum Instances {
 /// It never waits for a slot while it has one: all slots could be held by queries that wait for their callees'. If it finds
 /// none, it ends and gives back what it has. It can then wait for all that it needs, and run again.
 pub(crate) struct QueryInstances {
-    engine: Arc<Engine>,
+    pub(super) engine: Arc<Engine>,
     /// See [`InstancePool::take`].
     checkpoint: Option<u64>,
     /// Whether an instance serves one call only.

@@ -20,7 +20,7 @@ use super::instance::Finished;
 use super::instances::{Blueprint, Instances};
 use super::output::{end_run, is_failure};
 use super::target::Named;
-use super::{ReplyBudget, UsageMetrics};
+use super::{CommandUsage, ReplyBudget};
 use crate::databases::{Database, Selection};
 use crate::prefetch::KeyPatterns;
 use crate::store::Writes;
@@ -63,7 +63,7 @@ pub(crate) struct Callee<'a> {
     pub(crate) name: &'a Arc<str>,
     pub(crate) blueprint: Blueprint<'a>,
     pub(crate) limits: &'a Arc<Limits>,
-    pub(crate) usage_metrics: &'a UsageMetrics,
+    pub(crate) usage: &'a CommandUsage,
     /// As they are in the state.
     pub(crate) databases: &'a Arc<[Database]>,
     pub(crate) database: u32,
@@ -198,6 +198,11 @@ fn run(
     let writers_before = calls_others.then(|| nesting.writers.clone());
     let command = &callee.spec.description().name;
     let arguments = callee.encoded.as_ref().unwrap_or(&callee.arguments);
+    let (counters, engine) = match &nesting.instances {
+        Instances::Log { engine, .. } => (&callee.usage.applied, engine),
+        Instances::Query(query) => (&callee.usage.queried, &query.engine),
+    };
+    let sample = counters.begin_sample(engine.stopwatch);
 
     // Making an instance runs the plugin's code too.
     let ran = stacker::maybe_grow(STACK_BYTES_MIN, CALL_DEPTH_MAX * STACK_BYTES_MIN, || {
@@ -210,7 +215,9 @@ fn run(
         wasmtime::Result::<_>::Ok((instance, finished))
     });
     let (instance, mut finished) = ran?;
-    callee.usage_metrics.add(&finished);
+    counters.add_run(&finished);
+    counters.end_sample(sample);
+    counters.add_call(!matches!(finished.outcome, Ok(Ok(_))));
     let Finished {
         outcome,
         mut layers,
@@ -229,6 +236,7 @@ fn run(
     );
     scope.output.adopt(finished.messages);
     scope.callees_fuel += finished.fuel;
+    *scope.rows_read.get_mut() += finished.rows_read;
 
     let nesting = nesting_in(&mut caller.nesting);
     let restart_fuel = if instance.poisoned {

@@ -13,8 +13,8 @@ use crate::catalogue::{QUERY_FUEL_TIMES, Target};
 use crate::databases::Selection;
 use crate::policy::{self, Action};
 use crate::sandbox::{
-    CommandTime, Counters, Generator, Instances, Message, Messages, Nesting, Published, QueryInstances,
-    ReplyBudget, Task, TimeUse, end_run, is_failure,
+    CommandTime, Counters, Generator, Instances, Message, Messages, Nesting, Published,
+    QueryInstances, ReplyBudget, Task, TimeUse, end_run, is_failure,
 };
 use crate::store::ReadSet;
 
@@ -122,7 +122,7 @@ impl Ran<'_> {
         let is_exhausted = matches!(&self.outcome, Err(rejection) if rejection.code == RejectionCode::FuelExhausted);
         let is_last = budget == Budget::Full || !is_exhausted;
         if is_last && let Some(counters) = self.counters {
-            counters.end_call(self.outcome.is_err());
+            counters.add_call(self.outcome.is_err());
         }
         if is_last && !self.messages.is_empty() {
             self.messages.iter().for_each(Message::log);
@@ -372,14 +372,15 @@ impl View {
         };
         let command = &target.description().name;
         let counters = &target.usage.queried;
-        let sample = counters.begin_run(self.engine.stopwatch);
+        let sample = counters.begin_sample(self.engine.stopwatch);
         let mut finished = instance.call(
             Box::new(task),
             command,
             query.arguments,
             &target.key_patterns,
         );
-        counters.end_run(sample, &finished);
+        counters.add_run(&finished);
+        counters.end_sample(sample);
         if !instance.poisoned && !self.recycle {
             blueprint.pool.put(instance, self.checkpoint);
         }

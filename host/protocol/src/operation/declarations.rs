@@ -72,6 +72,11 @@ const PAST: Feature = Feature {
     lack: "cannot search its log or read the past",
 };
 
+const PROFILE: Feature = Feature {
+    version: 13,
+    lack: "does not profile plugins",
+};
+
 const PLUGIN_LOGS: Feature = Feature {
     version: 13,
     lack: "does not gather the logs of plugins",
@@ -156,6 +161,7 @@ impl Request {
                 let words = format!("plugin logs {}", shortened(&query.plugin, 64));
                 declare(Administer, Read, words).since(PLUGIN_LOGS)
             }
+            Self::Profile => declare(Administer, Read, "plugin profile").since(PROFILE),
             Self::Outbox(_) => declare(Administer, Read, "outbox list").since(OUTBOX),
             Self::Token(TokenRequest::List) => declare(Administer, Read, "token list"),
 

@@ -59,6 +59,7 @@ impl Replica {
             PeerRequest::PluginLogs(question) => Ok(PeerResponse::PluginLogs(Box::new(
                 self.logs_report(&question),
             ))),
+            PeerRequest::Profile => Ok(PeerResponse::Profile(Box::new(self.own_profile()))),
             PeerRequest::Issuers => {
                 let own = self.inner().hooks.issuers.get();
                 Ok(PeerResponse::Issuers(own.cloned().unwrap_or_default()))

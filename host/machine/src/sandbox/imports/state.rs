@@ -126,6 +126,7 @@ fn get(
     let (task, writes) = scope.readable()?;
     let value = task.layers.get_with(writes, &key)?;
     scope.buffer = key;
+    *scope.rows_read.get_mut() += 1;
     charge_bytes(store, value.as_ref().map_or(0, |value| value.len()))?;
     Ok(value.map(Arc::from))
 }
@@ -213,6 +214,7 @@ fn visit_rows(
         let value_bytes = if range.keys_only { 0 } else { row.value.len() };
         meter.take(ROW_FUEL + (key.len() + value_bytes) as u64)?;
         left -= 1;
+        scope.rows_read.set(scope.rows_read.get() + 1);
         if visit(key, row).is_break() {
             break;
         }
