@@ -102,6 +102,7 @@ impl Batch {
     }
 
     /// Runs the writes, and returns an answer for each.
+    #[hostd_planted::site("swap-batch-answers")]
     pub(super) async fn run<S: Service>(mut self, client: &Client<'_, S>) -> Vec<ResponseFrame> {
         let submission = Submission {
             permit: Some(client.permit),

@@ -246,7 +246,7 @@ impl Service {
         visitor: Option<IpAddr>,
         deadline: Instant,
     ) {
-        while proposed.iter().any(must_wait) && Instant::now() + RETRY_PAUSE < deadline {
+        while is_retried_here(proposed) && Instant::now() + RETRY_PAUSE < deadline {
             sleep(RETRY_PAUSE).await;
             let again: Vec<_> = commands
                 .iter()
@@ -571,6 +571,14 @@ fn restore_calls(calls: &mut [ResolvedCall], commands: Vec<Command>) {
     }
 }
 
+/// Whether this node retries the calls with request ids that must wait. Answers that are ready do not wait for a migration,
+/// which may outlast their deadline: the other calls end with `timeout`, and their client repeats them.
+fn is_retried_here(proposed: &[Proposed]) -> bool {
+    let is_busy =
+        |result: &Proposed| matches!(result, Ok(Err(it)) if it.code == RejectionCode::Busy);
+    proposed.iter().all(must_wait) || proposed.iter().any(is_busy)
+}
+
 /// Replaces the results of the calls with request ids that had to wait by those of their next `round`.
 fn replace_waiting(proposed: &mut [Proposed], round: Vec<Proposed>) {
     let waiting = proposed.iter_mut().filter(|result| must_wait(result));
@@ -637,6 +645,18 @@ mod tests {
             "never past a write that has taken effect"
         );
         assert_eq!(again("wr"), 2);
+    }
+
+    #[test]
+    fn an_answer_does_not_wait_for_the_migration_that_another_call_needs() {
+        let refused = |code| -> Proposed { Ok(Err(Rejection::new(code, "later"))) };
+        let migrating = || refused(RejectionCode::Migrating);
+        assert!(is_retried_here(&[migrating(), migrating()]));
+        assert!(!is_retried_here(&[Ok(Ok(Reply::Ok)), migrating()]));
+        assert!(is_retried_here(&[
+            Ok(Ok(Reply::Ok)),
+            refused(RejectionCode::Busy)
+        ]));
     }
 
     #[test]

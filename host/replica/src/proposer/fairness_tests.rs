@@ -18,6 +18,7 @@ struct Log {
     commit: Duration,
     now: Instant,
     argument_bytes: usize,
+    commands_per_write: usize,
     /// Number, fuel and answer of each write.
     writes: Vec<(u64, u64, Receiver<ProposalResult>)>,
     applied: Vec<u64>,
@@ -33,6 +34,7 @@ impl Log {
             commit: Duration::from_millis(1),
             now: Instant::now(),
             argument_bytes: 8,
+            commands_per_write: 1,
             writes: Vec::new(),
             applied: Vec::new(),
         }
@@ -49,9 +51,10 @@ impl Log {
             once: None,
         };
         let origin = Origin::of(&[&command], visitor);
+        let commands = vec![&command; self.commands_per_write];
         let mut numbers = Vec::new();
         for _ in 0..count {
-            let (queue, encoded) = (&mut self.queue, EncodedCommands::new(&[&command]));
+            let (queue, encoded) = (&mut self.queue, EncodedCommands::new(&commands[..]));
             let pushed = queue.push(encoded, Vec::new(), origin.as_ref(), &self.limits);
             if let Some((number, answer)) = pushed {
                 self.writes.push((number, fuel, answer));
@@ -117,6 +120,15 @@ fn a_write_waits_for_a_few_of_a_flood_which_keeps_its_order() {
         log.applied.retain(|number| flood.contains(number));
         assert_eq!(log.applied, flood);
     }
+}
+
+#[test]
+fn batches_of_an_unknown_command_do_not_open_the_window_for_a_flood() {
+    let mut log = Log::new();
+    log.wait("jwt:bob", 1);
+    log.commands_per_write = 16;
+    log.send("importer", 6, "sort", COSTLY);
+    assert_eq!(log.queue.windows.held_commands(), 5 * 16);
 }
 
 #[test]

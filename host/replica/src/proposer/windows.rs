@@ -322,7 +322,13 @@ impl Client {
 
     fn reserve(&mut self, claim: &mut Claim) {
         let known = self.estimates.iter().find(|it| it.command == claim.command);
-        claim.fuel = known.map_or(UNKNOWN_FUEL, |estimate| {
+        // A node puts the single writes of a service into batches, which must not widen its window.
+        let unknown = if self.is_service {
+            claim.size.commands as u64
+        } else {
+            1
+        };
+        claim.fuel = known.map_or(unknown * UNKNOWN_FUEL, |estimate| {
             let each = match (self.is_service, estimate.last.max(estimate.mean)) {
                 (true, ..CHEAP_FUEL) => 0,
                 (true, recent) => recent,

@@ -1,6 +1,7 @@
 //! One identity sends many expensive writes at once. The write of another identity, which begins when the first of them is
-//! answered, must not wait for all the rest.
+//! answered, must not wait for all the rest. Nodes submit a flood in batches, and each write must get its own answer.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use futures_util::StreamExt;
@@ -20,8 +21,9 @@ const FLOODER: u64 = CLIENTS + 61;
 const FLOODS: usize = 3;
 const WRITES: usize = 96;
 
-/// Copying takes much fuel and little time. The counter shows the order of all writes.
-const SCRIPT: &str = "string.rep(string.rep('x',1000),1000) return redis.call('incr','flood')";
+/// Copying takes much fuel and little time. The counter shows the order of all writes, and the argument whose reply it is.
+const SCRIPT: &str =
+    "string.rep(string.rep('x',1000),1000) return {redis.call('incr','flood'),ARGV[1]}";
 
 /// A flood is judged only if the neighbour's write took no longer: slow disks and links widen the flooder's window.
 const QUICK_MS: u64 = 100;
@@ -30,6 +32,7 @@ pub(super) struct Floods {
     flooder: Dialing,
     /// For each flood, how many of its writes ran after that of the neighbour.
     overtaken: Mutex<Vec<usize>>,
+    has_wrong_reply: AtomicBool,
 }
 
 impl Floods {
@@ -37,20 +40,39 @@ impl Floods {
         Self {
             flooder: world.dialing_as(&world.fixtures.guest),
             overtaken: Mutex::default(),
+            has_wrong_reply: AtomicBool::new(false),
         }
     }
 }
 
+/// One write of a flood. Returns its position among all writes.
+async fn costly_write(flooder: &User, name: String, has_wrong_reply: &AtomicBool) -> Option<i64> {
+    let result = flooder
+        .call("kv.eval", &[SCRIPT, "0", name.as_str()], None)
+        .await;
+    let CallResult::Reply(reply) = result else {
+        return None;
+    };
+    if let Reply::Array(parts) = &reply
+        && let [Reply::Integer(position), Reply::Bytes(echo)] = &parts[..]
+        && echo == name.as_bytes()
+    {
+        return Some(*position);
+    }
+    has_wrong_reply.store(true, Ordering::Relaxed);
+    None
+}
+
 /// Returns how many writes the neighbour has overtaken; `None` if a fault interfered.
-async fn flood(flooder: &User, neighbour: &User) -> Option<usize> {
+async fn flood(flooder: &User, neighbour: &User, has_wrong_reply: &AtomicBool) -> Option<usize> {
     let position = |result| match result {
         CallResult::Reply(Reply::Integer(position)) => Some(position),
         _ => None,
     };
     position(neighbour.call("kv.incr", &["flood"], None).await)?;
     let mut writes = FuturesUnordered::new();
-    for _ in 0..WRITES {
-        writes.push(flooder.call("kv.eval", &[SCRIPT, "0"], None));
+    for number in 0..WRITES {
+        writes.push(costly_write(flooder, number.to_string(), has_wrong_reply));
     }
     writes.next().await;
     let write = async {
@@ -60,8 +82,8 @@ async fn flood(flooder: &User, neighbour: &User) -> Option<usize> {
     };
     let (own, rest) = join!(write, writes.collect::<Vec<_>>());
     let mut overtaken = 0;
-    for result in rest {
-        overtaken += usize::from(position(result)? > own?);
+    for other in rest {
+        overtaken += usize::from(other? > own?);
     }
     Some(overtaken)
 }
@@ -79,7 +101,7 @@ impl Workload for Floods {
             let (counters, time) = (user.counters.clone(), user.time.clone());
             let flooder = super::user(0, FLOODER, &self.flooder, counters, time).await;
             for _ in 0..FLOODS {
-                if let Some(overtaken) = flood(&flooder, &user).await {
+                if let Some(overtaken) = flood(&flooder, &user, &self.has_wrong_reply).await {
                     lock(&self.overtaken).push(overtaken);
                     user.counters.add("writes overtaken", overtaken as u64);
                 }
@@ -93,6 +115,9 @@ impl Workload for Floods {
     }
 
     fn judge(&self, _world: &World) -> Result<(), String> {
+        if self.has_wrong_reply.load(Ordering::Relaxed) {
+            return Err("a write of a flood got a reply that is not its own".to_owned());
+        }
         // A lost packet can make one write late.
         let overtaken = lock(&self.overtaken);
         let late = overtaken.iter().filter(|count| **count == 0).count();
