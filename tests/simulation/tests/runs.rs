@@ -253,13 +253,15 @@ fn planted_bugs_of_live_queries_are_found() {
 }
 
 #[test]
-fn a_write_overtakes_a_flood_and_the_planted_bug_is_found() {
+fn a_write_overtakes_a_flood_and_the_planted_bugs_are_found() {
     let run = ["--seed", "1", "--load", "floods", "--only", "transfer"];
     let outcome = one(&run);
     assert_eq!(outcome["violation"], Value::Null);
     assert!(outcome["counts"]["writes overtaken"].as_u64() > Some(48));
-    let outcome = one(&[&run[..], &["--plant", "admit-flood"]].concat());
-    assert_eq!(outcome["check"], "floods");
+    for bug in ["admit-flood", "swap-batch-answers"] {
+        let outcome = one(&[&run[..], &["--plant", bug]].concat());
+        assert_eq!(outcome["check"], "floods", "{bug}");
+    }
 }
 
 #[test]
