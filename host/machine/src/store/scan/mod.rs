@@ -461,7 +461,12 @@ impl Iterator for Merge<'_> {
     fn next(&mut self) -> Option<Item> {
         // The rows of most ranges come from one source.
         if let [only] = &mut self.sources[..] {
-            return only.next();
+            let next = only.next();
+            if next.is_none() {
+                // Asked again, the rows on disk would go on to the next partition.
+                self.sources.clear();
+            }
+            return next;
         }
         let mut first: Option<(usize, &Key)> = None;
         let mut ended = None;

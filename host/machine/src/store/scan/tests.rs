@@ -195,6 +195,15 @@ fn a_queue_does_not_step_over_the_rows_that_it_has_taken() {
 }
 
 #[test]
+fn a_source_is_not_asked_again_after_its_end() {
+    let mut items = [None, Some(Ok((Key::default(), Found::of(None, true))))].into_iter();
+    let mut merge = Merge::new(false);
+    merge.add(Box::new(std::iter::from_fn(move || items.next().flatten())));
+    assert!(merge.next().is_none());
+    assert!(merge.next().is_none());
+}
+
+#[test]
 fn a_scan_of_a_queue_seeks_on_disk_once() {
     let mut state = State::with_rows(100);
     let before = state.layers.snapshot();
