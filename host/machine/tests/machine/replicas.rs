@@ -544,7 +544,7 @@ fn views_between_commands_change_nothing() {
             term: 1,
             index: rig.next_index(),
         };
-        let input = Input::WithSnapshots(&batch, &after);
+        let input = Input::WithSnapshots(batch, &after);
         let applied = rig.machine.apply(position, input).expect("no fault");
         assert_eq!(applied.views.len(), after.len());
         rig.machine.publish();
