@@ -1,4 +1,6 @@
 //! Waits for a rare event, such as the node's stop, on a task that is polled for every request.
+//!
+//! It must not know what the event is.
 
 use std::pin::Pin;
 use std::sync::Arc;

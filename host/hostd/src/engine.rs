@@ -1,4 +1,6 @@
 //! Sets up the WebAssembly engine of a node: its code cache, the clock for profiles, and `--perf-map`.
+//!
+//! It must not know which plugins run.
 
 use std::fs::{self, File};
 use std::path::Path;

@@ -60,7 +60,7 @@ fn each_call_is_counted_once() {
         see("counting for 1h")?;
         hostctl.call(&["ticket.ticket"])?;
         Signal::Int.send(counter.pid())?;
-        see(r#""calls":1,"#)
+        see(r#""calls":1,"#).map(drop)
     });
 }
 
