@@ -329,6 +329,8 @@ fn the_overlay_is_bounded_until_the_next_checkpoint() {
         overlay_bytes_max: 1 << 20,
         ..Limits::default()
     });
+    // Otherwise the plugin's own size counts too.
+    rig.checkpoint(0);
     let put = |key: u64| format!("put {key} {}", "v".repeat(300_000));
     let before = rig.machine.overlay_bytes();
     for time in 1..=10 {

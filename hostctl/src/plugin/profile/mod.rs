@@ -18,9 +18,9 @@ use crate::{connect, output};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  hostctl plugin profile                     all plugins, since the nodes started
-  hostctl plugin profile votes --for 10s     what votes does in the next ten seconds
-  hostctl plugin profile --sort mean-read    the commands that read the most rows for a call
+  hostctl plugin profile                   all plugins, since the nodes started
+  hostctl plugin profile votes --for 10s   votes in the next ten seconds
+  hostctl plugin profile --sort mean-read  the most rows for a call first
 
 A write counts once, although every node applies it. Reads are added up over all nodes. Times are estimated from a sample \
 of the calls. It needs an admin. docs/plugins/profiling.md explains the columns, and how to use perf.

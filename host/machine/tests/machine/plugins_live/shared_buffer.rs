@@ -16,7 +16,10 @@ fn data_of_each_size_around_that_of_the_buffer_stay_whole() {
         cluster.call(&format!("put {post}")).unwrap();
         cluster.call("renumber 1 2").unwrap();
         let duplicate = cluster.call(&format!("put {post}"));
-        assert_eq!(code(&duplicate).as_str(), "duplicate");
+        assert_eq!(
+            code(&duplicate),
+            &RejectionCode::Rejected("duplicate".into())
+        );
         post["id"] = 2.into();
         assert_eq!(of_reply(&cluster.rig.query("get 2").unwrap()), post);
         cluster.call("delete 2").unwrap();
