@@ -50,6 +50,12 @@ pub(super) fn compile<T>(
         if added.len() == flags.len() {
             return Err(error);
         }
+        if verbose {
+            eprintln!(
+                "note: a dependency has its own allocator or memcmp, so the build starts again without the SDK's. To skip \
+                 the first attempt, write `global_allocator` or `memcmp` in a comment in src/"
+            );
+        }
     }
 }
 
