@@ -58,10 +58,14 @@ impl Replica {
         self.inner.progress.applied_next.borrow().saturating_sub(1)
     }
 
-    /// Changes whenever a new view is published.
-    pub fn applied(&self) -> NewViews {
-        let applied_next = self.inner.progress.applied_next.clone();
-        self.inner.apply_groups.subscribe(applied_next)
+    /// Changes whenever a new view is published; its value is the index of the next entry to apply.
+    pub fn applied(&self) -> watch::Receiver<u64> {
+        self.inner.progress.applied_next.clone()
+    }
+
+    /// As [`Self::applied`], for a client that waits: no entries are applied in groups meanwhile.
+    pub fn new_views(&self) -> NewViews {
+        self.inner.apply_groups.subscribe(self.applied())
     }
 
     /// The members as of the last entry that was applied here; changes can be awaited.

@@ -21,7 +21,7 @@ pub(super) struct Turns<'a> {
 
 impl<'a> Turns<'a> {
     pub(super) fn new(replica: &'a Replica) -> Self {
-        let applied = replica.inner().progress.applied_next.clone();
+        let applied = replica.applied();
         Self { replica, applied }
     }
 

@@ -135,7 +135,7 @@ impl LiveQueries {
     }
 
     async fn follow(self, replica: Replica) {
-        let mut applied = replica.applied();
+        let mut applied = replica.new_views();
         while applied.changed().await.is_ok() {
             self.registry().advance();
         }
