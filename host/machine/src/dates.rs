@@ -39,6 +39,10 @@ impl Dates {
     /// The correction at a time of the cluster's clock.
     pub fn correction_at(&self, time: TimeNs) -> i64 {
         let passed = time.saturating_sub(self.since).min(CORRECTION_NS);
+        // Each command comes here, and the division takes long.
+        if passed == CORRECTION_NS || self.from == self.to {
+            return self.to;
+        }
         let way = i128::from(self.to) - i128::from(self.from);
         let done = way * i128::from(passed) / i128::from(CORRECTION_NS);
         // The sum lies between `from` and `to`, so it fits.

@@ -9,8 +9,8 @@ use super::slots::Slot;
 use super::{Engine, Instance, InstancePool, Plugin, Purpose, out_of_fuel};
 use crate::Fault;
 
-/// The instances for log commands, by key space.
-pub(crate) type LogInstances = BTreeMap<u32, Box<Instance>>;
+/// The instances for log commands, by key space. One that runs leaves its place empty, which costs less than a removal.
+pub(crate) type LogInstances = BTreeMap<u32, Option<Box<Instance>>>;
 
 /// An instance, or why the plugin does not start.
 type Taken = Result<Result<Box<Instance>, Rejection>, Fault>;
@@ -62,7 +62,7 @@ impl Blueprint<'_> {
         purpose: Purpose,
         instances: &mut LogInstances,
     ) -> Taken {
-        match instances.remove(&self.space) {
+        match instances.get_mut(&self.space).and_then(Option::take) {
             Some(instance) => Ok(Ok(instance)),
             None => self.make(engine, engine.slots.take(purpose)?),
         }
@@ -71,7 +71,7 @@ impl Blueprint<'_> {
     /// Keeps an instance for the next command of the log, unless it has trapped.
     pub(crate) fn keep(self, instance: Box<Instance>, instances: &mut LogInstances) {
         if !instance.poisoned {
-            instances.insert(self.space, instance);
+            instances.insert(self.space, Some(instance));
         }
     }
 

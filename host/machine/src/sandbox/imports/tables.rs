@@ -197,19 +197,25 @@ fn get(
     table: u32,
     lists: [impl List; 2],
 ) -> wasmtime::Result<Option<Value>> {
-    let ((key, row),) = run(store, Read, table, lists, |tables, table, [key, fields]| {
+    // Key and row are large, and would be copied with each `Result` around them.
+    let (mut row, mut used) = (None, None);
+    let is_sampled = store.data().scope.used_keys.is_some();
+    run(store, Read, table, lists, |tables, table, [key, fields]| {
         let key = tables.key(table, key)?;
-        let row = match tables.get(&key)? {
-            Some(row) if !fields.is_empty() => {
-                let mut packer = tables.packer(table, fields)?;
-                packer.push(Some(&row), &mut tables.fuel)?;
-                Some(packer.bytes[4..].into())
-            }
-            whole => whole,
-        };
-        Ok((key, row))
+        row = tables.get(&key)?;
+        if row.is_some() && !fields.is_empty() {
+            let mut packer = tables.packer(table, fields)?;
+            packer.push(row.as_deref(), &mut tables.fuel)?;
+            row = Some(packer.bytes[4..].into());
+        }
+        if is_sampled {
+            used = Some(key);
+        }
+        Ok(())
     })?;
-    store.data_mut().scope.note_used(&key);
+    if let Some(key) = &used {
+        store.data_mut().scope.note_used(key);
+    }
     Ok(row)
 }
 
@@ -222,20 +228,26 @@ fn write<const N: usize>(
     mode: WriteMode,
     lists: [impl List; N],
 ) -> wasmtime::Result<Option<String>> {
-    let (written,) = run(store, Write, table, lists, |tables, table, lists| {
+    let (mut duplicate, mut used) = (None, None);
+    let is_sampled = store.data().scope.used_keys.is_some();
+    run(store, Write, table, lists, |tables, table, lists| {
         let mode = match mode {
             WriteMode::Insert => Mode::Insert,
             WriteMode::Put => Mode::Put,
             WriteMode::Replace => Mode::Replace(&tables.key(table, lists[0])?),
         };
         match tables.write(table, lists[N - 1], mode) {
-            Err(Stop::Duplicate(message)) => Ok(Err(message)),
-            other => other.map(Ok),
+            Ok(key) if is_sampled => used = Some(key),
+            Ok(_) => {}
+            Err(Stop::Duplicate(message)) => duplicate = Some(message),
+            Err(stop) => return Err(stop),
         }
+        Ok(())
     })?;
-    Ok(written
-        .map(|key| store.data_mut().scope.note_used(&key))
-        .err())
+    if let Some(key) = &used {
+        store.data_mut().scope.note_used(key);
+    }
+    Ok(duplicate)
 }
 
 fn unpack<'a>(packed: &mut &'a [u8]) -> Option<&'a [u8]> {
@@ -339,13 +351,17 @@ fn run<T, L: List, const N: usize>(
     let result = work(&mut tables, table, lists);
     let fuel = tables.fuel;
     store.set_fuel(fuel)?;
-    match result {
-        Ok(value) => Ok((value,)),
-        Err(Stop::Duplicate(message)) => {
-            Err(Rejection::new(RejectionCode::Rejected("duplicate".into()), message).into())
+    Ok((result.map_err(ends_command)?,))
+}
+
+#[cold]
+fn ends_command(stop: Stop) -> wasmtime::Error {
+    match stop {
+        Stop::Duplicate(message) => {
+            Rejection::new(RejectionCode::Rejected("duplicate".into()), message).into()
         }
-        Err(Stop::Refused(rejection)) => Err(rejection.into()),
-        Err(Stop::OutOfFuel) => Err(out_of_fuel().into()),
-        Err(Stop::Fault(fault)) => Err(fault.into()),
+        Stop::Refused(rejection) => rejection.into(),
+        Stop::OutOfFuel => out_of_fuel().into(),
+        Stop::Fault(fault) => fault.into(),
     }
 }
