@@ -7,20 +7,51 @@ use std::{borrow::Borrow, cmp::Ordering, fmt, ops::Deref};
 /// no other memory, and writing one allocates none.
 #[derive(Clone)]
 pub(crate) enum SmallBytes {
-    /// The length, and the bytes, padded with zeros.
-    Inline(u8, [u8; INLINE_BYTES]),
+    Inline(Inline),
     /// More than [`INLINE_BYTES`].
     Shared(Arc<[u8]>),
 }
 
+/// The fields are aligned and the tag is last, so a move takes whole words that do not overlap. After a tag of one byte, each
+/// move would load across the stores of the move before it, which stalls store forwarding.
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[repr(C, align(8))]
+pub(crate) struct Inline {
+    /// Padded with zeros.
+    bytes: [u8; INLINE_BYTES],
+    /// Unlike `u32`, a `char` has a niche for the tags of [`SmallBytes`] and of the options around it.
+    length: char,
+}
+
 /// The most bytes that need no memory of their own. With so many, the type takes 40 bytes.
-const INLINE_BYTES: usize = 38;
+const INLINE_BYTES: usize = 36;
+
+const _: () = assert!(size_of::<Option<Option<SmallBytes>>>() == 40);
 
 /// The processor's own prefetcher takes over in longer values.
 const TOUCHED_BYTES_MAX: usize = 512;
 const CACHE_LINE_BYTES: usize = 64;
 
 impl SmallBytes {
+    #[inline]
+    fn inline(bytes: [u8; INLINE_BYTES], length: usize) -> Self {
+        let length = char::from(length as u8);
+        Self::Inline(Inline { bytes, length })
+    }
+
+    /// Copies a buffer, and leaves its contents as they are. Padding the bytes there gives the copy a fixed size.
+    #[inline]
+    pub(crate) fn from_buffer(buffer: &mut Vec<u8>) -> Self {
+        let length = buffer.len();
+        if length > INLINE_BYTES {
+            return Self::Shared(buffer[..].into());
+        }
+        buffer.extend_from_slice(&[0; INLINE_BYTES]);
+        let bytes = *buffer.first_chunk().expect("it was just padded");
+        buffer.truncate(length);
+        Self::inline(bytes, length)
+    }
+
     /// Brings the bytes that are not inline into the processor's cache, with their reference count.
     #[inline]
     pub(super) fn touch(&self) {
@@ -36,7 +67,7 @@ impl SmallBytes {
     /// The first 32 bytes as numbers. Where those of two keys differ, they have the order of the keys.
     pub(super) fn sort_prefix(&self) -> (u128, u128) {
         let padded: &[u8] = match self {
-            Self::Inline(_, bytes) => bytes,
+            Self::Inline(inline) => &inline.bytes,
             Self::Shared(bytes) => bytes,
         };
         let (words, _) = padded.as_chunks();
@@ -46,7 +77,7 @@ impl SmallBytes {
 
 impl Default for SmallBytes {
     fn default() -> Self {
-        Self::Inline(0, [0; INLINE_BYTES])
+        Self::inline([0; INLINE_BYTES], 0)
     }
 }
 
@@ -56,7 +87,7 @@ impl Deref for SmallBytes {
     #[inline]
     fn deref(&self) -> &[u8] {
         match self {
-            Self::Inline(length, bytes) => &bytes[..usize::from(*length)],
+            Self::Inline(inline) => &inline.bytes[..inline.length as usize],
             Self::Shared(bytes) => bytes,
         }
     }
@@ -76,7 +107,7 @@ impl From<&[u8]> for SmallBytes {
         }
         let mut inline = [0; INLINE_BYTES];
         inline[..bytes.len()].copy_from_slice(bytes);
-        Self::Inline(bytes.len() as u8, inline)
+        Self::inline(inline, bytes.len())
     }
 }
 
@@ -100,9 +131,7 @@ impl PartialEq for SmallBytes {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             // A fixed size needs no call of `memcmp`.
-            (Self::Inline(length, bytes), Self::Inline(other_length, other)) => {
-                length == other_length && bytes == other
-            }
+            (Self::Inline(one), Self::Inline(other)) => one == other,
             _ => **self == **other,
         }
     }
@@ -120,22 +149,24 @@ impl PartialOrd for SmallBytes {
 impl Ord for SmallBytes {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        let (Self::Inline(length, one), Self::Inline(other_length, other)) = (self, other) else {
+        let (Self::Inline(one), Self::Inline(other)) = (self, other) else {
             return (**self).cmp(&**other);
         };
-        // Three overlapping words need no call of `memcmp`. The padding sorts as the end of a key does.
-        for at in [0, 16, INLINE_BYTES - 16] {
-            if let (Some(one), Some(other)) = (one[at..].first_chunk(), other[at..].first_chunk())
-                && one != other
-            {
-                return if u128::from_be_bytes(*one) < u128::from_be_bytes(*other) {
-                    Ordering::Less
-                } else {
-                    Ordering::Greater
-                };
+        // Words need no call of `memcmp`. The padding sorts as the end of a key does.
+        let (words, other_words) = (one.bytes.as_chunks().0, other.bytes.as_chunks().0);
+        for (word, other_word) in words.iter().zip(other_words) {
+            let (word, other_word) = (u64::from_be_bytes(*word), u64::from_be_bytes(*other_word));
+            if word != other_word {
+                return word.cmp(&other_word);
             }
         }
-        length.cmp(other_length)
+        let end = |it: &Inline| {
+            (
+                it.bytes.last_chunk().copied().map(u32::from_be_bytes),
+                it.length,
+            )
+        };
+        end(one).cmp(&end(other))
     }
 }
 
@@ -155,6 +186,10 @@ mod tests {
         let all: Vec<SmallBytes> = (0..=whole.len()).map(|end| whole[..end].into()).collect();
         for (length, bytes) in all.iter().enumerate() {
             assert_eq!(**bytes, whole[..length]);
+            let mut buffer = whole.clone();
+            buffer.truncate(length);
+            assert_eq!(SmallBytes::from_buffer(&mut buffer), *bytes);
+            assert_eq!(buffer, whole[..length]);
             assert_eq!(*Arc::<[u8]>::from(bytes.clone()), whole[..length]);
         }
         assert!(all.is_sorted() && all.is_sorted_by_key(SmallBytes::sort_prefix));
@@ -165,6 +200,5 @@ mod tests {
         // Zeros at the end count.
         let (short, padded) = (SmallBytes::from(vec![7]), SmallBytes::from(vec![7, 0]));
         assert!(short < padded && short != padded);
-        assert_eq!(size_of::<SmallBytes>(), 40);
     }
 }

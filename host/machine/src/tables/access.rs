@@ -73,11 +73,12 @@ pub(super) fn spend(fuel: &mut u64, units: usize) -> Result<(), Stop> {
 
 impl Tables<'_> {
     /// Where the row with a primary key is. That is in the key encoding, or as in `wit/tables.wit`.
+    #[inline]
     pub(crate) fn key(&mut self, table: &Layout, primary_key: &[u8]) -> Result<Key, Stop> {
         self.begin_key(table.prefix());
         let pushed = table.push_given_key(primary_key, &mut self.scratch.key);
         pushed.map_err(|invalid| refusals::misuse(table, "a key", &invalid))?;
-        Ok(self.scratch.key[..].into())
+        Ok(Key::from_buffer(&mut self.scratch.key))
     }
 
     #[inline]
@@ -108,11 +109,13 @@ impl Tables<'_> {
     }
 
     /// The row at a [`Self::key`].
+    #[inline]
     pub(crate) fn get(&mut self, key: &Key) -> Result<Option<Value>, Stop> {
         self.scratch.rows_read += 1;
         self.read(key, true)
     }
 
+    #[inline]
     pub(super) fn read(&mut self, key: &Key, is_likely: bool) -> Result<Option<Value>, Stop> {
         let value = self.layers.get_for_update(self.writes, key, is_likely)?;
         let bytes = key.len() + value.as_ref().map_or(0, |value| value.len());

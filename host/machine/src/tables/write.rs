@@ -24,7 +24,14 @@ pub(crate) enum Mode<'a> {
 
 impl Tables<'_> {
     /// Checks a row, and returns where it belongs.
+    #[inline]
     pub(crate) fn key_of(&mut self, table: &Layout, row: &[u8]) -> Result<Key, Stop> {
+        self.check(table, row)?;
+        Ok(Key::from_buffer(&mut self.scratch.key))
+    }
+
+    /// Checks a row, and leaves its key and the positions of its fields in the scratch memory.
+    fn check(&mut self, table: &Layout, row: &[u8]) -> Result<(), Stop> {
         if row.len() as u64 > self.limits.value_bytes_max {
             return Err(refusals::large_row(table, row, self.limits).into());
         }
@@ -42,7 +49,7 @@ impl Tables<'_> {
                 refusals::large_key((table, &table.orders[0]), bytes, row, self.limits).into(),
             );
         }
-        Ok(key[..].into())
+        Ok(())
     }
 
     /// Stores a row, and returns its key.
@@ -52,13 +59,14 @@ impl Tables<'_> {
         row: &[u8],
         mode: Mode<'_>,
     ) -> Result<Key, Stop> {
-        let key = self.key_of(table, row)?;
+        self.check(table, row)?;
+        let (key, value) = (Key::from_buffer(&mut self.scratch.key), Some(row.into()));
         let replaced = match mode {
             Mode::Insert => None,
             Mode::Put => Some(&key),
             Mode::Replace(key) => Some(key),
         };
-        let stays = replaced == Some(&key);
+        let stays = matches!(mode, Mode::Put) || replaced == Some(&key);
         if !stays && self.read(&key, false)?.is_some() {
             let (name, key) = (
                 &table.table().name,
@@ -80,7 +88,7 @@ impl Tables<'_> {
         {
             self.set(moved.clone(), None)?;
         }
-        self.set(key.clone(), Some(row.into()))?;
+        self.set(key.clone(), value)?;
         Ok(key)
     }
 
@@ -119,12 +127,13 @@ impl Tables<'_> {
     }
 
     /// Returns whether the command had not written this key yet. The bytes of a row are paid for when it is handed over.
+    #[inline]
     fn set(&mut self, key: Key, value: Option<Value>) -> Result<bool, Stop> {
         spend(&mut self.fuel, KEY_FUEL + key.len())?;
         Ok(self.writes.insert(key, value).is_none())
     }
 
-    /// Replaces the entries of one row by those of another, which [`Self::key_of`] has just checked.
+    /// Replaces the entries of one row by those of another, which [`Self::check`] has just checked.
     #[hostd_planted::site("keep-old-entries")]
     fn update_entries(
         &mut self,
