@@ -56,13 +56,13 @@ struct Slot {
 /// What a look-up has learnt about a key, so that a write of that key need not search again.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Hint {
-    hash: u64,
+    pub(super) hash: u64,
     /// It is checked before use, because slots are freed and reused.
     slot: Option<u32>,
 }
 
 impl Hint {
-    fn of(key: &[u8]) -> Self {
+    pub(super) fn of(key: &[u8]) -> Self {
         let hash = Sought::new(key).hash;
         Self { hash, slot: None }
     }

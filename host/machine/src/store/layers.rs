@@ -20,6 +20,9 @@ use crate::Fault;
 const SEEN_MAX: usize = 1 << 15;
 const SEEN_BYTES_MAX: usize = 2 << 10;
 
+/// Up to this many remembered rows are searched linearly, without a hash.
+const SEEN_LINEAR_MAX: usize = 8;
+
 /// A consistent state: the rows of `base`, overlaid by `frozen`, overlaid by `active`.
 pub(crate) struct Layers {
     pub(crate) active: Changes,
@@ -33,9 +36,7 @@ pub(crate) struct Layers {
     /// What was written since the last view was published. Keys are noted only while there are live queries.
     pub(crate) written: Mutex<WriteSet>,
     footprint: Footprint,
-    /// Committed rows that the running command has read, with their keys' hashes. Neither its writes nor its commit
-    /// search for them below `active` again.
-    seen: HashTable<(u64, Key, Option<Value>)>,
+    seen: Seen,
     /// An empty write set with the memory of the last one.
     spare: Writes,
     /// A bit for each table from which a row was removed; see [`Self::take_removal`].
@@ -51,6 +52,69 @@ pub(crate) struct Old {
     /// that does not matter.
     is_below: bool,
     hint: Hint,
+}
+
+/// The committed rows that the running command has read, so that its commit need not look them up again. Every change of
+/// `active` clears them.
+#[derive(Default)]
+struct Seen {
+    rows: Vec<SeenRow>,
+    /// Positions in `rows`. Empty up to [`SEEN_LINEAR_MAX`] rows.
+    index: HashTable<usize>,
+}
+
+struct SeenRow {
+    key: Key,
+    found: Found,
+    hint: Hint,
+}
+
+/// Where a read has found a row or its absence.
+enum Found {
+    /// In the hinted slot of `active`, with a value of this size.
+    Active(Option<usize>),
+    /// Below `active`, which has no change of the key.
+    Below(Option<Value>),
+    /// In an unknown layer, as by a scan.
+    Anywhere(Option<Value>),
+}
+
+impl Seen {
+    #[inline]
+    fn get(&self, key: &Key, hash: impl FnOnce() -> u64) -> Option<&SeenRow> {
+        if self.index.is_empty() {
+            return self.rows.iter().find(|row| row.key == *key);
+        }
+        let at = self.index.find(hash(), |at| self.rows[*at].key == *key)?;
+        Some(&self.rows[*at])
+    }
+
+    #[inline]
+    fn add(&mut self, key: &Key, found: Found, hint: Hint) {
+        if self.rows.len() < SEEN_MAX {
+            let key = key.clone();
+            self.rows.push(SeenRow { key, found, hint });
+            if self.rows.len() > SEEN_LINEAR_MAX {
+                self.extend_index();
+            }
+        }
+    }
+
+    fn extend_index(&mut self) {
+        let hash = |at: &usize| self.rows[*at].hint.hash;
+        for at in self.index.len()..self.rows.len() {
+            self.index.insert_unique(hash(&at), at, hash);
+        }
+    }
+
+    fn clear(&mut self) {
+        // Emptying a large index would cost each small command more than it saves.
+        if self.rows.capacity() > 32 * (32 + self.rows.len()) {
+            *self = Self::default();
+        }
+        self.rows.clear();
+        self.index.clear();
+    }
 }
 
 /// The size that a command's writes count towards the limits.
@@ -71,7 +135,7 @@ impl Layers {
             reads: None,
             written: Mutex::default(),
             footprint: Footprint::default(),
-            seen: HashTable::new(),
+            seen: Seen::default(),
             spare: Writes::new(),
             removals: 0,
         }
@@ -92,7 +156,7 @@ impl Layers {
             reads: None,
             written: Mutex::default(),
             footprint: self.footprint.snapshot(),
-            seen: HashTable::new(),
+            seen: Seen::default(),
             spare: Writes::new(),
             removals: 0,
         }
@@ -135,6 +199,7 @@ impl Layers {
             let mut changes = frozen.go_on();
             changes.extend(&self.active);
             self.active = changes;
+            self.forget_reads();
         }
     }
 
@@ -203,19 +268,31 @@ impl Layers {
     pub(crate) fn before(&self, writes: &Writes, all: &mut Vec<Old>) -> Result<(), Fault> {
         all.clear();
         all.reserve(writes.len());
-        let active = self.active.reading();
+        let size = |value: &Option<Value>| value.as_ref().map(|value| value.len());
+        let mut active = None;
         for (key, write) in writes {
-            let sought = Sought::new(key);
-            let (change, hint) = active.find(key, sought.hash);
-            let (value_bytes, is_below) = if let Some(change) = change {
-                let is_below = write.is_none() && self.value_bytes_then(sought)?.is_some();
-                (value_bytes(change), is_below)
+            let seen = self.seen.get(key, || Sought::new(key).hash);
+            let hint = seen.map_or_else(|| Hint::of(key), |row| row.hint);
+            let hash = hint.hash;
+            let bytes_then = || self.value_bytes_then(Sought { key, hash });
+            let (value_bytes, is_active, hint) = match seen.map(|row| &row.found) {
+                Some(Found::Active(bytes)) => (*bytes, true, hint),
+                Some(Found::Below(value)) => (size(value), false, hint),
+                found => {
+                    let active = active.get_or_insert_with(|| self.active.reading());
+                    let (change, hint) = active.find(key, hash);
+                    let bytes = match (change, found) {
+                        (Some(change), _) => value_bytes(change),
+                        (None, Some(Found::Anywhere(value))) => size(value),
+                        (None, _) => bytes_then()?,
+                    };
+                    (bytes, change.is_some(), hint)
+                }
+            };
+            let is_below = if is_active {
+                write.is_none() && bytes_then()?.is_some()
             } else {
-                let bytes = match self.seen(key, sought.hash) {
-                    Some(value) => value.as_ref().map(|value| value.len()),
-                    None => self.value_bytes_then(sought)?,
-                };
-                (bytes, bytes.is_some())
+                value_bytes.is_some()
             };
             all.push(Old {
                 value_bytes,
@@ -254,15 +331,24 @@ impl Layers {
         if self.active.is_snapshot() {
             return self.get_with(writes, key);
         }
-        let mut uncommitted = std::iter::once(writes).chain(self.callers.iter().rev());
-        if let Some(write) = uncommitted.find_map(|writes| writes.get(key)) {
+        let of_callers = || self.callers.iter().rev().find_map(|writes| writes.get(key));
+        if let Some(write) = writes.get(key).or_else(of_callers) {
             return Ok(write.clone());
         }
         let sought = Sought::new(key);
-        if let (Some(row), _) = self.active.reading().find(key, sought.hash) {
-            return Ok(row.as_ref().map(|row| row.value.clone()));
+        let active = self.active.reading();
+        let (change, hint) = active.find(key, sought.hash);
+        if let Some(change) = change {
+            // A further hash table would cost as much as the one of `active`.
+            if self.seen.rows.len() < SEEN_LINEAR_MAX {
+                self.seen.add(key, Found::Active(value_bytes(change)), hint);
+            }
+            return Ok(change.as_ref().map(|row| row.value.clone()));
         }
-        if let Some(value) = self.seen(key, sought.hash) {
+        drop(active);
+        if let Some(row) = self.seen.get(key, || hint.hash)
+            && let Found::Below(value) | Found::Anywhere(value) = &row.found
+        {
             return Ok(value.clone());
         }
         let value = if is_likely || self.value_bytes_then(sought)?.is_some() {
@@ -274,18 +360,15 @@ impl Layers {
             .as_ref()
             .is_none_or(|value| value.len() <= SEEN_BYTES_MAX)
         {
-            self.remember(sought.hash, key, value.clone());
+            self.seen.add(key, Found::Below(value.clone()), hint);
         }
         Ok(value)
     }
 
     /// Spares the commit the search for a key that the running command writes for the first time, and knows to be new.
     pub(crate) fn note_absent(&mut self, key: &Key) {
-        let sought = Sought::new(key);
-        if self.seen(key, sought.hash).is_none()
-            && !self.callers.iter().any(|writes| writes.contains_key(key))
-        {
-            self.remember(sought.hash, key, None);
+        if !self.callers.iter().any(|writes| writes.contains_key(key)) {
+            self.remember(key, None);
         }
     }
 
@@ -298,35 +381,22 @@ impl Layers {
 
     /// Spares the running command and its commit the search for a committed row that its scan has read.
     pub(crate) fn note_scanned(&mut self, key: &Key, value: Value) {
-        let hash = Sought::new(key).hash;
-        if self.seen(key, hash).is_none() {
-            self.remember(hash, key, Some(value));
-        }
+        self.remember(key, Some(value));
     }
 
-    fn seen(&self, key: &Key, hash: u64) -> Option<&Option<Value>> {
-        let found = self.seen.find(hash, |(_, seen, _)| seen == key);
-        found.map(|(_, _, value)| value)
-    }
-
-    fn remember(&mut self, hash: u64, key: &Key, value: Option<Value>) {
-        if self.seen.len() < SEEN_MAX {
-            self.seen
-                .insert_unique(hash, (hash, key.clone(), value), |(hash, ..)| *hash);
+    fn remember(&mut self, key: &Key, value: Option<Value>) {
+        let hint = Hint::of(key);
+        if self.seen.get(key, || hint.hash).is_none() {
+            self.seen.add(key, Found::Anywhere(value), hint);
         }
     }
 
     /// Forgets what [`Self::get_for_update`] has remembered.
     #[inline]
     pub(crate) fn forget_reads(&mut self) {
-        if self.seen.is_empty() {
-            return;
+        if !self.seen.rows.is_empty() {
+            self.seen.clear();
         }
-        // Emptying a large table would cost each small command more than it saves.
-        if self.seen.capacity() > 32 * (32 + self.seen.len()) {
-            self.seen = HashTable::new();
-        }
-        self.seen.clear();
     }
 
     /// A write set for the next command.
@@ -372,6 +442,7 @@ impl Layers {
 
     /// Sets or removes one row outside of any command's scope.
     pub(crate) fn set(&mut self, key: Key, value: Option<Value>, revision: Revision) {
+        self.forget_reads();
         self.written.get_mut().add(&key);
         if value.is_none() {
             self.removals |= table_bit(&key);
@@ -397,4 +468,49 @@ fn value_bytes(change: &Change) -> Option<usize> {
 
 fn table_bit(key: &[u8]) -> u64 {
     key.first().map_or(0, |table| 1 << (table % 64))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::Store;
+
+    fn bytes(length: usize) -> Key {
+        vec![1; length].into()
+    }
+
+    fn before(layers: &Layers, writes: &Writes) -> Vec<(Option<usize>, bool)> {
+        let mut old = Vec::new();
+        layers.before(writes, &mut old).unwrap();
+        old.iter().map(|it| (it.value_bytes, it.is_below)).collect()
+    }
+
+    #[test]
+    fn remembered_reads_tell_a_commit_what_look_ups_would() {
+        let (store, revision) = (Store::in_memory(), Revision::default());
+        let mut layers = Layers::new(store.base());
+        for key in (1..=24).step_by(2) {
+            layers.set(bytes(key), Some(bytes(key)), revision);
+        }
+        drop(layers.freeze());
+        for key in (1..=24).filter(|key| key % 3 > 0) {
+            layers.set(bytes(key), (key % 3 == 1).then(|| bytes(50)), revision);
+        }
+        for count in [SEEN_LINEAR_MAX, 24] {
+            for write in [None, Some(bytes(0))] {
+                let writes: Writes = (1..=count).map(|key| (bytes(key), write.clone())).collect();
+                let expected = before(&layers, &writes);
+                for key in writes.keys() {
+                    let value = layers.get_for_update(&Writes::new(), key, true).unwrap();
+                    assert_eq!(value, layers.get(key).unwrap().map(|row| row.value));
+                }
+                assert!(layers.seen.get(&bytes(1), || Hint::of(&[1]).hash).is_some());
+                assert_eq!(before(&layers, &writes), expected);
+
+                let longer = expected[0].0.unwrap() + 1;
+                layers.set(bytes(1), Some(bytes(longer)), revision);
+                assert_eq!(before(&layers, &writes)[0].0, Some(longer));
+            }
+        }
+    }
 }
