@@ -56,7 +56,7 @@ pub(crate) struct State {
     sized: Weak<Catalogue>,
     pub(crate) noted_shapes: NotedShapes,
     /// Memory that one commit leaves for the next.
-    spare: Counted,
+    spare: Option<Box<Counted>>,
 }
 
 /// The rows. A plugin that runs for a command has them, and nobody else may ask for them meanwhile.
@@ -93,6 +93,8 @@ impl DerefMut for Lendable {
 pub(crate) struct Counted {
     old: Vec<Old>,
     usage: Vec<(u32, Usage)>,
+    /// Whether the writes only replace plugins' rows by rows of the same size. Then `usage` is empty, and no quota applies.
+    pub(crate) keeps_sizes: bool,
 }
 
 impl Counted {
@@ -102,6 +104,7 @@ impl Counted {
         Self {
             old: Vec::new(),
             usage: usage.copied().collect(),
+            keeps_sizes: self.keeps_sizes,
         }
     }
 }
@@ -151,7 +154,7 @@ impl State {
             sizes: Sizes::default(),
             sized: Weak::new(),
             noted_shapes: NotedShapes::default(),
-            spare: Counted::default(),
+            spare: None,
             layers: Lendable(Some(Box::new(layers))),
             system,
         };
@@ -205,11 +208,18 @@ impl State {
     }
 
     /// Finds out what writes change.
-    pub(crate) fn count(&mut self, writes: &Writes) -> Result<Counted, Fault> {
-        let Counted { mut old, mut usage } = std::mem::take(&mut self.spare);
-        self.layers.before(writes, &mut old)?;
-        usage::after(&self.system.running.usage, &old, writes, &mut usage)?;
-        Ok(Counted { old, usage })
+    #[inline]
+    pub(crate) fn count(&mut self, writes: &Writes) -> Result<Box<Counted>, Fault> {
+        let mut counted = self.spare.take().unwrap_or_default();
+        let usages = &self.system.running.usage;
+        self.layers.before(writes, &mut counted.old)?;
+        counted.keeps_sizes = usage::keeps_sizes(usages, &counted.old, writes);
+        if counted.keeps_sizes {
+            counted.usage.clear();
+        } else {
+            usage::after(usages, &counted.old, writes, &mut counted.usage)?;
+        }
+        Ok(counted)
     }
 
     /// Why writes exceed the quota of a plugin, if they do. `databases` has its databases before and after them.
@@ -232,25 +242,37 @@ impl State {
     }
 
     /// Makes writes part of the state.
+    #[inline]
     pub(crate) fn merge(
         &mut self,
         writes: Writes,
-        counted: Counted,
+        counted: Box<Counted>,
         revision: Revision,
     ) -> Result<(), Fault> {
-        self.system
-            .running
-            .usage
-            .extend(counted.usage.iter().copied());
-        self.sizes.note(&writes, &counted.old);
-        self.timers.note(&writes);
-        self.outbox.note(&writes)?;
-        if self.failed.note(&writes, &counted.old) {
-            self.failed.save(&mut self.layers, revision);
+        if !counted.keeps_sizes {
+            self.note(&writes, &counted, revision)?;
         }
         self.layers.merge_over(&counted.old, writes, revision);
         if counted.old.capacity() <= REUSED_WRITES_MAX {
-            self.spare = counted;
+            self.spare = Some(counted);
+        }
+        Ok(())
+    }
+
+    /// Updates what follows from the sizes of rows, and from the machine's own rows.
+    fn note(
+        &mut self,
+        writes: &Writes,
+        counted: &Counted,
+        revision: Revision,
+    ) -> Result<(), Fault> {
+        let usages = &mut self.system.running.usage;
+        usages.extend(counted.usage.iter().copied());
+        self.sizes.note(writes, &counted.old);
+        self.timers.note(writes);
+        self.outbox.note(writes)?;
+        if self.failed.note(writes, &counted.old) {
+            self.failed.save(&mut self.layers, revision);
         }
         Ok(())
     }

@@ -30,16 +30,21 @@ fn row_key(plugin: u32, shape: &Shape) -> Key {
 pub(crate) struct NotedShapes(BTreeSet<(u32, u128)>);
 
 impl NotedShapes {
-    fn has_row(&mut self, layers: &mut Layers, plugin: u32, shape: &Shape) -> Result<bool, Fault> {
+    #[inline]
+    fn contains(&mut self, layers: &mut Layers, plugin: u32, shape: &Shape) -> bool {
         if layers.take_removal(Table::Writer) {
             self.0.clear();
         }
-        let id = (plugin, u128::from_le_bytes(shape.digest));
-        if !self.0.contains(&id) {
+        self.0
+            .contains(&(plugin, u128::from_le_bytes(shape.digest)))
+    }
+
+    fn has_row(&mut self, layers: &mut Layers, plugin: u32, shape: &Shape) -> Result<bool, Fault> {
+        if !self.contains(layers, plugin, shape) {
             if layers.revision(&row_key(plugin, shape))?.is_none() {
                 return Ok(false);
             }
-            self.0.insert(id);
+            self.0.insert((plugin, u128::from_le_bytes(shape.digest)));
         }
         Ok(true)
     }
@@ -53,6 +58,12 @@ pub(crate) fn note(
     shapes: &[Shape],
     writes: &mut Writes,
 ) -> Result<(), Fault> {
+    // Checking a shape is cheaper than finding the shape of a write.
+    if shapes.len() <= 2 * writes.len()
+        && shapes.iter().all(|it| noted.contains(layers, plugin, it))
+    {
+        return Ok(());
+    }
     let (mut last, mut new) = (None::<&Shape>, Vec::new());
     for (key, write) in &*writes {
         let Some((space, own)) = write.as_ref().and_then(|_| key.split_first_chunk()) else {

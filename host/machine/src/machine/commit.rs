@@ -132,7 +132,9 @@ impl Machine {
             return Ok(Err(overlay_is_full()));
         }
         let counted = self.state.count(&writes)?;
-        if let Some(reason) = self.over_any_quota(parts, &counted) {
+        if !counted.keeps_sizes
+            && let Some(reason) = self.over_any_quota(parts, &counted)
+        {
             return Ok(Err(Rejection::new(RejectionCode::NoSpace, reason)));
         }
         for (number, part) in parts.iter_mut().enumerate() {
@@ -215,8 +217,14 @@ impl Machine {
         writes: &Writes,
         expired: bool,
     ) -> Result<(), Fault> {
-        let dates = self.schema_dates(moment);
         let rows = (&*self.state.layers, writes);
+        if installed.plugin.watched().is_empty() {
+            // Only the change feed needs these writes, and it keeps no values.
+            return self
+                .collector
+                .note(installed, rows, (expired, Dates::default()));
+        }
+        let dates = self.schema_dates(moment);
         self.collector.note(installed, rows, (expired, dates))?;
         let is_shown = |row_key: &[u8]| {
             let own = installed.own_key(row_key);

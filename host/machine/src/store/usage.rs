@@ -31,6 +31,20 @@ impl AddAssign for Usage {
 /// Usage by number.
 pub(crate) type Usages = BTreeMap<u32, Usage>;
 
+/// Whether all writes are to rows of key spaces that have a usage, and leave the size of each row as it is.
+pub(crate) fn keeps_sizes(before: &Usages, old: &[Old], writes: &Writes) -> bool {
+    let mut last = None;
+    writes.iter().zip(old).all(|((key, write), old)| {
+        let Some(&[table, number @ ..]) = key.first_chunk::<5>() else {
+            return false;
+        };
+        let number = u32::from_be_bytes(number);
+        table == Table::Data as u8
+            && old.value_bytes == write.as_ref().map(|value| value.len())
+            && (last.replace(number) == Some(number) || before.contains_key(&number))
+    })
+}
+
 /// Fills `changed` with the usages that a command's writes lead to. `old` has the rows from before these writes.
 pub(crate) fn after(
     before: &Usages,
@@ -115,4 +129,32 @@ fn excess(old: Usage, new: Usage, limits: &Limits) -> Option<String> {
         .into_iter()
         .find(|(_, old, new, max)| new > old && new > max)
         .map(|(what, _, _, max)| format!("the plugin may have {max} {what}; remove some"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::{Layers, Revision, Store, Value};
+
+    #[test]
+    fn only_data_rows_of_the_same_size_need_no_counting() {
+        let store = Store::in_memory();
+        let mut layers = Layers::new(store.base());
+        let usages = Usages::from([(1, Usage::default())]);
+        let value = |bytes: Option<usize>| bytes.map(|bytes| Value::from(vec![0; bytes]));
+        for (table, number, old, new, expected) in [
+            (Table::Data, 1, Some(3), Some(3), true),
+            (Table::Data, 1, Some(3), Some(4), false),
+            (Table::Data, 1, None, Some(0), false),
+            (Table::Data, 1, Some(0), None, false),
+            (Table::Data, 2, Some(3), Some(3), false),
+            (Table::OutboxVersion, 1, Some(3), Some(3), false),
+        ] {
+            let key = table.key(&[&[0, 0, 0, number]]);
+            layers.set(key.clone(), value(old), Revision::default());
+            let (writes, mut old) = (Writes::from([(key, value(new))]), Vec::new());
+            layers.before(&writes, &mut old).unwrap();
+            assert_eq!(keeps_sizes(&usages, &old, &writes), expected, "{writes:?}");
+        }
+    }
 }
