@@ -24,7 +24,7 @@ const SIGN: u64 = 1 << 63;
 pub(crate) fn push(ty: &Type, value: &[u8], out: &mut Vec<u8>) -> Result<(), Invalid> {
     match ty {
         Type::Bool => out.push(if value::boolean(value)? { TRUE } else { FALSE }),
-        Type::Text => push_string(TEXT, value, out),
+        Type::Text => push_text(value, out),
         Type::Bytes | Type::FixedBytes(_) => push_string(BYTES, value, out),
         Type::Enum(variants) => push_string(
             TEXT,
@@ -39,6 +39,12 @@ pub(crate) fn push(ty: &Type, value: &[u8], out: &mut Vec<u8>) -> Result<(), Inv
         _ => push_integer(value::integer(ty, value)?, out),
     }
     Ok(())
+}
+
+/// Appends a text.
+#[inline]
+pub(crate) fn push_text(text: &[u8], out: &mut Vec<u8>) {
+    push_string(TEXT, text, out);
 }
 
 fn push_string(code: u8, bytes: &[u8], out: &mut Vec<u8>) {

@@ -315,6 +315,10 @@ impl Layout {
             key::push_natural(value, out);
             return Ok(());
         }
+        if matches!(part.glance, Glance::Text) {
+            key::push_text(value, out);
+            return Ok(());
+        }
         let pushed = self.types.push_key(part.ty, value, out);
         pushed.map_err(|error| error.within(&self.members()[part.field].name))
     }
