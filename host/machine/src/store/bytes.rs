@@ -14,7 +14,7 @@ pub(crate) enum SmallBytes {
 
 /// The fields are aligned and the tag is last, so a move takes whole words that do not overlap. After a tag of one byte, each
 /// move would load across the stores of the move before it, which stalls store forwarding.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 #[repr(C, align(8))]
 pub(crate) struct Inline {
     /// Padded with zeros.
@@ -50,6 +50,12 @@ impl SmallBytes {
         let bytes = *buffer.first_chunk().expect("it was just padded");
         buffer.truncate(length);
         Self::inline(bytes, length)
+    }
+
+    /// Out of line, so that the comparison of short keys is small enough to be inlined.
+    #[inline(never)]
+    fn cmp_slices(&self, other: &Self) -> Ordering {
+        (**self).cmp(&**other)
     }
 
     /// Brings the bytes that are not inline into the processor's cache, with their reference count.
@@ -129,11 +135,13 @@ impl From<SmallBytes> for Arc<[u8]> {
 impl PartialEq for SmallBytes {
     #[inline]
     fn eq(&self, other: &Self) -> bool {
-        match (self, other) {
-            // A fixed size needs no call of `memcmp`.
-            (Self::Inline(one), Self::Inline(other)) => one == other,
-            _ => **self == **other,
-        }
+        let (Self::Inline(one), Self::Inline(other)) = (self, other) else {
+            return self.cmp_slices(other).is_eq();
+        };
+        // The compiler calls `memcmp` for more than 32 bytes.
+        one.bytes.first_chunk::<32>() == other.bytes.first_chunk::<32>()
+            && one.bytes.last_chunk::<4>() == other.bytes.last_chunk::<4>()
+            && one.length == other.length
     }
 }
 
@@ -150,7 +158,7 @@ impl Ord for SmallBytes {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         let (Self::Inline(one), Self::Inline(other)) = (self, other) else {
-            return (**self).cmp(&**other);
+            return self.cmp_slices(other);
         };
         // Words need no call of `memcmp`. The padding sorts as the end of a key does.
         let (words, other_words) = (one.bytes.as_chunks().0, other.bytes.as_chunks().0);
@@ -196,6 +204,7 @@ mod tests {
         for at in 0..INLINE_BYTES {
             let greater = SmallBytes::from([&whole[..at], &[255]].concat());
             assert!(all.iter().all(|bytes| *bytes < greater), "{at}");
+            assert_ne!(all[at + 1], greater);
         }
         // Zeros at the end count.
         let (short, padded) = (SmallBytes::from(vec![7]), SmallBytes::from(vec![7, 0]));
