@@ -49,7 +49,7 @@ pub(crate) fn push_text(text: &[u8], out: &mut Vec<u8>) {
 
 fn push_string(code: u8, bytes: &[u8], out: &mut Vec<u8>) {
     out.push(code);
-    if bytes.contains(&0) {
+    if has_zero(bytes) {
         for byte in bytes {
             out.push(*byte);
             if *byte == 0 {
@@ -60,6 +60,19 @@ fn push_string(code: u8, bytes: &[u8], out: &mut Vec<u8>) {
         out.extend_from_slice(bytes);
     }
     out.push(0);
+}
+
+/// Tests eight bytes at a time, which `contains` does only for long strings.
+fn has_zero(bytes: &[u8]) -> bool {
+    const ONES: u64 = u64::from_ne_bytes([1; 8]);
+    let in_word = |word: &[u8; 8]| {
+        let word = u64::from_ne_bytes(*word);
+        word.wrapping_sub(ONES) & !word & (ONES << 7) != 0
+    };
+    match bytes.last_chunk() {
+        Some(last) => in_word(last) || bytes.as_chunks().0.iter().any(in_word),
+        None => bytes.contains(&0),
+    }
 }
 
 /// Appends an integer that is not negative, from a value encoding of at most eight bytes.
@@ -186,4 +199,18 @@ fn take_integer(code: u8, key: &mut &[u8]) -> Option<i128> {
         .iter()
         .fold(0, |number, digit| number << 8 | i128::from(digit ^ flip));
     (digits.first() != Some(&flip)).then_some(sign * magnitude)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_zero_is_found_at_every_position() {
+        for (length, filler) in (0..28).zip([1, 0x80, 0xff].into_iter().cycle()) {
+            for at in 0..=length {
+                let mut bytes = vec![filler; length + 1];
+                bytes[at] = 0;
+                assert_eq!(super::has_zero(&bytes[..length]), at < length);
+            }
+        }
+    }
 }

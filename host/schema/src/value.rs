@@ -48,6 +48,12 @@ pub(crate) fn is_ascii(bytes: &[u8]) -> bool {
     }
 }
 
+/// The steps that [`Codec::for_bytes`] allows.
+#[inline]
+pub(crate) fn steps_for_bytes(bytes: usize) -> usize {
+    VALUE_STEPS * (bytes.min(STEPS_MAX) * 64 + 2_048).min(STEPS_MAX / VALUE_STEPS)
+}
+
 /// One conversion between JSON and the value encoding.
 pub(crate) struct Codec<'a> {
     pub(crate) schema: &'a Schema,
@@ -78,9 +84,8 @@ impl<'a> Codec<'a> {
 
     /// For a value of this size that a plugin has written. It pays fuel by the byte, so time and memory go by the byte too.
     pub(crate) fn for_bytes(schema: &'a Schema, dates: Dates, bytes: usize) -> Self {
-        let steps = VALUE_STEPS.saturating_mul(bytes.saturating_mul(64).saturating_add(2_048));
         Self {
-            steps_left: steps.min(STEPS_MAX),
+            steps_left: steps_for_bytes(bytes),
             absent_bytes_left: bytes.saturating_mul(16).saturating_add(4 << 10),
             ..Self::new(schema, dates)
         }

@@ -206,24 +206,30 @@ impl Layout {
     }
 
     /// As [`Self::split`], and checks that [`Schema::value_json`] can read the row. Returns the steps that this took.
+    #[inline]
     pub fn check(&self, row: &[u8], fields: &mut Fields) -> Result<usize, Invalid> {
-        let fresh = || Codec::for_bytes(&self.schema, Dates::default(), row.len());
-        let (mut codec, count) = (fresh(), self.columns.len());
-        let steps = codec.steps_left;
-        fields.0.resize(count, None);
-        if self.check_usual(&mut codec, row, &mut fields.0).is_none() {
-            codec = fresh();
-            self.types
-                .check_record(&mut codec, self.members(), row, fields.reset(count), 0)?;
+        if fields.0.len() < self.columns.len() {
+            fields.reset(self.columns.len());
         }
+        match self.check_usual(row, &mut fields.0) {
+            Some(steps) => Ok(steps),
+            None => self.check_any(row, fields),
+        }
+    }
+
+    pub(super) fn check_any(&self, row: &[u8], fields: &mut Fields) -> Result<usize, Invalid> {
+        let mut codec = Codec::for_bytes(&self.schema, Dates::default(), row.len());
+        let (steps, places) = (codec.steps_left, fields.reset(self.columns.len()));
+        self.types
+            .check_record(&mut codec, self.members(), row, places, 0)?;
         codec.spend(VALUE_STEPS)?;
         Ok(steps - codec.steps_left)
     }
 
     /// Accepts in one pass a valid row that has its fields in the declared order. It takes the same steps as for any record.
-    fn check_usual(&self, codec: &mut Codec<'_>, row: &[u8], places: &mut [Place]) -> Option<()> {
+    fn check_usual(&self, row: &[u8], places: &mut [Place]) -> Option<usize> {
         let (mut rest, count) = (row, self.columns.len());
-        let mut steps = VALUE_STEPS * count;
+        let mut steps = VALUE_STEPS * (count + 1);
         for (column, place) in self.columns.iter().zip(places) {
             let Some(after) = rest.strip_prefix(&column.tag) else {
                 *place = column.is_optional.then_some(None)?;
@@ -237,10 +243,26 @@ impl Layout {
             if column.glance.accepts(value) {
                 steps += VALUE_STEPS;
             } else {
-                self.types.check(codec, column.ty, value, 1).ok()?;
+                steps += self.check_field(column, value, row.len(), steps)?;
             }
         }
-        codec.spend(steps).ok().filter(|()| rest.is_empty())
+        (rest.is_empty() && steps <= value::steps_for_bytes(row.len())).then_some(steps)
+    }
+
+    /// The steps to check a valid field of a row that has taken `spent` so far. Out of line, to keep the loop over fields small.
+    #[inline(never)]
+    fn check_field(
+        &self,
+        column: &Part,
+        value: &[u8],
+        row_bytes: usize,
+        spent: usize,
+    ) -> Option<usize> {
+        let mut codec = Codec::new(&self.schema, Dates::default());
+        let steps = value::steps_for_bytes(row_bytes).checked_sub(spent)?;
+        codec.steps_left = steps;
+        self.types.check(&mut codec, column.ty, value, 1).ok()?;
+        Some(steps - codec.steps_left)
     }
 
     /// The name and the size of a row's largest field, or of the largest in one order.
@@ -267,6 +289,7 @@ impl Layout {
     }
 
     /// Appends the primary key of a row.
+    #[inline]
     pub fn push_primary_key(
         &self,
         row: (&[u8], &Fields),
@@ -319,11 +342,17 @@ impl Layout {
             key::push_text(value, out);
             return Ok(());
         }
+        self.push_any_value(part, value, out)
+    }
+
+    #[inline(never)]
+    fn push_any_value(&self, part: &Part, value: &[u8], out: &mut Vec<u8>) -> Result<(), Invalid> {
         let pushed = self.types.push_key(part.ty, value, out);
         pushed.map_err(|error| error.within(&self.members()[part.field].name))
     }
 
     /// Returns whether no field is absent.
+    #[inline]
     fn push_fields(
         &self,
         parts: &[Part],

@@ -28,12 +28,11 @@ fn row(x: &[u8]) -> Vec<u8> {
 /// Whether the row can be written, and whether it can be read.
 fn verdicts(schema: &Arc<Schema>, row: &[u8]) -> (bool, bool) {
     let layouts = Layouts::new(schema);
-    let written = layouts
-        .named("t")
-        .unwrap()
-        .check(row, &mut Fields::default());
+    let (layout, mut fields) = (layouts.named("t").unwrap(), Fields::default());
+    let written = layout.check(row, &mut fields).ok();
+    assert_eq!(written, layout.check_any(row, &mut fields).ok(), "steps");
     let read = schema.value_json(&schema.tables[0].row, row, Dates::default());
-    (written.is_ok(), read.is_ok())
+    (written.is_some(), read.is_ok())
 }
 
 fn edgy_bytes(most: usize) -> impl Strategy<Value = Vec<u8>> {
