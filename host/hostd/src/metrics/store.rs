@@ -8,8 +8,13 @@ use super::page::Page;
 
 pub(super) fn encode(store: &StoreMetrics, page: &mut Page<'_>) -> fmt::Result {
     let of_caches = |value: fn(&CacheMetrics) -> u64| {
-        [("rows", &store.rows), ("blocks", &store.blocks)]
-            .map(|(name, cache)| ([("cache", name)], value(cache)))
+        [
+            ("rows", &store.rows),
+            ("ranges", &store.ranges),
+            ("empty_ranges", &store.empty_ranges),
+            ("blocks", &store.blocks),
+        ]
+        .map(|(name, cache)| ([("cache", name)], value(cache)))
     };
     page.counters(
         "cache_hits",

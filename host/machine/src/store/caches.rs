@@ -22,13 +22,24 @@ pub(super) fn cache_bytes(index_bytes: usize) -> usize {
     rest.max(all / 8) / 2
 }
 
+/// Divides the memory for rows among single rows, ranges with rows, and empty ranges. A checkpoint visits each range, and
+/// each insert searches the empty ones, so both have a limit.
+pub(super) fn row_shares(bytes: usize) -> [usize; 3] {
+    let (ranges, empty) = ((bytes / 16).min(32 << 20), (bytes / 64).min(256 << 10));
+    [bytes - ranges - empty, ranges, empty]
+}
+
 /// What a node's store holds and has done.
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct StoreMetrics {
     /// The cache of single rows.
     pub rows: CacheMetrics,
-    /// The cache of blocks, for scans and for rows that the other cache lacks.
+    /// The cache of ranges with their rows, for short scans.
+    pub ranges: CacheMetrics,
+    /// The cache of ranges without rows, for inserts.
+    pub empty_ranges: CacheMetrics,
+    /// The cache of blocks, for what the other caches lack.
     pub blocks: CacheMetrics,
     /// Memory of the indexes and filters of runs.
     pub index_bytes: u64,

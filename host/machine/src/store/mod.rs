@@ -33,6 +33,7 @@ mod lsm;
 mod maintenance;
 mod open;
 mod options;
+mod range_cache;
 mod record;
 mod retained;
 mod row;

@@ -8,7 +8,8 @@ use rand_core::{Rng as _, SeedableRng as _};
 use rand_pcg::Pcg64;
 use redb::backends::InMemoryBackend;
 
-use super::lsm::DISK_PAGE_BYTES;
+use super::lsm::{Caching, DISK_PAGE_BYTES, KeyRange};
+use super::range_cache::{Kind, RangeCache};
 use super::*;
 use crate::Position;
 
@@ -163,6 +164,96 @@ fn each_checkpoint_keeps_its_rows_through_the_conversion_and_merges() {
 }
 
 #[test]
+fn cached_ranges_have_the_rows_of_their_checkpoint() {
+    const ROWS: u32 = 400;
+    let mut state = State::new(Format::Runs, 4 << 10);
+    let mut maintenance = Maintenance::new(&state.store);
+    state.write((0..ROWS).filter(|number| number % 100 < 50), Some(100));
+    for round in 0..40 {
+        let old = (state.store.base(), state.model.clone());
+        let first = state.below(ROWS);
+        match round % 8 {
+            0 => state.write(first..first + 150, None),
+            1 | 2 => state.write(first..first + 70, Some(200)),
+            3 => state.write([first], Some(9_000)),
+            4 | 5 => state.write([first], None),
+            _ => state.write([first], Some(0)),
+        }
+        let new = (state.store.base(), state.model.clone());
+        // It would answer for the removed rows.
+        new.0.row_cache.clear();
+        for first in 0..ROWS {
+            if first == ROWS / 2 {
+                maintenance.step().unwrap();
+            }
+            let (base, model) = if state.below(10) == 0 { &old } else { &new };
+            let (start, end) = (key(first), key(first + state.below(12)));
+            let header = base.header(super::key::Sought::new(&start)).unwrap();
+            assert_eq!(header.map(|it| it.1), model.get(&start).map(|it| it.len()));
+            if state.below(4) > 0 {
+                continue;
+            }
+            let reverse = state.below(2) == 0;
+            let keys = KeyRange {
+                reverse,
+                caching: Caching::Use,
+                ..KeyRange::bulk(&start, Some(&end[..]))
+            };
+            let mut expected: Vec<_> = model.range(start..end).collect();
+            if !reverse {
+                expected.reverse();
+            }
+            for item in base.scan(keys) {
+                let (key, stored) = item.unwrap();
+                assert_eq!(
+                    Some((&key, &stored.read(&key).unwrap().value)),
+                    expected.pop()
+                );
+            }
+            assert!(expected.is_empty());
+        }
+    }
+    let metrics = state.store.base().metrics();
+    assert!(
+        metrics.ranges.hits > 1_000 && metrics.empty_ranges.hits > 100,
+        "{metrics:?}"
+    );
+}
+
+#[test]
+fn a_checkpoint_drops_only_the_cached_ranges_that_it_changes() {
+    let mut state = State::new(Format::Runs, 1 << 20);
+    state.write([0, 20], Some(1));
+    let tree = state.store.writer().tree();
+    for (changed, stays) in [(9, true), (10, false), (19, false), (20, true)] {
+        let old = RangeCache::new(Kind::Empty, 1 << 10);
+        assert!((0..1_000).any(|_| old.miss(&key(10), false, &tree).unwrap().is_some()));
+        assert!(
+            (0..30)
+                .filter(|number| old.covers(&key(*number)))
+                .eq(10..20)
+        );
+        let new = old.followed_by(&[(key(changed), None)], 1 << 10);
+        assert_eq!((new.covers(&key(15)), old.metrics().bytes), (stays, 0));
+    }
+}
+
+#[test]
+fn cached_ranges_stay_within_their_memory() {
+    let mut state = State::new(Format::Runs, 1 << 20);
+    state.write(0..500, Some(200));
+    let (base, cache) = (state.store.base(), RangeCache::new(Kind::Rows, 20_000));
+    for number in (0..500).chain(0..500) {
+        let first = cache
+            .scan(KeyRange::bulk(&key(number), None), &base.tree)
+            .next();
+        assert_eq!(first.unwrap().unwrap().0, key(number));
+        assert!(cache.metrics().bytes <= 20_000);
+    }
+    assert!(cache.metrics().hits > 500);
+}
+
+#[test]
 fn writes_and_space_follow_the_changes() {
     const ROWS: u32 = 8_000;
     const DATA_BYTES: u64 = ROWS as u64 * 305;
@@ -233,7 +324,11 @@ fn only_the_first_scan_passes_the_removed_front_of_a_queue() {
     let layers = Layers::new(state.store.base());
     let blocks_of_a_scan = || {
         let before = layers.base.metrics().blocks;
-        let first = layers.table(Table::Data).unwrap().next();
+        let keys = KeyRange {
+            caching: Caching::Use,
+            ..KeyRange::bulk(&[], None)
+        };
+        let first = layers.base.tree.load_full().range(keys).next();
         assert_eq!(first.unwrap().unwrap().0, key(5_000));
         let after = layers.base.metrics().blocks;
         after.hits + after.misses - before.hits - before.misses

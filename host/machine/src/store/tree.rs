@@ -23,6 +23,7 @@ pub(super) struct Tree {
 pub(super) enum Stored {
     Run(RunRow),
     Legacy(LegacyRow),
+    Cached(Row),
 }
 
 impl Stored {
@@ -30,6 +31,7 @@ impl Stored {
         match self {
             Self::Run(row) => row.read(),
             Self::Legacy(bytes) => Ok(Row::decode(key, bytes.value())?.0),
+            Self::Cached(row) => Ok(row),
         }
     }
 
@@ -41,6 +43,7 @@ impl Stored {
                 let bytes = bytes.value();
                 Some((Row::stored_revision(bytes)?, Row::value_bytes(bytes)))
             }
+            Self::Cached(_) => None,
         }
     }
 }
@@ -139,7 +142,7 @@ impl StoredRows {
     }
 }
 
-fn next<T>(items: &mut impl DoubleEndedIterator<Item = T>, reverse: bool) -> Option<T> {
+pub(super) fn next<T>(items: &mut impl DoubleEndedIterator<Item = T>, reverse: bool) -> Option<T> {
     if reverse {
         items.next_back()
     } else {

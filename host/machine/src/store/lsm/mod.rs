@@ -12,6 +12,7 @@
 //! one that finds nothing, depends only on verified bytes, whatever redb returns.
 
 mod block;
+mod excerpt;
 mod filter;
 mod merged;
 mod pages;
@@ -20,6 +21,7 @@ mod policy;
 mod run;
 
 pub(super) use block::row_bytes;
+pub(super) use excerpt::Excerpt;
 pub(super) use merged::KeyRange;
 pub(super) use pages::{Caching, DISK_PAGE_BYTES, PAGES, PageWriter, Pages, checksum, unwound};
 pub(super) use partition::{Partition, PartitionRecord, PartitionRows, visit_run};

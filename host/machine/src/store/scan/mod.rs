@@ -305,7 +305,7 @@ impl<'a> Stack<'a> {
         #[cfg(test)]
         tests::SEEKS.set(tests::SEEKS.get() + 1);
         let after = |key: &[u8]| Key::from([key, &[0]].concat());
-        let stored = self.base.tree.load_full().range(KeyRange {
+        let stored = self.base.scan(KeyRange {
             start: match bounds.0 {
                 Bound::Included(key) => key.into(),
                 Bound::Excluded(key) => after(key),
