@@ -37,12 +37,22 @@ impl Tpcc {
         let district = districts.update((w_id, d_id), |row| row.next_o_id += 1)?;
         let o_id = district.next_o_id - 1;
         let (mut cents, mut originals, mut all_local) = (0, 0, true);
-        for (index, &(i_id, supply_w_id, quantity)) in lines.iter().enumerate() {
-            let item = ctx.table::<Item>().get(i_id);
+        let stocks = ctx.table::<Stock>();
+        let items = ctx
+            .table::<Item>()
+            .get_many(lines.iter().map(|line| line.0));
+        let supplies = stocks.get_many(lines.iter().map(|line| (line.1, line.0)));
+        for (index, (item, mut stock)) in items.into_iter().zip(supplies).enumerate() {
+            let (i_id, supply_w_id, quantity) = lines[index];
             let item =
                 item.ok_or_else(|| Rejection::new("unused_item", "the item number is not valid"))?;
-            let take = |row: &mut Stock| take(row, quantity, w_id);
-            let stock = ctx.table::<Stock>().update((supply_w_id, i_id), take)?;
+            // An earlier line with the same item may have changed this row.
+            if lines[..index].iter().any(|line| line.0 == i_id) {
+                stock = stocks.get((supply_w_id, i_id));
+            }
+            let mut stock = stock.ok_or_else(missing)?;
+            take(&mut stock, quantity, w_id);
+            stocks.put(&stock)?;
             let line = OrderLine {
                 w_id,
                 d_id,
@@ -230,7 +240,7 @@ fn deliver(ctx: &Context, pending: &NewOrder, carrier_id: u32) -> Result<i64> {
     let (orders, lines) = (ctx.table::<Order>(), ctx.table::<OrderLine>());
     let order = orders.update((w_id, d_id, o_id), |row| row.carrier_id = Some(carrier_id))?;
     let (delivery_d, mut cents) = (Some(ctx.timestamp()), 0);
-    for line in lines.all().eq(w_id).eq(d_id).eq(o_id) {
+    for line in lines.all().eq(w_id).eq(d_id).eq(o_id).limit(order.ol_cnt) {
         cents += line.amount;
         lines.put(&OrderLine { delivery_d, ..line })?;
     }
