@@ -335,9 +335,20 @@ impl Changes {
         let mut order = Vec::with_capacity(table.index.len());
         order.extend(changed);
         order.sort_unstable_by_key(|(prefix, key, _)| (*prefix, *key));
-        let rows = order.iter();
-        rows.map(|&(_, key, change)| (key.clone(), change.clone()))
-            .collect()
+        let mut rows = Vec::with_capacity(order.len());
+        for batch in order.chunks(ROWS_MAX) {
+            // Copying a row takes an atomic instruction, which would wait for each cache miss in turn.
+            for (_, key, change) in batch {
+                let value = change.as_ref().and_then(|row| row.value.first());
+                std::hint::black_box((key.first().copied(), value.copied()));
+            }
+            rows.extend(
+                batch
+                    .iter()
+                    .map(|&(_, key, row)| (key.clone(), row.clone())),
+            );
+        }
+        rows
     }
 
     /// The changes of those keys that a scan may not find in the layers below, in order.
