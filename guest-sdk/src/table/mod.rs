@@ -247,7 +247,7 @@ impl<'ctx, R: Row, A: Access, S: Projection> Table<'ctx, R, A, S> {
     }
 
     fn read(key: &[u8]) -> Option<S::Output> {
-        let row = buffer::read(R::__ID, key, S::TAGS.as_flattened())?;
+        let row = buffer::read(R::__ID, key, S::__TAGS.as_flattened())?;
         Some(decode_row::<R, S>(Some(key), &row))
     }
 
@@ -278,7 +278,7 @@ impl<'ctx, R: Row, A: Access, S: Projection> Table<'ctx, R, A, S> {
             let length = (packed.len() - start) as u32;
             packed[start - 4..start].copy_from_slice(&length.to_le_bytes());
         }
-        let rows = buffer::get_many(R::__ID, &packed, S::TAGS.as_flattened());
+        let rows = buffer::get_many(R::__ID, &packed, S::__TAGS.as_flattened());
         let pairs = Packed(&packed).zip(Packed::of(rows.as_ref()));
         pairs
             .map(|(key, row)| Some(decode_row::<R, S>(key, row?)))
@@ -375,7 +375,7 @@ fn encode_row<R: Row>(row: &R) -> Buffer {
 }
 
 fn decode_row<R: Row, S: Projection>(key: Option<&[u8]>, row: &[u8]) -> S::Output {
-    S::decode_selected(row).unwrap_or_else(|| unreadable(R::__ID, R::TABLE.name, key))
+    S::__decode_selected(row).unwrap_or_else(|| unreadable(R::__ID, R::TABLE.name, key))
 }
 
 #[cold]

@@ -183,7 +183,7 @@ impl<R: Row, F, S: Projection> Query<R, F, S> {
     /// A cursor of another index ends the command with `invalid_argument`.
     pub fn page(self, after: Option<Cursor>, limit: u32) -> Page<S::Output> {
         let walk = self.limit(limit).walk;
-        let (fields, limit) = (S::TAGS.as_flattened(), walk.limit.unwrap_or(limit));
+        let (fields, limit) = (S::__TAGS.as_flattened(), walk.limit.unwrap_or(limit));
         let after = after.map(|cursor| cursor.0).unwrap_or_default();
         let page = buffer::page(R::__ID, walk.index, &walk.conditions, fields, &after, limit);
         let mut items = Packed::of(page.as_ref()).flatten();
@@ -200,7 +200,7 @@ impl<R: Row, F, S: Projection> Iterator for Query<R, F, S> {
 
     fn next(&mut self) -> Option<S::Output> {
         if self.walk.unread_bytes == 0 {
-            self.walk.fetch(R::__ID, S::TAGS.as_flattened())?;
+            self.walk.fetch(R::__ID, S::__TAGS.as_flattened())?;
         }
         Some(decode_row::<R, S>(None, self.walk.next_fetched()?))
     }

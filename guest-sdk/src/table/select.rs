@@ -19,21 +19,23 @@ pub trait Projection {
     /// The row, the field's value, or a tuple of values.
     type Output;
 
+    // Every row has these items. The underscores keep them apart from those of a plugin's own traits.
+
     /// The tags of the fields; none for all.
     #[doc(hidden)]
-    const TAGS: &'static [[u8; 3]];
+    const __TAGS: &'static [[u8; 3]];
 
     #[doc(hidden)]
-    fn decode_selected(record: &[u8]) -> Option<Self::Output>;
+    fn __decode_selected(record: &[u8]) -> Option<Self::Output>;
 }
 
 #[diagnostic::do_not_recommend]
 impl<R: Row> Projection for R {
     type Output = R;
-    const TAGS: &'static [[u8; 3]] = &[];
+    const __TAGS: &'static [[u8; 3]] = &[];
 
     #[inline]
-    fn decode_selected(record: &[u8]) -> Option<R> {
+    fn __decode_selected(record: &[u8]) -> Option<R> {
         R::decode(record)
     }
 }
@@ -46,9 +48,9 @@ macro_rules! columns {
         #[allow(unused_parens, clippy::needless_question_mark, reason = "one column is not a tuple")]
         impl<$($type: Value, const $tag: u32),*> Projection for ($(Column<$type, $tag>),*) {
             type Output = ($($type),*);
-            const TAGS: &'static [[u8; 3]] = &[$([$tag as u8, ($tag >> 8) as u8, ($tag >> 16) as u8]),*];
+            const __TAGS: &'static [[u8; 3]] = &[$([$tag as u8, ($tag >> 8) as u8, ($tag >> 16) as u8]),*];
 
-            fn decode_selected(mut record: &[u8]) -> Option<Self::Output> {
+            fn __decode_selected(mut record: &[u8]) -> Option<Self::Output> {
                 let found = [$(take_field(&mut record, $tag)),*];
                 let mut found = other_fields(record, &[$($tag),*], found)?.into_iter();
                 Some(($($type::decode_field(found.next()?)?),*))
