@@ -2,6 +2,7 @@
 //!
 //! Most types of the libraries are re-exports of other crates, so the comparison follows `pub use` from crate to crate.
 
+mod defaults;
 mod signature;
 mod surface;
 
@@ -34,7 +35,7 @@ pub(super) fn check(release: &Release, today: &Libraries, is_superseded: bool) -
         .join("api")
         .join(rustdoc.split(' ').nth(1).unwrap_or_default());
     fs::create_dir_all(&cache)?;
-    let old = Surface::of(&CRATES, &|name| {
+    let old = Surface::of(&CRATES, None, &|name| {
         let file = cache.join(format!("{name}.json"));
         if let Ok(Ok(cached)) = fs::read(&file).map(|bytes| serde_json::from_slice(&bytes)) {
             return Ok(cached);
@@ -52,7 +53,7 @@ pub(super) fn check(release: &Release, today: &Libraries, is_superseded: bool) -
     let sdk = Libraries::build(run::cargo(&BUILD_SDK).args(["--profile", build::QUICK]))?;
     let metadata = metadata(workspace_root())?;
     // A released name may be hidden today.
-    let new = Surface::of(&CRATES, &|name| {
+    let new = Surface::of(&CRATES, Some(&old), &|name| {
         let libraries = if is_sdk(name) { &sdk } else { today };
         libraries.document(name, &metadata, true)
     })?;
@@ -102,30 +103,58 @@ mod tests {
         pub use hostd_protocol::{Closed, Kind, Open, Plugin, Renamed, functions::*};
         pub fn policy() -> hostd_protocol::Policy { loop {} }";
 
-    /// `<old|new>` marks a change.
+    /// `«old|new»` marks a change.
     const PROTOCOL: &str = "
-        mod private { <#[derive(Clone)]|> pub struct Closed { pub a: u8, <|pub b: u8> } }
+        mod private { «#[derive(Clone)]|» pub struct Closed { pub a: u8, «|pub b: u8» } }
         pub use private::Closed;
-        pub enum Kind { A { x: u8, <|y: u8> }, <|B> }
-        pub struct Policy { pub rules: u8, <|_private: u8> }
-        pub trait Plugin { fn run(); <|fn stop(); fn provided() {}> }
-        #[non_exhaustive] pub struct Open { pub a: <u8|u16>, <|pub b: u8> }
-        impl Open { <pub fn removed() {}|pub fn added() {}> }
-        <pub struct Renamed {}|pub struct Better {} pub type Renamed = Better;>
+        pub enum Kind { A { x: u8, «|y: u8» }, «|B» }
+        pub struct Policy { pub rules: u8, «|_private: u8» }
+        pub trait Plugin { fn run(); «|fn stop(); fn provided() {}» }
+        #[non_exhaustive] pub struct Open { pub a: «u8|u16», «|pub b: u8» }
+        impl Open { «pub fn removed() {}|pub fn added() {}» }
+        «pub struct Renamed {}|pub struct Better {} pub type Renamed = Better;»
         pub mod functions {
-            pub fn changed(_: &<|mut> u8) {}
-            pub <|const> fn same(<a|b>: super::<Renamed|Better>) {}
+            pub fn changed(_: &«|mut» u8) {}
+            pub «|const» fn same(«a|b»: super::«Renamed|Better») {}
         }";
 
-    fn surface(side: usize) -> Surface {
-        let parts = PROTOCOL.split(['<', '>']);
+    /// `Query` stays compatible. Each of the other structs breaks a caller.
+    const DEFAULTS: &str = "
+        pub trait Row {}
+        pub trait Pick { type Same; type Other; }
+        impl<T: Row> Pick for T { type Same = T; type Other = u8; }
+        pub struct Query<'a, R, F = ()«|, S = R»>(&'a R, F«|, S»);
+        impl<«|'a,» R: Row, F«|, S: Pick»> Query<«'_|'a», R, F«|, S»> {
+            pub fn get(&self) -> Option<«R|S::Same»> { None }
+            pub fn range(self) -> Query<'static, R«|, (), S»> { loop {} }
+        }
+        impl<R: Row, F«|, S: Pick»> Iterator for Query<'_, R, F«|, S»> {
+            type Item = «R|S::Same»;
+            fn next(&mut self) -> Option<Self::Item> { None }
+        }
+        pub struct Bad<R«|, S = R»>(R«|, S»);
+        impl<R: Row«|, S: Pick»> Bad<R«|, S»> {
+            pub fn new(_: R) -> Self { loop {} }
+            pub fn other_output(self) -> «R|S::Other» { loop {} }
+            pub fn other_argument(self) -> Bad<R«|, u8»> { loop {} }
+        }
+        impl<R«|, S»> Default for Bad<R«|, S»> { fn default() -> Self { loop {} } }
+        impl<R«|, S: Pick»> Bad<R«|, S»> { pub fn unproven(self) {} }
+        impl<R«|, S»> Bad<R«|, S»> «|where S: Copy» { pub fn narrower(self) {} }
+        pub struct Bounded<R«|, S: Copy = R»>(R«|, S»);
+        pub struct Changed<R = «u8|u16»>(R);
+        pub struct Required<R«|, S»>(R«|, S»);";
+
+    fn surface(facade: &str, protocol: &str, released: Option<&Surface>) -> Surface {
+        let side = usize::from(released.is_some());
+        let parts = protocol.split(['«', '»']);
         let protocol: String = parts
             .map(|part| part.split('|').nth(side).unwrap_or(part))
             .collect();
         let directory = tempfile::tempdir().unwrap();
         let directory = directory.path();
         fs::write(directory.join("hostd_protocol.rs"), protocol).unwrap();
-        fs::write(directory.join("hostd.rs"), FACADE).unwrap();
+        fs::write(directory.join("hostd.rs"), facade).unwrap();
         let script = "flags='--edition=2024 --crate-type=lib --cap-lints=allow'
             rustc $flags --emit=metadata hostd_protocol.rs
             RUSTC_BOOTSTRAP=1 rustdoc $flags -Zunstable-options --output-format=json --output=- -L. --extern hostd_protocol $1.rs";
@@ -135,16 +164,44 @@ mod tests {
                 .output()?;
             Ok(serde_json::from_slice(&output.stdout)?)
         };
-        Surface::of(&["hostd"], &document).unwrap()
+        Surface::of(&["hostd"], released, &document).unwrap()
     }
 
-    #[test]
-    fn breaking_changes_of_re_exported_items_are_found_and_no_others() {
-        let differences = surface(0).differences(&surface(1));
+    /// The subjects of the breaking changes.
+    fn findings(facade: &str, protocol: &str) -> Vec<String> {
+        let old = surface(facade, protocol, None);
+        let differences = old.differences(&surface(facade, protocol, Some(&old)));
         let promised = differences
             .iter()
             .filter(|difference| difference.is_promised);
         let found = promised.filter_map(|difference| difference.text.lines().next());
+        found.map(String::from).collect()
+    }
+
+    #[test]
+    fn an_added_type_parameter_is_compared_at_its_default() {
+        let facade = "pub use hostd_protocol::{Bad, Bounded, Changed, Query, Required};";
+        let mut found = findings(facade, DEFAULTS);
+        // These repeat the finding about their struct, for each auto trait.
+        found.retain(|it| !it.contains("for Bounded") && !it.contains("for Required"));
+        let expected = [
+            "hostd::Bad, impl Default for Bad<R>",
+            "hostd::Bad<R>::narrower, bounds of its block",
+            "hostd::Bad<R>::new()",
+            "hostd::Bad<R>::new, bounds of its block",
+            "hostd::Bad<R>::other_argument()",
+            "hostd::Bad<R>::other_output()",
+            "hostd::Bad<R>::unproven()",
+            "hostd::Bad<R>::unproven, bounds of its block",
+            "hostd::Bounded",
+            "hostd::Changed",
+            "hostd::Required",
+        ];
+        assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn breaking_changes_of_re_exported_items_are_found_and_no_others() {
         let expected = [
             "hostd::Closed, all fields",
             "hostd::Closed, impl Clone for Closed",
@@ -156,6 +213,6 @@ mod tests {
             "hostd::changed()",
             "hostd_protocol::Policy, all fields",
         ];
-        assert_eq!(found.collect::<Vec<_>>(), expected);
+        assert_eq!(findings(FACADE, PROTOCOL), expected);
     }
 }

@@ -7,8 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use anyhow::{Context as _, Result, bail};
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::defaults::{self, Arities};
 use super::signature;
 use crate::compat::libraries::{list, text};
 
@@ -30,6 +31,7 @@ pub(super) struct Surface {
     crates: Vec<String>,
     /// The items that they re-export, as `CRATE::NAME`.
     re_exported: BTreeSet<String>,
+    arities: Arities,
 }
 
 /// A fact that a later version lacks.
@@ -43,8 +45,14 @@ pub(super) struct Difference {
 type Document<'a> = &'a dyn Fn(&str) -> Result<Value>;
 
 impl Surface {
-    pub(super) fn of(crates: &[&str], document: Document<'_>) -> Result<Self> {
+    /// `released` is the earlier version, if this is the later one.
+    pub(super) fn of(
+        crates: &[&str],
+        released: Option<&Self>,
+        document: Document<'_>,
+    ) -> Result<Self> {
         let mut walk = Walk {
+            released: released.map(|it| it.arities.clone()).unwrap_or_default(),
             document,
             libraries: BTreeMap::new(),
             surface: Self::default(),
@@ -157,6 +165,7 @@ fn names(items: &[Item]) -> String {
 }
 
 struct Walk<'a> {
+    released: Arities,
     document: Document<'a>,
     libraries: BTreeMap<String, Rc<Value>>,
     surface: Surface,
@@ -166,8 +175,10 @@ struct Walk<'a> {
 impl Walk<'_> {
     fn library(&mut self, name: &str) -> Result<Rc<Value>> {
         if !self.libraries.contains_key(name) {
-            self.libraries
-                .insert(name.into(), Rc::new((self.document)(name)?));
+            let mut library = (self.document)(name)?;
+            let arities = defaults::apply(&mut library, &self.released);
+            self.surface.arities.extend(arities);
+            self.libraries.insert(name.into(), Rc::new(library));
         }
         Ok(Rc::clone(&self.libraries[name]))
     }
@@ -337,7 +348,9 @@ impl Walk<'_> {
         if of_trait.is_empty() {
             // Blocks for different type arguments can have methods of one name.
             let arguments = of_type.find('<').map_or("", |start| &of_type[start..]);
-            return self.members(&format!("{path}{arguments}"), &members);
+            return members.iter().try_for_each(|member| {
+                self.inherent_member(path, arguments, &block["generics"], member)
+            });
         }
         if UNSTABLE_TRAITS.contains(&of_trait.as_str()) {
             return Ok(());
@@ -353,6 +366,36 @@ impl Walk<'_> {
         };
         self.fact(subject, format!("implemented {bounds}"));
         Ok(())
+    }
+
+    /// A member of the block `impl<GENERICS> PATH<ARGUMENTS>`.
+    fn inherent_member(
+        &mut self,
+        path: &str,
+        arguments: &str,
+        generics: &Value,
+        member: &Item,
+    ) -> Result<()> {
+        let uses = format!("{generics}{}", member.json()["inner"]);
+        let (mut arguments, mut parameters) = (arguments.to_owned(), Vec::new());
+        for parameter in list(&generics["params"]) {
+            // A lifetime that has its name only for other members is `'_` for this one.
+            let lifetime = format!("lifetime({})", text(&parameter["name"]));
+            if arguments.matches(&lifetime).count() == 1
+                && uses.matches(&parameter["name"].to_string()).count() == 1
+                && list(&parameter["kind"]["lifetime"]["outlives"]).is_empty()
+            {
+                arguments = arguments.replace(&lifetime, "lifetime('_)");
+            } else {
+                parameters.push(parameter);
+            }
+        }
+        let path = format!("{path}{arguments}::{}", member.name());
+        let bounds = self.render(member, &json!([parameters, generics["where_predicates"]]));
+        if !bounds.is_empty() {
+            self.fact(format!("{path}, bounds of its block"), bounds);
+        }
+        self.item(&path, member)
     }
 }
 
