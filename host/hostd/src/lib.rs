@@ -60,6 +60,9 @@ pub use hostd_outbox as outbox;
 pub use node::Node;
 pub use plugins::{PluginFile, load as load_plugins};
 pub use start_error::StartError;
+// For the simulator, which opens the state's file itself.
+#[doc(hidden)]
+pub use write_buffer::WriteBuffer;
 
 /// The released name of [`Environment`].
 pub type Ground = Environment;

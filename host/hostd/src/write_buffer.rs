@@ -14,9 +14,12 @@ const PAGE_BYTES: usize = 4096;
 /// The largest write. A file system may cache it as one unit, and a later write of one page costs more in a large unit.
 const WRITE_BYTES_MAX: usize = 64 << 10;
 
+/// A write of this size goes to the file at once. Joining it with others saves little, and takes two copies and their memory.
+const DIRECT_BYTES_MIN: usize = 16 << 10;
+
 /// A file whose writes are coalesced.
 #[derive(Debug)]
-pub(crate) struct WriteBuffer<F> {
+pub struct WriteBuffer<F> {
     file: F,
     /// The pages that the file does not have yet, by offset.
     pages: RwLock<BTreeMap<u64, Box<[u8]>>>,
@@ -24,7 +27,8 @@ pub(crate) struct WriteBuffer<F> {
 }
 
 impl<F: StorageBackend> WriteBuffer<F> {
-    pub(crate) fn new(file: F, bytes_max: usize) -> Self {
+    /// `bytes_max` bounds the pages that it holds back.
+    pub fn new(file: F, bytes_max: usize) -> Self {
         Self {
             file,
             pages: RwLock::default(),
@@ -32,6 +36,7 @@ impl<F: StorageBackend> WriteBuffer<F> {
         }
     }
 
+    #[hostd_planted::site("buffer-joins-gaps")]
     fn flush(&self) -> io::Result<()> {
         // Reads go on meanwhile, also while a write waits for disk space.
         let pages = self.pages.upgradable_read();
@@ -79,6 +84,7 @@ impl<F: StorageBackend> StorageBackend for WriteBuffer<F> {
         self.file.set_len(len)
     }
 
+    #[hostd_planted::site("buffer-skips-sync")]
     fn sync_data(&self) -> io::Result<()> {
         self.flush()?;
         self.file.sync_data()
@@ -90,7 +96,15 @@ impl<F: StorageBackend> StorageBackend for WriteBuffer<F> {
             self.flush()?;
             return self.file.write(offset, data);
         }
-        for (start, page) in (offset..).step_by(PAGE_BYTES).zip(data.chunks(PAGE_BYTES)) {
+        let starts = (offset..offset + data.len() as u64).step_by(PAGE_BYTES);
+        if data.len() >= DIRECT_BYTES_MIN {
+            // The next flush must not overwrite it with older pages.
+            for start in starts {
+                self.pages.write().remove(&start);
+            }
+            return self.file.write(offset, data);
+        }
+        for (start, page) in starts.zip(data.chunks(PAGE_BYTES)) {
             if self.pages.read().len() * PAGE_BYTES >= self.bytes_max {
                 self.flush()?;
             }
@@ -168,6 +182,20 @@ mod tests {
     }
 
     #[test]
+    fn a_large_write_is_not_buffered_and_replaces_the_pages_that_are() {
+        let buffer = buffer(FILE_BYTES);
+        let start = |page: usize| (page * PAGE_BYTES) as u64;
+        buffer.write(start(0), &[1; 2 * PAGE_BYTES]).unwrap();
+        buffer.write(start(4), &[1; 2 * PAGE_BYTES]).unwrap();
+        buffer.write(start(1), &[2; DIRECT_BYTES_MIN]).unwrap();
+        buffer.sync_data().unwrap();
+        assert_eq!(
+            buffer.file.calls.lock().join(", "),
+            "4 at 1, 1 at 0, 1 at 5, sync"
+        );
+    }
+
+    #[test]
     fn a_failed_write_fails_the_sync() {
         let buffer = buffer(FILE_BYTES);
         buffer.write(FILE_BYTES as u64, &[1; PAGE_BYTES]).unwrap();
@@ -182,7 +210,7 @@ mod tests {
             let length = if step.is_multiple_of(11) {
                 320
             } else {
-                (1 + step % 3) * PAGE_BYTES
+                (1 + step % 5) * PAGE_BYTES
             };
             let data: Vec<u8> = (step..step + length).map(|it| (it % 251) as u8).collect();
             buffer.write(start as u64, &data).unwrap();

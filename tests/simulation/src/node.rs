@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use hostd::{AuditLog, Config, Environment, Formation, Listeners, Node, Require, TcpFrontend};
+use hostd::{
+    AuditLog, Config, Environment, Formation, Listeners, Node, Require, TcpFrontend, WriteBuffer,
+};
 use hostd_client::Rule;
 use hostd_machine::{Machine, StoreOptions};
 use hostd_planted as planted;
@@ -220,12 +222,16 @@ impl SimNode {
         if !self.verifies && !self.recover {
             store.verify_bytes_max = 0;
         }
+        // From a single page to megabytes.
+        let buffer_bytes = 4 * self.unit_bytes as usize;
         store.file = Some(Box::new(SimStateFile {
             disk: self.disk.clone(),
             process: process.clone(),
+            buffer_bytes,
         }));
         let begin = Begin {
             store,
+            buffer_bytes,
             backup: self
                 .store
                 .as_ref()
@@ -395,6 +401,7 @@ impl SimNode {
 /// The parameters of a new process.
 struct Begin {
     store: StoreOptions,
+    buffer_bytes: usize,
     backup: Option<Backup>,
     id: u64,
     address: SocketAddr,
@@ -424,6 +431,7 @@ impl Begin {
             .disk
             .open_database(STATE_FILE, &self.process)
             .map_err(|error| text(&error))?;
+        let state = WriteBuffer::new(state, self.buffer_bytes);
         let engine = if self.older {
             &self.fixtures.older
         } else {

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use hostd::WriteBuffer;
 use hostd_machine::StateFile;
 use hostd_replica::STATE_FILE;
 use redb::{Builder, Database, DatabaseError};
@@ -15,6 +16,8 @@ const COPY: &str = "state.copy";
 pub(crate) struct SimStateFile {
     pub(crate) disk: Disk,
     pub(crate) process: Process,
+    /// The size of a copy's [`WriteBuffer`].
+    pub(crate) buffer_bytes: usize,
 }
 
 impl SimStateFile {
@@ -39,7 +42,8 @@ impl StateFile for SimStateFile {
 
     fn create_copy(&self, builder: &Builder) -> Result<Database, DatabaseError> {
         self.remove_copy()?;
-        builder.create_with_backend(self.disk.open(COPY, &self.process))
+        let file = self.disk.open(COPY, &self.process);
+        builder.create_with_backend(WriteBuffer::new(file, self.buffer_bytes))
     }
 
     fn replace_by_copy(&self) -> io::Result<()> {
