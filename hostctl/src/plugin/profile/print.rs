@@ -34,6 +34,7 @@ pub(super) fn print(report: &Report, interval: Option<Duration>, format: Format)
     }
     if report.rows.is_empty() {
         output::note(match interval {
+            _ if !report.warnings.is_empty() => "no call was counted",
             Some(_) => "no command has run in this time",
             None => "no command has run since the nodes started",
         });

@@ -78,7 +78,10 @@ impl Report {
                 .warnings
                 .push(format!("{problem}, so its reads are missing"));
         }
-        let names = nodes.iter().flat_map(|(_, (_, last))| last.plugins.keys());
+        let profiles = nodes
+            .iter()
+            .flat_map(|&(_, (first, last))| first.into_iter().chain([last]));
+        let names = profiles.flat_map(|profile| profile.plugins.keys());
         for name in names.collect::<BTreeSet<_>>() {
             if plugin.is_none_or(|plugin| plugin == name) {
                 report.add_plugin(name, &nodes);
@@ -107,6 +110,11 @@ impl Report {
             let runs: u64 = after.applied.values().map(|usage| usage.runs).sum();
             let rank = (before.map(|_| last.is_leader), runs, last.is_leader);
             ranked.push((rank, (before, after)));
+        }
+        if ranked.is_empty() {
+            self.warnings.push(format!(
+                "{name} was removed during the interval, so its calls are missing"
+            ));
         }
         let best = ranked.iter().max_by_key(|(rank, _)| *rank);
         self.add_rows((name, "write"), best.map(|it| it.1), |it| &it.applied);
@@ -254,6 +262,18 @@ mod tests {
         let last = cluster(&[[0, 0, 53, 1], [0, 0, 90, 1]]);
         let report = Report::new(Some(&first), &last, None).unwrap();
         assert_eq!((calls(&report), report.rows[0].time_ns), (vec![3], 30));
+    }
+
+    #[test]
+    fn a_plugin_that_was_removed_during_the_interval_gets_a_warning() {
+        let [first, mut last] = [5, 9].map(|calls| cluster(&[[0, 0, calls, calls]]));
+        for node in last.values_mut().flatten() {
+            node.plugins.clear();
+        }
+        let report = Report::new(Some(&first), &last, Some("kv")).unwrap();
+        assert!(report.warnings[0].starts_with("kv was removed"));
+        let report = Report::new(Some(&first), &last, Some("other")).unwrap();
+        assert!(report.warnings.is_empty());
     }
 
     #[test]
