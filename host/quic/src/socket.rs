@@ -16,22 +16,27 @@ use quinn::{AsyncUdpSocket, UdpPoller};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
+/// The most bytes that the kernel joins into one received message (GRO): the limit of an IP packet.
+const MESSAGE_BYTES_MAX: usize = 64 << 10;
+
 /// A UDP socket that waits for writing only if necessary.
 #[derive(Debug)]
 pub(crate) struct Socket {
     io: AsyncFd<UdpSocket>,
     state: UdpSocketState,
+    datagram_bytes_max: u16,
     /// The last send found no room in the kernel's buffer.
     is_full: AtomicBool,
 }
 
 impl Socket {
     /// Must be called on a tokio runtime.
-    pub(crate) fn new(socket: UdpSocket) -> io::Result<Arc<Self>> {
+    pub(crate) fn new(socket: UdpSocket, datagram_bytes_max: u16) -> io::Result<Arc<Self>> {
         socket.set_nonblocking(true)?;
         Ok(Arc::new(Self {
             state: UdpSocketState::new((&socket).into())?,
             io: register(socket, Interest::READABLE)?,
+            datagram_bytes_max,
             is_full: AtomicBool::new(false),
         }))
     }
@@ -96,8 +101,10 @@ impl AsyncUdpSocket for Socket {
         self.state.max_gso_segments()
     }
 
+    /// quinn allocates 32 buffers for so many of the largest datagrams. The kernel joins up to 64, but only small ones.
     fn max_receive_segments(&self) -> usize {
-        self.state.gro_segments()
+        let fitting = MESSAGE_BYTES_MAX.div_ceil(self.datagram_bytes_max.into());
+        self.state.gro_segments().min(fitting)
     }
 
     fn may_fragment(&self) -> bool {
@@ -150,7 +157,7 @@ mod tests {
     /// The loopback device accepts everything at once, so the test only pretends that the buffer is full.
     #[tokio::test]
     async fn a_sender_that_found_the_buffer_full_is_woken_when_there_is_room() {
-        let socket = Socket::new(UdpSocket::bind("127.0.0.1:0").unwrap()).unwrap();
+        let socket = Socket::new(UdpSocket::bind("127.0.0.1:0").unwrap(), 6500).unwrap();
         let mut room = Arc::clone(&socket).create_io_poller();
         let mut writable = async || {
             let writable = poll_fn(|context| room.as_mut().poll_writable(context));
@@ -164,8 +171,15 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_receive_buffer_has_room_for_one_message() {
+        let socket = Socket::new(UdpSocket::bind("127.0.0.1:0").unwrap(), 6500).unwrap();
+        let has_gro = socket.state.gro_segments() > 1;
+        assert_eq!(socket.max_receive_segments(), if has_gro { 11 } else { 1 });
+    }
+
+    #[tokio::test]
     async fn datagrams_arrive_one_by_one_and_many_at_once() {
-        let socket = Socket::new(UdpSocket::bind("127.0.0.1:0").unwrap()).unwrap();
+        let socket = Socket::new(UdpSocket::bind("127.0.0.1:0").unwrap(), 6500).unwrap();
         let sender = UdpSocket::bind("127.0.0.1:0").unwrap();
         for count in [1, 1, 100, 1] {
             for _ in 0..count {

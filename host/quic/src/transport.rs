@@ -158,7 +158,10 @@ pub fn credit_peer(connection: &Connection) {
 pub fn bind(address: SocketAddr, server: Option<ServerConfig>) -> io::Result<Endpoint> {
     let socket = socket(address)?;
     #[cfg(unix)]
-    return bind_abstract(crate::socket::Socket::new(socket)?, server);
+    return bind_abstract(
+        crate::socket::Socket::new(socket, DATAGRAM_BYTES_MAX)?,
+        server,
+    );
     #[cfg(not(unix))]
     return Endpoint::new(endpoint_config(), server, socket, Arc::new(TokioRuntime));
 }
