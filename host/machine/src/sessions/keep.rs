@@ -245,14 +245,14 @@ impl Sessions {
 
     /// Forgets the commands in a session's window, up to and including this one.
     pub(super) fn forget_up_to(&mut self, (number, last): RequestId, window: &mut Window<Ran>) {
-        while let Some((sequence, ran)) = window.pop_up_to(last) {
+        window.remove_up_to(last, |sequence, ran| {
             if let Some(bytes) = ran.unindexed_bytes {
                 self.kept_bytes -= bytes;
             } else {
                 self.release(ran.time);
             }
-            mark_removed(&mut self.dirty_ran, (number, sequence), &ran);
-        }
+            mark_removed(&mut self.dirty_ran, (number, sequence), ran);
+        });
     }
 }
 
@@ -261,7 +261,7 @@ impl Sessions {
 fn mark_removed<T: Ord>(dirty: &mut BTreeSet<T>, request_id: T, ran: &Ran) {
     if ran.saved {
         dirty.insert(request_id);
-    } else {
+    } else if !dirty.is_empty() {
         dirty.remove(&request_id);
     }
 }

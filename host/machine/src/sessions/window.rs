@@ -32,16 +32,19 @@ impl<T> Window<T> {
         }
     }
 
-    /// Removes the first command, unless its sequence is above `last`.
-    pub(super) fn pop_up_to(&mut self, last: u64) -> Option<(u64, T)> {
-        if self.0.front()?.0 > last {
-            return None;
+    /// Removes the commands up to and including `last`, and passes each to `removed`.
+    pub(super) fn remove_up_to(&mut self, last: u64, mut removed: impl FnMut(u64, &T)) {
+        let mut count = 0;
+        for (sequence, value) in self.0.iter().take_while(|(sequence, _)| *sequence <= last) {
+            removed(*sequence, value);
+            count += 1;
         }
+        self.0.drain(..count);
         // A burst must not leave its memory behind in a session that then stays idle.
-        if self.0.capacity() > 4 * self.0.len().max(16) {
-            self.0.shrink_to(2 * self.0.len());
+        let needed = self.0.len().max(16);
+        if self.0.capacity() > 4 * needed {
+            self.0.shrink_to(2 * needed);
         }
-        self.0.pop_front()
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = &u64> {
@@ -59,5 +62,23 @@ impl<T> Window<T> {
             return Err(self.0.len());
         }
         self.0.binary_search_by_key(&sequence, |(key, _)| *key)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn acknowledged_commands_leave_together_and_free_their_memory() {
+        let mut window = Window::default();
+        for sequence in 1..=1_000 {
+            window.insert(sequence, ());
+        }
+        let mut removed = Vec::new();
+        window.remove_up_to(998, |sequence, ()| removed.push(sequence));
+        assert!(removed.into_iter().eq(1..=998));
+        assert!(window.keys().eq(&[999, 1_000]));
+        assert!(window.0.capacity() <= 64);
     }
 }
