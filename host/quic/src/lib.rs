@@ -21,7 +21,7 @@ mod writer;
 pub use chunks::{FrameChunks, NoFrame};
 pub use close::{Close, Ended};
 pub use dial::{STAGGER, dial_any, resolve};
-pub use mux::{Decode, Mux, MuxConfig, Pending};
+pub use mux::{Decode, Mux, MuxConfig, Pending, Requests};
 pub use reader::{FrameReader, Next};
 pub use stream::FrameStream;
 pub use transport::{

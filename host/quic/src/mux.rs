@@ -2,7 +2,8 @@
 //! them when the stream ends.
 //!
 //! Callers encode their requests into a shared buffer. One task writes everything that is in the buffer, reads the
-//! answers that have arrived, and wakes their callers. A request has no task, channel or timer of its own.
+//! answers that have arrived, and wakes their callers. A request has no task, channel or timer of its own. A caller
+//! that is alone writes to the stream itself, so the task is woken only for the answer.
 
 use std::collections::hash_map::{Entry, HashMap};
 use std::future::{Future, poll_fn};
@@ -14,15 +15,18 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use hostd_protocol::codec::{DecodeError, encode_frame};
-use parking_lot::Mutex;
-use quinn::{Connection, ReadError, WriteError};
+use parking_lot::{Mutex, MutexGuard};
+use quinn::{Connection, ReadError, RecvStream, SendStream, WriteError};
 use serde::Serialize;
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
-use crate::{Close, Ended, FrameStream, Next};
+use crate::{Close, Ended, FrameReader, FrameStream, FrameWriter, Next};
 
 /// Rounds of writing and reading before other tasks get their turn.
 const ROUNDS_MAX: usize = 16;
+
+/// The most bytes that a caller writes to the stream itself. It holds the lock meanwhile.
+const DIRECT_BYTES_MAX: usize = 16 << 10;
 
 /// The asking side of a stream.
 #[derive(Debug)]
@@ -45,7 +49,9 @@ pub struct MuxConfig<A> {
 #[derive(Debug)]
 struct Shared<A> {
     state: Mutex<State<A>>,
-    /// Bytes that the task has taken, and that the stream has not accepted yet.
+    /// Locked after `state`, or alone. The task removes it at its end, because it keeps the connection's socket open.
+    send: Mutex<Option<SendStream>>,
+    /// Bytes that the task has taken, and that the stream has not accepted yet. It rises only while `state` is locked.
     unwritten: AtomicUsize,
     config: MuxConfig<A>,
 }
@@ -95,13 +101,16 @@ impl<A: Send + 'static> Mux<A> {
                 partial_at: None,
                 ended: None,
             }),
-            unwritten: AtomicUsize::new(0),
+            send: Mutex::new(Some(stream.send)),
+            unwritten: AtomicUsize::new(stream.writer.pending_bytes()),
             config,
         });
         let task = Task {
             shared: shared.clone(),
             connection,
-            stream,
+            writer: stream.writer,
+            recv: stream.recv,
+            reader: stream.reader,
             answers: Vec::new(),
             callers: Vec::new(),
             timer: None,
@@ -114,39 +123,41 @@ impl<A: Send + 'static> Mux<A> {
     /// Sends a request, together with others that are waiting. `request` gets its number, and returns the content of its
     /// frame. If this fails, nothing was sent.
     pub fn send<Q: Serialize>(&self, request: impl FnOnce(u64) -> Q) -> Result<Pending<A>, Ended> {
-        let mut state = self.0.state.lock();
+        self.send_together(|requests| requests.add(request))
+    }
+
+    /// Sends all requests that `add` adds with one write. It runs under the stream's lock, so it must not poll or drop a
+    /// [`Pending`]. If this fails, nothing was sent.
+    pub fn send_together<T>(
+        &self,
+        add: impl FnOnce(&mut Requests<'_, A>) -> T,
+    ) -> Result<T, Ended> {
+        let shared = &self.0;
+        let state = shared.state.lock();
         if let Some(ended) = &state.ended {
             return Err(ended.clone());
         }
-        let backlog = state.outgoing.len() + self.0.unwritten.load(Ordering::Relaxed);
-        if backlog > self.0.config.backlog_bytes_max {
+        let backlog = state.outgoing.len() + shared.unwritten.load(Ordering::Relaxed);
+        if backlog > shared.config.backlog_bytes_max {
             return Err(Ended::Lost("it reads nothing more".to_owned()));
         }
-        let id = state.next_id;
-        state.next_id += 1;
-        let before = state.outgoing.len();
-        encode_frame(&request(id), &mut state.outgoing);
-        let bytes = state.outgoing.len() - before;
-        let slot = Slot {
-            answer: None,
-            caller: None,
-            deadline: None,
-        };
-        state.slots.insert(id, slot);
+        let is_alone = backlog == 0 && state.slots.is_empty();
+        let mut requests = Requests { shared, state };
+        let added = add(&mut requests);
+        let mut state = requests.state;
         if state.unheard_since.is_none() {
             state.unheard_since = Some(Instant::now());
         }
-        let waker = state.waker.take();
-        drop(state);
-        if let Some(waker) = waker {
+        if is_alone && state.outgoing.len() <= DIRECT_BYTES_MAX {
+            shared.try_write(&mut state.outgoing);
+        }
+        if !state.outgoing.is_empty()
+            && let Some(waker) = state.waker.take()
+        {
+            drop(state);
             waker.wake();
         }
-        Ok(Pending {
-            id,
-            bytes,
-            shared: self.0.clone(),
-            answered: false,
-        })
+        Ok(added)
     }
 
     /// Whether answers may still come.
@@ -158,6 +169,49 @@ impl<A: Send + 'static> Mux<A> {
     pub fn silent_for(&self) -> Duration {
         let since = self.0.state.lock().unheard_since;
         since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+}
+
+impl<A> Shared<A> {
+    /// Moves as many bytes to the stream as it accepts now. The task writes the rest, and reports errors.
+    fn try_write(&self, bytes: &mut Vec<u8>) {
+        let mut context = Context::from_waker(Waker::noop());
+        if let Some(send) = &mut *self.send.lock()
+            && let Poll::Ready(Ok(count)) = Pin::new(send).poll_write(&mut context, bytes)
+        {
+            bytes.drain(..count);
+        }
+    }
+}
+
+/// The requests of one [`Mux::send_together`].
+#[derive(Debug)]
+pub struct Requests<'a, A> {
+    shared: &'a Arc<Shared<A>>,
+    state: MutexGuard<'a, State<A>>,
+}
+
+impl<A> Requests<'_, A> {
+    /// Adds a request. `request` gets its number, and returns the content of its frame.
+    #[must_use]
+    pub fn add<Q: Serialize>(&mut self, request: impl FnOnce(u64) -> Q) -> Pending<A> {
+        let state = &mut *self.state;
+        let id = state.next_id;
+        state.next_id += 1;
+        let before = state.outgoing.len();
+        encode_frame(&request(id), &mut state.outgoing);
+        let slot = Slot {
+            answer: None,
+            caller: None,
+            deadline: None,
+        };
+        state.slots.insert(id, slot);
+        Pending {
+            id,
+            bytes: state.outgoing.len() - before,
+            shared: self.shared.clone(),
+            answered: false,
+        }
     }
 }
 
@@ -256,7 +310,9 @@ impl<A> Drop for Pending<A> {
 struct Task<A> {
     shared: Arc<Shared<A>>,
     connection: Connection,
-    stream: FrameStream,
+    writer: FrameWriter,
+    recv: RecvStream,
+    reader: FrameReader,
     /// Decoded answers of one round, so that the lock is taken once for all of them.
     answers: Vec<(u64, A)>,
     /// Callers to wake once the lock is released.
@@ -364,12 +420,7 @@ impl<A> Task<A> {
 
     /// Writes and reads once. Returns whether there may be more to do.
     fn round(&mut self, context: &mut Context<'_>) -> Result<bool, Stop> {
-        let FrameStream {
-            send,
-            writer,
-            recv,
-            reader,
-        } = &mut self.stream;
+        let (writer, recv, reader) = (&mut self.writer, &mut self.recv, &mut self.reader);
         let more = {
             let mut state = self.shared.state.lock();
             // While the other side reads slowly, requests stay where they are, so that none is copied.
@@ -383,11 +434,16 @@ impl<A> Task<A> {
                     return Ok(false);
                 }
                 writer.take(&mut state.outgoing);
+                let taken = writer.pending_bytes();
+                self.shared.unwritten.store(taken, Ordering::Relaxed);
             }
             state.waker.get_or_insert_with(|| context.waker().clone());
             !state.outgoing.is_empty()
         };
-        let written = writer.poll_write(context, send);
+        let written = match &mut *self.shared.send.lock() {
+            Some(send) => writer.poll_write(context, send),
+            None => return Err(Stop::Stream),
+        };
         let unwritten = writer.pending_bytes();
         self.shared.unwritten.store(unwritten, Ordering::Relaxed);
         match written {
@@ -436,7 +492,7 @@ impl<A> Task<A> {
                 state.answered += 1;
             }
         }
-        state.partial_at = (!self.stream.reader.at_boundary()).then(Instant::now);
+        state.partial_at = (!self.reader.at_boundary()).then(Instant::now);
         state.unheard_since = (state.slots.len() > state.answered).then(Instant::now);
         drop(guard);
         self.callers.drain(..).for_each(Waker::wake);
@@ -447,6 +503,7 @@ impl<A> Drop for Task<A> {
     /// A task that has not ended is dropped only together with its runtime.
     fn drop(&mut self) {
         self.end(Ended::Lost("the client is shutting down".to_owned()));
+        *self.shared.send.lock() = None;
     }
 }
 
