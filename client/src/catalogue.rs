@@ -53,8 +53,8 @@ impl Catalogue {
 }
 
 impl Table {
-    pub(crate) fn is_fresh(&self) -> bool {
-        self.learnt.elapsed() < FRESH_FOR
+    pub(crate) fn is_fresh(&self, now: Instant) -> bool {
+        now < self.learnt + FRESH_FOR
     }
 
     /// Whether a command reads or writes; `plugin.command` names both. `None` if it is unknown, or
@@ -126,6 +126,7 @@ mod tests {
         assert_eq!(table.access(Some("log"), "GET"), Some(Access::Write));
         assert_eq!(table.access(Some("log"), "set"), None);
         assert_eq!(table.access(None, "unheard"), None);
-        assert!(table.is_fresh());
+        assert!(table.is_fresh(Instant::now()));
+        assert!(!table.is_fresh(Instant::now() + FRESH_FOR));
     }
 }

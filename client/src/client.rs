@@ -24,7 +24,7 @@ use crate::catalogue::{Catalogue, Table};
 use crate::cluster::{Cluster, NoRoute};
 use crate::failure;
 use crate::leader_discovery::LeaderDiscovery;
-use crate::request::{Outcome, Plan, send};
+use crate::request::{FirstAttempt, Outcome, Plan, resume, send};
 use crate::session::{Sessions, SpareSessions, Ticket};
 use crate::subscriptions::Subscriptions;
 use crate::watch_connections::WatchConnections;
@@ -55,7 +55,7 @@ pub struct Client {
 #[derive(Debug)]
 pub(crate) struct Inner {
     pub(crate) cluster: Arc<Cluster>,
-    sessions: Sessions,
+    pub(crate) sessions: Sessions,
     /// Sessions for blocking calls, one for each call. In the shared one, such a call would hold up all later writes.
     spare_sessions: Mutex<Vec<Sessions>>,
     catalogue: Catalogue,
@@ -69,6 +69,12 @@ pub(crate) struct Inner {
     /// Of live queries.
     pub(crate) subscriptions: Subscriptions,
     _leader_discovery: LeaderDiscovery,
+}
+
+/// A call that was sent once: a write with its number, or a linearizable read.
+pub(crate) struct SentCall {
+    pub(crate) ticket: Option<Ticket>,
+    pub(crate) attempt: FirstAttempt,
 }
 
 /// Options of a call.
@@ -529,24 +535,79 @@ impl Client {
         send(&self.inner.cluster, request, plan, deadline).await
     }
 
-    /// Sends a call. If the node answers that it blocks, sends it again as such.
-    ///
-    /// Every call allocates and copies this future. So the steps that few calls take are boxed, here and in its callees.
+    /// Sends a call. Every call allocates this future, so it has only what the first attempt needs.
     // Boxed and not inlined, so that it is compiled here and not again in every program.
     #[inline(never)]
-    fn send_call(
+    fn send_call(&self, call: Call, timeout: Duration) -> BoxFuture<'_, Result<Reply, CallError>> {
+        Box::pin(async move {
+            let begun = Instant::now();
+            let deadline = begun + timeout;
+            let mut request = Request::Call(call);
+            let mut sent = self.try_send(&mut request, begun, deadline);
+            if let Some(SentCall { ticket, attempt }) = &mut sent
+                && let Some(result) = attempt.settle().await
+            {
+                if ticket.take().is_some() {
+                    self.inner.subscriptions.sync().await;
+                }
+                return result;
+            }
+            let Request::Call(call) = request else {
+                unreachable!("the request is a call");
+            };
+            self.finish_call(call, sent, timeout, deadline).await
+        })
+    }
+
+    /// The commands, if calls of this consistency can go to the primary node without any preparation.
+    pub(crate) fn ready_table(&self, consistency: Consistency, now: Instant) -> Option<Arc<Table>> {
+        if self.inner.one_shot || consistency == Consistency::Stale {
+            return None;
+        }
+        self.inner
+            .catalogue
+            .table()
+            .filter(|table| table.is_fresh(now))
+    }
+
+    /// Sends a call that has no idempotency key, unless it must wait for the commands, the session or a connection.
+    fn try_send(&self, request: &mut Request, now: Instant, deadline: Instant) -> Option<SentCall> {
+        let Request::Call(call @ Call { once: None, .. }) = request else {
+            return None;
+        };
+        let cluster = &self.inner.cluster;
+        let (table, route) = (self.ready_table(call.consistency, now)?, cluster.primary()?);
+        let ticket = if table.access(call.plugin.as_deref(), &call.command)? == Access::Read {
+            None
+        } else {
+            Some(self.inner.sessions.try_ticket()?)
+        };
+        call.once = ticket.as_ref().map(Ticket::once);
+        let attempt =
+            FirstAttempt::send(route, request, cluster.attempt_timeout(), (now, deadline))?;
+        Some(SentCall { ticket, attempt })
+    }
+
+    /// Sends a call until it has a result. If the node answers that it blocks, sends it again as such.
+    #[inline(never)]
+    pub(crate) fn finish_call(
         &self,
         mut call: Call,
+        sent: Option<SentCall>,
         timeout: Duration,
+        deadline: Instant,
     ) -> BoxFuture<'_, Result<Reply, CallError>> {
         Box::pin(async move {
-            let deadline = Instant::now() + timeout;
             if call.once.is_none() && self.inner.one_shot {
                 // Reads ignore the key, so it is not necessary to know whether this command writes.
                 call.once = Some(Once::Key(random_key()?));
             }
-            let has_key = call.once.is_some();
-            let plan = if !has_key && self.access(&call, deadline).await? == Some(Access::Read) {
+            let has_key = matches!(call.once, Some(Once::Key(_)));
+            let plan = if let Some(SentCall { ticket, .. }) = &sent {
+                ticket.as_ref().map_or(Plan::READ, |_| Plan::WRITE)
+            } else if call.once.is_none()
+                && self.access(&call, deadline).await? == Some(Access::Read)
+            {
                 Plan {
                     rotate: call.consistency == Consistency::Stale,
                     ..Plan::READ
@@ -554,11 +615,18 @@ impl Client {
             } else {
                 Plan::WRITE
             };
-            let send = async |request: &mut Request, sessions: &Sessions, deadline| {
+            let send = async |request: &mut Request,
+                              sessions: &Sessions,
+                              sent: Option<SentCall>,
+                              deadline| {
                 let answer = if plan.writes && !has_key {
-                    self.send_in_session(request, sessions, deadline).await
+                    self.send_in_session(request, sessions, sent, deadline)
+                        .await
                 } else {
-                    self.send(request, plan, deadline).await.answer
+                    let made = sent.map(|sent| sent.attempt);
+                    resume(&self.inner.cluster, request, plan, deadline, made)
+                        .await
+                        .answer
                 };
                 // A rejection tells the program about the state too.
                 if plan.writes
@@ -569,7 +637,7 @@ impl Client {
                 answer
             };
             let mut request = Request::Call(call);
-            let answer = send(&mut request, &self.inner.sessions, deadline).await?;
+            let answer = send(&mut request, &self.inner.sessions, sent, deadline).await?;
             let (&Response::Blocks { wait_ms }, Request::Call(mut call)) = (&answer, request)
             else {
                 return reply(answer);
@@ -583,23 +651,31 @@ impl Client {
             let deadline = Instant::now() + wait + Duration::from_millis(call.timeout_ms.into());
             let mut request = Request::Block { call, wait_ms: 0 };
             let sessions = SpareSessions::take(&self.inner.spare_sessions);
-            reply(Box::pin(send(&mut request, &sessions, deadline)).await?)
+            reply(Box::pin(send(&mut request, &sessions, None, deadline)).await?)
         })
     }
 
-    /// Gives a write a number that makes it safe to repeat, and sends it.
+    /// Gives a write a number that makes it safe to repeat, and sends it. One that was `sent` keeps its number.
     async fn send_in_session(
         &self,
         request: &mut Request,
         sessions: &Sessions,
+        sent: Option<SentCall>,
         deadline: Instant,
     ) -> Result<Response, CallError> {
-        let mut ticket = self.ticket(sessions, deadline).await?;
+        let (mut ticket, mut made) = match sent {
+            Some(SentCall {
+                ticket: Some(ticket),
+                attempt,
+            }) => (ticket, Some(attempt)),
+            _ => (self.ticket(sessions, deadline).await?, None),
+        };
+        let cluster = &self.inner.cluster;
         loop {
             if let Request::Call(call) | Request::Block { call, .. } = request {
                 call.once = Some(ticket.once());
             }
-            let outcome = self.send(request, Plan::WRITE, deadline).await;
+            let outcome = resume(cluster, request, Plan::WRITE, deadline, made.take()).await;
             if let (Ok(Response::Blocks { .. }), 2.., Request::Call(call)) =
                 (&outcome.answer, outcome.sends, &*request)
             {
@@ -656,7 +732,7 @@ impl Client {
     async fn access(&self, call: &Call, deadline: Instant) -> Result<Option<Access>, CallError> {
         let look = |table: &Table| table.access(call.plugin.as_deref(), &call.command);
         let known = self.inner.catalogue.table();
-        if let Some(table) = known.filter(|table| table.is_fresh())
+        if let Some(table) = known.filter(|table| table.is_fresh(Instant::now()))
             && let Some(access) = look(&table)
         {
             return Ok(Some(access));

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hostd_protocol::operation::Retry;
-use hostd_protocol::{CallError, Failure, FailureCode, Once, Request, Response};
+use hostd_protocol::{CallError, Failure, FailureCode, Once, Reply, Request, Response};
 use hostd_quic::{Ended, transfer_time};
 use tokio::time::{Instant, sleep_until};
 
@@ -79,17 +79,80 @@ pub(crate) struct Outcome {
     pub(crate) sends: u32,
 }
 
+/// A request that was sent once. Most calls end with [`Self::settle`], and the others go on with [`resume`].
+pub(crate) struct FirstAttempt {
+    route: Route,
+    pending: Pending,
+    begun: Instant,
+    /// When another node is asked as well.
+    until: Instant,
+    /// An answer that has not settled the call.
+    answer: Option<Box<Completion>>,
+}
+
+impl FirstAttempt {
+    pub(crate) fn new(route: Route, pending: Pending, begun: Instant, until: Instant) -> Self {
+        Self {
+            route,
+            pending,
+            begun,
+            until,
+            answer: None,
+        }
+    }
+
+    /// Sends a request. `None` if the connection has ended, and nothing was sent.
+    pub(crate) fn send(
+        route: Route,
+        request: &mut Request,
+        attempt_timeout: Duration,
+        (begun, deadline): (Instant, Instant),
+    ) -> Option<Self> {
+        set_time_left(request, deadline.saturating_duration_since(begun));
+        let pending = route.link.send(request).ok()?;
+        let until = (begun + attempt_timeout + transfer_time(pending.size_bytes())).min(deadline);
+        Some(Self::new(route, pending, begun, until))
+    }
+
+    /// Waits for the answer to a call, and returns it if it is final. It may be called only once.
+    pub(crate) async fn settle(&mut self) -> Option<Result<Reply, CallError>> {
+        match self.pending.until(self.until).await? {
+            Ok(Ok(Response::Reply(reply))) => Some(Ok(reply)),
+            Ok(Err(error @ CallError::Rejected(_)))
+                if !matches!(error.code(), "session_expired" | "session_full") =>
+            {
+                Some(Err(error))
+            }
+            other => {
+                self.answer = Some(Box::new(other));
+                None
+            }
+        }
+    }
+}
+
 /// Sends a request until there is a final answer, or `deadline` has passed.
-// Boxed and not inlined, so that it is compiled here and not again in every program.
-#[inline(never)]
 pub(crate) fn send<'a>(
     cluster: &'a Arc<Cluster>,
     request: &'a mut Request,
     plan: Plan,
     deadline: Instant,
 ) -> BoxFuture<'a, Outcome> {
+    resume(cluster, request, plan, deadline, None)
+}
+
+/// As [`send`], for a request whose first attempt may have been `made` already.
+// Boxed and not inlined, so that it is compiled here and not again in every program.
+#[inline(never)]
+pub(crate) fn resume<'a>(
+    cluster: &'a Arc<Cluster>,
+    request: &'a mut Request,
+    plan: Plan,
+    deadline: Instant,
+    made: Option<FirstAttempt>,
+) -> BoxFuture<'a, Outcome> {
     Box::pin(async move {
-        let begun = Instant::now();
+        let begun = made.as_ref().map_or_else(Instant::now, |made| made.begun);
         let mut attempts = Attempts {
             cluster,
             plan,
@@ -110,24 +173,19 @@ pub(crate) fn send<'a>(
             last_error: None,
             uncertain: false,
         };
-        let rotated = if plan.rotate { cluster.rotate() } else { None };
-        if let Some(route) = rotated.or_else(|| cluster.primary()) {
-            set_timeout(request, deadline);
-            // The common case. It needs none of the state for several attempts.
-            if let Ok(mut pending) = route.link.send(request) {
-                attempts.sends = 1;
-                let wait = attempts.attempt_timeout + transfer_time(pending.size_bytes());
-                let attempt_deadline = (begun + wait).min(deadline);
-                if let Some(answer) = pending.until(attempt_deadline).await {
-                    if let Some(answer) = attempts.judge(&route.node, answer) {
-                        return Outcome { answer, sends: 1 };
-                    }
-                } else {
-                    attempts.start_hedging(&route);
-                    attempts.pending.push((route.node, pending));
+        if let Some(mut attempt) = made.or_else(|| attempts.begin(request)) {
+            attempts.sends = 1;
+            let answer = match attempt.answer {
+                Some(answer) => Some(*answer),
+                None => attempt.pending.until(attempt.until).await,
+            };
+            if let Some(answer) = answer {
+                if let Some(answer) = attempts.judge(&attempt.route.node, answer) {
+                    return Outcome { answer, sends: 1 };
                 }
             } else {
-                cluster.unsettle(&route.node);
+                attempts.start_hedging(&attempt.route);
+                attempts.pending.push((attempt.route.node, attempt.pending));
             }
         }
         // Boxed because it is large, and few requests get here.
@@ -164,6 +222,23 @@ struct Attempts<'a> {
 }
 
 impl Attempts<'_> {
+    /// Makes the first attempt, if a node is connected.
+    fn begin(&self, request: &mut Request) -> Option<FirstAttempt> {
+        let cluster = self.cluster;
+        let rotated = if self.plan.rotate {
+            cluster.rotate()
+        } else {
+            None
+        };
+        let route = rotated.or_else(|| cluster.primary())?;
+        let (node, times) = (route.node.clone(), (self.begun, self.deadline));
+        let attempt = FirstAttempt::send(route, request, self.attempt_timeout, times);
+        if attempt.is_none() {
+            cluster.unsettle(&node);
+        }
+        attempt
+    }
+
     async fn run(&mut self, request: &mut Request) -> Result<Response, CallError> {
         // Silence says nothing about a node at which a call blocks. The call is sent again when the connection ends.
         let may_hedge = self.plan.repeatable && !matches!(request, Request::Block { .. });
@@ -403,11 +478,14 @@ async fn first(pending: &mut Vec<(Arc<Node>, Pending)>) -> (Arc<Node>, Completio
     .await
 }
 
-/// Sets the node's time limit a little shorter than the caller's, so that the node's own error arrives in time.
 fn set_timeout(request: &mut Request, deadline: Instant) {
+    set_time_left(request, deadline.saturating_duration_since(Instant::now()));
+}
+
+/// Sets the node's time limit a little shorter than the caller's, so that the node's own error arrives in time.
+pub(crate) fn set_time_left(request: &mut Request, left: Duration) {
     if let Request::Block { call, wait_ms } = request {
         // The call's own timeout is left for its last attempt.
-        let left = deadline.saturating_duration_since(Instant::now());
         let left_ms = u64::try_from(left.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX);
         *wait_ms = left_ms.saturating_sub(call.timeout_ms.into());
         return;
@@ -415,7 +493,6 @@ fn set_timeout(request: &mut Request, deadline: Instant) {
     let Some(timeout_ms) = request.timeout_ms_mut() else {
         return;
     };
-    let left = deadline.saturating_duration_since(Instant::now());
     let left = left.saturating_sub((left / 10).min(Duration::from_millis(100)));
     *timeout_ms = u32::try_from(left.as_millis()).unwrap_or(u32::MAX).max(1);
 }
