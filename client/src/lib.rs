@@ -25,6 +25,10 @@
 //! ([`CallOptions::key`]), which also works across clients and restarts. After the errors `timeout`, `fault` and `session_expired`
 //! the outcome of a write is unknown. After any other error it had no effect.
 //!
+//! # Pipelines
+//!
+//! [`Client::pipeline`] sends many independent calls together.
+//!
 //! # Watching
 //!
 //! [`Client::watch`] returns changes of keys, or messages that plugins publish, from now or from an earlier revision on. Each
@@ -42,7 +46,7 @@
 //! The layers, of which each uses only the ones after it: `client` (the interface) → `session`, `catalogue` → `request` (one
 //! request until its deadline, with retries) → `cluster` (chooses a node) → `node` (connects to one address) → `link` (the
 //! requests of all callers on one connection). On top of `client` are `watch`, which has its own connections (`watch_connections`), and
-//! with it `follow`, `tree` and `typed`; and `live`, whose stream is that of `subscriptions`.
+//! with it `follow`, `tree` and `typed`; `pipeline`; and `live`, whose stream is that of `subscriptions`.
 
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
@@ -63,6 +67,7 @@ mod node;
 mod outbox;
 mod pages;
 pub mod past;
+mod pipeline;
 pub mod plugin_logs;
 pub mod profile;
 pub mod read;
@@ -104,6 +109,7 @@ pub use hostd_schema::{Finding, Report, Schema, Severity};
 pub use live::Live;
 pub use outbox::Requests;
 pub use pages::{LivePages, PagedList};
+pub use pipeline::Pipeline;
 pub use snapshots::{Download, Snapshots};
 pub use tree::{Object, ObjectChange, Tree, TreeItem};
 pub use watch::Watcher;

@@ -48,6 +48,22 @@ impl Sessions {
         self.current.lock().as_ref()?.begin()
     }
 
+    /// Numbers for so many writes, if the session is open and its window has room for all of them.
+    pub(crate) fn try_tickets(&self, count: usize) -> Option<Vec<Ticket>> {
+        let mut tickets = Vec::with_capacity(count);
+        if count > 0 {
+            let current = self.current.lock();
+            let session = current.as_ref()?;
+            if (session.window.lock().answered.len() + count) as u64 > WINDOW {
+                return None;
+            }
+            for _ in 0..count {
+                tickets.push(session.begin()?);
+            }
+        }
+        Some(tickets)
+    }
+
     /// A number for one more write. `open` opens a session and gives its number.
     pub(crate) async fn ticket<F>(&self, open: impl Fn() -> F) -> Result<Ticket, CallError>
     where

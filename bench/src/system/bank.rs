@@ -1,13 +1,11 @@
 //! Clients of the commands `open`, `transfer` and `balance`: over the Redis protocol, and with hostd's client library.
 
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result, anyhow, bail};
-use futures_util::StreamExt;
-use futures_util::future::BoxFuture;
-use futures_util::stream::FuturesOrdered;
 use hostd_client::Client;
-use hostd_protocol::Reply;
+use hostd_protocol::{CallError, Reply};
 
 use super::hostd::{Hostd, Via};
 use super::resp::{self, Connection, RespReply};
@@ -120,12 +118,12 @@ impl Pipeline for RespPayer {
     }
 }
 
-/// The client library with pipelines of ordinary calls. One task drives them all, as it does for a [`RespPayer`].
+/// The client library with its pipelines, or with ordinary calls if only one is in flight.
 #[derive(Debug)]
 pub(crate) struct QuicPayer {
     client: Client,
     picker: Picker,
-    calls: FuturesOrdered<BoxFuture<'static, Result<()>>>,
+    results: VecDeque<Result<Reply, CallError>>,
 }
 
 impl QuicPayer {
@@ -139,29 +137,35 @@ impl QuicPayer {
         let payer = |(client, picker)| Self {
             client,
             picker,
-            calls: FuturesOrdered::new(),
+            results: VecDeque::new(),
         };
         Ok(clients.zip(Picker::many(accounts)).map(payer).collect())
     }
 }
 
 impl Pipeline for QuicPayer {
-    /// All of the calls begin when the first answer is awaited.
+    /// It also waits for all answers, so each call has the latency of its whole pipeline.
     async fn send(&mut self, requests: usize) -> Result<()> {
-        for _ in 0..requests {
-            let (client, arguments) = (self.client.clone(), self.picker.transfer());
-            self.calls.push_back(Box::pin(async move {
-                match client.call("transfer", arguments).await? {
-                    Reply::Integer(_) => Ok(()),
-                    reply => bail!("transfer answered {reply:?}"),
-                }
-            }));
+        if requests == 1 {
+            let result = self.client.call("transfer", self.picker.transfer()).await;
+            self.results.push_back(result);
+            return Ok(());
         }
+        let mut pipeline = self.client.pipeline();
+        for _ in 0..requests {
+            pipeline.call("transfer", self.picker.transfer());
+        }
+        self.results = pipeline.send().await.into();
         Ok(())
     }
 
     async fn receive(&mut self) -> Result<Result<()>> {
-        self.calls.next().await.context("no call is in flight")
+        let result = self.results.pop_front().context("no call is in flight")?;
+        Ok(match result {
+            Ok(Reply::Integer(_)) => Ok(()),
+            Ok(reply) => Err(anyhow!("transfer answered {reply:?}")),
+            Err(error) => Err(error.into()),
+        })
     }
 }
 

@@ -6,5 +6,6 @@
 
 mod calls;
 mod live;
+mod pipelines;
 mod support;
 mod trouble;
