@@ -97,7 +97,7 @@ impl DueSizes {
     }
 
     fn new(policy_bytes: u64, overlay_bytes_max: u64) -> Self {
-        let written = policy_bytes.min(CheckpointPolicy::default().bytes);
+        let written = policy_bytes.min(CheckpointPolicy::WRITTEN_BYTES);
         // Throttled writes add up to three times this much, and the machine begins to refuse commands at half of its limit.
         let payload = written.min(overlay_bytes_max / 8);
         Self {
@@ -250,7 +250,9 @@ async fn log_checkpoint(replica: &Replica) -> Result<Instant, Refusal> {
     let throttling = OnceLock::new();
     let throttle = || {
         let overlay_bytes = inner.views.latest().overlay_bytes();
-        let full_bytes = DueSizes::of(inner).payload;
+        // Between these sizes, the size of the rows decides when the changes are full. Assume that they are now.
+        let due = DueSizes::of(inner);
+        let full_bytes = overlay_bytes.clamp(due.payload, due.overlay);
         throttling.get_or_init(|| inner.proposer.throttle(full_bytes, overlay_bytes));
     };
     if is_being_written(inner) {
