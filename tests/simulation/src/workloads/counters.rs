@@ -1,5 +1,5 @@
 //! Counters with retries: if the caller or the client library repeats an increment with the same idempotency key, it
-//! has one effect and one answer.
+//! has one effect and one answer. So has each increment of a pipeline.
 
 use std::sync::{Arc, Mutex};
 
@@ -7,13 +7,38 @@ use hostd_client::Reply;
 use hostd_history::{exactly_once::counter, tickets};
 
 use super::{Boxed, CallResult, Shared, User, Workload, history, lock, record};
+use crate::chance::Chance;
 use crate::world::World;
+
+/// The percentage of runs in which some increments are sent in pipelines.
+const PIPELINES_PERCENT: u32 = 30;
 
 #[derive(Default)]
 pub(super) struct Counters {
     done: Shared<i64, i64>,
     last: Mutex<Option<i64>>,
     nonsense: Mutex<Option<String>>,
+    has_pipelines: bool,
+}
+
+impl Counters {
+    pub(super) fn new(seed: u64) -> Self {
+        Self {
+            has_pipelines: Chance::new(seed, "pipelined increments").percent(PIPELINES_PERCENT),
+            ..Self::default()
+        }
+    }
+
+    async fn increment_in_pipeline(&self, user: &User) {
+        let calls = [["counter"]; 3];
+        let numbers = calls.map(|_| lock(&self.done).invoke(user.number, 1));
+        let answers = user.pipeline("kv.incr", &calls).await;
+        for (number, answer) in numbers.into_iter().zip(answers) {
+            if let Err(text) = record(&self.done, number, answer, integer) {
+                lock(&self.nonsense).get_or_insert(text);
+            }
+        }
+    }
 }
 
 fn integer(reply: Reply) -> Option<i64> {
@@ -30,6 +55,10 @@ impl Workload for Counters {
 
     fn step(self: Arc<Self>, mut user: User) -> Boxed<User> {
         Box::pin(async move {
+            if self.has_pipelines && user.chance.percent(50) {
+                self.increment_in_pipeline(&user).await;
+                return user;
+            }
             let number = lock(&self.done).invoke(user.number, 1);
             let key = user
                 .chance

@@ -198,7 +198,29 @@ impl User {
             timeout: Some(CALL_TIMEOUT),
             ..CallOptions::default()
         };
-        let answer = self.client.call_with(command, arguments, &options).await;
+        self.count(self.client.call_with(command, arguments, &options).await)
+    }
+
+    /// Calls a command with each of these lists of arguments, in one pipeline.
+    async fn pipeline<const N: usize>(
+        &self,
+        command: &str,
+        calls: &[[&str; N]],
+    ) -> Vec<CallResult> {
+        let mut pipeline = self.client.pipeline_with(CallOptions {
+            timeout: Some(CALL_TIMEOUT),
+            ..CallOptions::default()
+        });
+        for arguments in calls {
+            pipeline.call(command, arguments);
+        }
+        self.counters
+            .add("calls in pipelines over QUIC", calls.len() as u64);
+        let answers = pipeline.send().await;
+        answers.into_iter().map(|it| self.count(it)).collect()
+    }
+
+    fn count(&self, answer: Result<Reply, CallError>) -> CallResult {
         match answer {
             Ok(reply) => {
                 self.counters.add("calls answered", 1);
@@ -245,7 +267,7 @@ impl Load {
         let all: Vec<Arc<dyn Workload>> = vec![
             Arc::new(tickets::Tickets::default()),
             Arc::new(registers::Registers::new(&mut chance)),
-            Arc::new(counters::Counters::default()),
+            Arc::new(counters::Counters::new(plan.seed)),
             Arc::new(tokens::Tokens::default()),
             Arc::new(expiry::Expiry::new(world.dialing().clone())),
             Arc::new(hostile::Hostile::default()),
