@@ -118,7 +118,7 @@ pub(crate) fn transfers() -> Vec<String> {
          at the end of a load does not count. All \
          sync before they answer.",
         "Every client of the transfers has a connection of its own. It sends a pipeline and waits for all \
-         answers; only to etcd it sends a new transfer for each answer.",
+         answers; only to etcd it sends a new transfer for each answer. Over QUIC, each call has the latency of its whole pipeline.",
         "PostgreSQL gets its load from pgbench, which reports the latency of whole pipelines. Each \
          transfer in a pipeline has its own BEGIN and COMMIT. Its CPU time includes the start of a \
          process for each client.",

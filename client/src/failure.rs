@@ -22,6 +22,12 @@ pub(crate) fn unreachable(addresses: &[(String, Option<Ended>)], after: Duration
     Failure::new(FailureCode::Unreachable, message).into()
 }
 
+/// The rest of a pipeline after a timeout.
+pub(crate) fn not_sent() -> CallError {
+    let message = "not sent, because earlier calls of its pipeline timed out; send it again";
+    Failure::new(FailureCode::Unreachable, message).into()
+}
+
 /// A server was reached, and one side refuses the other's certificate.
 pub(crate) fn credentials(address: &str, why: &str) -> CallError {
     Failure::new(

@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
-use hostd_protocol::{ARGUMENTS_MAX, Access, Call, CallError, Reply, Request};
+use hostd_protocol::{ARGUMENTS_MAX, Access, Call, CallError, FailureCode, Reply, Request};
 use hostd_quic::transfer_time;
 use serde_bytes::ByteBuf;
 use tokio::time::Instant;
@@ -21,6 +21,9 @@ use crate::session::Ticket;
 
 /// Calls of a pipeline that are in flight at the same time. This leaves room in the session's window for other tasks.
 const BATCH_CALLS_MAX: usize = 512;
+
+/// A batch is encoded under its stream's lock, and its last call waits for the bytes of all others.
+const BATCH_BYTES_MAX: usize = 256 << 10;
 
 type CallResult = Result<Reply, CallError>;
 
@@ -56,7 +59,25 @@ pub struct Pipeline<'a> {
 struct Queued {
     command: usize,
     arguments: Range<usize>,
-    is_too_large: bool,
+    bytes: usize,
+}
+
+impl Queued {
+    fn is_too_large(&self) -> bool {
+        self.arguments.len() > ARGUMENTS_MAX || self.bytes > ARGUMENTS_BYTES_MAX
+    }
+}
+
+/// The first calls that fit into a batch, at least one, and the size of their arguments.
+fn first_batch(calls: &[Queued]) -> (&[Queued], usize) {
+    let mut bytes = 0;
+    for (count, call) in calls.iter().enumerate() {
+        if count == BATCH_CALLS_MAX || (count > 0 && bytes + call.bytes > BATCH_BYTES_MAX) {
+            return (&calls[..count], bytes);
+        }
+        bytes += call.bytes;
+    }
+    (calls, bytes)
 }
 
 impl Client {
@@ -65,8 +86,8 @@ impl Client {
         self.pipeline_with(CallOptions::default())
     }
 
-    /// An empty pipeline with options for all of its calls. The timeout is for all of them together. An idempotency key
-    /// belongs to one call, so with a key every call fails with `invalid_argument`.
+    /// An empty pipeline with options for all of its calls. An idempotency key belongs to one call, so with a key every call
+    /// fails with `invalid_argument`.
     pub fn pipeline_with(&self, options: CallOptions) -> Pipeline<'_> {
         Pipeline {
             client: self,
@@ -98,29 +119,39 @@ impl Pipeline<'_> {
         self.calls.push(Queued {
             command: self.commands.len() - 1,
             arguments: first..self.arguments.len(),
-            is_too_large: self.arguments.len() - first > ARGUMENTS_MAX
-                || self.bytes.len() - bytes_before > ARGUMENTS_BYTES_MAX,
+            bytes: self.bytes.len() - bytes_before,
         });
         self
     }
 
-    /// Sends the calls, and returns their results in the order in which they were added. A long pipeline is sent in
-    /// batches of 512 calls, each after the one before has ended.
+    /// Sends the calls, and returns their results in the order in which they were added.
+    ///
+    /// A long pipeline is sent in batches of 512 calls or 256 KiB, each after the one before has ended, and each with the whole
+    /// timeout. Once a batch has timed out, the remaining calls are not sent, and fail with `unreachable`. A blocking call
+    /// holds up its batch for as long as it blocks.
     pub async fn send(self) -> Vec<Result<Reply, CallError>> {
         if self.options.key.is_some() {
             let message = "a pipeline cannot have an idempotency key; send such a call by itself";
             return vec![Err(failure::setup(message)); self.calls.len()];
         }
-        let usual = self.client.inner.timeout + transfer_time(self.bytes.len());
-        let timeout = self.options.timeout.unwrap_or(usual);
-        let deadline = Instant::now() + timeout;
         let mut results = Vec::with_capacity(self.calls.len());
-        for batch in self.calls.chunks(BATCH_CALLS_MAX) {
-            if Instant::now() >= deadline {
-                results.resize(self.calls.len(), Err(failure::timeout(timeout, false)));
-                break;
-            }
+        while results.len() < self.calls.len() {
+            let done = results.len();
+            let (batch, bytes) = first_batch(&self.calls[done..]);
+            let usual = self.client.inner.timeout + transfer_time(bytes);
+            let timeout = self.options.timeout.unwrap_or(usual);
+            let deadline = Instant::now() + timeout;
             self.run(batch, timeout, deadline, &mut results).await;
+            // A node gives up a little before the deadline.
+            let has_timed_out = |result: &CallResult| match result {
+                Err(CallError::Failed(failure)) => {
+                    failure.code == FailureCode::Timeout || Instant::now() >= deadline
+                }
+                _ => false,
+            };
+            if results[done..].iter().any(has_timed_out) {
+                results.resize(self.calls.len(), Err(failure::not_sent()));
+            }
         }
         results
     }
@@ -138,7 +169,9 @@ impl Pipeline<'_> {
         Box::pin(async move {
             let mut sent = self.try_send(batch, deadline).unwrap_or_default();
             let (mut settled, mut has_written) = (0, false);
-            for call in &mut sent {
+            // While one call is awaited, no other is retried. That must leave them time.
+            let has_time = timeout >= 2 * self.client.inner.cluster.attempt_timeout();
+            for call in sent.iter_mut().take_while(|_| has_time) {
                 let Some(result) = call.attempt.settle().await else {
                     break;
                 };
@@ -162,7 +195,7 @@ impl Pipeline<'_> {
     /// Sends all calls of a batch with one write, or none if one of them cannot be sent at once.
     fn try_send(&self, batch: &[Queued], deadline: Instant) -> Option<Vec<SentCall>> {
         let (inner, now) = (&self.client.inner, Instant::now());
-        if batch.iter().any(|queued| queued.is_too_large) {
+        if batch.iter().any(Queued::is_too_large) {
             return None;
         }
         let route = inner.cluster.primary()?;

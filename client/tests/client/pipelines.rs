@@ -105,28 +105,33 @@ async fn a_pipeline_outlasts_an_expired_session_and_a_narrow_window() {
 }
 
 #[tokio::test]
-async fn no_call_is_sent_with_a_shared_key_or_after_the_deadline() {
+async fn no_call_is_sent_with_a_shared_key_or_after_a_timeout() {
     let world = World::new(1);
     let client = patient(&world).await;
     client.prepare().await.unwrap();
-    for (key, code) in [
-        (Some("key".to_owned()), "invalid_argument"),
-        (None, "timeout"),
+    // The first batch is full by the number of its calls, or by their size.
+    for (key, count, bytes, [code, last_code]) in [
+        (Some("key".to_owned()), 1, 1, ["invalid_argument"; 2]),
+        (None, 512, 1, ["timeout", "unreachable"]),
+        (None, 1, 300_000, ["timeout", "unreachable"]),
     ] {
         let mut pipeline = client.pipeline_with(CallOptions {
             key,
             timeout: Some(Duration::from_millis(50)),
             ..CallOptions::default()
         });
-        for _ in 0..512 {
-            pipeline.call("hold", NONE);
+        for _ in 0..count {
+            pipeline.call("hold", [vec![0; bytes]]);
         }
         pipeline.call("ticket", NONE);
-        let results = pipeline.send().await;
-        assert_eq!(results.len(), 513);
+        let mut results = pipeline.send().await;
+        assert_eq!(results.pop().unwrap().unwrap_err().code(), last_code);
+        assert_eq!(results.len(), count);
         for result in results {
             assert_eq!(result.unwrap_err().code(), code);
         }
     }
+    // It follows the others on their stream.
+    client.call("echo", ["x"]).await.unwrap();
     assert_eq!(world.seen("ticket"), 0);
 }
