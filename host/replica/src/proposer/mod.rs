@@ -368,7 +368,7 @@ impl Shared {
                 Vec::new()
             };
             // Each task that the apply thread wakes can cost a system call, so it wakes one that wakes the others.
-            if waiters.len() > 1 && tokio::runtime::Handle::try_current().is_err() {
+            if waiters.len() > 1 && applied.is_some() {
                 let complete = async move { complete_all(waiters, result, views) };
                 shared.runtime.spawn(complete);
             } else {
