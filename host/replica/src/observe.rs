@@ -49,6 +49,11 @@ pub(crate) fn durable(events: Vec<(&'static str, u64)>) {
     }
 }
 
+/// This follower ignores a commit, to apply its entries with later ones.
+pub(crate) fn commit_deferred() {
+    tracing::trace!(target: TARGET, "commit deferred");
+}
+
 /// An entry is about to be applied here, so it is committed.
 pub(crate) fn applying(entry: &LogEntry) {
     if listening() {

@@ -575,6 +575,9 @@ impl World {
                 };
                 self.counters.add(what, 1);
             }
+            if observation.what == "commit deferred" {
+                self.counters.add("commits deferred by followers", 1);
+            }
             if observation.what == "installed" {
                 self.counters.add("snapshots installed", 1);
             }

@@ -300,6 +300,8 @@ fn handovers_and_declared_limits_withstand_faults() {
     for what in ["elements handed over", "scripts beyond the default limits"] {
         assert!(outcome["counts"][what].as_u64() > Some(10), "few {what}");
     }
+    // These clients write so often that followers apply entries in groups.
+    assert!(outcome["counts"]["commits deferred by followers"].as_u64() > Some(0));
 }
 
 #[test]

@@ -16,6 +16,7 @@ use crate::{
         ControlRequest, ControlResponse, Hello, HelloRejection, OTHER_CLUSTER, PROTOCOL_VERSION,
         PeerRequest, PeerResponse, Refusal, SnapshotHead,
     },
+    observe,
     pace::WriterMode,
     raft::{Raft, lease::Lease, promise::Promise},
     replica::{Replica, ReplicaInner},
@@ -307,6 +308,7 @@ fn admitted_commit(replica: &Replica, request: &AppendEntriesRequest<TypeConfig>
         && inner.hub.watchers() == 0
         && inner.apply_groups.defers(request.leader_commit, last_entry)
     {
+        observe::commit_deferred();
         return None;
     }
     let queued_upto = inner.log.reader().committed_index();
