@@ -28,7 +28,7 @@ const PURGE_DELAYS: c_long = 10;
 
 /// A freed block of this size goes back to the system at once. With the default of 32 MiB, the kernel would fault in and
 /// zero the changed rows' memory at each checkpoint.
-const PURGE_AT_ONCE_KIB: c_long = 256 << 10;
+const PURGE_AT_ONCE_KIB: c_long = 128 << 10;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 

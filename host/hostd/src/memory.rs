@@ -12,7 +12,7 @@ use crate::config::{ConfigError, ExtendedConfig, WATCH_BYTES};
 /// The smallest budget.
 const TOTAL_BYTES_MIN: usize = 256 << 20;
 
-/// The budget from which on every buffer has its full size, except that of changed rows.
+/// The budget from which on every buffer has its full size.
 const AMPLE_BYTES: usize = 4 << 30;
 
 /// The memory that a machine is assumed to have if the system does not say it.
@@ -29,10 +29,6 @@ const STATE_BYTES_MIN: usize = 16 << 20;
 /// Memory of changed rows, in multiples of the size at which a checkpoint begins. One layer is written while the next one
 /// fills, each can exceed that size, and a row takes about 2.5 times its bytes.
 const CHANGES_FACTOR: usize = 8;
-
-/// The most that a budget above [`AMPLE_BYTES`] adds to the size at which a checkpoint begins. A checkpoint of small rows
-/// costs time for each row, and the later it comes, the more writes of a row it combines.
-const CHECKPOINT_EXTRA_BYTES_MAX: usize = 96 << 20;
 
 /// Replies to the reads within all pipelines.
 const PIPELINES_BYTES_MAX: usize = 256 << 20;
@@ -66,7 +62,6 @@ impl Budget {
             watch = watch.min(total / 32);
         }
         let full = CheckpointPolicy::default();
-        let extra = CHECKPOINT_EXTRA_BYTES_MAX.min(total.saturating_sub(AMPLE_BYTES) / 32);
         Self {
             total,
             clients,
@@ -74,7 +69,7 @@ impl Budget {
             live: LIVE_BYTES_MAX.min(total / 64),
             watch,
             checkpoint: CheckpointPolicy {
-                bytes: full.bytes.min(total as u64 / 32) + extra as u64,
+                bytes: full.bytes.min(total as u64 / 32),
                 tail_bytes: full.tail_bytes.min(total / 64),
                 ..full
             },
@@ -220,8 +215,8 @@ mod tests {
         assert!((256..8192).map(rest).is_sorted());
         // As in docs/install.md.
         assert_eq!(
-            [256, 1024, 4096, 8192].map(|mib| rest(mib) >> 20),
-            [25, 396, 2819, 5942]
+            [256, 1024, 4096].map(|mib| rest(mib) >> 20),
+            [25, 396, 2819]
         );
     }
 

@@ -198,8 +198,7 @@ impl Default for Timing {
 /// When the leader proposes a checkpoint.
 #[derive(Clone, Copy, Debug)]
 pub struct CheckpointPolicy {
-    /// After this many bytes of changed rows, or twice as many of log. A size above the default only makes room for more
-    /// small rows: their keys and values, and the log, stay within the default's limits.
+    /// After so many bytes of changed rows, or twice as many of log.
     pub bytes: u64,
     /// After so long, if anything was applied since the last one.
     pub interval: Duration,
@@ -208,15 +207,10 @@ pub struct CheckpointPolicy {
     pub tail_bytes: usize,
 }
 
-impl CheckpointPolicy {
-    /// The journal, the disk's reserve and the write throttle are sized for checkpoints that write this much.
-    pub(crate) const WRITTEN_BYTES: u64 = 32 << 20;
-}
-
 impl Default for CheckpointPolicy {
     fn default() -> Self {
         Self {
-            bytes: Self::WRITTEN_BYTES,
+            bytes: 32 << 20,
             interval: Duration::from_secs(30),
             tail_bytes: 16 << 20,
         }

@@ -211,12 +211,6 @@ impl Changes {
         self.bytes
     }
 
-    /// Size of the keys and values alone. It is an estimate that differs between replicas: slots are freed late.
-    pub(crate) fn payload_bytes(&self) -> u64 {
-        let rows = self.table.read().index.len() as u64;
-        self.bytes.saturating_sub(rows * CHANGE_BYTES)
-    }
-
     /// Size of the replaced values that snapshots still need.
     pub(crate) fn kept_bytes(&self) -> usize {
         self.table.read().undo.value_bytes()

@@ -423,9 +423,4 @@ impl View {
     pub fn overlay_bytes(&self) -> u64 {
         self.layers.overlay_bytes()
     }
-
-    /// The part of [`Self::overlay_bytes`] that is keys and values. It is an estimate, so no outcome may depend on it.
-    pub fn overlay_payload_bytes(&self) -> u64 {
-        self.layers.active.payload_bytes()
-    }
 }

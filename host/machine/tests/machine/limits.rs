@@ -338,8 +338,6 @@ fn the_overlay_is_bounded_until_the_next_checkpoint() {
     }
     let one = rig.machine.overlay_bytes() - before;
     assert!((300_000..310_000).contains(&one), "{one}");
-    let view = rig.machine.views().latest();
-    assert!((300_000..view.overlay_bytes()).contains(&view.overlay_payload_bytes()));
     rig.call(11, &put(2)).unwrap();
     rig.call(12, &put(3)).unwrap();
     let refused = rig.call(13, &put(4));

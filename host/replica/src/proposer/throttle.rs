@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::{config::CheckpointPolicy, types::Overlay};
+use crate::types::Overlay;
 
 /// The rate has fallen to a half after this wait.
 const RAMP: Duration = Duration::from_millis(100);
@@ -21,9 +21,9 @@ const RAMP: Duration = Duration::from_millis(100);
 /// A throttled entry has the changes of this time.
 const SLICE: Duration = Duration::from_millis(100);
 
-/// No write is delayed for longer, until [`CHECKPOINTS_MAX`] more checkpoints have been changed.
+/// No write is delayed for longer, until the changes have the size of [`CHECKPOINTS_MAX`] checkpoints.
 const DELAY_MAX: Duration = Duration::from_millis(500);
-const CHECKPOINTS_MAX: u64 = 2;
+const CHECKPOINTS_MAX: u64 = 3;
 
 /// The changes that an entry is cut for, throttled or not. Those under way cannot be held back any more.
 const ENTRY_CHANGES_BYTES: u64 = 4 << 20;
@@ -48,11 +48,6 @@ struct Active {
     since: Instant,
     /// When the pause after the last entry ends.
     next_at: Instant,
-}
-
-/// What counts as one checkpoint of throttled writes. A larger checkpoint leaves no more room below the limit of changes.
-fn unit_bytes(checkpoint_bytes: u64) -> u64 {
-    checkpoint_bytes.min(CheckpointPolicy::WRITTEN_BYTES)
 }
 
 impl Throttle {
@@ -123,13 +118,13 @@ impl Throttle {
 
     fn has_headroom(&self) -> bool {
         self.checkpoint_bytes
-            .is_none_or(|due| self.overlay_bytes < due + CHECKPOINTS_MAX * unit_bytes(due))
+            .is_none_or(|bytes| self.overlay_bytes / CHECKPOINTS_MAX < bytes)
     }
 
     /// Bytes of changes a second; `None` without throttling.
     fn rate(&self, now: Instant) -> Option<f64> {
         let waited = now.saturating_duration_since(self.active?.since);
-        Some(unit_bytes(self.checkpoint_bytes?) as f64 / 4.0 / (waited + RAMP).as_secs_f64())
+        Some(self.checkpoint_bytes? as f64 / 4.0 / (waited + RAMP).as_secs_f64())
     }
 
     fn time_for(&self, changed_bytes: u64, now: Instant) -> Duration {

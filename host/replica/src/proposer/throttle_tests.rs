@@ -120,18 +120,6 @@ async fn small_commands_with_large_changes_stay_bounded_and_timers_overtake_them
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_larger_checkpoint_lets_no_more_throttled_writes_through() {
-    let mut changed = Vec::new();
-    for due in [CHECKPOINT_BYTES, 4 * CHECKPOINT_BYTES] {
-        let mut load = Load::behind(100, 200_000).await;
-        load.overlay_bytes = due;
-        load.queue.throttle.begin(due, due, Instant::now());
-        changed.push(load.run(Duration::from_secs(5)).await);
-    }
-    assert_eq!(changed[0], changed[1]);
-}
-
-#[tokio::test(start_paused = true)]
 async fn nothing_is_throttled_before_the_next_checkpoint_is_full() {
     let mut load = Load::behind(100, 1_000).await;
     load.queue.throttle.end();

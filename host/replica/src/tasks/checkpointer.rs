@@ -17,7 +17,6 @@ use super::{
     turns::{CHECK_INTERVAL, Turns},
 };
 use crate::{
-    config::CheckpointPolicy,
     messages::{PeerRequest, PeerResponse, Refusal},
     replica::{Replica, ReplicaInner, misunderstood},
 };
@@ -79,40 +78,11 @@ impl LastCheckpoint {
     }
 }
 
-/// The sizes at which a checkpoint is due.
-struct DueSizes {
-    /// A small command can make a large change, so both the log and the changes are limited. The log may be larger: rows that
-    /// are written again and again then go to disk less often.
-    log: u64,
-    /// The keys and values of the changes, which the disk has to take.
-    payload: u64,
-    /// The changes with each row's overhead, which the memory has to take. At least `payload`.
-    overlay: u64,
-}
-
-impl DueSizes {
-    fn of(inner: &ReplicaInner) -> Self {
-        let limit = inner.views.latest().limits().overlay_bytes_max;
-        Self::new(inner.config.checkpoint.bytes, limit)
-    }
-
-    fn new(policy_bytes: u64, overlay_bytes_max: u64) -> Self {
-        let written = policy_bytes.min(CheckpointPolicy::WRITTEN_BYTES);
-        // Throttled writes add up to three times this much, and the machine begins to refuse commands at half of its limit.
-        let payload = written.min(overlay_bytes_max / 8);
-        Self {
-            log: 2 * written,
-            payload,
-            overlay: policy_bytes.min(overlay_bytes_max / 2 - 3 * payload),
-        }
-    }
-
-    /// `payload` takes the lock of the changes, so it is called only if it decides.
-    fn are_reached(&self, log: u64, overlay: u64, payload: impl FnOnce() -> u64) -> bool {
-        log >= self.log
-            || overlay >= self.overlay
-            || (overlay >= self.payload && payload() >= self.payload)
-    }
+/// The size of the changes at which a checkpoint is due. Throttled writes add up to three times as much, and the machine
+/// begins to refuse commands at half of its limit.
+fn due_bytes(inner: &ReplicaInner) -> u64 {
+    let limit = inner.views.latest().limits().overlay_bytes_max;
+    inner.config.checkpoint.bytes.min(limit / 8)
 }
 
 /// Returns when to check again.
@@ -123,11 +93,10 @@ async fn checkpoint_if_due(
     let inner = replica.inner();
     let policy = inner.config.checkpoint;
     let mut proposed_at = inner.checkpointing.lock().await;
-    let is_full = {
-        let (logged, view) = (last.update(inner), inner.views.latest());
-        let payload = || view.overlay_payload_bytes();
-        DueSizes::of(inner).are_reached(logged, view.overlay_bytes(), payload)
-    };
+    // A small command can make a large change, so both the log and the changes are limited. The log may be
+    // larger: rows that are written again and again then go to disk less often.
+    let is_full = last.update(inner) / 2 >= policy.bytes
+        || inner.views.latest().overlay_bytes() >= due_bytes(inner);
     let age = last.at.elapsed();
     if !inner.progress.dirty.load(Ordering::Relaxed)
         || inner.views.latest().cluster().is_none()
@@ -250,10 +219,7 @@ async fn log_checkpoint(replica: &Replica) -> Result<Instant, Refusal> {
     let throttling = OnceLock::new();
     let throttle = || {
         let overlay_bytes = inner.views.latest().overlay_bytes();
-        // Between these sizes, the size of the rows decides when the changes are full. Assume that they are now.
-        let due = DueSizes::of(inner);
-        let full_bytes = overlay_bytes.clamp(due.payload, due.overlay);
-        throttling.get_or_init(|| inner.proposer.throttle(full_bytes, overlay_bytes));
+        throttling.get_or_init(|| inner.proposer.throttle(due_bytes(inner), overlay_bytes));
     };
     if is_being_written(inner) {
         throttle();
@@ -268,34 +234,4 @@ async fn log_checkpoint(replica: &Replica) -> Result<Instant, Refusal> {
     let proposed_at = Instant::now();
     inner.proposer.propose_entry(entry).await?;
     Ok(proposed_at)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn more_memory_delays_only_checkpoints_of_small_rows() {
-        // All in MiB.
-        let is_due = |policy: u64, log: u64, overlay: u64, payload: u64| {
-            let due = DueSizes::new(policy << 20, 512 << 20);
-            due.are_reached(log << 20, overlay << 20, || payload << 20)
-        };
-        assert!(is_due(32, 1, 32, 8));
-        assert!(!is_due(128, 63, 127, 31));
-        assert!(is_due(128, 1, 128, 8));
-        assert!(is_due(128, 1, 33, 32));
-        assert!(is_due(128, 64, 1, 1));
-    }
-
-    #[test]
-    fn throttled_writes_fit_below_half_of_any_limit() {
-        for policy in [8 << 10, 32 << 20, 128 << 20, u64::MAX] {
-            for limit in [4 << 10, 5_003, 256 << 20, 300 << 20, 512 << 20, 1 << 34] {
-                let due = DueSizes::new(policy, limit);
-                assert!((due.payload..=policy).contains(&due.overlay));
-                assert!(due.overlay + 3 * due.payload <= limit / 2);
-            }
-        }
-    }
 }
