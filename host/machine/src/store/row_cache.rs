@@ -28,10 +28,6 @@ pub(super) const NO_HASH: RowHash = [0; 32];
 /// Changes of a checkpoint that are looked up together. A shard stays locked for a 64th of them.
 pub(super) const BATCH_CHANGES: usize = 2048;
 
-/// The processor's own prefetcher takes over in longer rows.
-const PREFETCHED_LINES_MAX: usize = 12;
-const CACHE_LINE_BYTES: usize = 64;
-
 /// What the allocator adds to a row on average.
 const ROUNDING_BYTES: usize = 16;
 
@@ -148,7 +144,7 @@ impl RowCache {
         }
         for (shard, keys) in self.shards.iter().zip(&by_shard) {
             let mut shard = shard.lock();
-            prefetch_rows(keys.iter().map(|(_, key)| Some((&*shard, key.hash))));
+            prefetch_rows(keys.iter().map(|(_, key)| shard.likely(key.hash)));
             for (number, key) in keys {
                 visit(&mut shard, *number, *key);
             }
@@ -194,7 +190,7 @@ impl RowCache {
         prefetch_rows(
             hashes
                 .iter()
-                .map(|hash| Some((locked[shard_of(*hash)].as_deref()?, *hash))),
+                .map(|hash| locked[shard_of(*hash)].as_ref()?.likely(*hash)),
         );
     }
 
@@ -232,34 +228,14 @@ fn shard_of(hash: u64) -> usize {
 }
 
 /// Brings rows into the processor's cache. Each loop is short and follows one pointer, so its cache misses overlap.
-fn prefetch_rows<'a>(hashes: impl ExactSizeIterator<Item = Option<(&'a Shard, u64)>>) {
-    let mut rows = Vec::with_capacity(hashes.len());
-    for (shard, hash) in hashes.flatten() {
-        // Comparing would wait for memory.
-        rows.extend(shard.by_hash(hash, |_| true).map(|row| (shard, hash, row)));
-    }
-    for (.., row) in &rows {
+fn prefetch_rows<'a>(likely: impl ExactSizeIterator<Item = Option<&'a CachedRow>>) {
+    let mut rows = Vec::with_capacity(likely.len());
+    rows.extend(likely.flatten());
+    for row in &rows {
         std::hint::black_box((row.key_hash, row.data.len()));
     }
-    // A table compares only seven bits of the hash, so some of these rows have other keys.
-    for (shard, hash, row) in &mut rows {
-        if row.key_hash != *hash
-            && let Some(right) = shard.by_hash(*hash, |it| it.key_hash == *hash)
-        {
-            *row = right;
-        }
-    }
-    for (.., row) in &rows {
+    for row in rows {
         touch(&row.data);
-    }
-    // That has reached all cache lines only of short rows.
-    for (.., row) in rows
-        .iter()
-        .filter(|it| it.2.data.len() > 2 * CACHE_LINE_BYTES)
-    {
-        for line in row.data.chunks(CACHE_LINE_BYTES).take(PREFETCHED_LINES_MAX) {
-            std::hint::black_box(line[0]);
-        }
     }
 }
 
@@ -271,9 +247,10 @@ fn touch(bytes: &[u8]) {
 }
 
 impl Shard {
-    fn by_hash(&self, hash: u64, accepts: impl Fn(&CachedRow) -> bool) -> Option<&CachedRow> {
-        let young = self.young.rows.find(hash, &accepts);
-        young.or_else(|| self.old.rows.find(hash, &accepts))
+    /// The row that probably has a key with this hash. Comparing would wait for memory.
+    fn likely(&self, hash: u64) -> Option<&CachedRow> {
+        let young = self.young.rows.find(hash, |_| true);
+        young.or_else(|| self.old.rows.find(hash, |_| true))
     }
 
     fn find(&self, key: Sought<'_>) -> Option<&CachedRow> {

@@ -1,14 +1,11 @@
 //! Reads rows in the order of an index, and packs them as in `wit/tables.wit`.
 
-use std::collections::VecDeque;
-
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::{Layout, Selection, project};
 
 use super::access::{KEY_FUEL, Scratch, Stop, Tables, spend};
 use super::refusals;
-use crate::Fault;
-use crate::store::{Key, KeyHashes, Layers, Scan, Span, Step, Value, Writes};
+use crate::store::{Key, Layers, Scan, Span, Step, Value, Writes};
 
 /// Size from which a batch of a query is handed over. Fixed by the cluster version, as the fuel is.
 const BATCH_BYTES: usize = 64 << 10;
@@ -19,15 +16,10 @@ const REMOVED_FUEL: usize = 16;
 /// A command often changes the rows that it has queried, so this many of each batch are remembered.
 const NOTED_MAX: usize = 32;
 
-/// The most entries of an index whose rows are prefetched together.
-const AHEAD_MAX: usize = 16;
-
 /// Goes through the keys of a selection.
 struct Walk<'a> {
     selection: &'a Selection<'a>,
     scan: Scan<'a>,
-    /// What `scan` has returned ahead of the walk. Fuel is spent only when the walk gets there.
-    ahead: VecDeque<Option<Result<Step, Fault>>>,
     keys_only: bool,
     layers: &'a Layers,
     writes: &'a Writes,
@@ -44,7 +36,7 @@ enum Found {
 
 impl Walk<'_> {
     fn next(&mut self) -> Result<Option<(Key, Found)>, Stop> {
-        while let Some(step) = self.ahead.pop_front().unwrap_or_else(|| self.scan.step()) {
+        while let Some(step) = self.scan.step() {
             let Step::Row(key, row) = step? else {
                 spend(self.fuel, REMOVED_FUEL)?;
                 continue;
@@ -93,32 +85,8 @@ impl Walk<'_> {
         Ok(row)
     }
 
-    /// Prefetches the rows of the next entries of an index, so that their cache misses overlap.
-    fn prefetch(&mut self, steps: usize) {
-        let mut hashes = KeyHashes::with_capacity(steps);
-        let (shared, row_key) = (self.scratch.key.len(), &mut self.scratch.key);
-        self.ahead.reserve(steps);
-        for _ in 0..steps {
-            self.ahead.push_back(self.scan.step());
-            let Some(Some(Ok(Step::Row(_, entry)))) = self.ahead.back() else {
-                break;
-            };
-            row_key.extend_from_slice(&entry.value);
-            hashes.push(row_key);
-            row_key.truncate(shared);
-        }
-        // The last step may be the end of the scan, and a single row gains nothing.
-        if self.ahead.len() > 2 {
-            self.layers.prefetch(hashes);
-        }
-    }
-
-    /// Packs the next of `wanted` rows, and returns its key in the index. The scan goes no further than those, because a live
-    /// query depends on all keys that it passes.
-    fn pack_next(&mut self, out: &mut Packer<'_>, wanted: u32) -> Result<Option<Key>, Stop> {
-        if wanted > 2 && self.ahead.is_empty() && self.selection.order.index.is_some() {
-            self.prefetch(AHEAD_MAX.min(wanted as usize));
-        }
+    /// Packs the next row, and returns its key in the index.
+    fn pack_next(&mut self, out: &mut Packer<'_>) -> Result<Option<Key>, Stop> {
         let (key, row) = match self.next()? {
             None => return Ok(None),
             Some((key, Found::Row(row))) => (key, row),
@@ -226,7 +194,6 @@ impl Tables<'_> {
         Ok(Walk {
             selection,
             scan: self.layers.scan(self.writes, span)?,
-            ahead: VecDeque::new(),
             keys_only,
             layers: self.layers,
             writes: self.writes,
@@ -254,8 +221,8 @@ impl Tables<'_> {
         let mut rows = self.packer(selection.layout, fields)?;
         let mut walk = self.walk(selection, false)?;
         let mut last = None;
-        for count in 0..limit {
-            last = walk.pack_next(&mut rows, limit - count)?;
+        for _ in 0..limit {
+            last = walk.pack_next(&mut rows)?;
             if last.is_none() || rows.bytes.len() >= BATCH_BYTES {
                 break;
             }
@@ -289,7 +256,7 @@ impl Tables<'_> {
         };
         let (mut last, mut bytes) = (None, 0);
         for count in 1..=limit {
-            let Some(key) = walk.pack_next(&mut rows, limit - count + 1)? else {
+            let Some(key) = walk.pack_next(&mut rows)? else {
                 return Ok(rows.after(end.unwrap_or_default()));
             };
             if count == kept {

@@ -73,10 +73,6 @@ impl Block {
 
     /// How many entries are before a key.
     pub(super) fn count_before(&self, key: &[u8]) -> usize {
-        // The first steps of the search would wait for memory one after the other. Here their cache misses overlap.
-        for entry in (1..8).map(|eighth| self.len() * eighth / 8) {
-            std::hint::black_box(self.0[self.start(entry)]);
-        }
         partition_point(self.len(), |entry| self.key(entry) < key)
     }
 
