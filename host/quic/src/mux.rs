@@ -2,8 +2,7 @@
 //! them when the stream ends.
 //!
 //! Callers encode their requests into a shared buffer. One task writes everything that is in the buffer, reads the
-//! answers that have arrived, and wakes their callers. A request has no task, channel or timer of its own. A caller
-//! that is alone writes to the stream itself, so the task is woken only for the answer.
+//! answers that have arrived, and wakes their callers. A request has no task, channel or timer of its own.
 
 use std::collections::hash_map::{Entry, HashMap};
 use std::future::{Future, poll_fn};
@@ -16,17 +15,14 @@ use std::time::Duration;
 
 use hostd_protocol::codec::{DecodeError, encode_frame};
 use parking_lot::{Mutex, MutexGuard};
-use quinn::{Connection, ReadError, RecvStream, SendStream, WriteError};
+use quinn::{Connection, ReadError, WriteError};
 use serde::Serialize;
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
-use crate::{Close, Ended, FrameReader, FrameStream, FrameWriter, Next};
+use crate::{Close, Ended, FrameStream, Next};
 
 /// Rounds of writing and reading before other tasks get their turn.
 const ROUNDS_MAX: usize = 16;
-
-/// The most bytes that a caller writes to the stream itself. It holds the lock meanwhile.
-const DIRECT_BYTES_MAX: usize = 16 << 10;
 
 /// The asking side of a stream.
 #[derive(Debug)]
@@ -49,9 +45,7 @@ pub struct MuxConfig<A> {
 #[derive(Debug)]
 struct Shared<A> {
     state: Mutex<State<A>>,
-    /// Locked after `state`, or alone. The task removes it at its end, because it keeps the connection's socket open.
-    send: Mutex<Option<SendStream>>,
-    /// Bytes that the task has taken, and that the stream has not accepted yet. It rises only while `state` is locked.
+    /// Bytes that the task has taken, and that the stream has not accepted yet.
     unwritten: AtomicUsize,
     config: MuxConfig<A>,
 }
@@ -101,16 +95,13 @@ impl<A: Send + 'static> Mux<A> {
                 partial_at: None,
                 ended: None,
             }),
-            send: Mutex::new(Some(stream.send)),
-            unwritten: AtomicUsize::new(stream.writer.pending_bytes()),
+            unwritten: AtomicUsize::new(0),
             config,
         });
         let task = Task {
             shared: shared.clone(),
             connection,
-            writer: stream.writer,
-            recv: stream.recv,
-            reader: stream.reader,
+            stream,
             answers: Vec::new(),
             callers: Vec::new(),
             timer: None,
@@ -141,20 +132,15 @@ impl<A: Send + 'static> Mux<A> {
         if backlog > shared.config.backlog_bytes_max {
             return Err(Ended::Lost("it reads nothing more".to_owned()));
         }
-        let is_alone = backlog == 0 && state.slots.is_empty();
         let mut requests = Requests { shared, state };
         let added = add(&mut requests);
         let mut state = requests.state;
         if state.unheard_since.is_none() {
             state.unheard_since = Some(Instant::now());
         }
-        if is_alone && state.outgoing.len() <= DIRECT_BYTES_MAX {
-            shared.try_write(&mut state.outgoing);
-        }
-        if !state.outgoing.is_empty()
-            && let Some(waker) = state.waker.take()
-        {
-            drop(state);
+        let waker = state.waker.take();
+        drop(state);
+        if let Some(waker) = waker {
             waker.wake();
         }
         Ok(added)
@@ -169,18 +155,6 @@ impl<A: Send + 'static> Mux<A> {
     pub fn silent_for(&self) -> Duration {
         let since = self.0.state.lock().unheard_since;
         since.map_or(Duration::ZERO, |since| since.elapsed())
-    }
-}
-
-impl<A> Shared<A> {
-    /// Moves as many bytes to the stream as it accepts now. The task writes the rest, and reports errors.
-    fn try_write(&self, bytes: &mut Vec<u8>) {
-        let mut context = Context::from_waker(Waker::noop());
-        if let Some(send) = &mut *self.send.lock()
-            && let Poll::Ready(Ok(count)) = Pin::new(send).poll_write(&mut context, bytes)
-        {
-            bytes.drain(..count);
-        }
     }
 }
 
@@ -310,9 +284,7 @@ impl<A> Drop for Pending<A> {
 struct Task<A> {
     shared: Arc<Shared<A>>,
     connection: Connection,
-    writer: FrameWriter,
-    recv: RecvStream,
-    reader: FrameReader,
+    stream: FrameStream,
     /// Decoded answers of one round, so that the lock is taken once for all of them.
     answers: Vec<(u64, A)>,
     /// Callers to wake once the lock is released.
@@ -420,7 +392,12 @@ impl<A> Task<A> {
 
     /// Writes and reads once. Returns whether there may be more to do.
     fn round(&mut self, context: &mut Context<'_>) -> Result<bool, Stop> {
-        let (writer, recv, reader) = (&mut self.writer, &mut self.recv, &mut self.reader);
+        let FrameStream {
+            send,
+            writer,
+            recv,
+            reader,
+        } = &mut self.stream;
         let more = {
             let mut state = self.shared.state.lock();
             // While the other side reads slowly, requests stay where they are, so that none is copied.
@@ -434,16 +411,11 @@ impl<A> Task<A> {
                     return Ok(false);
                 }
                 writer.take(&mut state.outgoing);
-                let taken = writer.pending_bytes();
-                self.shared.unwritten.store(taken, Ordering::Relaxed);
             }
             state.waker.get_or_insert_with(|| context.waker().clone());
             !state.outgoing.is_empty()
         };
-        let written = match &mut *self.shared.send.lock() {
-            Some(send) => writer.poll_write(context, send),
-            None => return Err(Stop::Stream),
-        };
+        let written = writer.poll_write(context, send);
         let unwritten = writer.pending_bytes();
         self.shared.unwritten.store(unwritten, Ordering::Relaxed);
         match written {
@@ -492,7 +464,7 @@ impl<A> Task<A> {
                 state.answered += 1;
             }
         }
-        state.partial_at = (!self.reader.at_boundary()).then(Instant::now);
+        state.partial_at = (!self.stream.reader.at_boundary()).then(Instant::now);
         state.unheard_since = (state.slots.len() > state.answered).then(Instant::now);
         drop(guard);
         self.callers.drain(..).for_each(Waker::wake);
@@ -503,7 +475,6 @@ impl<A> Drop for Task<A> {
     /// A task that has not ended is dropped only together with its runtime.
     fn drop(&mut self) {
         self.end(Ended::Lost("the client is shutting down".to_owned()));
-        *self.shared.send.lock() = None;
     }
 }
 

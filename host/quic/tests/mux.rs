@@ -176,20 +176,3 @@ async fn both_sides_ask_for_fewer_acks() {
         assert!(side.stats().frame_tx.ack_frequency > 0);
     }
 }
-
-#[tokio::test]
-async fn a_lone_request_does_not_overtake_unwritten_bytes() {
-    let pair = Pair::new().await;
-    // The stream accepts only a part of each request at once.
-    pair.asks.set_send_window(6_000);
-    let mux = pair.mux().await;
-    let texts = ["a", "b", "c", "d"].map(|letter| letter.repeat(10_000));
-    for text in &texts {
-        drop(mux.send(|_| text).unwrap());
-        tokio::task::yield_now().await;
-    }
-    let mut stream = pair.answering().await;
-    for text in texts {
-        assert_eq!(stream.read::<String>().await, Ok(text));
-    }
-}
