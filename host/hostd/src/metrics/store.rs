@@ -11,7 +11,6 @@ pub(super) fn encode(store: &StoreMetrics, page: &mut Page<'_>) -> fmt::Result {
         [
             ("rows", &store.rows),
             ("ranges", &store.ranges),
-            ("empty_ranges", &store.empty_ranges),
             ("blocks", &store.blocks),
         ]
         .map(|(name, cache)| ([("cache", name)], value(cache)))

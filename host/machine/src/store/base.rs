@@ -9,7 +9,7 @@ use super::caches::{StoreMetrics, row_shares};
 use super::digest::RowHash;
 use super::key::Sought;
 use super::lsm::KeyRange;
-use super::range_cache::{CachedRows, Kind, RangeCache};
+use super::range_cache::{CachedRows, RangeCache};
 use super::row_cache::RowCache;
 use super::tree::{Stored, Tree};
 use super::versions::Change;
@@ -25,21 +25,18 @@ pub(crate) struct Base {
     /// The checkpoint's number in `row_cache`.
     number: u32,
     ranges: RangeCache,
-    /// They are few, so searching them apart from `ranges` is faster than asking the filters.
-    empty_ranges: RangeCache,
 }
 
 impl Base {
     pub(super) fn new(tree: Tree) -> Arc<Self> {
-        let [row_bytes, range_bytes, empty_bytes] = row_shares(tree.pages.cache_bytes());
+        let [row_bytes, range_bytes] = row_shares(tree.pages.cache_bytes());
         let row_cache = Arc::<RowCache>::default();
         row_cache.resize(row_bytes);
         Arc::new(Self {
             tree: ArcSwap::from_pointee(tree),
             row_cache,
             number: 0,
-            ranges: RangeCache::new(Kind::Rows, range_bytes),
-            empty_ranges: RangeCache::new(Kind::Empty, empty_bytes),
+            ranges: RangeCache::new(range_bytes),
         })
     }
 
@@ -51,7 +48,7 @@ impl Base {
         hashes: &[RowHash],
     ) -> Arc<Self> {
         let number = self.number + 1;
-        let [row_bytes, range_bytes, empty_bytes] = row_shares(tree.pages.cache_bytes());
+        let [row_bytes, range_bytes] = row_shares(tree.pages.cache_bytes());
         self.row_cache.resize(row_bytes);
         self.row_cache.update(number, changes, hashes);
         Arc::new(Self {
@@ -59,7 +56,6 @@ impl Base {
             row_cache: Arc::clone(&self.row_cache),
             number,
             ranges: self.ranges.followed_by(changes, range_bytes),
-            empty_ranges: self.empty_ranges.followed_by(changes, empty_bytes),
         })
     }
 
@@ -75,6 +71,11 @@ impl Base {
             let row = stored.read(&key)?;
             Ok((key, row))
         })
+    }
+
+    pub(super) fn clear_caches(&self) {
+        self.row_cache.clear();
+        self.ranges.clear();
     }
 
     pub(super) fn scan(&self, keys: KeyRange) -> CachedRows<'_> {
@@ -94,17 +95,12 @@ impl Base {
 
     /// The revision of the row at a key, and the size of its value.
     pub(super) fn header(&self, key: Sought<'_>) -> Result<Option<(Revision, usize)>, Fault> {
-        if self.empty_ranges.covers(key.key) {
-            return Ok(None);
-        }
         let header = |revision, value: &[u8]| (revision, value.len());
         if let Some(known) = self.row_cache.get(key, self.number, header) {
             return Ok(known);
         }
-        let tree = self.tree.load();
-        let Some(stored) = tree.get(key.key)? else {
-            // This key is about to be inserted, so only the absence of the next ones is worth caching.
-            self.empty_ranges.miss(&key.key.into(), false, &tree)?;
+        // The filters tell that a row is missing in less time than it takes to cache that.
+        let Some(stored) = self.tree.load().get(key.key)? else {
             return Ok(None);
         };
         if let Some(header) = stored.header() {
@@ -127,7 +123,6 @@ impl Base {
         StoreMetrics {
             rows: self.row_cache.metrics(),
             ranges: self.ranges.metrics(),
-            empty_ranges: self.empty_ranges.metrics(),
             blocks: tree.pages.metrics(),
             index_bytes: tree.pages.index_bytes.load(Relaxed) as u64,
             runs_max: partitions().map(|it| it.runs.len()).max().unwrap_or(0) as u64,

@@ -22,11 +22,10 @@ pub(super) fn cache_bytes(index_bytes: usize) -> usize {
     rest.max(all / 8) / 2
 }
 
-/// Divides the memory for rows among single rows, ranges with rows, and empty ranges. A checkpoint visits each range, and
-/// each insert searches the empty ones, so both have a limit.
-pub(super) fn row_shares(bytes: usize) -> [usize; 3] {
-    let (ranges, empty) = ((bytes / 16).min(32 << 20), (bytes / 64).min(256 << 10));
-    [bytes - ranges - empty, ranges, empty]
+/// Divides the memory for rows between single rows and ranges. A checkpoint visits each range, so they have a limit.
+pub(super) fn row_shares(bytes: usize) -> [usize; 2] {
+    let ranges = (bytes / 16).min(32 << 20);
+    [bytes - ranges, ranges]
 }
 
 /// What a node's store holds and has done.
@@ -37,8 +36,6 @@ pub struct StoreMetrics {
     pub rows: CacheMetrics,
     /// The cache of ranges with their rows, for short scans.
     pub ranges: CacheMetrics,
-    /// The cache of ranges without rows, for inserts.
-    pub empty_ranges: CacheMetrics,
     /// The cache of blocks, for what the other caches lack.
     pub blocks: CacheMetrics,
     /// Memory of the indexes and filters of runs.

@@ -47,7 +47,7 @@ impl Store {
     ) -> Result<T, InstallError> {
         let mut writer = self.writer();
         // The new state's indexes need this memory while the old ones are still there.
-        writer.retained.newest().0.row_cache.clear();
+        writer.retained.newest().0.clear_caches();
         // An earlier attempt may have left rows.
         writer.drop_incoming()?;
         let received = writer

@@ -1,4 +1,4 @@
-//! Caches ranges of keys with all of their rows, so that short scans and look-ups of absent keys need not ask each run.
+//! Caches ranges of keys with all of their rows, so that short scans need not ask each run.
 //!
 //! A cache belongs to one checkpoint, whose rows never change. The next checkpoint takes over the ranges that it has not
 //! written to. Each node has its own, and it changes no result.
@@ -16,7 +16,9 @@ use super::tree::{Stored, StoredRows, Tree, next};
 use super::versions::Change;
 use crate::Fault;
 
-/// Reading a range ahead is wasted if nobody comes back to it, so it costs credit. A miss earns 1, and a hit earns this.
+/// Reading a range ahead is wasted if nobody comes back to it, so it costs this much credit.
+const RANGE_CREDIT: u32 = 32;
+/// A miss earns 1, and a hit earns this.
 const HIT_CREDIT: u32 = 8;
 /// The number of ranges for which credit can be saved, to replace those that a checkpoint drops.
 const SAVED_RANGES_MAX: u32 = 512;
@@ -24,27 +26,7 @@ const SAVED_RANGES_MAX: u32 = 512;
 /// After this many ranges, a scan goes on in the runs: there it seeks past long gaps, and evicts no ranges.
 const SCANNED_RANGES_MAX: u32 = 4;
 
-/// What a cache holds.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
-    /// Ranges with their rows, for scans.
-    Rows,
-    /// Ranges without rows, for inserts with ascending keys.
-    Empty,
-}
-
-impl Kind {
-    /// The credit that reading a range costs. A look-up saves much less by a hit than a scan does.
-    fn cost(self) -> u32 {
-        match self {
-            Self::Rows => 32,
-            Self::Empty => 512,
-        }
-    }
-}
-
 pub(super) struct RangeCache {
-    kind: Kind,
     ranges: Mutex<Ranges>,
 }
 
@@ -62,12 +44,12 @@ struct Ranges {
 }
 
 impl RangeCache {
-    pub(super) fn new(kind: Kind, bytes_max: usize) -> Self {
+    pub(super) fn new(bytes_max: usize) -> Self {
         let ranges = Mutex::new(Ranges {
             bytes_max,
             ..Ranges::default()
         });
-        Self { kind, ranges }
+        Self { ranges }
     }
 
     /// Moves the memory and the unchanged ranges to the cache of the next checkpoint, which has these sorted changes.
@@ -89,15 +71,14 @@ impl RangeCache {
         ranges.bytes_max = bytes_max;
         ranges.evict();
         Self {
-            kind: self.kind,
             ranges: Mutex::new(ranges),
         }
     }
 
-    /// Whether a key is in one of the ranges.
-    pub(super) fn covers(&self, key: &[u8]) -> bool {
+    pub(super) fn clear(&self) {
         let mut ranges = self.ranges.lock();
-        !ranges.by_start.is_empty() && ranges.get(&key.into(), false).is_some()
+        ranges.by_start.clear();
+        ranges.bytes = 0;
     }
 
     /// Counts a miss. If there is credit, it reads and caches the range from `key` on, or in reverse the one before `key`.
@@ -108,7 +89,7 @@ impl RangeCache {
         tree: &Tree,
     ) -> Result<Option<Excerpt>, Fault> {
         let mut ranges = self.ranges.lock();
-        if !ranges.admits(self.kind.cost()) || tree.legacy.is_some() {
+        if !ranges.admits() || tree.legacy.is_some() {
             return Ok(None);
         }
         let Range { start, end } = ranges.unknown(key, reverse);
@@ -122,7 +103,7 @@ impl RangeCache {
             reverse,
             caching: Caching::Use,
         };
-        let excerpt = Excerpt::read(partition, keys, self.kind == Kind::Rows)?;
+        let excerpt = Excerpt::read(partition, keys)?;
         Ok(excerpt.inspect(|excerpt| self.ranges.lock().add(excerpt.clone())))
     }
 
@@ -169,15 +150,15 @@ impl Ranges {
     }
 
     /// Counts a miss, and takes the credit for a new range if there is enough.
-    fn admits(&mut self, cost: u32) -> bool {
+    fn admits(&mut self) -> bool {
         if self.bytes_max == 0 {
             return false;
         }
         self.misses += 1;
-        self.credit = self.credit.min(SAVED_RANGES_MAX * cost) + 1;
-        let admits = self.credit >= cost;
+        self.credit = self.credit.min(SAVED_RANGES_MAX * RANGE_CREDIT) + 1;
+        let admits = self.credit >= RANGE_CREDIT;
         if admits {
-            self.credit -= cost;
+            self.credit -= RANGE_CREDIT;
         }
         admits
     }

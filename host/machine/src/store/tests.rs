@@ -9,7 +9,7 @@ use rand_pcg::Pcg64;
 use redb::backends::InMemoryBackend;
 
 use super::lsm::{Caching, DISK_PAGE_BYTES, KeyRange};
-use super::range_cache::{Kind, RangeCache};
+use super::range_cache::RangeCache;
 use super::*;
 use crate::Position;
 
@@ -180,16 +180,12 @@ fn cached_ranges_have_the_rows_of_their_checkpoint() {
             _ => state.write([first], Some(0)),
         }
         let new = (state.store.base(), state.model.clone());
-        // It would answer for the removed rows.
-        new.0.row_cache.clear();
         for first in 0..ROWS {
             if first == ROWS / 2 {
                 maintenance.step().unwrap();
             }
             let (base, model) = if state.below(10) == 0 { &old } else { &new };
             let (start, end) = (key(first), key(first + state.below(12)));
-            let header = base.header(super::key::Sought::new(&start)).unwrap();
-            assert_eq!(header.map(|it| it.1), model.get(&start).map(|it| it.len()));
             if state.below(4) > 0 {
                 continue;
             }
@@ -214,27 +210,21 @@ fn cached_ranges_have_the_rows_of_their_checkpoint() {
         }
     }
     let metrics = state.store.base().metrics();
-    assert!(
-        metrics.ranges.hits > 1_000 && metrics.empty_ranges.hits > 100,
-        "{metrics:?}"
-    );
+    assert!(metrics.ranges.hits > 1_000, "{metrics:?}");
 }
 
 #[test]
 fn a_checkpoint_drops_only_the_cached_ranges_that_it_changes() {
     let mut state = State::new(Format::Runs, 1 << 20);
-    state.write([0, 20], Some(1));
+    // A range ends before a large value.
+    state.write([0, 20], Some(9_000));
     let tree = state.store.writer().tree();
     for (changed, stays) in [(9, true), (10, false), (19, false), (20, true)] {
-        let old = RangeCache::new(Kind::Empty, 1 << 10);
-        assert!((0..1_000).any(|_| old.miss(&key(10), false, &tree).unwrap().is_some()));
-        assert!(
-            (0..30)
-                .filter(|number| old.covers(&key(*number)))
-                .eq(10..20)
-        );
+        let old = RangeCache::new(1 << 10);
+        let cached = (0..1_000).find_map(|_| old.miss(&key(10), false, &tree).unwrap());
+        assert_eq!(cached.unwrap().keys, key(10)..key(20));
         let new = old.followed_by(&[(key(changed), None)], 1 << 10);
-        assert_eq!((new.covers(&key(15)), old.metrics().bytes), (stays, 0));
+        assert_eq!((new.metrics().bytes > 0, old.metrics().bytes), (stays, 0));
     }
 }
 
@@ -242,7 +232,7 @@ fn a_checkpoint_drops_only_the_cached_ranges_that_it_changes() {
 fn cached_ranges_stay_within_their_memory() {
     let mut state = State::new(Format::Runs, 1 << 20);
     state.write(0..500, Some(200));
-    let (base, cache) = (state.store.base(), RangeCache::new(Kind::Rows, 20_000));
+    let (base, cache) = (state.store.base(), RangeCache::new(20_000));
     for number in (0..500).chain(0..500) {
         let first = cache
             .scan(KeyRange::bulk(&key(number), None), &base.tree)

@@ -19,13 +19,9 @@ pub(crate) struct Excerpt {
 }
 
 impl Excerpt {
-    /// Reads the beginning of a range within a partition, in the range's direction. It stops before a large value, and
-    /// without `has_rows` before any row. `None` if that covers no key, or has no end.
-    pub(crate) fn read(
-        partition: &Partition,
-        mut keys: KeyRange,
-        has_rows: bool,
-    ) -> Result<Option<Self>, Fault> {
+    /// Reads the beginning of a range within a partition, in the range's direction. It stops before a large value.
+    /// `None` if that covers no key, or has no end.
+    pub(crate) fn read(partition: &Partition, mut keys: KeyRange) -> Result<Option<Self>, Fault> {
         if keys.ends_by(&keys.start) {
             return Ok(None);
         }
@@ -37,7 +33,7 @@ impl Excerpt {
             };
             if entry.row().is_some() {
                 match entry.self_contained() {
-                    Some(bytes) if has_rows && rows.bytes() + bytes.len() <= BLOCK_BYTES_MAX => {
+                    Some(bytes) if rows.bytes() + bytes.len() <= BLOCK_BYTES_MAX => {
                         rows.push_encoded(bytes);
                     }
                     _ => break,
