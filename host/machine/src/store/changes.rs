@@ -97,6 +97,7 @@ const LOCKED_WRITES_MAX: usize = 256;
 impl Writing<'_> {
     /// Sets the change of `key`. `added` means that the key may be missing in the layers below. `None` forgets the change of
     /// a key that is missing there.
+    #[inline]
     pub(super) fn put(&mut self, key: Key, hint: Hint, change: Option<Change>, added: bool) {
         let key_bytes = change_bytes(&key, 0);
         if let Some(change) = &change {
@@ -105,32 +106,6 @@ impl Writing<'_> {
         if let Some(value_bytes) = self.table.put(key, hint, change, added) {
             *self.bytes -= key_bytes + value_bytes as u64;
         }
-        self.count_write();
-    }
-
-    /// Sets the row of `key`, as [`Self::put`] does. Most writes replace a row in the hinted slot, whose listing stays.
-    #[inline]
-    pub(super) fn put_row(&mut self, key: Key, hint: Hint, row: Row, added: bool) {
-        let table = &mut *self.table;
-        if let Some(number) = hint.slot
-            && let Some(slot) = table.slots.get_mut(number as usize)
-            && let Some(Some(old)) = &slot.newest.change
-            && slot.listing != Listing::Retired
-            && slot.key == key
-        {
-            *self.bytes = *self.bytes + row.value.len() as u64 - old.value.len() as u64;
-            let newest = (number as usize, &mut slot.newest);
-            table
-                .undo
-                .overwrite(newest, table.number, Some(Some(row)), &table.readers);
-            self.count_write();
-        } else {
-            self.put(key, hint, Some(Some(row)), added);
-        }
-    }
-
-    #[inline]
-    fn count_write(&mut self) {
         self.count += 1;
         if self.count.is_multiple_of(LOCKED_WRITES_MAX) {
             RwLockWriteGuard::bump(&mut self.table);
@@ -632,14 +607,7 @@ mod tests {
                         },
                         value: vec![0; if large { LARGE_BYTES } else { 3 }].into(),
                     });
-                    let (own, added) = (Key::from(&key[..]), is_added(&key));
-                    let hint = changes.reading().find(&own, Hint::of(&key).hash).1;
-                    match change.clone() {
-                        Some(row) if step % 4 > 0 => {
-                            changes.writing().put_row(own, hint, row, added)
-                        }
-                        change => changes.insert(own, change, added),
-                    }
+                    changes.insert(key.as_slice().into(), change.clone(), is_added(&key));
                     now.insert(key.to_vec(), change);
                 }
                 8..12 if is_added(&key) => {
@@ -670,12 +638,6 @@ mod tests {
         let hint = changes.reading().find(&one, Sought::new(&one).hash).1;
         remove(&mut changes, one.clone());
         changes.insert(other.clone(), row.clone(), true);
-        let value = one.clone();
-        let new = Row {
-            value,
-            ..Row::default()
-        };
-        changes.writing().put_row(one.clone(), hint, new, true);
         changes.writing().put(one.clone(), hint, Some(None), true);
         assert_eq!(changes.all(), [(one, None), (other, row)]);
     }

@@ -427,14 +427,15 @@ impl Layers {
         writes.drain(|key, write| {
             let old = before.next().expect("there is one for each write");
             self.written.get_mut().add(&key);
-            if let Some(value) = write {
-                active.put_row(key, old.hint, Row { revision, value }, !old.is_below);
+            let change = if let Some(value) = write {
+                Some(Some(Row { revision, value }))
             } else {
                 self.removals |= table_bit(&key);
                 // A row that was added and removed since the checkpoint leaves no trace. Otherwise a scan over the
                 // front of a queue, or over timers, would step over every row that was ever there.
-                active.put(key, old.hint, old.is_below.then_some(None), !old.is_below);
-            }
+                old.is_below.then_some(None)
+            };
+            active.put(key, old.hint, change, !old.is_below);
         });
         self.spare = writes;
     }

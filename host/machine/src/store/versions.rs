@@ -158,19 +158,14 @@ impl UndoLog {
             newest.change = change;
             return;
         }
-        let has_chain = self.index(newest.older).is_some();
-        let older = self.first + self.entries.len() as u64;
-        self.value_bytes += newest.value_bytes();
-        let new = Version {
-            since: number,
-            change,
-            older,
-        };
-        self.entries.push_back(Replaced {
+        let version = std::mem::replace(newest, Version::new(number, change));
+        let has_chain = self.index(version.older).is_some();
+        let replaced = Replaced {
             slot,
-            version: std::mem::replace(newest, new),
+            version,
             until: number,
-        });
+        };
+        self.push(replaced, newest);
         if has_chain {
             self.unlink_unread(self.entries.len() - 1, readers);
         }
@@ -200,17 +195,10 @@ impl UndoLog {
 
     /// Drops the entries that only views before the version `oldest` could read.
     pub(super) fn truncate(&mut self, oldest: u64) {
-        let mut count = 0;
-        for entry in self
-            .entries
-            .iter()
-            .take_while(|entry| entry.until <= oldest)
-        {
-            count += 1;
+        while let Some(entry) = self.entries.pop_front_if(|entry| entry.until <= oldest) {
+            self.first += 1;
             self.value_bytes -= entry.version.value_bytes();
         }
-        self.entries.drain(..count);
-        self.first += count as u64;
         self.memory_min = self.memory_min.min(self.memory());
     }
 
