@@ -8,6 +8,7 @@ use hostd_pki::Credentials;
 use hostd_protocol::{CallError, Failure, FailureCode};
 use hostd_quic::Profile;
 
+use crate::client::FOREVER;
 use crate::cluster::Cluster;
 use crate::node::Dialer;
 use crate::{Client, failure};
@@ -58,21 +59,21 @@ impl Builder {
     /// for each 64 KiB of its arguments.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = timeout;
+        self.timeout = timeout.min(FOREVER);
         self
     }
 
     /// How long one address may take for the handshake before the client gives it up. The default is 1.5 s.
     #[must_use]
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
-        self.connect_timeout = timeout;
+        self.connect_timeout = timeout.min(FOREVER);
         self
     }
 
     /// How long a node may take to answer before the client asks another one too. The default is 500 ms.
     #[must_use]
     pub fn attempt_timeout(mut self, attempt_timeout: Duration) -> Self {
-        self.attempt_timeout = attempt_timeout;
+        self.attempt_timeout = attempt_timeout.min(FOREVER);
         self
     }
 

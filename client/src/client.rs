@@ -37,7 +37,7 @@ pub const ARGUMENTS_BYTES_MAX: usize = 32 << 20;
 const ENVELOPE_BYTES: usize = 64 << 10;
 
 /// How long a call blocks that has no timeout.
-const FOREVER: Duration = Duration::from_hours(10 * 365 * 24);
+pub(crate) const FOREVER: Duration = Duration::from_hours(10 * 365 * 24);
 
 /// How long closing a session may take.
 const GOODBYE: Duration = Duration::from_secs(1);
@@ -157,7 +157,8 @@ impl Client {
     ) -> Result<Reply, CallError> {
         let (call, bytes) = new_call(command, arguments, options)?;
         let usual = self.inner.timeout + hostd_quic::transfer_time(bytes);
-        self.send_call(call, options.timeout.unwrap_or(usual)).await
+        self.send_call(call, options.timeout.unwrap_or(usual).min(FOREVER))
+            .await
     }
 
     /// Loads the commands and opens the session, so that the first call is faster.
@@ -469,7 +470,7 @@ impl Client {
         timeout: Duration,
     ) -> Result<Response, CallError> {
         let plan = self.plan(&request).await?;
-        let deadline = Instant::now() + timeout;
+        let deadline = Instant::now() + timeout.min(FOREVER);
         self.send(&mut request, plan, deadline).await.answer
     }
 

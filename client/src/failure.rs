@@ -52,6 +52,15 @@ pub(crate) fn timeout(after: Duration, of_write: bool) -> CallError {
     Failure::new(FailureCode::Timeout, message).into()
 }
 
+/// As [`timeout`], for a write without an idempotency key.
+pub(crate) fn timeout_without_key(after: Duration) -> CallError {
+    let message = format!(
+        "no answer within {}; whether the call took effect is unknown. Check that before you repeat it",
+        rounded(after)
+    );
+    Failure::new(FailureCode::Timeout, message).into()
+}
+
 /// As [`timeout`], for a change that the cluster would make again if it were repeated.
 pub(crate) fn timeout_of_change(after: Duration) -> CallError {
     let message = format!(

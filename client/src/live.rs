@@ -69,7 +69,10 @@ impl Live {
             subscription,
             revision: None,
             begun: Instant::now(),
-            timeout: options.timeout.unwrap_or(client.inner.timeout),
+            timeout: options
+                .timeout
+                .unwrap_or(client.inner.timeout)
+                .min(crate::client::FOREVER),
             _client: client.clone(),
         }
     }

@@ -13,7 +13,7 @@ use hostd_quic::transfer_time;
 use serde_bytes::ByteBuf;
 use tokio::time::Instant;
 
-use crate::client::{ARGUMENTS_BYTES_MAX, CallOptions, Client, SentCall, new_call};
+use crate::client::{ARGUMENTS_BYTES_MAX, CallOptions, Client, FOREVER, SentCall, new_call};
 use crate::failure;
 use crate::link::Pending;
 use crate::request::{FirstAttempt, set_time_left};
@@ -139,14 +139,16 @@ impl Pipeline<'_> {
             let done = results.len();
             let (batch, bytes) = first_batch(&self.calls[done..]);
             let usual = self.client.inner.timeout + transfer_time(bytes);
-            let timeout = self.options.timeout.unwrap_or(usual);
+            let timeout = self.options.timeout.unwrap_or(usual).min(FOREVER);
             let deadline = Instant::now() + timeout;
             self.run(batch, timeout, deadline, &mut results).await;
             // A node gives up a little before the deadline.
             let has_timed_out = |result: &CallResult| match result {
-                Err(CallError::Failed(failure)) => {
-                    failure.code == FailureCode::Timeout || Instant::now() >= deadline
-                }
+                Err(CallError::Failed(failure)) => match failure.code {
+                    FailureCode::Timeout => true,
+                    FailureCode::TooLarge => false,
+                    _ => Instant::now() >= deadline,
+                },
                 _ => false,
             };
             if results[done..].iter().any(has_timed_out) {

@@ -430,10 +430,12 @@ impl Attempts<'_> {
         }
     }
 
-    /// The cluster does not recognise a repeated change, so the error must not suggest to repeat it.
+    /// The cluster does not recognise a repeated change or a repeated call without a key, so the error must not suggest that.
     fn timed_out(&self, after: Duration, of_write: bool) -> CallError {
         if of_write && !self.plan.repeatable {
             failure::timeout_of_change(after)
+        } else if of_write && !self.has_key {
+            failure::timeout_without_key(after)
         } else {
             failure::timeout(after, of_write)
         }

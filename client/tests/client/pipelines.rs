@@ -135,3 +135,28 @@ async fn no_call_is_sent_with_a_shared_key_or_after_a_timeout() {
     client.call("echo", ["x"]).await.unwrap();
     assert_eq!(world.seen("ticket"), 0);
 }
+
+#[tokio::test]
+async fn the_largest_timeout_means_none() {
+    let world = World::new(1);
+    let builder = world
+        .builder(&[1])
+        .timeout(Duration::MAX)
+        .connect_timeout(Duration::MAX);
+    let client = builder
+        .attempt_timeout(Duration::MAX)
+        .connect()
+        .await
+        .unwrap();
+    let options = CallOptions {
+        timeout: Some(Duration::MAX),
+        ..CallOptions::default()
+    };
+    let first = client.call_with("ticket", NONE, &options).await;
+    let mut pipeline = client.pipeline_with(options);
+    pipeline.call("ticket", NONE);
+    assert_eq!(
+        (first, pipeline.send().await),
+        (Ok(Reply::Integer(1)), vec![Ok(Reply::Integer(2))])
+    );
+}

@@ -241,7 +241,12 @@ async fn after_the_deadline_the_error_says_whether_the_call_may_have_run() {
     // There is no answer at all.
     let error = fail("hold").await;
     assert_eq!((error.code(), error.exit_code()), ("timeout", 7));
-    assert!(error.message().contains("unknown"), "{}", error.message());
+    // It has no idempotency key, so it must not simply be repeated.
+    assert!(
+        error.message().contains("unknown. Check that"),
+        "{}",
+        error.message()
+    );
     world.node(1).proxy.lose(|_| true);
     let error = fail("echo").await;
     assert_eq!(error.code(), "timeout");
