@@ -11,7 +11,8 @@ const NONE: [&str; 0] = [];
 /// A client of node 1 that repeats no call only because the machine is busy.
 async fn patient(world: &World) -> Client {
     let builder = world.builder(&[1]).attempt_timeout(WITHIN);
-    builder.connect().await.unwrap()
+    // With less time, a pipeline awaits each call by itself.
+    builder.timeout(2 * WITHIN).connect().await.unwrap()
 }
 
 /// Takes so many tickets in one pipeline, each followed by a read. None may be lost or given twice.
