@@ -23,8 +23,10 @@ const SUPPORTED: &[(&str, u32)] = &[
     ("48.0.11", 11),
     // Schemas and tables, calls between plugins, the outbox, end users.
     ("48.0.12", 12),
-    // Not released yet: all changes after hostd 0.3.0 share this version.
+    // State format 2, tables in the host, routes and schedules, the continuous backup.
     ("48.0.12", 13),
+    // Not released yet: all changes after hostd 0.4.0 share this version.
+    ("48.0.12", 14),
 ];
 
 /// [`SUPPORTED`] for a target of the compiler.
@@ -104,6 +106,9 @@ pub const VERSION_PROVIDERS: u32 = 13;
 
 /// From this version on, nodes agree on who uploads to an archive, and a restored cluster names its parent.
 pub const VERSION_BACKUP: u32 = 13;
+
+/// From this version on, nodes write their archives in format 2, which an older hostd cannot read.
+pub const VERSION_LINKED_BACKUP: u32 = 14;
 
 /// From this version on, nodes write their states in format 2, which an older hostd cannot open.
 pub(crate) const VERSION_RUNS: u32 = 13;
