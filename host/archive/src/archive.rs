@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use thiserror::Error;
 
 use crate::envelope::{Unreadable, check, unseal};
+use crate::hashes::Hashes;
 use crate::keys::Identities;
 use crate::name::{Name, is_cluster};
 use crate::store::{Pending, Store};
@@ -25,6 +26,16 @@ pub struct Archive {
     pub store: Arc<dyn Store>,
     /// The cluster's identity.
     pub cluster: Arc<str>,
+}
+
+/// An object that was read.
+pub struct Object {
+    /// Its name.
+    pub name: Name,
+    /// Empty if only the checksum was compared.
+    pub content: Vec<u8>,
+    /// They show which history it is of.
+    pub hashes: Hashes,
 }
 
 /// Why an object was not read.
@@ -148,19 +159,29 @@ impl Archive {
             .delete(names.iter().map(|name| self.path(name)).collect())
     }
 
-    /// The content of what [`Self::get`] has returned. Without `identities`, it only compares the checksum, and returns no bytes.
+    /// Opens what [`Self::get`] has returned. Without `identities`, it only compares the checksum, and returns no content.
     pub fn open(
         &self,
         name: &Name,
         sealed: Option<Bytes>,
         identities: Option<&Identities>,
-    ) -> Result<Vec<u8>, ReadError> {
+    ) -> Result<Object, ReadError> {
         let opened = match (sealed, identities) {
             (None, _) => Err(Unreadable::Missing),
-            (Some(sealed), None) => check(&self.path(name), &sealed).map(|()| Vec::new()),
+            (Some(sealed), None) => {
+                check(&self.path(name), &sealed).map(|hashes| (Vec::new(), hashes))
+            }
             (Some(sealed), Some(keys)) => unseal(&self.path(name), &sealed, keys),
         };
-        opened.map_err(|why| ReadError::Object(name.clone(), why))
+        let name = name.clone();
+        match opened {
+            Ok((content, hashes)) => Ok(Object {
+                name,
+                content,
+                hashes,
+            }),
+            Err(why) => Err(ReadError::Object(name, why)),
+        }
     }
 
     /// [Opens](Self::open) objects of known sizes in their order, and fetches the next ones meanwhile. It blocks.
@@ -168,7 +189,7 @@ impl Archive {
         &self,
         mut objects: impl Iterator<Item = (Name, u64)>,
         identities: Option<&Identities>,
-    ) -> impl Iterator<Item = Result<(Name, Vec<u8>), ReadError>> {
+    ) -> impl Iterator<Item = Result<Object, ReadError>> {
         let (mut ahead, mut ahead_bytes, mut window) = (VecDeque::new(), 0, 0);
         std::iter::from_fn(move || {
             // It grows, because many readers need only the first object.
@@ -183,8 +204,7 @@ impl Archive {
             let (request, name, bytes) = ahead.pop_front()?;
             ahead_bytes -= bytes;
             let sealed = wait(request).map_err(ReadError::from);
-            let content = sealed.and_then(|sealed| self.open(&name, sealed, identities));
-            Some(content.map(|content| (name, content)))
+            Some(sealed.and_then(|sealed| self.open(&name, sealed, identities)))
         })
     }
 }

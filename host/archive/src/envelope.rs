@@ -1,7 +1,8 @@
 //! The bytes around an object's content. It must not know what the content is, or where it is stored.
 //!
 //! An object is `hostdarc`, a byte for the format, a byte that is 1 if it is encrypted, a zstd frame or an age file of one,
-//! and a checksum. Every later format has to keep the first two and the last, so that it is never taken for damage.
+//! the [`Hashes`] with their number, and a checksum. Format 1 lacks the hashes. Every later format has to keep the first two
+//! and the last, so that it is never taken for damage.
 
 use std::io::{self, Cursor, Read as _, Write as _};
 
@@ -11,10 +12,11 @@ use thiserror::Error;
 use zstd::bulk::Compressor;
 use zstd::zstd_safe::{compress_bound, get_frame_content_size};
 
+use crate::hashes::Hashes;
 use crate::keys::{Identities, Recipients};
 
 const MAGIC: &[u8] = b"hostdarc";
-const FORMAT: u8 = 1;
+const FORMAT: u8 = 2;
 const ZSTD_LEVEL: i32 = 1;
 
 /// Limits the memory that a reader needs. Nodes write objects of a few MiB, unless one entry or row is larger.
@@ -55,15 +57,22 @@ fn checksum(path: &str, bytes: &[u8]) -> [u8; blake3::OUT_LEN] {
     hasher.finalize().into()
 }
 
-/// Makes the object for a path: compresses the content, and encrypts it if there are recipients.
-pub fn seal(path: &str, content: &[u8], recipients: &Recipients) -> io::Result<Bytes> {
+/// Makes the object for a path: compresses the content, and encrypts it if there are recipients. Without hashes, it has
+/// format 1.
+pub fn seal(
+    path: &str,
+    content: &[u8],
+    hashes: Option<&Hashes>,
+    recipients: &Recipients,
+) -> io::Result<Bytes> {
     if content.len() as u64 > CONTENT_BYTES_MAX {
         let text = format!("{path} would have more than {CONTENT_BYTES_MAX} bytes");
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
     }
     let encryptor = recipients.encryptor().map_err(io::Error::other)?;
     let mut compressor = Compressor::new(ZSTD_LEVEL)?;
-    let mut object = [MAGIC, &[FORMAT, u8::from(encryptor.is_some())]].concat();
+    let format = hashes.map_or(1, |_| FORMAT);
+    let mut object = [MAGIC, &[format, u8::from(encryptor.is_some())]].concat();
     object.reserve(compress_bound(content.len()) + blake3::OUT_LEN);
     if let Some(encryptor) = encryptor {
         let mut writer = encryptor.wrap_output(&mut object)?;
@@ -74,13 +83,30 @@ pub fn seal(path: &str, content: &[u8], recipients: &Recipients) -> io::Result<B
         end.set_position(end.get_ref().len() as u64);
         compressor.compress_to_buffer(content, &mut end)?;
     }
+    if let Some(Hashes(hashes)) = hashes {
+        object.extend(hashes.iter().flat_map(|hash| hash.to_le_bytes()));
+        object.extend((hashes.len() as u32).to_le_bytes());
+    }
     object.extend(checksum(path, &object));
     Ok(object.into())
 }
 
-/// Whether an object is what was [sealed](seal) for this path. That needs no key, and holds for newer formats too.
-pub fn check(path: &str, object: &[u8]) -> Result<(), Unreadable> {
-    checked(path, object).map(drop)
+/// The hashes of an object that was [sealed](seal) for this path. That needs no key. A newer format passes, without hashes.
+pub fn check(path: &str, object: &[u8]) -> Result<Hashes, Unreadable> {
+    Ok(split_hashes(checked(path, object)?)?.1)
+}
+
+fn split_hashes(inner: &[u8]) -> Result<(&[u8], Hashes), Unreadable> {
+    if inner.first() != Some(&FORMAT) {
+        return Ok((inner, Hashes::default()));
+    }
+    let split = inner.split_last_chunk().and_then(|(rest, count)| {
+        let bytes = 8 * u32::from_le_bytes(*count) as usize;
+        Some(rest.split_at(rest.len().checked_sub(bytes)?))
+    });
+    let (rest, hashes) = split.ok_or_else(|| damaged("its hashes are cut"))?;
+    let hashes = hashes.as_chunks().0.iter().copied();
+    Ok((rest, Hashes(hashes.map(u64::from_le_bytes).collect())))
 }
 
 /// What is between the magic and the checksum.
@@ -94,14 +120,20 @@ fn checked<'a>(path: &str, object: &'a [u8]) -> Result<&'a [u8], Unreadable> {
         .ok_or_else(|| damaged("its checksum is wrong, so it was cut, altered or renamed"))
 }
 
-/// The content of an object that was [sealed](seal) for this path.
-pub fn unseal(path: &str, object: &[u8], identities: &Identities) -> Result<Vec<u8>, Unreadable> {
-    match checked(path, object)? {
-        [FORMAT, 0, frame @ ..] => decompress(frame),
-        [FORMAT, 1, file @ ..] => decompress(&decrypt(file, identities)?),
+/// The content and the hashes of an object that was [sealed](seal) for this path.
+pub fn unseal(
+    path: &str,
+    object: &[u8],
+    identities: &Identities,
+) -> Result<(Vec<u8>, Hashes), Unreadable> {
+    let (inner, hashes) = split_hashes(checked(path, object)?)?;
+    let content = match inner {
+        [1..=FORMAT, 0, frame @ ..] => decompress(frame),
+        [1..=FORMAT, 1, file @ ..] => decompress(&decrypt(file, identities)?),
         [format, ..] if *format > FORMAT => Err(Unreadable::NewerFormat(*format)),
         _ => Err(damaged("its header is invalid")),
-    }
+    };
+    Ok((content?, hashes))
 }
 
 fn decrypt(file: &[u8], identities: &Identities) -> Result<Vec<u8>, Unreadable> {
@@ -134,6 +166,14 @@ mod tests {
 
     const CONTENT: &[u8] = b"the password is hunter2";
 
+    fn seal(path: &str, content: &[u8], recipients: &Recipients) -> io::Result<Bytes> {
+        super::seal(path, content, Some(&Hashes(vec![0, 7])), recipients)
+    }
+
+    fn unseal(path: &str, object: &[u8], keys: &Identities) -> Result<Vec<u8>, Unreadable> {
+        Ok(super::unseal(path, object, keys)?.0)
+    }
+
     fn with_checksum(inner: &[u8]) -> Vec<u8> {
         let bytes = [b"hostdarc", inner].concat();
         let sum = blake3::hash(&[b"a/b\0", &bytes[..]].concat());
@@ -158,7 +198,7 @@ mod tests {
             let ((first, one), (second, other), (stranger, _)) = (pair(), pair(), pair());
             let object = seal("a/b", CONTENT, &Recipients::parse(&[one, other]).unwrap()).unwrap();
             assert!(!object.windows(7).any(|bytes| bytes == b"hunter2"));
-            assert_eq!(check("a/b", &object), Ok(()));
+            assert_eq!(check("a/b", &object), Ok(Hashes(vec![0, 7])));
             let read = |keys: &str| unseal("a/b", &object, &identities(keys).unwrap());
             assert_eq!(read(&first).unwrap(), CONTENT);
             assert_eq!(read(&format!("{stranger}\n{second}")).unwrap(), CONTENT);
@@ -208,7 +248,17 @@ mod tests {
             read(&declaring(CONTENT_BYTES_MAX + 1)),
             Err(damaged("the size of its content is invalid"))
         );
-        assert_eq!(read(b"\x02new"), Err(Unreadable::NewerFormat(2)));
-        assert_eq!(check("a/b", &with_checksum(b"\x02new")), Ok(()));
+        let second = [b"\x02", &declaring(2)[1..], b"\x09\0\0\0\0\0\0\0\x01\0\0\0"].concat();
+        assert_eq!(read(&second).unwrap(), b"hi");
+        assert_eq!(check("a/b", &with_checksum(&second)), Ok(Hashes(vec![9])));
+        assert_eq!(
+            read(b"\x02\0\x01\0\0\0"),
+            Err(damaged("its hashes are cut"))
+        );
+        assert_eq!(read(b"\x03new"), Err(Unreadable::NewerFormat(3)));
+        assert_eq!(
+            check("a/b", &with_checksum(b"\x03new")),
+            Ok(Hashes::default())
+        );
     }
 }

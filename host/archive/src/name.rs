@@ -64,6 +64,10 @@ pub enum Name {
     Start(u64),
     /// A process of this node, with this random number, can write here. Nodes that see each other's share the archive.
     Writer(NodeId, u64),
+    /// This node has asked for a retention period of so many milliseconds.
+    Retention(NodeId, u64),
+    /// A node has seen the cluster's clock run from one time to the other, without a leap.
+    Uptime(TimeNs, TimeNs),
     /// The cluster was restored from this one, at this log index.
     Parent(String, u64),
 }
@@ -87,6 +91,8 @@ impl fmt::Display for Name {
             Self::Gap(index) => write!(out, "gaps/{index:016}"),
             Self::Start(end) => write!(out, "start/{end:016}"),
             Self::Writer(node, process) => write!(out, "writers/{node}_{process}"),
+            Self::Retention(node, ms) => write!(out, "retention/{node}_{ms}"),
+            Self::Uptime(from, until) => write!(out, "uptime/{from}_{until}"),
             Self::Parent(cluster, index) => write!(out, "parent/{cluster}_{index}"),
         }
     }
@@ -121,10 +127,25 @@ impl Name {
             "gaps" => Self::Gap(last?),
             "start" => Self::Start(last?),
             "writers" => Self::Writer(number(0)?, number(1)?),
+            "retention" => Self::Retention(number(0)?, number(1)?),
+            "uptime" => Self::Uptime(number(0)?, number(1)?),
             "parent" if is_cluster(fields[0]) => Self::Parent(fields[0].into(), number(1)?),
             _ => return None,
         };
         (name.to_string() == path).then_some(name)
+    }
+
+    /// The end of the state that its content leads to; 0 for a marker.
+    pub fn end(&self) -> u64 {
+        self.last().map_or(0, |last| last + 1)
+    }
+
+    /// Whether it has content that a state from the one with the end `start` on can need.
+    pub fn is_needed_from(&self, start: u64) -> bool {
+        match self {
+            Self::Rows { set, .. } => set.first.unwrap_or(set.end()) >= start,
+            _ => self.last() >= Some(start),
+        }
     }
 
     /// Log index of the last entry that its content includes.

@@ -5,14 +5,15 @@
 
 use std::io;
 
-use hostd_archive::{RowSet, Segment};
+use hostd_archive::{Hashes, RowSet, Segment};
 use hostd_machine::Position;
 use hostd_protocol::codec;
+use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    raft::log_store::{Record, read_entry},
-    types::{GROUP, LogEntry},
+    raft::log_store::{LogReader, Record, read_entry},
+    types::{GROUP, LogEntry, position},
 };
 
 /// The checkpoint that rows are of.
@@ -21,6 +22,50 @@ pub(crate) struct Head {
     pub(crate) position: Position,
     /// Of the whole state.
     pub(crate) digest: [u8; 32],
+}
+
+/// The hashes of the state before some entries, and after each of them.
+///
+/// An entry of hostd has a random seed or a time in nanoseconds, so it is in one history only, and its hash stands for all
+/// entries before it. Raft's own entries can be equal in two histories, so their hashes include the one before.
+pub(crate) fn hashes(before: u64, entries: &[LogEntry]) -> Hashes {
+    let mut hashes = vec![before];
+    let mut last = before;
+    for entry in entries {
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(&codec::encode(&position(&entry.log_id)));
+        let known = match &entry.payload {
+            EntryPayload::Normal(payload) => Some(hasher.update(payload.bytes())),
+            _ if last == 0 => None,
+            EntryPayload::Blank => Some(hasher.update(&last.to_le_bytes())),
+            EntryPayload::Membership(members) => {
+                let nodes: Vec<_> = members.nodes().collect();
+                Some(hasher.update(&codec::encode(&(last, nodes))))
+            }
+        };
+        last = known.map_or(0, |it| {
+            u64::from_le_bytes(it.finalize().as_bytes().as_chunks().0[0])
+        });
+        hashes.push(last);
+    }
+    Hashes(hashes)
+}
+
+/// The hash of the state that has this end; 0 if the log does not reach back far enough.
+pub(crate) fn hash_before(log: &LogReader, end: u64) -> io::Result<u64> {
+    let mut entries = Vec::new();
+    for index in (0..end).rev() {
+        let Some(entry) = log.read(index..index + 1, usize::MAX)?.pop() else {
+            break;
+        };
+        let is_unique = matches!(entry.payload, EntryPayload::Normal(_));
+        entries.push(entry);
+        if is_unique {
+            break;
+        }
+    }
+    entries.reverse();
+    Ok(hashes(0, &entries).0.pop().unwrap_or(0))
 }
 
 /// Appends a frame with what `write` appends.

@@ -30,14 +30,14 @@ Examples:
   hostctl backup status s3://backups/shop  list the timelines of an archive
 
 Of the nodes that share an archive, one uploads and the others stand by. The lag is the age of the oldest write that \
-cannot be restored yet. Each cluster has a timeline of its own, a restored one too. This command knows only the names \
-of the objects; `hostctl backup verify` reads them.
+cannot be restored yet. Each cluster has a timeline of its own, a restored one too. This command goes by the names \
+of the objects; `hostctl backup verify` reads them all.
 
 Exit codes: 0 the backup works; 4 there is none, it fails, or it lags more than a minute. With FROM: 4 objects are \
-missing, or a timeline has nothing to restore.
+missing, or a timeline has several histories or nothing to restore.
 
 The JSON is an array, one object per member: id role location recipients keep_ms uploader lag_ms backlog_bytes \
-uploaded_bytes failures snapshot_bytes error coverage. With FROM, one per timeline: timeline parent coverage problems.")]
+uploaded_bytes failures snapshot_bytes error coverage. With FROM, one per timeline: timeline parent keep_ms coverage problems.")]
     Status {
         /// List this archive, which needs neither cluster nor key: DIR or s3://BUCKET/PREFIX
         #[arg(value_parser = source::LocationParser)]

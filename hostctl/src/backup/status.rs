@@ -1,15 +1,15 @@
 //! `hostctl backup status`: what the members say of their archives, or what a listing of one shows.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use hostd_archive::Location;
 use hostd_protocol::NodeId;
 use hostd_protocol::backup::{BackupStatus, MemberBackup};
 use hostd_protocol::json::of_backups;
+use hostd_replica::ArchiveReader;
 
 use super::source;
-use super::timeline::{self, field};
+use super::timeline::{self, field, span};
 use crate::args::{Format, Global};
 use crate::connect;
 use crate::exit::Exit;
@@ -71,12 +71,15 @@ pub(super) fn of_archive(global: &Global, from: &Location) -> Result<(), Exit> {
         timeline::show(&mut page, reader, &problems);
         objects.push(timeline::to_json(reader, &problems));
         if !problems.is_empty() || reader.timeline().coverage().restorable.is_empty() {
-            incomplete.push(reader.cluster());
+            incomplete.push(reader.id());
         }
     }
     match global.output {
         Format::Json => output::json(&objects)?,
         Format::Text => page.print()?,
+    }
+    if readers.iter().any(ArchiveReader::is_forked) {
+        return Err(Exit::Incomplete(timeline::FORKED.into()));
     }
     if incomplete.is_empty() {
         return Ok(());
@@ -230,16 +233,6 @@ fn encryption(status: &BackupStatus) -> String {
     match &status.recipients[..] {
         [] => "not encrypted".into(),
         keys => format!("encrypted for {}", keys.join(", ")),
-    }
-}
-
-/// Whole days stay days: humantime's month has 30.44 of them.
-fn span(ms: u64) -> String {
-    const DAY_MS: u64 = 86_400_000;
-    match ms {
-        0..1000 => format!("{ms}ms"),
-        _ if ms.is_multiple_of(DAY_MS) => format!("{}d", ms / DAY_MS),
-        _ => humantime::format_duration(Duration::from_secs(ms / 1000)).to_string(),
     }
 }
 

@@ -1,5 +1,7 @@
 //! Shows what a timeline can restore, as text and as JSON.
 
+use std::time::Duration;
+
 use hostd_protocol::backup::Coverage;
 use hostd_protocol::json::of_coverage;
 use hostd_replica::ArchiveReader;
@@ -8,6 +10,10 @@ use serde_json::{Value, json};
 use super::source::date;
 use crate::output::{self, Page};
 
+/// The error for a timeline with several branches.
+pub(super) const FORKED: &str = "copies of one cluster have uploaded to the same timeline. Stop the copy, and give the real \
+    cluster a new --backup-to. To verify or restore one of the histories, name it with --timeline";
+
 pub(super) fn field(page: &mut Page, name: &str, text: &str) {
     page.wrapped(&format!("{name:12}"), text);
 }
@@ -15,7 +21,8 @@ pub(super) fn field(page: &mut Page, name: &str, text: &str) {
 pub(super) fn to_json(reader: &ArchiveReader, problems: &[String]) -> Value {
     let parent = reader.timeline().parent();
     json!({
-        "timeline": reader.cluster(),
+        "timeline": reader.id(),
+        "keep_ms": keep_ms(reader),
         "parent": parent.map(|(timeline, index)| json!({ "timeline": timeline, "index": index })),
         "coverage": of_coverage(&reader.timeline().coverage(), humantime::format_rfc3339_nanos),
         "problems": problems,
@@ -26,9 +33,12 @@ pub(super) fn show(page: &mut Page, reader: &ArchiveReader, problems: &[String])
     if !page.text().is_empty() {
         page.line("");
     }
-    field(page, "timeline", reader.cluster());
+    field(page, "timeline", reader.id());
     if let Some((parent, index)) = reader.timeline().parent() {
         field(page, "parent", &format!("{parent}, at revision {index}"));
+    }
+    if let Some(ms) = keep_ms(reader) {
+        field(page, "retention", &span(ms));
     }
     show_coverage(page, &reader.timeline().coverage());
     for problem in problems {
@@ -82,5 +92,20 @@ pub(super) fn show_coverage(page: &mut Page, coverage: &Coverage) {
         let until = until.map_or("the end".into(), date);
         field(page, name, &format!("{from} to {until}"));
         field(page, "", &format!("revisions {first} to {last}{note}"));
+    }
+}
+
+/// The longest retention period that a node has recorded.
+fn keep_ms(reader: &ArchiveReader) -> Option<u64> {
+    reader.timeline().retentions().map(|(_, ms)| ms).max()
+}
+
+/// Whole days stay days: humantime's month has 30.44 of them.
+pub(super) fn span(ms: u64) -> String {
+    const DAY_MS: u64 = 86_400_000;
+    match ms {
+        0..1000 => format!("{ms}ms"),
+        _ if ms.is_multiple_of(DAY_MS) => format!("{}d", ms / DAY_MS),
+        _ => humantime::format_duration(Duration::from_secs(ms / 1000)).to_string(),
     }
 }

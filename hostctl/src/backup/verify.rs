@@ -1,7 +1,7 @@
 //! `hostctl backup verify`: restores each timeline of an archive into a temporary file.
 
 use hostd_archive::Location;
-use hostd_replica::Depth;
+use hostd_replica::{ArchiveReader, Depth};
 use serde_json::json;
 
 use super::{source, timeline};
@@ -20,10 +20,10 @@ Reads every object of all timelines, or of --timeline. It rebuilds each checkpoi
 cluster's, and replays the newest entries. The temporary state is in a file without a name, so nothing stays behind. \
 A gap that the cluster has recorded is shown, but is no problem.
 
-Exit codes: 0 no problems; 4 objects are missing or damaged, or a replay differs; otherwise a timeline could not be \
-verified, as without its key.
+Exit codes: 0 no problems; 4 objects are missing or damaged, a replay differs, or copies of a cluster share a timeline; \
+otherwise a timeline could not be verified, as without its key.
 
-The JSON is an array, one object per timeline: timeline parent coverage problems checkpoints replayed_intervals.")]
+The JSON is an array, one object per timeline: timeline parent keep_ms coverage problems checkpoints replayed_intervals.")]
 pub(crate) struct Verify {
     /// The archive: DIR or s3://BUCKET/PREFIX
     #[arg(value_parser = source::LocationParser)]
@@ -50,7 +50,9 @@ pub(super) fn run(global: &Global, verify: &Verify) -> Result<(), Exit> {
     let progress = source::progress("verifying", &source);
     let (mut page, mut objects) = (Page::default(), Vec::new());
     let (mut damaged, mut failed) = (Vec::new(), None);
-    for reader in source.timelines()? {
+    let readers = source.timelines()?;
+    let is_forked = readers.iter().any(ArchiveReader::is_forked);
+    for reader in readers {
         let mut recovery = verify.scratch.recovery(reader)?;
         let verified = recovery.verify(depth);
         let reader = &recovery.reader;
@@ -59,7 +61,7 @@ pub(super) fn run(global: &Global, verify: &Verify) -> Result<(), Exit> {
             Err(error) => [reader.problems(), vec![format!("not verified: {error}")]].concat(),
         };
         if !problems.is_empty() {
-            damaged.push(reader.cluster().to_owned());
+            damaged.push(reader.id().to_owned());
         }
         timeline::show(&mut page, reader, &problems);
         let mut object = timeline::to_json(reader, &problems);
@@ -92,6 +94,7 @@ pub(super) fn run(global: &Global, verify: &Verify) -> Result<(), Exit> {
     }
     match failed {
         Some(error) => Err(error.into()),
+        None if is_forked => Err(Exit::Incomplete(timeline::FORKED.into())),
         None if damaged.is_empty() => Ok(()),
         None => Err(Exit::Incomplete(format!(
             "there are problems in timeline {}. Put lost objects back from a copy; if the cluster runs, secure its \

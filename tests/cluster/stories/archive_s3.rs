@@ -176,7 +176,7 @@ fn an_encrypted_archive_in_a_bucket_survives_an_outage_is_pruned_and_restores() 
         let oldest = s3.segments()?.remove(0);
         ensure!(
             s3.ask("GET", &oldest)?
-                .starts_with("hostdarc\x01\x01age-encryption.org/v1")
+                .starts_with("hostdarc\x02\x01age-encryption.org/v1")
         );
 
         // Writes go on without the server, and each of their moments reaches it later.

@@ -6,6 +6,7 @@ use hostd::Formation;
 use hostd_replica::CheckpointPolicy;
 use serde::{Deserialize, Serialize};
 
+use crate::backup::Accident;
 use crate::chance::Chance;
 use crate::faults::{self, Fault};
 use crate::net::node_address;
@@ -190,6 +191,10 @@ const LATER: &[&dyn Fault] = &[
     &faults::Store::Cut,
     &faults::Store::Full,
     &faults::Store::Unreliable,
+    &Accident::WrongClock,
+    &Accident::LostObjects,
+    &Accident::ClonedNode,
+    &Accident::SlowVerify,
 ];
 
 /// The events of each later kind are numbered from a multiple of this.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use bytes::Bytes;
-use hostd_archive::{Pending, Store, Visitor};
+use hostd_archive::{Identities, Pending, Store, Visitor, unseal};
 use hostd_replica::Backup;
 use tokio::sync::oneshot;
 
@@ -159,6 +159,11 @@ impl SimStore {
         self.lock().steps.is_empty()
     }
 
+    /// Removes objects behind the back of the nodes.
+    pub(crate) fn lose(&self, mut is_lost: impl FnMut(&str) -> bool) {
+        self.lock().objects.retain(|path, _| !is_lost(path));
+    }
+
     /// A copy of the objects.
     pub(crate) fn objects(&self) -> Objects {
         self.lock().objects.clone()
@@ -268,7 +273,10 @@ impl Store for Connection {
     fn put(&self, path: String, bytes: Bytes) -> Pending<()> {
         self.request(Some(path.clone()), move |inner| {
             let first = inner.first.entry(path.clone());
-            let event = if first.or_insert((bytes.clone(), inner.now_ms)).0 == bytes {
+            let (first, _) = first.or_insert((bytes.clone(), inner.now_ms));
+            // Two nodes can differ in the format, and in the hashes that they know.
+            let content = |object| unseal(&path, object, &Identities::default()).map(|it| it.0);
+            let event = if *first == bytes || content(first) == content(&bytes) {
                 StoreEvent::Stored
             } else {
                 StoreEvent::Changed

@@ -476,6 +476,27 @@ fn moments_are_restored_after_failovers_cuts_and_failed_uploads() {
 }
 
 #[test]
+fn an_archive_survives_a_wrong_clock_lost_objects_and_a_clone() {
+    let outcome = with_backup(
+        [
+            "10",
+            "wrong-clock-at-start,slow-verify,lost-objects,cloned-node",
+        ],
+        &[],
+    );
+    assert_eq!(outcome["violation"], Value::Null);
+    for what in [
+        "starts with a wrong clock",
+        "verifications overtaken",
+        "lost moments reported",
+        "branches verified",
+        "spliced archives refused",
+    ] {
+        assert!(outcome["counts"][what].as_u64() > Some(0), "no {what}");
+    }
+}
+
+#[test]
 fn planted_bugs_of_the_backup_are_found() {
     let quiet = ["103", "restore-moment"];
     for (bug, run, finding) in [
@@ -489,6 +510,26 @@ fn planted_bugs_of_the_backup_are_found() {
             "prune-needed-segment",
             ["10", "restore-moment"],
             "is deleted",
+        ),
+        (
+            "archive-ignores-forks",
+            ["10", "cloned-node"],
+            "between two histories",
+        ),
+        (
+            "restore-joins-any-objects",
+            ["10", "cloned-node"],
+            "are joined",
+        ),
+        (
+            "prune-by-the-clock",
+            ["10", "wrong-clock-at-start"],
+            "is pruned after",
+        ),
+        (
+            "archive-forgets-its-start",
+            ["10", "lost-objects"],
+            "nothing says so",
         ),
         ("archive-drops-tombstones", quiet, "digest of checkpoint"),
         ("restore-half-transaction", quiet, "ends before revision"),

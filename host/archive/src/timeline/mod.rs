@@ -2,7 +2,9 @@
 //!
 //! A checkpoint is *reachable* if a snapshot and changed rows lead to it. Any other state can be restored if the log leads
 //! to it from a reachable checkpoint. `coverage` says what can be restored and what is missing, and `retention` what can go.
+//! `branches` separates the objects of a cluster that has run twice.
 
+mod branches;
 mod coverage;
 mod retention;
 #[cfg(test)]
@@ -11,6 +13,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+pub use branches::Branch;
 pub use coverage::Missing;
 use hostd_protocol::TimeNs;
 
@@ -150,6 +153,11 @@ impl Timeline {
     /// The end of the oldest state that is kept.
     pub fn start(&self) -> u64 {
         self.start.unwrap_or(0)
+    }
+
+    /// Whether a marker says where the archive begins.
+    pub fn has_start(&self) -> bool {
+        self.start.is_some()
     }
 
     /// The end of the newest state of which anything was uploaded.

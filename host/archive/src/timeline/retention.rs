@@ -1,8 +1,12 @@
 //! When a snapshot is due, and what is pruned.
+//!
+//! After all machines were off, only their wall clocks say for how long, and those may be wrong. So an object ages only
+//! during *uptime*: while a node sees the cluster's clock run.
 
+use std::ops::Range;
 use std::time::Duration;
 
-use hostd_protocol::TimeNs;
+use hostd_protocol::{NodeId, TimeNs};
 
 use super::Timeline;
 use crate::name::{Name, RowSet};
@@ -36,9 +40,52 @@ impl Timeline {
         self.first_restorable().filter(|_| self.start.is_none())
     }
 
-    /// A later snapshot with which the archive can begin, and still restore every moment of the retention period.
-    pub fn next_start(&self, now: TimeNs, keep: Duration) -> Option<RowSet> {
-        let old = self.snapshots().filter(|set| age(set.time, now) >= keep);
+    /// The retention periods that nodes have recorded, in milliseconds.
+    pub fn retentions(&self) -> impl Iterator<Item = (NodeId, u64)> {
+        self.objects
+            .range(Name::Retention(0, 0)..)
+            .map_while(|it| match it {
+                (Name::Retention(node, ms), _) => Some((*node, *ms)),
+                _ => None,
+            })
+    }
+
+    /// The periods of uptime that nodes have recorded.
+    pub fn recorded_uptimes(&self) -> impl Iterator<Item = Range<TimeNs>> {
+        self.objects
+            .range(Name::Uptime(0, 0)..)
+            .map_while(|it| match it {
+                (Name::Uptime(from, until), _) => Some(*from..*until),
+                _ => None,
+            })
+    }
+
+    /// The recorded periods of uptime and the `current` one, joined where they touch, the oldest first.
+    pub fn uptimes(&self, current: Range<TimeNs>) -> Vec<Range<TimeNs>> {
+        let mut all: Vec<_> = self.recorded_uptimes().chain([current]).collect();
+        all.sort_by_key(|it| it.start);
+        all.dedup_by(|later, earlier| {
+            let touches = later.start <= earlier.end;
+            if touches {
+                earlier.end = earlier.end.max(later.end);
+            }
+            touches
+        });
+        all
+    }
+
+    /// A later snapshot with which the archive can begin, and still restore every moment of the retention period. `current`
+    /// is the uptime that ends now.
+    #[hostd_planted::site("prune-by-the-clock")]
+    pub fn next_start(&self, current: Range<TimeNs>, keep: Duration) -> Option<RowSet> {
+        let (now, uptimes) = (current.end, self.uptimes(current));
+        let uptime_since = |time: TimeNs| -> Duration {
+            let part = |it: &Range<TimeNs>| age(time.max(it.start), now.min(it.end));
+            uptimes.iter().map(part).sum()
+        };
+        let old = self
+            .snapshots()
+            .filter(|set| uptime_since(set.time) >= keep);
         old.last().filter(|set| set.end() > self.start())
     }
 
@@ -58,7 +105,7 @@ impl Timeline {
                 set.end() < start || is_abandoned(set) && is_spare
             }
             Name::Gap(index) | Name::Start(index) => *index < start,
-            Name::Writer(..) | Name::Parent(..) => false,
+            Name::Writer(..) | Name::Retention(..) | Name::Uptime(..) | Name::Parent(..) => false,
         };
         self.objects.keys().filter(is_obsolete).cloned().collect()
     }

@@ -1,6 +1,6 @@
 //! Examples, and random archives that are compared with a naive model. The time of an entry is its index plus one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
 use super::{Missing, Timeline};
+use crate::hashes::Hashes;
 use crate::name::{Name, RowSet, Segment};
 
 /// Number of entries in a random archive.
@@ -69,6 +70,8 @@ fn names_are_fixed_and_nothing_else_is_taken_for_one() {
         ),
         (Name::Gap(5), "gaps/0000000000000005"),
         (Name::Start(0), "start/0000000000000000"),
+        (Name::Retention(2, 500), "retention/2_500"),
+        (Name::Uptime(3, 4), "uptime/3_4"),
         (Name::Writer(2, 99), "writers/2_99"),
         (
             Name::Parent("0123456789abcdef".into(), 5),
@@ -167,7 +170,7 @@ fn old_changes_call_for_a_snapshot_after_which_they_are_pruned() {
         [55, 56].map(|now| it.wants_snapshot(now, keep, 0)),
         [false, true]
     );
-    assert_eq!(it.next_start(1000, keep), None);
+    assert_eq!(it.next_start(0..1000, keep), None);
     it.insert(snapshot(6), 10);
     assert!(!it.wants_snapshot(1000, keep, 0));
     // While the state only grows, a snapshot would be as large as the changes.
@@ -178,7 +181,7 @@ fn old_changes_call_for_a_snapshot_after_which_they_are_pruned() {
         [false, true]
     );
     assert_eq!(
-        [105, 106].map(|now| it.next_start(now, keep)),
+        [105, 106].map(|now| it.next_start(0..now, keep)),
         [None, Some(set(None, 6))]
     );
     assert_eq!(it.obsolete(6), [log(0..3), abandoned, changes(0..6)]);
@@ -349,7 +352,7 @@ fn pruning_keeps_every_moment_of_the_period_also_if_it_is_interrupted() {
         let (mut names, keep) = (random_archive(seed), seed % 29);
         let (it, before) = (timeline(&names), model(&names));
         let start = it
-            .next_start(END, Duration::from_nanos(keep))
+            .next_start(0..END, Duration::from_nanos(keep))
             .map_or(0, |set| set.end());
         assert!(start <= END - keep, "seed {seed}");
         names.push(Name::Start(start));
@@ -387,4 +390,118 @@ fn a_replay_leads_over_lost_changes_to_those_behind_a_lost_segment() {
     assert_eq!(ranges(&it), [(2, 6), (8, 11)]);
     assert_eq!(it.route(3, 9), Err(6));
     assert_eq!(it.route(6, 9), Ok(vec![set(Some(6), 9)]));
+}
+
+#[test]
+fn a_snapshot_ages_only_during_uptime() {
+    let it = timeline(&[
+        snapshot(10),
+        Name::Uptime(0, 40),
+        Name::Uptime(20, 50),
+        Name::Uptime(500, 520),
+    ]);
+    let is_old = |current| it.next_start(current, Duration::from_nanos(100)).is_some();
+    assert_eq!([9000..9039, 9000..9040].map(is_old), [false, true]);
+    assert_eq!([510..559, 510..560].map(is_old), [false, true]);
+}
+
+/// Copies of a cluster have the same entries up to `FORK`. The hash of a later state says which copy it is of.
+const FORK: u64 = 8;
+
+/// What a copy uploads of these entries, in segments and checkpoints of random lengths.
+fn uploads(copy: u64, entries: Range<u64>, random: &mut Xoshiro256PlusPlus) -> Vec<(Name, Hashes)> {
+    let hash = |end: u64| 1 + end + if end > FORK { 1000 * copy } else { 0 };
+    let (mut objects, mut first) = (Vec::new(), entries.start);
+    for end in first + 1..=entries.end {
+        let (last, time) = (end - 1, hash(end));
+        if random.next_u64().is_multiple_of(3) || end == entries.end {
+            let segment = Segment {
+                first,
+                last,
+                last_time: time,
+                ..Segment::default()
+            };
+            objects.push((
+                Name::Log(segment),
+                Hashes((first..=end).map(hash).collect()),
+            ));
+            first = end;
+        }
+        if random.next_u64().is_multiple_of(6) {
+            objects.push((
+                part(
+                    RowSet {
+                        time,
+                        ..set(None, end)
+                    },
+                    0,
+                    1,
+                ),
+                Hashes(vec![time]),
+            ));
+        }
+    }
+    objects
+}
+
+#[test]
+fn each_copy_of_a_cluster_is_a_branch_and_two_uploaders_of_one_are_none() {
+    for seed in 0..1500 {
+        let random = &mut Xoshiro256PlusPlus::seed_from_u64(seed);
+        let mut objects = BTreeMap::from_iter(uploads(0, 0..FORK - 2, random));
+        let mut expected = BTreeMap::new();
+        for copy in 1..=1 + seed % 3 {
+            let end = FORK + 2 + random.next_u64() % 12;
+            expected.insert(copy, vec![(0, end - 1)]);
+            for end in [end, end - random.next_u64() % 3] {
+                objects.extend(uploads(copy, FORK - 2..end, random));
+            }
+        }
+        let branches = |objects: &BTreeMap<Name, Hashes>| {
+            let fetch = |names: BTreeSet<Name>| {
+                Ok::<_, ()>(
+                    names
+                        .iter()
+                        .map(|it| (it.clone(), objects[it].clone()))
+                        .collect(),
+                )
+            };
+            timeline(&objects.keys().cloned().collect::<Vec<_>>())
+                .branches(fetch)
+                .unwrap()
+        };
+        let copies = |it: &Timeline| -> BTreeSet<_> {
+            let copies = it
+                .objects()
+                .map(|(name, _)| objects[name].0.last().unwrap() / 1000);
+            copies.filter(|copy| *copy > 0).collect()
+        };
+        let found = branches(&objects);
+        assert_eq!(found.len(), [0, 2, 3][expected.len() - 1], "seed {seed}");
+        for it in found {
+            let copy = u64::from(it.id) / 1000;
+            assert_eq!(
+                (it.fork, copies(&it.timeline)),
+                (FORK, [copy].into()),
+                "seed {seed}"
+            );
+            assert_eq!(
+                Some(ranges(&it.timeline)),
+                expected.remove(&copy),
+                "seed {seed}"
+            );
+        }
+
+        // A reader computes the hashes of format 1 from the entries, which do not say what they continue.
+        let mut old = objects.clone();
+        for hashes in old.values_mut() {
+            hashes.0[0] = 0;
+        }
+        let found = branches(&old);
+        assert_eq!(found.is_empty(), seed % 3 == 0, "seed {seed}");
+        assert!(
+            found.iter().all(|it| copies(&it.timeline).len() == 1),
+            "seed {seed}"
+        );
+    }
 }

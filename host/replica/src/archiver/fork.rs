@@ -1,9 +1,9 @@
 //! Notices an archive that has another history under this cluster's identity.
 //!
 //! That happens when a cluster has lost committed entries, or runs twice: its directories were copied, or rolled back with
-//! their machines. Uploading to that archive would mix two logs, which no checksum shows.
+//! their machines. Uploading to that archive would add to the other history's objects, and prune them.
 
-use std::{io, time::Duration};
+use std::{collections::BTreeSet, io, time::Duration};
 
 use hostd_archive::{Name, Timeline};
 use tokio::time::Instant;
@@ -34,25 +34,48 @@ impl Uploader<'_> {
             .config
             .state_file
             .with_file_name(EVIDENCE_FILE);
-        let mut is_forked = listed.end() > applied() || self.has_other_times(listed).await?;
-        if is_forked {
-            if let Some(newest) = listed
-                .segments_from(0)
-                .last()
-                .filter(|_| !self.known.lock().is_forked)
-            {
-                let name = Name::Log(newest).to_string();
-                self.beside(move || hostd_files::replace_file(&file, &name, 0o600))
-                    .await?;
+        // The evidence comes first: a refused archive is checked every second, and must not be downloaded each time.
+        let evidence = std::fs::read_to_string(&file).ok();
+        let was_refused = match evidence.and_then(|it| Name::parse(&it)) {
+            Some(name) => {
+                listed.size_of(&name).is_some() || self.archive.get(&name).await?.is_some()
             }
-        } else if let Some(name) = std::fs::read_to_string(file)
-            .ok()
-            .and_then(|it| Name::parse(&it))
+            None => false,
+        };
+        let is_forked = was_refused
+            || listed.end() > applied()
+            || self.has_other_times(listed).await?
+            || self.has_branches(listed).await?;
+        let was_forked = std::mem::replace(&mut self.known.lock().is_forked, is_forked);
+        if is_forked
+            && !was_forked
+            && !was_refused
+            && let Some(newest) = listed.segments_from(0).last()
         {
-            is_forked = self.archive.get(&name).await?.is_some();
+            let name = Name::Log(newest).to_string();
+            self.beside(move || hostd_files::replace_file(&file, &name, 0o600))
+                .await?;
         }
-        self.known.lock().is_forked = is_forked;
         self.check_allowed()
+    }
+
+    /// Whether segments contradict each other. That also shows a copy whose entries are older than this node's log.
+    async fn has_branches(&self, listed: &Timeline) -> io::Result<bool> {
+        for (end, segments) in listed.junctions() {
+            if self.known.lock().compared.contains(&segments) {
+                continue;
+            }
+            let mut found = BTreeSet::new();
+            for it in &segments {
+                let hashes = self.read_back(Name::Log(*it)).await?;
+                found.extend(hashes.ok().and_then(|hashes| hashes.at(end, it.last + 1)));
+            }
+            if found.len() > 1 {
+                return Ok(true);
+            }
+            self.known.lock().compared.insert(segments);
+        }
+        Ok(false)
     }
 
     /// Whether the newest segment that is new to this node has other times than the log. Only its name is needed, no key.

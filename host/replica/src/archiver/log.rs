@@ -51,7 +51,7 @@ impl Uploader<'_> {
         if wanted.is_empty() {
             return Ok(false);
         }
-        if logged.is_empty() && first > self.archiving.state.lock().seen_end {
+        if logged.is_empty() && !self.was_archived_before(first) {
             self.record_gap(first).await?;
         }
         let (reader, seal) = (inner.log.reader(), self.sealer());
@@ -71,7 +71,11 @@ impl Uploader<'_> {
                 correction,
             };
             let content = archived::write_entries(&entries);
-            Ok(Some((segment, seal(&Name::Log(segment), &content)?)))
+            let hashes = archived::hashes(archived::hash_before(&reader, wanted.start)?, &entries);
+            Ok(Some((
+                segment,
+                seal(&Name::Log(segment), &content, &hashes)?,
+            )))
         });
         // They were purged meanwhile.
         let Some((segment, sealed)) = read.await? else {
@@ -79,6 +83,12 @@ impl Uploader<'_> {
         };
         self.put(Name::Log(segment), sealed).await?;
         Ok(segment.last + 1 < applied)
+    }
+
+    /// Whether the archive has had the entry before this one.
+    fn was_archived_before(&self, index: u64) -> bool {
+        let state = self.archiving.state.lock();
+        index <= state.seen_end || state.seen_entries.contains(&(index - 1))
     }
 
     /// Records that the entries before `first` were never uploaded, so that nobody takes them for lost objects.

@@ -1,13 +1,17 @@
 //! Continuous backup: uploads the log every second, the changed rows of each checkpoint, and now and then a snapshot.
 //!
 //! `role` decides which of the nodes that share an archive uploads. There, `log`, `rows` and `prune` work side by side on
-//! an `uploader`, so that a long snapshot delays no entry. Nothing else waits for any of them.
+//! an `uploader`, so that a long snapshot delays no entry. Nothing else waits for any of them. `listing` compares
+//! the archive with what was uploaded and with the node's `record`, and `retention` says how far back it has to reach.
 //!
 //! This module must not know how an archive is read, or what kind of store it is in.
 
 mod fork;
+mod listing;
 mod log;
 mod prune;
+mod record;
+mod retention;
 mod role;
 mod rows;
 mod status;
@@ -23,6 +27,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
+pub(crate) use self::record::Record;
 use self::uploader::{POLL, Uploader};
 use crate::{
     replica::{Archiving, Replica},
@@ -40,6 +45,7 @@ pub(crate) async fn run(replica: Replica) {
     if let Some(archiving) = &replica.inner().archiving {
         tokio::join!(
             measure(&replica, archiving),
+            retention::measure_uptime(&replica, archiving),
             Box::pin(take_part(&replica, archiving))
         );
     }
@@ -66,6 +72,7 @@ async fn take_part(replica: &Replica, archiving: &Archiving) {
                     it.upload_log(),
                     it.upload_changes(),
                     it.upload_snapshots(),
+                    it.renew_if_idle(),
                     it.list_and_prune()
                 )
             };
@@ -80,6 +87,7 @@ async fn take_part(replica: &Replica, archiving: &Archiving) {
         }
     };
     tokio::join!(
+        record::keep(replica, archiving, &archive),
         role::announce(replica, archiving, &archive),
         role::decide(replica, archiving, &archive, decided),
         upload_in_turn

@@ -1,4 +1,4 @@
-//! Lists the archive now and then, which shows what others have uploaded or removed, and deletes what is too old.
+//! Lists the archive now and then, and deletes what is too old.
 
 use std::{collections::BTreeSet, io, time::Duration};
 
@@ -6,7 +6,10 @@ use bytes::Bytes;
 use hostd_archive::{Name, RowSet, Timeline};
 use tokio::time::{Instant, sleep};
 
-use super::uploader::{RETRY, Uploader};
+use super::{
+    retention::Retention,
+    uploader::{RETRY, Uploader},
+};
 
 /// The pause between two listings is so many times as long as one takes, within these limits.
 const PAUSE_FACTOR: u32 = 500;
@@ -20,6 +23,7 @@ impl Uploader<'_> {
     pub(super) async fn list_and_prune(&self) {
         // Objects that have failed their checksums. They count as missing, so that a new snapshot replaces them.
         let mut damaged = BTreeSet::new();
+        let mut retention = Retention::default();
         loop {
             let begun = Instant::now();
             if self
@@ -37,62 +41,30 @@ impl Uploader<'_> {
                 continue;
             }
             let due = begun + (begun.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
-            let pruned = self.prune(&mut damaged).await;
+            self.update_retention(&mut retention).await;
+            let pruned = self.prune(&retention, &mut damaged).await;
             let pruned = self.archiving.note("prune the archive", pruned);
+            self.record_uptime().await;
             // Pruning is always based on a new listing, and followed by one.
             while Instant::now() < due {
                 sleep(RETRY).await;
-                if pruned.is_some_and(|has_deleted| has_deleted || self.is_start_due()) {
+                if pruned.is_some_and(|has_deleted| has_deleted || self.is_start_due(&retention))
+                    || std::mem::take(&mut self.archiving.state.lock().is_listing_due)
+                {
                     break;
                 }
             }
         }
     }
 
-    async fn list(&self, damaged: &BTreeSet<Name>) -> io::Result<()> {
-        self.known.lock().meanwhile = Some(Vec::new());
-        let mut timeline = self.archive.list(|| {}).await?;
-        self.check_history(&timeline).await?;
-        if damaged.iter().any(|name| timeline.size_of(name).is_some()) {
-            // Once they are obsolete, they have to be seen to be deleted.
-            let is_kept =
-                |name: &Name| name.last().is_some_and(|last| last + 1 >= timeline.start());
-            timeline = timeline.without(|name| damaged.contains(name) && is_kept(name));
-        }
-        {
-            let mut known = self.known.lock();
-            for (name, bytes) in known.meanwhile.take().unwrap_or_default() {
-                timeline.insert(name, bytes);
-            }
-            (known.timeline, known.is_listed) = (timeline, true);
-        }
-        self.publish();
-        Ok(())
-    }
-
-    fn next_start(&self) -> Option<RowSet> {
-        let (now, keep) = (self.replica.now(), self.archiving.settings.keep);
-        let keep = self
-            .archiving
-            .state
-            .lock()
-            .keeps
-            .values()
-            .copied()
-            .fold(keep, Duration::max);
-        self.timeline(|timeline| timeline.next_start(now, keep))
-    }
-
-    fn is_start_due(&self) -> bool {
-        self.timeline(Timeline::unrecorded_start).is_some() || self.next_start().is_some()
+    fn is_start_due(&self, retention: &Retention) -> bool {
+        self.timeline(Timeline::unrecorded_start).is_some() || self.next_start(retention).is_some()
     }
 
     /// Returns whether it has deleted anything.
-    async fn prune(&self, damaged: &mut BTreeSet<Name>) -> io::Result<bool> {
-        // A failover to a node with a shorter period must not delete what the others keep.
-        self.replica.ask_backups(RETRY).await;
+    async fn prune(&self, retention: &Retention, damaged: &mut BTreeSet<Name>) -> io::Result<bool> {
         let mut new_start = self.timeline(Timeline::unrecorded_start);
-        if let Some(snapshot) = self.next_start() {
+        if let Some(snapshot) = self.next_start(retention) {
             self.check(snapshot, damaged).await?;
             new_start = Some(snapshot.end());
         }
@@ -102,10 +74,18 @@ impl Uploader<'_> {
             let recorded = self.put(Name::Start(end), Bytes::new()).await;
             unrecorded = recorded.is_err().then_some(end);
         }
-        let obsolete = self.timeline(|it| it.obsolete(new_start.unwrap_or(it.start())));
+        let start = new_start.unwrap_or_else(|| self.timeline(Timeline::start));
+        let obsolete = self.timeline(|it| it.obsolete(start));
         for names in obsolete.chunks(DELETED_TOGETHER) {
             self.check_allowed()?;
             self.archive.delete(names).await?;
+            tracing::info!(
+                objects = names.len(),
+                bytes = self.timeline(|it| names.iter().filter_map(|name| it.size_of(name)).sum::<u64>()),
+                oldest_revision = start.saturating_sub(1),
+                keep = %humantime::format_duration(retention.keep),
+                "pruned the archive"
+            );
         }
         if let Some(end) = unrecorded {
             self.put(Name::Start(end), Bytes::new()).await?;
@@ -117,12 +97,7 @@ impl Uploader<'_> {
     async fn check(&self, snapshot: RowSet, damaged: &mut BTreeSet<Name>) -> io::Result<()> {
         let parts: Vec<_> = self.timeline(|timeline| timeline.parts(snapshot).collect());
         for name in parts {
-            let sealed = self.archive.get(&name).await?;
-            let (archive, checked) = (self.archive.clone(), name.clone());
-            if let Err(error) = self
-                .beside(move || Ok(archive.open(&checked, sealed, None)))
-                .await?
-            {
+            if let Err(error) = self.read_back(name.clone()).await? {
                 damaged.insert(name);
                 return Err(io::Error::other(format!(
                     "{error}, so older objects stay. Run `hostctl backup verify`"

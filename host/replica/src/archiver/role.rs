@@ -34,7 +34,10 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub(super) async fn announce(replica: &Replica, archiving: &Archiving, archive: &Archive) {
     let process = archiving.random();
     loop {
-        let stored = archiving.note(ANNOUNCE, store_marker(replica, archive, process).await);
+        let stored = archiving.note(
+            ANNOUNCE,
+            store_markers(replica, archiving, archive, process).await,
+        );
         if stored.is_some() {
             archiving.state.lock().report.process = Some(process);
         }
@@ -47,12 +50,25 @@ pub(super) async fn announce(replica: &Replica, archiving: &Archiving, archive: 
     }
 }
 
-async fn store_marker(replica: &Replica, archive: &Archive, process: u64) -> io::Result<()> {
+async fn store_markers(
+    replica: &Replica,
+    archiving: &Archiving,
+    archive: &Archive,
+    process: u64,
+) -> io::Result<()> {
     let own = Name::Writer(replica.id(), process);
     let writers = archive.list_writers().await?;
     if writers.size_of(&own).is_some() {
         return Ok(());
     }
+    let keep_ms = {
+        let state = &mut *archiving.state.lock();
+        state.is_listing_due |= state.report.process.is_some();
+        state.report.status.keep_ms
+    };
+    archive
+        .put(&Name::Retention(replica.id(), keep_ms), Bytes::new())
+        .await?;
     let parent = replica.inner().replay_source.parent();
     if let Some((cluster, index)) = parent.map_err(io::Error::other)? {
         archive

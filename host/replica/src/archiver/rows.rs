@@ -2,7 +2,7 @@
 
 use std::{io, time::Duration};
 
-use hostd_archive::{Name, RowSet};
+use hostd_archive::{Hashes, Name, RowSet, Timeline};
 use hostd_machine::{ChangedCursor, Fault};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -26,6 +26,9 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// While the log makes every moment restorable, a snapshot is followed by a pause so many times as long.
 const REST_FACTOR: u32 = 4;
+
+/// How long a new uploader waits for a checkpoint before it asks for one, unless half of the retention period is less.
+const RENEW_AFTER: Duration = Duration::from_hours(1);
 
 impl Uploader<'_> {
     /// Changed rows go after their entries and after the rows before them. So if either is missing, it was lost.
@@ -74,6 +77,29 @@ impl Uploader<'_> {
                 self.archiving.state.lock().errors.remove(SNAPSHOT);
             }
             sleep(RETRY).await;
+        }
+    }
+
+    /// The objects from before this node took over may be encrypted for a key that is being retired. Only a later checkpoint
+    /// lets them be pruned, and an idle cluster makes none.
+    pub(super) async fn renew_if_idle(&self) {
+        let settings = &self.archiving.settings;
+        if settings.recipients.is_empty() {
+            return;
+        }
+        until(|| self.known.lock().is_listed).await;
+        let inherited = self.timeline(Timeline::end);
+        loop {
+            sleep(RENEW_AFTER.min(settings.keep / 2).max(RETRY)).await;
+            if durable_end(self.replica) > inherited
+                || self
+                    .replica
+                    .checkpoint(Instant::now() + ORDER_TIMEOUT)
+                    .await
+                    .is_ok()
+            {
+                return;
+            }
         }
     }
 
@@ -205,6 +231,10 @@ impl Uploader<'_> {
         stored: &mut Vec<Name>,
     ) -> io::Result<()> {
         let bytes_max = self.archiving.settings.object_bytes;
+        let log = self.replica.inner().log.reader();
+        let hash = self
+            .beside(move || archived::hash_before(&log, set.end()))
+            .await?;
         let mut content = Vec::new();
         let free_bytes = || (self.archiving.disk_space)().map_or(0, |space| space.free_bytes);
         let free_bytes_min = free_bytes() / 2;
@@ -219,7 +249,11 @@ impl Uploader<'_> {
             let next = self.beside(move || {
                 archived::begin_part(head, &mut content);
                 let is_last = fill(&mut content, bytes_max).map_err(io::Error::other)?;
-                let sealed = seal(&Name::Rows { set, part, is_last }, &content)?;
+                let sealed = seal(
+                    &Name::Rows { set, part, is_last },
+                    &content,
+                    &Hashes(vec![hash]),
+                )?;
                 Ok((fill, content, is_last, sealed))
             });
             let (is_last, sealed);

@@ -67,21 +67,6 @@ impl Replica {
                 _ => None,
             }
         });
-        let reports: BTreeMap<_, _> = join_all(answers).await.into_iter().flatten().collect();
-        if let Some(archiving) = &self.inner().archiving {
-            let (members, state) = (self.nodes(), &mut *archiving.state.lock());
-            state
-                .keeps
-                .retain(|id, _| members.contains_key(id) && !reports.contains_key(id));
-            for (id, report) in &reports {
-                let here = report
-                    .iter()
-                    .filter(|it| it.status.location == state.report.status.location);
-                state
-                    .keeps
-                    .extend(here.map(|it| (*id, Duration::from_millis(it.status.keep_ms))));
-            }
-        }
-        reports
+        join_all(answers).await.into_iter().flatten().collect()
     }
 }

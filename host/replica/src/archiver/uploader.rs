@@ -1,9 +1,10 @@
 //! What the tasks of the uploading node share: the archive, and its list of objects.
 
-use std::{io, time::Duration};
+use std::{collections::BTreeSet, io, time::Duration};
 
 use bytes::Bytes;
-use hostd_archive::{Archive, Name, Timeline};
+use hostd_archive::{Archive, Hashes, Name, ReadError, Segment, Timeline};
+use hostd_machine::VERSION_LINKED_BACKUP;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -29,6 +30,8 @@ pub(super) struct Known {
     pub(super) is_listed: bool,
     /// Whether the archive has another history than this node.
     pub(super) is_forked: bool,
+    /// Overlapping segments that were found to be of one history.
+    pub(super) compared: BTreeSet<Vec<Segment>>,
     /// Since when no checkpoint could be confirmed.
     pub(super) unconfirmed_since: Option<Instant>,
     /// While the archive is listed: the uploads since that began.
@@ -71,10 +74,27 @@ impl<'a> Uploader<'a> {
     }
 
     /// A function that compresses and encrypts the content of an object.
-    pub(super) fn sealer(&self) -> impl Fn(&Name, &[u8]) -> io::Result<Bytes> + Send + use<> {
+    pub(super) fn sealer(
+        &self,
+    ) -> impl Fn(&Name, &[u8], &Hashes) -> io::Result<Bytes> + Send + use<> {
         let archive = self.archive.clone();
         let recipients = self.archiving.settings.recipients.clone();
-        move |name, content| hostd_archive::seal(&archive.path(name), content, &recipients)
+        let is_linked = self.replica.views().latest().cluster_version() >= VERSION_LINKED_BACKUP;
+        move |name, content, hashes| {
+            hostd_archive::seal(
+                &archive.path(name),
+                content,
+                is_linked.then_some(hashes),
+                &recipients,
+            )
+        }
+    }
+
+    /// Reads an object back, and compares its checksum. The outer error is the store's.
+    pub(super) async fn read_back(&self, name: Name) -> io::Result<Result<Hashes, ReadError>> {
+        let (archive, sealed) = (self.archive.clone(), self.archive.get(&name).await?);
+        self.beside(move || Ok(archive.open(&name, sealed, None).map(|it| it.hashes)))
+            .await
     }
 
     /// Fails if this node must not change the archive.
@@ -82,8 +102,8 @@ impl<'a> Uploader<'a> {
         let reason = if self.replica.quarantined() {
             "this node's state differs from the majority's"
         } else if self.known.lock().is_forked {
-            "the archive has entries that this cluster lacks, so its data directories were copied or rolled back. Get \
-             them with `hostctl backup restore`, or start the nodes with a new --backup-to"
+            "the archive has entries that this cluster lacks, so its data directories were copied or rolled back. Stop \
+             any copy, and start the nodes with a new --backup-to; or get the entries with `hostctl backup restore`"
         } else {
             return Ok(());
         };

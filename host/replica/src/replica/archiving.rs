@@ -1,9 +1,9 @@
 //! How far this node's backup is. The archiver writes it; purges, metrics and other members read it.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 use hostd_machine::KeptChanges;
-use hostd_protocol::{NodeId, backup::BackupStatus};
+use hostd_protocol::{TimeNs, backup::BackupStatus};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -31,8 +31,14 @@ pub(crate) struct ArchivingState {
     pub(crate) stalled: Option<Duration>,
     /// The end of the newest entries that were seen in the archive. If they are gone, that is a loss and no skipped upload.
     pub(crate) seen_end: u64,
-    /// The retention periods that members with the same location have last named.
-    pub(crate) keeps: BTreeMap<NodeId, Duration>,
+    /// Where the archive was last seen to begin, also by an earlier process.
+    pub(crate) seen_start: Option<u64>,
+    /// The newest entries without a gap that it had then.
+    pub(crate) seen_entries: Range<u64>,
+    /// This process's marker has vanished, so other objects may have too.
+    pub(crate) is_listing_due: bool,
+    /// The times of the cluster's clock that this process has seen pass without a leap, up to now.
+    pub(crate) uptime: Range<TimeNs>,
     /// The node stops. If it uploads, it goes on until then, whoever leads.
     pub(crate) is_stopping: bool,
 }

@@ -23,6 +23,8 @@ const NOTICE_TIMEOUT: Duration = Duration::from_secs(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(250);
 /// Pause between two decisions while a member is behind.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// So many archived entries stay, from which the next segment gets the hash of what it continues.
+const ARCHIVED_KEPT: u64 = 4;
 
 /// Ends when Raft or the machine stops.
 #[hostd_planted::site("purge-too-far")]
@@ -96,7 +98,7 @@ async fn purge(
         0 if inner.replay_source.has_long_history() && !replica.others_voting().is_empty() => 1,
         index => index,
     };
-    let keep_from = keep_from.min(unarchived);
+    let keep_from = keep_from.min(unarchived.saturating_sub(ARCHIVED_KEPT));
     if keep_from > first {
         inner.raft.trigger().purge_log(keep_from - 1).await.ok()?;
     }
@@ -136,7 +138,7 @@ fn keep_for_archive(replica: &Replica, spare: Range<u64>, budget: Budget) -> u64
         bytes,
         "the backup is too far behind, and these entries are no longer kept for it; see `hostctl backup status`"
     );
-    spare.end
+    u64::MAX
 }
 
 fn log_holds(decision: &Decision) {

@@ -3,8 +3,8 @@
 use std::time::{Duration, SystemTime};
 
 use hostd_archive::{
-    Identities, Location, Name, Recipients, RowSet, Segment, Timeline, check, parse_target, seal,
-    unseal,
+    Hashes, Identities, Location, Name, Recipients, RowSet, Segment, Timeline, check, parse_target,
+    seal, unseal,
 };
 use hostd_machine::ChangedRows;
 
@@ -94,8 +94,27 @@ fn plan(names: impl Iterator<Item = Name>) {
             assert!(last.map_or(base, |it| it.last + 1) >= end);
         }
     }
+    let hashes = |name: Name| {
+        let hash = blake3::hash(name.to_string().as_bytes());
+        (
+            name,
+            Hashes(
+                hash.as_bytes()[..4]
+                    .iter()
+                    .map(|it| u64::from(it % 3))
+                    .collect(),
+            ),
+        )
+    };
+    let branches = timeline.branches(|names| Ok::<_, ()>(names.into_iter().map(hashes).collect()));
+    assert!(
+        branches
+            .iter()
+            .flatten()
+            .all(|it| it.timeline.end() <= timeline.end())
+    );
     timeline.wants_snapshot(10, Duration::from_secs(1), 0);
-    if let Some(start) = timeline.next_start(10, Duration::ZERO) {
+    if let Some(start) = timeline.next_start(0..10, Duration::ZERO) {
         let obsolete = timeline.obsolete(start.end());
         assert!(timeline.parts(start).all(|part| !obsolete.contains(&part)));
     }
@@ -103,20 +122,23 @@ fn plan(names: impl Iterator<Item = Name>) {
 
 fn envelope(bytes: &[u8]) {
     let read = |object: &[u8]| unseal("path", object, &Identities::default());
-    assert_eq!(read(&sealed(bytes)).as_deref(), Ok(bytes));
+    assert_eq!(read(&sealed(bytes)).map(|it| it.0).as_deref(), Ok(bytes));
     assert!(check("other", bytes).is_err());
     // With a correct checksum, the bytes reach the decoder.
     let sum = blake3::hash(&[b"path\0", bytes].concat());
     let object = [bytes, sum.as_bytes()].concat();
-    assert_eq!(
-        check("path", &object).is_ok(),
-        bytes.starts_with(b"hostdarc")
-    );
+    assert!(check("path", &object).is_err() || bytes.starts_with(b"hostdarc"));
     drop(memory::at_most(CONTENT_BYTES_MAX, || read(&object)));
 }
 
 fn sealed(content: &[u8]) -> bytes::Bytes {
-    seal("path", content, &Recipients::default()).expect("it is small")
+    seal(
+        "path",
+        content,
+        Some(&Hashes(vec![0, 1])),
+        &Recipients::default(),
+    )
+    .expect("it is small")
 }
 
 fn changed_rows(bytes: &[u8]) {

@@ -1,16 +1,19 @@
 //! Checks of the continuous backup. They must not know which node uploads, or how objects are encoded.
 //!
 //! `uploads` watches nodes and store during the run. At its end, `moments` restores from the archive, `reference` compares
-//! that with what the nodes have applied, and `successor` runs a restored cluster on the same store.
+//! that with what the nodes have applied, and `successor` runs a restored cluster on the same store, where `accidents` happen
+//! to it.
 
+mod accidents;
 mod moments;
+mod overtaken;
 mod reference;
 mod successor;
 mod uploads;
 
 use hostd_machine::VERSION_BACKUP;
 
-pub(crate) use self::uploads::Uploads;
+pub(crate) use self::uploads::{Accident, Uploads};
 use crate::chance::Chance;
 use crate::world::{Violation, World};
 
@@ -66,5 +69,16 @@ pub(crate) fn judge(world: &mut World) -> Result<(), Violation> {
         return Ok(());
     }
     restored.map_err(failed("restored states"))?;
-    successor::check(world, backup.store).map_err(failed("timelines"))
+    let mut successor =
+        successor::Successor::begin(world, backup.store).map_err(failed("timelines"))?;
+    for accident in backup.accidents {
+        let checked = match accident {
+            Accident::SlowVerify => overtaken::check(&mut successor),
+            Accident::WrongClock => accidents::wrong_clock(&mut successor),
+            Accident::LostObjects => accidents::lost_objects(&mut successor),
+            Accident::ClonedNode => accidents::cloned_node(&mut successor),
+        };
+        checked.map_err(failed("accidents"))?;
+    }
+    Ok(())
 }

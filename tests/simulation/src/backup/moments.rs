@@ -14,15 +14,19 @@ use crate::chance::Chance;
 use crate::store::Objects;
 use crate::trace::Counters;
 
-/// Opens the named timeline, or the only one.
-pub(super) fn open(objects: &Objects, timeline: Option<&str>) -> Result<ArchiveReader> {
-    let source = ArchiveSource {
+/// The named timelines of a store that has these objects.
+pub(super) fn source(objects: &Objects, timeline: Option<&str>) -> ArchiveSource {
+    ArchiveSource {
         store: Arc::new(MemoryStore(objects.clone().into())),
         identities: Identities::default(),
         timeline: timeline.map(String::from),
         progress: Arc::default(),
-    };
-    Ok(source.open(Target::Latest)?)
+    }
+}
+
+/// Opens the named timeline, or the only one.
+pub(super) fn open(objects: &Objects, timeline: Option<&str>) -> Result<ArchiveReader> {
+    Ok(source(objects, timeline).open(Target::Latest)?)
 }
 
 /// Fails if `hostctl backup verify` finds a problem.

@@ -19,11 +19,27 @@ const PAUSE_MS: u64 = 2_000;
 /// How far a node's idea of the cluster's time can be ahead of the simulator's.
 const CLOCK_ERROR_MS: u64 = 500;
 
+/// What happens to the cluster of one node that is restored at the end of a run, in this order. A larger cluster would
+/// outvote a wrong clock or a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Accident {
+    /// Its machine starts once with a clock that is far ahead.
+    WrongClock,
+    /// Pruning overtakes a verification.
+    SlowVerify,
+    /// Objects vanish from its archive.
+    LostObjects,
+    /// A copy of its disk runs beside it.
+    ClonedNode,
+}
+
 /// The backup of a run.
 pub(crate) struct Uploads {
     pub(crate) store: SimStore,
     /// The store at some moments of the run.
     pub(crate) copies: Vec<Objects>,
+    /// What is going to happen to the restored cluster.
+    pub(crate) accidents: BTreeSet<Accident>,
     pub(super) log: Log,
     /// When the newest entry was first applied, and the newest that has a time.
     applied_ms: u64,
@@ -50,6 +66,7 @@ impl Uploads {
         Self {
             store: SimStore::new(plan.seed, counters.clone()),
             copies: Vec::new(),
+            accidents: BTreeSet::new(),
             log: Log::default(),
             applied_ms: 0,
             timed_ms: 0,

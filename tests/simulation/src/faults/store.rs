@@ -1,6 +1,7 @@
 //! Faults of the object store that the nodes archive to.
 
 use super::{Fault, somebody};
+use crate::backup::Accident;
 use crate::chance::Chance;
 use crate::store::StoreFault;
 use crate::world::World;
@@ -60,5 +61,26 @@ impl Fault for Store {
                 }
             });
         });
+    }
+}
+
+impl Fault for Accident {
+    fn name(&self) -> &'static str {
+        match self {
+            Self::WrongClock => "wrong-clock-at-start",
+            Self::SlowVerify => "slow-verify",
+            Self::LostObjects => "lost-objects",
+            Self::ClonedNode => "cloned-node",
+        }
+    }
+
+    fn needs_backup(&self) -> bool {
+        true
+    }
+
+    fn begin(&self, world: &mut World, _: &mut Chance, _: u64) {
+        if let Some(backup) = &mut world.backup {
+            backup.accidents.insert(*self);
+        }
     }
 }

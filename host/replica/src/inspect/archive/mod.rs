@@ -1,11 +1,12 @@
 //! Reads an archive, without a cluster. Everything here blocks.
 //!
-//! `reader` finds a moment and reads objects. `recovery` builds the state of a moment from them, and `verify` all states.
-//! A damaged object counts as missing from then on, and both look for a way without it.
+//! `timelines` chooses one, in which `reader` finds a moment and reads objects. `recovery` builds the state of a moment from
+//! them, and `verify` all states. A damaged object counts as missing from then on, and both look for a way without it.
 
 mod error;
 mod reader;
 mod recovery;
+mod timelines;
 mod verify;
 
 pub use self::{

@@ -1,4 +1,4 @@
-//! Chooses a timeline, finds a moment in it, and reads its objects.
+//! Finds a moment in a timeline, and reads its objects.
 
 use std::{
     collections::BTreeMap,
@@ -9,13 +9,14 @@ use std::{
     },
 };
 
-use hostd_archive::{Archive, Identities, Name, ReadError, RowSet, Store, Timeline, wait};
+use hostd_archive::{Archive, Identities, Name, Object, ReadError, RowSet, Store, Timeline, wait};
 use hostd_protocol::{
     Revision, TimeNs,
     backup::{Point, Target},
 };
+use parking_lot::Mutex;
 
-use super::error::{ArchiveError, ranges};
+use super::error::ArchiveError;
 use crate::{
     archived::{self, Head},
     inspect::entry::cut,
@@ -42,7 +43,7 @@ pub struct ArchiveSource {
     pub store: Arc<dyn Store>,
     /// Private keys for encrypted objects.
     pub identities: Identities,
-    /// The identity of a cluster, or its first digits.
+    /// The identity of a cluster, or its first digits. A dot and the digits of a branch can follow.
     pub timeline: Option<String>,
     /// Counts the work.
     pub progress: Arc<ArchiveProgress>,
@@ -55,80 +56,39 @@ pub struct ArchiveReader {
     pub(super) timeline: Timeline,
     /// The objects that are missing, or were found damaged.
     problems: Vec<String>,
-}
-
-impl ArchiveSource {
-    /// Lists the timelines; there is at least one.
-    pub fn timelines(&self) -> Result<Vec<ArchiveReader>, ArchiveError> {
-        let all = wait(Archive::all_in(&self.store))?;
-        let (store, wanted) = (&self.store, self.timeline.as_deref().unwrap_or_default());
-        let mut readers = Vec::new();
-        for archive in all.iter().filter(|it| it.cluster.starts_with(wanted)) {
-            let progress = Arc::clone(&self.progress);
-            let timeline = wait(archive.list(move || _ = progress.listed.fetch_add(1, Relaxed)))?;
-            if timeline.objects().next().is_some() {
-                readers.push(ArchiveReader {
-                    archive: archive.clone(),
-                    source: self.clone(),
-                    problems: timeline.missing().iter().map(ToString::to_string).collect(),
-                    timeline: timeline.bridged(),
-                });
-            }
-        }
-        // A cluster that has stored only markers is nothing to choose from.
-        if readers.iter().any(|it| it.timeline.end() > 0) {
-            readers.retain(|it| it.timeline.end() > 0);
-        }
-        if !readers.is_empty() {
-            return Ok(readers);
-        }
-        let names: Vec<&str> = all.iter().map(|it| &*it.cluster).collect();
-        Err(ArchiveError::Unclear(
-            if names.is_empty() || wanted.is_empty() {
-                format!("{store} has no archive; name the place that the nodes have in --backup-to")
-            } else {
-                format!(
-                    "{store} has no timeline {wanted}; it has {}",
-                    names.join(", ")
-                )
-            },
-        ))
-    }
-
-    /// Opens the only timeline, or the only one that has the target's revision. A date does not decide: a copy that was
-    /// restored for a test may be the only cluster that wrote then.
-    pub fn open(&self, target: Target) -> Result<ArchiveReader, ArchiveError> {
-        let mut all = self.timelines()?;
-        if let Target::After(revision) | Target::Before(revision) = target {
-            let has = |it: &ArchiveReader| {
-                (it.timeline.start().saturating_sub(1)..it.timeline.end()).contains(&revision.index)
-            };
-            if all.iter().any(has) {
-                all.retain(has);
-            }
-        }
-        if all.len() == 1 {
-            return Ok(all.remove(0));
-        }
-        let mut lines = vec![format!(
-            "{} has several timelines; choose one with --timeline",
-            self.store
-        )];
-        for it in &all {
-            lines.push(match it.timeline.parent() {
-                Some((parent, index)) => format!(
-                    "{}, restored from {parent} at revision {index}",
-                    it.cluster()
-                ),
-                None => it.cluster().into(),
-            });
-            lines.extend(ranges(&it.timeline.coverage()));
-        }
-        Err(ArchiveError::Unclear(lines.join("\n")))
-    }
+    pub(super) id: String,
+    /// For a branch that the operator has not chosen: the first entry in which the branches differ.
+    pub(super) unsettled_fork: Option<u64>,
+    /// The hashes of the states at which the objects that were read can meet others, by their ends.
+    joints: Mutex<BTreeMap<u64, u64>>,
+    /// Whether objects were taken out of the timeline since this was last reset.
+    pub(super) has_changed: bool,
 }
 
 impl ArchiveReader {
+    pub(super) fn new(archive: Archive, source: ArchiveSource, timeline: Timeline) -> Self {
+        Self {
+            id: archive.cluster.to_string(),
+            archive,
+            source,
+            problems: timeline.missing().iter().map(ToString::to_string).collect(),
+            timeline: timeline.bridged(),
+            unsettled_fork: None,
+            joints: Mutex::default(),
+            has_changed: false,
+        }
+    }
+
+    /// What `--timeline` takes for it: the cluster, and after a dot the branch, if there are several.
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// Whether it is one of several branches, of which the operator has chosen none.
+    pub fn is_forked(&self) -> bool {
+        self.unsettled_fork.is_some()
+    }
+
     /// The identity of its cluster.
     pub fn cluster(&self) -> &str {
         &self.archive.cluster
@@ -141,8 +101,11 @@ impl ArchiveReader {
 
     /// The objects that are missing, or were found damaged so far. Their paths begin at the archive's location.
     pub fn problems(&self) -> Vec<String> {
+        let fork = self.unsettled_fork.map(|index| {
+            format!("log has several histories from revision {index} on, because copies of the cluster have uploaded to it")
+        });
         let path = |problem| format!("{}/{problem}", self.cluster());
-        self.problems.iter().map(path).collect()
+        self.problems.iter().chain(&fork).map(path).collect()
     }
 
     /// The first revision that the state at a target lacks.
@@ -296,6 +259,7 @@ impl ArchiveReader {
             }
         }
         if !gone.is_empty() {
+            self.has_changed = true;
             self.timeline = self
                 .timeline
                 .without(|name| gone.contains_key(name))
@@ -305,10 +269,7 @@ impl ArchiveReader {
             if start > self.timeline.start() {
                 self.timeline.insert(Name::Start(start), 0);
             }
-            gone.retain(|name, _| match name {
-                Name::Rows { set, .. } => set.first.unwrap_or(set.end()) >= start,
-                _ => name.last() >= Some(start),
-            });
+            gone.retain(|name, _| name.is_needed_from(start));
             self.problems.extend(gone.into_values());
         }
         Ok(())
@@ -325,14 +286,38 @@ impl ArchiveReader {
         let objects = self
             .archive
             .read(sized, decrypts.then_some(&self.source.identities));
-        objects.inspect(move |object| {
-            if let Ok((name, _)) = object {
-                self.source
-                    .progress
-                    .read_bytes
-                    .fetch_add(size(name), Relaxed);
-            }
+        objects.map(move |object| {
+            let object = object?;
+            let progress = &self.source.progress;
+            progress.read_bytes.fetch_add(size(&object.name), Relaxed);
+            self.join(&object)?;
+            Ok((object.name, object.content))
         })
+    }
+
+    /// Fails unless an object is of the same history as those that were read before it.
+    #[hostd_planted::site("restore-joins-any-objects")]
+    fn join(&self, object: &Object) -> Result<(), ReadError> {
+        let (end, mut joints) = (object.name.end(), self.joints.lock());
+        let first = match object.name {
+            Name::Log(segment) => segment.first,
+            _ => end,
+        };
+        let own = |at| object.hashes.at(at, end);
+        if joints
+            .range(first..=end)
+            .any(|(at, hash)| own(*at).is_some_and(|it| it != *hash))
+        {
+            let how = "it does not continue the objects before it, so a copy of the cluster has uploaded one of them";
+            return Err(ReadError::damaged(object.name.clone(), how));
+        }
+        let checkpoints = self.timeline.checkpoints(first..end).map(|(end, _)| end);
+        joints.extend(
+            checkpoints
+                .chain([first, end])
+                .filter_map(|at| Some((at, own(at)?))),
+        );
+        Ok(())
     }
 
     /// Announces objects that are going to be read.

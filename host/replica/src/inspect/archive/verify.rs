@@ -8,6 +8,9 @@ use hostd_protocol::{Revision, backup::Coverage};
 
 use super::{error::ArchiveError, recovery::Recovery};
 
+/// How often a verification begins again because all that it had listed was pruned meanwhile.
+const RESTARTS_MAX: usize = 5;
+
 /// How much is verified. Each depth includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
@@ -33,11 +36,32 @@ pub struct Verified {
 }
 
 impl Recovery {
-    /// Reads every object that a restore can need.
+    /// Reads every object that a restore can need. What the cluster prunes meanwhile is left out.
     ///
     /// # Errors
     /// Only if it could not go on, as without the key.
     pub fn verify(&mut self, depth: Depth) -> Result<Verified, ArchiveError> {
+        for _ in 0..=RESTARTS_MAX {
+            let timeline = &self.reader.timeline;
+            let newest = timeline
+                .snapshots()
+                .map(|it| it.end())
+                .fold(timeline.start(), u64::max);
+            let verified = self.verify_listed(depth)?;
+            if self.reader.timeline.start() <= newest {
+                return Ok(verified);
+            }
+            let mut source = self.reader.source.clone();
+            source.timeline = Some(self.reader.id().into());
+            self.reader = source.timelines()?.remove(0);
+            self.rows.clear()?;
+        }
+        Err(ArchiveError::Unclear(
+            "the cluster prunes the archive faster than it is verified; raise --backup-keep, or verify a copy".into(),
+        ))
+    }
+
+    fn verify_listed(&mut self, depth: Depth) -> Result<Verified, ArchiveError> {
         let mut verified = Verified::default();
         let (reader, start) = (&self.reader, self.reader.timeline.start());
         let is_kept = |set: &RowSet| set.first.unwrap_or(set.end()) >= start;
@@ -61,14 +85,19 @@ impl Recovery {
         if depth != Depth::Checksums {
             self.rebuild_all(depth, sets, &mut verified)?;
         }
-        let end = self.reader.timeline.end();
-        if end == 0 || self.reader.timeline.base_of(end).is_none() {
-            verified
-                .problems
-                .push("the newest moment cannot be restored".into());
-        } else if depth != Depth::Checksums {
-            let newest = self.machine_before(Revision::start_of(end)).map(drop);
-            self.judge(newest, &mut verified)?;
+        loop {
+            let end = self.reader.timeline.end();
+            if end == 0 || self.reader.timeline.base_of(end).is_none() {
+                verified
+                    .problems
+                    .push("the newest moment cannot be restored".into());
+            } else if depth != Depth::Checksums {
+                let newest = self.machine_before(Revision::start_of(end)).map(drop);
+                if !self.judge(newest, &mut verified)? {
+                    continue;
+                }
+            }
+            break;
         }
         verified.problems.splice(..0, self.reader.problems());
         verified.coverage = self.reader.timeline.coverage();
@@ -113,6 +142,9 @@ impl Recovery {
         // Later snapshots, and what lies behind a loss.
         for set in unread {
             let reader = &self.reader;
+            if set.first.unwrap_or(set.end()) < reader.timeline.start() {
+                continue;
+            }
             let mut failed = Vec::new();
             if set.first.is_none() && reader.timeline.snapshots().any(|it| it == set) {
                 failed.extend(
@@ -130,14 +162,16 @@ impl Recovery {
         Ok(())
     }
 
-    /// Notes what a step has found. Returns false if an object was damaged, so that the timeline has changed.
+    /// Notes what a step has found. Returns false if an object was damaged or pruned, so that the timeline has changed.
     fn judge(
         &mut self,
         step: Result<(), ArchiveError>,
         verified: &mut Verified,
     ) -> Result<bool, ArchiveError> {
+        let has_changed = std::mem::take(&mut self.reader.has_changed);
         match step {
             Ok(()) => {}
+            Err(ArchiveError::Unavailable { .. }) if has_changed => return Ok(false),
             Err(error @ ArchiveError::Replay { .. }) => verified.problems.push(error.to_string()),
             Err(error) => return self.reader.exclude([error]).map(|()| false),
         }

@@ -14,7 +14,7 @@ use crate::inspect::archive::{ArchiveError, ArchiveReader, Recovery};
 /// A moment that was restored.
 #[derive(Clone, Debug)]
 pub struct RestoredMoment {
-    /// The identity of the cluster that it is of.
+    /// The timeline that it is of.
     pub parent: String,
     /// The first revision that it lacks.
     pub until: Revision,
@@ -60,7 +60,7 @@ pub fn restore_moment(
         let is_outbox_paused = machine.begin_anew(begin, &restoration.cluster, &membership)?;
         restoration.begin_log(log, begin)?;
         Ok(RestoredMoment {
-            parent: reader.cluster().into(),
+            parent: reader.id().into(),
             until,
             date: reader.timeline().date(time),
             time,

@@ -5,21 +5,24 @@
 //! entry of its log applied to it. The entries behind the last one that the node knows to be committed
 //! are applied as well. The lost members may have acknowledged them.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use hostd_archive::Timeline;
 use hostd_machine::{Applied, Engine, Input, Machine, Position};
-use hostd_protocol::{Entry, NodeId, TimeNs, codec};
+use hostd_protocol::{Command, Entry, NodeId, TimeNs, backup::Point, codec};
 use openraft::EntryPayload;
 use redb::StorageBackend;
 
 use super::restore::{Restoration, STATE_GROWTH_BYTES};
 use crate::{
+    archiver::Record,
     files::{LOG_FILE, LogDisk, STATE_FILE, Untouched, open_database},
     inspect::{
-        entry::content,
+        entry::{Content, content},
         history::{History, HistoryError},
     },
     types::{Membership, StoredMembership, position, time_of},
@@ -36,6 +39,14 @@ pub struct Survivor {
     pub last: u64,
     /// The date when that was logged, in nanoseconds since the Unix epoch.
     pub time: TimeNs,
+    /// The identity of its cluster, if it has applied or logged that.
+    pub cluster: Option<String>,
+    /// The node's last `--backup-to`, if it has recorded one.
+    pub archive: Option<String>,
+    /// The times of the entries that it does not know to be committed.
+    unconfirmed: BTreeSet<TimeNs>,
+    /// The time of the newest entry that it knows to be committed.
+    confirmed: TimeNs,
 }
 
 impl Survivor {
@@ -60,21 +71,58 @@ impl Survivor {
                 .clone(),
             None => Membership::default(),
         };
-        let mut time = machine.time();
+        let (mut confirmed, mut unconfirmed) = (machine.time(), BTreeSet::new());
+        let mut cluster = machine.views().latest().cluster().map(str::to_owned);
         history.walk_behind(machine.position(), |entry| {
+            if cluster.is_none()
+                && let Content::Entry(Entry::Batch(batch)) = content(entry)?
+            {
+                cluster = batch
+                    .commands
+                    .into_iter()
+                    .find_map(|command| match command {
+                        Command::Bootstrap { cluster, .. } => Some(cluster),
+                        _ => None,
+                    });
+            }
             match &entry.payload {
                 EntryPayload::Membership(newer) => membership.clone_from(newer),
-                EntryPayload::Normal(_) => time = time.max(time_of(entry).unwrap_or(0)),
+                EntryPayload::Normal(_) if entry.log_id.index() > history.committed() => {
+                    unconfirmed.extend(time_of(entry))
+                }
+                EntryPayload::Normal(_) => confirmed = confirmed.max(time_of(entry).unwrap_or(0)),
                 EntryPayload::Blank => {}
             }
             Ok(())
         })?;
+        let time = unconfirmed.iter().copied().fold(confirmed, u64::max);
         Ok(Self {
             members: members(&membership),
             committed: history.committed().max(applied),
             last: history.last().max(applied),
             time: machine.views().latest().date(time),
+            cluster,
+            archive: Record::read(directory).map(|record| record.location),
+            unconfirmed,
+            confirmed,
         })
+    }
+
+    /// The newest moment of the cluster's timeline, if that has entries which this node lacks. Indexes alone do not show it:
+    /// a node that has lost its leadership can have a longer log, with entries that were never committed.
+    pub fn lacks(&self, timeline: &Timeline) -> Option<Point> {
+        let timed = timeline
+            .segments_from(self.committed + 1)
+            .filter(|it| it.last_time > 0);
+        let other = timed.filter(|it| {
+            it.first > self.last
+                || it.last_time > self.confirmed && !self.unconfirmed.contains(&it.last_time)
+        });
+        let rows = timeline.sets().filter(|set| set.last > self.last);
+        let all = other
+            .map(|it| (it.last + 1, it.last_time))
+            .chain(rows.map(|set| (set.end(), set.time)));
+        all.max().map(|newest| timeline.point(newest))
     }
 }
 

@@ -1,0 +1,74 @@
+//! Lists the archive, which shows what others have uploaded, and what has vanished.
+
+use std::{collections::BTreeSet, io};
+
+use bytes::Bytes;
+use hostd_archive::{Missing, Name, Timeline};
+
+use super::uploader::{Known, Uploader};
+
+impl Uploader<'_> {
+    /// Replaces what is known of the archive. The `damaged` objects count as missing.
+    pub(super) async fn list(&self, damaged: &BTreeSet<Name>) -> io::Result<()> {
+        self.known.lock().meanwhile = Some(Vec::new());
+        let mut timeline = self.archive.list(|| {}).await?;
+        self.check_history(&timeline).await?;
+        if let Some(start) = self.lost_start(&timeline) {
+            self.put(Name::Start(start), Bytes::new()).await?;
+        }
+        if damaged.iter().any(|name| timeline.size_of(name).is_some()) {
+            // Once they are obsolete, they have to be seen to be deleted.
+            let is_kept = |name: &Name| name.end() >= timeline.start();
+            timeline = timeline.without(|name| damaged.contains(name) && is_kept(name));
+        }
+        {
+            let mut known = self.known.lock();
+            for (name, bytes) in known.meanwhile.take().unwrap_or_default() {
+                timeline.insert(name, bytes);
+            }
+            self.report_losses(&known, &timeline);
+            (known.timeline, known.is_listed) = (timeline, true);
+        }
+        self.publish();
+        Ok(())
+    }
+
+    /// Where the archive began, if its marker is gone. Without the marker, an emptied archive looks like a new one.
+    #[hostd_planted::site("archive-forgets-its-start")]
+    fn lost_start(&self, listed: &Timeline) -> Option<u64> {
+        let seen = self.archiving.state.lock().seen_start;
+        seen.filter(|_| !listed.has_start())
+    }
+
+    /// Logs what has vanished since the last listing, also if this node can upload it again.
+    fn report_losses(&self, known: &Known, listed: &Timeline) {
+        let lost: Vec<_> = if known.is_listed {
+            let before = &known.timeline;
+            let rows = before.sets().flat_map(|set| before.parts(set));
+            let names = before.segments_from(0).map(Name::Log).chain(rows);
+            names
+                .filter(|name| {
+                    name.is_needed_from(listed.start()) && listed.size_of(name).is_none()
+                })
+                .map(|name| name.to_string())
+                .collect()
+        } else {
+            let newest = listed.end()..self.archiving.state.lock().seen_entries.end;
+            let newest = (!newest.is_empty()).then_some(Missing::Entries(newest));
+            listed
+                .missing()
+                .iter()
+                .chain(&newest)
+                .map(ToString::to_string)
+                .collect()
+        };
+        if let Some(first) = lost.first() {
+            self.archiving.state.lock().report.status.failures += 1;
+            tracing::warn!(
+                count = lost.len(),
+                first,
+                "objects have vanished from the archive; `hostctl backup status` shows which moments are lost"
+            );
+        }
+    }
+}

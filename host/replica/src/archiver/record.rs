@@ -1,0 +1,91 @@
+//! What a node remembers of its archive, in a file of its directory. An archive that was emptied cannot show that itself,
+//! and `hostd recover-cluster` has no flags that name it.
+
+use std::{io, ops::Range, path::Path};
+
+use hostd_archive::Archive;
+use hostd_protocol::backup::Coverage;
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+
+use super::uploader::POLL;
+use crate::replica::{Archiving, Replica};
+
+const FILE: &str = "archive.json";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Record {
+    pub(crate) location: String,
+    cluster: String,
+    /// The end of the state with which the archive began.
+    start: Option<u64>,
+    /// The newest entries without a gap that it had.
+    entries: Range<u64>,
+}
+
+impl Record {
+    /// The record in a node's directory, if there is one.
+    pub(crate) fn read(directory: &Path) -> Option<Self> {
+        let file = directory.join(FILE);
+        match std::fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+            Ok(record) => return Some(record),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => tracing::warn!(%error, "{} cannot be read", file.display()),
+        }
+        None
+    }
+
+    fn update(&mut self, coverage: &Coverage) {
+        let (Some(oldest), mut all) = (coverage.restorable.first(), coverage.restorable.iter())
+        else {
+            return;
+        };
+        let gaps = coverage.gaps.iter().map(|gap| gap.first);
+        let first = gaps.fold(oldest.first.index, u64::min);
+        self.start = Some(if first == 0 { 0 } else { first + 1 });
+        if let Some(it) = all.rfind(|it| it.first.index < it.last.index)
+            && it.last.index >= self.entries.end
+        {
+            self.entries = it.first.index + 1..it.last.index + 1;
+        }
+    }
+}
+
+/// Keeps the record current. The first poll loads it, so that has to come before any upload.
+pub(super) async fn keep(replica: &Replica, archiving: &Archiving, archive: &Archive) {
+    let inner = replica.inner();
+    let file = inner.config.state_file.with_file_name(FILE);
+    let mut saved = file.parent().and_then(Record::read).unwrap_or_default();
+    let (location, cluster) = (archive.store.to_string(), archive.cluster.to_string());
+    if saved.location != location || saved.cluster != cluster {
+        saved = Record::default();
+    }
+    let mut record = Record {
+        location,
+        cluster,
+        ..saved.clone()
+    };
+    loop {
+        {
+            let state = &mut *archiving.state.lock();
+            if let Some(coverage) = &state.report.status.coverage {
+                record.update(coverage);
+            }
+            (state.seen_start, state.seen_entries) = (record.start, record.entries.clone());
+        }
+        // Entries that the log still has can be uploaded again, so their loss need not be known.
+        let is_purged = inner.log.reader().first() > Some(saved.entries.end);
+        if record != saved && (is_purged || record.start != saved.start || saved.cluster.is_empty())
+        {
+            let (file, new) = (file.clone(), record.clone());
+            let write =
+                move || hostd_files::replace_file(&file, &serde_json::to_string(&new)?, 0o600);
+            if let Some(written) = inner.config.mode.beside(write).await
+                && archiving.note("write archive.json", written).is_some()
+            {
+                saved = record.clone();
+            }
+        }
+        sleep(POLL).await;
+    }
+}
