@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
+use hostd_archive::{Access, Archive, Location, Timeline};
 use hostd_machine::Engine;
 use hostd_protocol::text::terminal;
 use hostd_protocol::{ALPN_PEER, DEFAULT_ADDRESS, NodeId};
@@ -39,7 +40,9 @@ reaches. Choose the node whose log reaches furthest.
 
 The new cluster has everything that is in this node's data and log: data, plugins, access rules, sessions and \
 idempotency keys. Writes that other members acknowledged after the last entry of this log are lost. The old directory \
-is renamed, never deleted.")]
+is renamed, never deleted.
+
+If the cluster's continuous backup has writes that this node lacks, the command refuses, and says how to restore them.")]
 pub struct RecoverClusterOptions {
     /// This node's number; needed if DIR has the data of several nodes
     #[arg(short, long, value_name = "N", env = "HOSTD_NODE_ID")]
@@ -55,6 +58,19 @@ pub struct RecoverClusterOptions {
     )]
     data: PathBuf,
 
+    /// The cluster's archive, to compare the log with [default: where the node last backed up to]
+    #[arg(
+        long,
+        value_name = "DIR|S3 URL",
+        env = "HOSTD_BACKUP_TO",
+        hide_env_values = true
+    )]
+    backup_to: Option<String>,
+
+    /// Do not compare with the archive, and give up the writes that only it has
+    #[arg(long)]
+    ignore_archive: bool,
+
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
@@ -66,7 +82,7 @@ pub enum RecoverClusterError {
     /// There is no data of a node there, or no terminal to ask on.
     #[error("{0}")]
     Usage(String),
-    /// Another member answers, the node is the only member, or the operator did not say yes.
+    /// Another member answers, the node is the only member, the archive may have more, or the operator did not say yes.
     #[error("{0}. Nothing was changed")]
     Refused(String),
     /// The files cannot be used.
@@ -121,6 +137,9 @@ pub async fn run(options: RecoverClusterOptions) -> Result<(), RecoverClusterErr
     }
     say(&describe(&survivor, node, &path))?;
     refuse_if_reached(&others).await?;
+    if !options.ignore_archive {
+        compare_with_archive(&survivor, node, &options).await?;
+    }
     if !options.yes {
         confirm()?;
     }
@@ -178,8 +197,9 @@ fn describe(survivor: &Survivor, node: NodeId, path: &Path) -> String {
         committed,
         last,
         time,
+        ..
     } = survivor;
-    let logged = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_nanos(*time));
+    let logged = date(*time);
     let unconfirmed = if committed < last {
         format!(
             "\n  a majority had the entries up to {committed}; the new cluster also gets the later ones"
@@ -198,6 +218,61 @@ fn describe(survivor: &Survivor, node: NodeId, path: &Path) -> String {
         path.display(),
         members.collect::<String>()
     )
+}
+
+fn date(date: u64) -> impl std::fmt::Display {
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_nanos(date))
+}
+
+/// Refuses unless the node has all that the archive has. That needs only the names of the objects, and no key.
+async fn compare_with_archive(
+    survivor: &Survivor,
+    node: NodeId,
+    options: &RecoverClusterOptions,
+) -> Result<(), RecoverClusterError> {
+    let named = options.backup_to.as_ref().filter(|it| !it.is_empty());
+    let Some(place) = named.or(survivor.archive.as_ref()) else {
+        return Ok(say(
+            "This node knows of no archive. If a member had a continuous backup, it may have later writes: compare with \
+             --backup-to.\n",
+        )?);
+    };
+    let location = place.parse::<Location>();
+    let location =
+        location.map_err(|why| RecoverClusterError::Usage(format!("--backup-to: {why}")))?;
+    let cluster = survivor.cluster.as_deref().unwrap_or_default();
+    say(&format!("Comparing with the archive {location}.\n"))?;
+    let timeline = list(&location, cluster).await.map_err(|error| {
+        RecoverClusterError::Refused(format!(
+            "the archive may have writes that this node lacks, and cannot be read: {error}. Name its place with \
+             --backup-to, or go on without it with --ignore-archive"
+        ))
+    })?;
+    let Some(newest) = survivor.lacks(&timeline) else {
+        return Ok(say("This node has every write that the archive has.\n")?);
+    };
+    say(&format!(
+        "\nThe archive reaches to entry {} of {}. To keep its writes, restore it instead:\n\n  mv {} {}\n  hostctl backup \
+         restore '{location}' --timeline {cluster} --data {} --node {node}\n\nThen start node {node}, and each other node with \
+         an empty directory and --join.\n\n",
+        newest.index,
+        date(newest.date),
+        of_node(&options.data, node).display(),
+        options.data.join(format!("old-node-{node}")).display(),
+        options.data.display(),
+    ))?;
+    Err(RecoverClusterError::Refused(
+        "the archive has acknowledged writes that this node lacks. Get them with `hostctl backup restore`, or give them up \
+         with --ignore-archive".into(),
+    ))
+}
+
+async fn list(location: &Location, cluster: &str) -> io::Result<Timeline> {
+    let all = Archive::all_in(&location.open(Access::Read)?).await?;
+    match all.iter().find(|it| *it.cluster == *cluster) {
+        Some(archive) => archive.list(|| {}).await,
+        None => Err(io::Error::other(format!("it has no timeline {cluster}"))),
+    }
 }
 
 async fn refuse_if_reached(others: &[(NodeId, &String)]) -> Result<(), RecoverClusterError> {

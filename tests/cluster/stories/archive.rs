@@ -14,6 +14,8 @@ use serde_json::{Value, json};
 
 use crate::support::{Resp, copy_directory, story_with};
 
+mod accidents;
+
 /// A key of age, made of the bytes 0 to 31, its public key, and another key.
 const KEY: &str = "AGE-SECRET-KEY-1QQQSYQCYQ5RQWZQFPG9SCRGWPUGPZYSNZS23V9CCRYDPK8QARC0SWRYDWG";
 const RECIPIENT: &str = "age13aqvttdk3ujkyjh9kg2w5an6dmy5mq5a84a4uxk3hfhnugfc9p0sy5p2wh";
