@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
+use rustix::io::Errno;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
@@ -30,6 +31,9 @@ const PARTIAL: &str = ".hostd-partial-";
 
 /// The age at which a writer's listing removes such a file. Other nodes may be writing the younger ones.
 const PARTIAL_AGE_MAX: Duration = Duration::from_hours(1);
+
+/// The most folders in an object's path.
+const FOLDER_DEPTH_MAX: usize = 2;
 
 pub(super) struct Directory {
     root: Arc<Root>,
@@ -98,6 +102,25 @@ fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         result => result.map(Some),
     }
+}
+
+/// Whether hostd can have made a folder. Others, such as `lost+found` or `.snapshot`, may be unreadable or endless.
+fn can_have_objects(folder: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/-_".contains(&byte);
+    folder.split('/').count() <= FOLDER_DEPTH_MAX && folder.bytes().all(is_plain)
+}
+
+/// What an entry is or links to. `None` if that does not exist.
+fn follow(entry: &DirEntry) -> io::Result<Option<fs::Metadata>> {
+    let found = fs::metadata(entry.path());
+    match found.as_ref().err().and_then(Errno::from_io_error) {
+        Some(Errno::LOOP | Errno::NOTDIR | Errno::NAMETOOLONG) => Ok(None),
+        _ => if_found(found),
+    }
+}
+
+fn at(path: &str) -> impl Fn(io::Error) -> io::Error {
+    move |error| io::Error::new(error.kind(), format!("{path}: {error}"))
 }
 
 impl Root {
@@ -170,7 +193,7 @@ impl Root {
         visit: &mut Visitor,
         proceed: Proceed,
     ) -> io::Result<()> {
-        let entries = if_found(fs::read_dir(self.path.join(folder)))?;
+        let entries = if_found(fs::read_dir(self.path.join(folder))).map_err(at(folder))?;
         for entry in entries.into_iter().flatten() {
             proceed()?;
             let entry = entry?;
@@ -180,8 +203,10 @@ impl Root {
             if name.starts_with(PARTIAL) {
                 drop(self.remove_if_abandoned(&entry));
             } else if is_wanted || after.starts_with(&path) {
-                match if_found(fs::metadata(entry.path()))? {
-                    Some(found) if found.is_dir() => self.list(&path, after, visit, proceed)?,
+                match follow(&entry).map_err(at(&path))? {
+                    Some(found) if found.is_dir() && can_have_objects(&path) => {
+                        self.list(&path, after, visit, proceed)?;
+                    }
                     Some(found) if found.is_file() && is_wanted => visit(&path, found.len()),
                     _ => {}
                 }
@@ -214,8 +239,7 @@ impl Store for Directory {
 
     fn get(&self, path: String) -> Pending<Option<Bytes>> {
         self.start(TIMEOUT, move |root, _| {
-            if_found(root.get(&path))
-                .map_err(|error| io::Error::new(error.kind(), format!("{path}: {error}")))
+            if_found(root.get(&path)).map_err(at(&path))
         })
     }
 

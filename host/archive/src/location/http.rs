@@ -23,6 +23,7 @@ use rustls::{ClientConfig, RootCertStore};
 use tokio::time::{sleep, timeout};
 
 use super::bucket::is_name;
+use super::listing::{self, element};
 use crate::envelope::OBJECT_BYTES_MAX;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,6 +34,13 @@ const UPLOAD_BYTES_PER_SECOND: usize = 32 << 10;
 
 /// Time for listing or deleting a thousand objects, and the longest pause within an answer.
 const SLOW_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Time for a page of a listing that is slow at every attempt. In a bucket with versioning, S3 steps over the delete markers of
+/// all pruned objects within one request.
+const LISTING_TIMEOUT: Duration = Duration::from_mins(15);
+
+/// Time between the probes of a silent connection. They keep it open at a NAT gateway, and notice a server that is gone.
+const KEEPALIVE: Duration = Duration::from_secs(10);
 
 /// Shorter than the time for an answer, so that a retry does not take another dead connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
@@ -78,6 +86,9 @@ impl Http {
         let mut tcp = connect::HttpConnector::new();
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
+        tcp.set_keepalive(Some(KEEPALIVE));
+        tcp.set_keepalive_interval(Some(KEEPALIVE));
+        tcp.set_keepalive_retries(Some(3));
         tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
         // With HTTP/1, the log does not share a connection with a snapshot, and a timeout closes the connection.
         let https = HttpsConnectorBuilder::new()
@@ -96,30 +107,83 @@ impl Http {
         let is_final = |answer: &Response<Vec<u8>>| {
             !matches!(answer.status().as_u16(), 408 | 429 | 500 | 502..=504)
         };
-        let mut answer = self.attempt(request.clone()).await;
-        for pause in PAUSES {
-            if !answer.as_ref().is_ok_and(is_final) {
-                sleep(pause).await;
-                answer = self.attempt(request.clone()).await;
+        let query = request.uri().query().unwrap_or("");
+        let is_listing = query.split('&').any(|it| it == "list-type=2");
+        let retried = |patience| async move {
+            let mut answer = self.attempt(request, patience).await;
+            for pause in PAUSES {
+                if !answer.as_ref().is_ok_and(is_final) {
+                    sleep(pause).await;
+                    answer = self.attempt(request, patience).await;
+                }
             }
+            answer
+        };
+        let answer = if is_listing {
+            hedged(retried(LISTING_TIMEOUT), || async {
+                self.attempt(request, Duration::ZERO)
+                    .await
+                    .ok()
+                    .filter(is_final)
+            })
+            .await?
+        } else {
+            retried(Duration::ZERO).await?
+        };
+        if !answer.status().is_success() {
+            return Err(refusal(request, &answer));
         }
-        match answer? {
-            answer if answer.status().is_success() => Ok(answer.map(Into::into)),
-            answer => Err(refusal(&answer)),
-        }
+        let (head, body) = answer.into_parts();
+        let body = if is_listing {
+            listing::checked(&body)?
+        } else {
+            body
+        };
+        Ok(Response::from_parts(head, body.into()))
     }
 
-    async fn attempt(&self, request: HttpRequest) -> io::Result<Response<Vec<u8>>> {
-        let answer = within(time_for(&request), self.0.request(request)).await?;
+    /// `patience` raises the usual time limits.
+    async fn attempt(
+        &self,
+        request: &HttpRequest,
+        patience: Duration,
+    ) -> io::Result<Response<Vec<u8>>> {
+        let (limit, pause_max) = (time_for(request).max(patience), SLOW_TIMEOUT.max(patience));
+        let answer = within(limit, self.0.request(request.clone())).await?;
         let (head, mut body) = answer.into_parts();
         let mut bytes = Vec::with_capacity(body.size_hint().lower().min(16 << 20) as usize);
         while body.size_hint().lower().max(bytes.len() as u64) <= OBJECT_BYTES_MAX {
-            match within(SLOW_TIMEOUT, async { body.frame().await.transpose() }).await? {
+            match within(pause_max, async { body.frame().await.transpose() }).await? {
                 Some(frame) => bytes.extend_from_slice(&frame.into_data().unwrap_or_default()),
                 None => return Ok(Response::from_parts(head, bytes)),
             }
         }
         Err(io::Error::other("sends more than any object has"))
+    }
+}
+
+/// Waits for a listing, and meanwhile asks again. So a slow request can finish, and a lost one does not hold up the backup.
+pub(super) async fn hedged<T, F: Future<Output = Option<T>>>(
+    first: impl Future<Output = io::Result<T>>,
+    again: impl Fn() -> F,
+) -> io::Result<T> {
+    let others = async {
+        loop {
+            sleep(SLOW_TIMEOUT).await;
+            if let Some(answer) = again().await {
+                return answer;
+            }
+        }
+    };
+    tokio::select! {
+        answer = first => answer,
+        answer = timeout(LISTING_TIMEOUT, others) => answer.map_err(|_| {
+            let text = format!(
+                "does not list the objects within {} s; if the bucket has versioning, let a lifecycle rule remove expired delete markers",
+                LISTING_TIMEOUT.as_secs()
+            );
+            io::Error::new(ErrorKind::TimedOut, text)
+        }),
     }
 }
 
@@ -150,18 +214,37 @@ async fn within<T, E: Error + 'static>(
     })
 }
 
-/// It takes only the code and the region from the answer. The rest may repeat the request, with its session token.
-fn refusal(answer: &Response<Vec<u8>>) -> io::Error {
+/// The server's own explanation, without the request's secrets.
+fn message(request: &HttpRequest, body: &str) -> Option<String> {
+    let mut text = element(body, "<Message>")?.into_owned();
+    for (name, value) in request.headers() {
+        let is_secret = ["authorization", "token", "key"]
+            .iter()
+            .any(|end| name.as_str().ends_with(end));
+        if is_secret && let Ok(secret) = value.to_str() {
+            text = text.replace(secret, "***");
+        }
+    }
+    // A longer word may be a token in another encoding, or that of a web identity.
+    let words = text
+        .split_whitespace()
+        .map(|word| if word.len() > 200 { "***" } else { word });
+    let text = words.collect::<Vec<_>>().join(" ");
+    (!text.is_empty()).then(|| format!(" ({})", &text[..text.floor_char_boundary(400)]))
+}
+
+/// It takes only code, message and region from the answer. The rest may repeat the request, with its session token.
+fn refusal(request: &HttpRequest, answer: &Response<Vec<u8>>) -> io::Error {
     let body = String::from_utf8_lossy(answer.body());
-    let element = |tag| Some(body.split_once(tag)?.1.split_once('<')?.0).filter(|it| is_name(it));
+    let [code, named_region] =
+        ["<Code>", "<Region>"].map(|tag| element(&body, tag).filter(|it| is_name(it)));
+    let message = message(request, &body).unwrap_or_default();
     let status = answer.status();
-    let code = element("<Code>")
-        .or(status.canonical_reason())
-        .unwrap_or("");
+    let code = code.as_deref().or(status.canonical_reason()).unwrap_or("");
     let region = answer.headers().get("x-amz-bucket-region");
     let region = region
         .and_then(|it| it.to_str().ok())
-        .or(element("<Region>"));
+        .or(named_region.as_deref());
     let advice = match (status.as_u16(), code) {
         (_, "NoSuchBucket") => "; make the bucket, or correct its name",
         (_, "InvalidAccessKeyId") => "; check AWS_ACCESS_KEY_ID",
@@ -172,6 +255,11 @@ fn refusal(answer: &Response<Vec<u8>>) -> io::Error {
             "; set AWS_REGION to {}",
             region.unwrap_or("the bucket's region")
         ),
+        (400 | 501, _)
+            if message.contains("x-amz-checksum-sha256") && request.method() == Method::PUT =>
+        {
+            "; if the server has no checksums, set AWS_REQUEST_CHECKSUM_CALCULATION=when_required"
+        }
         (401 | 403, _) => "; check that the keys may list, get, put and delete objects there",
         _ => "",
     };
@@ -180,7 +268,10 @@ fn refusal(answer: &Response<Vec<u8>>) -> io::Error {
         (401 | 403, _) => ErrorKind::PermissionDenied,
         _ => ErrorKind::Other,
     };
-    io::Error::new(kind, format!("answers {} {code}{advice}", status.as_u16()))
+    io::Error::new(
+        kind,
+        format!("answers {} {code}{message}{advice}", status.as_u16()),
+    )
 }
 
 impl HttpConnector for Http {

@@ -3,6 +3,7 @@
 mod bucket;
 mod directory;
 mod http;
+mod listing;
 mod requests;
 mod s3;
 #[cfg(test)]

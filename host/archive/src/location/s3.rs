@@ -8,7 +8,7 @@ use std::{fmt, iter};
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::prefix::PrefixStore;
 use object_store::{ObjectStore, ObjectStoreExt as _, RetryConfig};
 use rustls::RootCertStore;
@@ -55,6 +55,11 @@ fn settings(bucket: &Bucket, mut variables: Variables) -> Result<AmazonS3Builder
         ));
     }
     let mut builder = AmazonS3Builder::new();
+    // A bucket with Object Lock refuses uploads without a checksum. The variable is that of Amazon's own tools.
+    let checksums = variable("AWS_REQUEST_CHECKSUM_CALCULATION");
+    if !checksums.is_some_and(|it| it.eq_ignore_ascii_case("when_required")) {
+        builder = builder.with_checksum_algorithm(Checksum::SHA256);
+    }
     for (name, value) in &variables {
         if let Ok(key) = name.to_ascii_lowercase().parse() {
             builder = builder.with_config(key, value.trim());
@@ -107,7 +112,7 @@ fn settings(bucket: &Bucket, mut variables: Variables) -> Result<AmazonS3Builder
         .with_http_connector(Http::new(roots)))
 }
 
-/// The innermost error, in one short line. It is [`ErrorKind::NotFound`] only if the bucket exists and the object does not.
+/// The innermost error, in one line. It is [`ErrorKind::NotFound`] only if the bucket exists and the object does not.
 fn cause(error: object_store::Error) -> io::Error {
     let outermost: &(dyn Error + 'static) = &error;
     let causes = iter::successors(Some(outermost), |&error| error.source());
@@ -118,7 +123,7 @@ fn cause(error: object_store::Error) -> io::Error {
         _ => ErrorKind::Other,
     };
     let text = cause.to_string().replace(char::is_control, " ");
-    io::Error::new(kind, &text[..text.floor_char_boundary(300)])
+    io::Error::new(kind, &text[..text.floor_char_boundary(700)])
 }
 
 fn if_found<T>(result: object_store::Result<T>) -> io::Result<Option<T>> {

@@ -1,7 +1,7 @@
 //! The store for a directory.
 
 use std::fs::{self, File};
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 use std::sync::{Arc, mpsc};
 use std::time::SystemTime;
@@ -50,6 +50,18 @@ fn it_is_private_and_behaves_as_the_store_in_memory() {
             0o700
         );
     }
+}
+
+#[test]
+fn foreign_links_and_folders_do_not_break_a_listing() {
+    let root = tempdir().unwrap();
+    let store = &*open(root.path(), Access::Write);
+    put(store, "c/log/1").unwrap();
+    put(store, "c/lost+found/1").unwrap();
+    for (link, target) in [("loop", "loop"), ("up", ".."), ("below", "1/x"), ("2", "1")] {
+        symlink(target, root.path().join("c/log").join(link)).unwrap();
+    }
+    assert_eq!(list(store, "c", None).unwrap(), ["c/log/1 7", "c/log/2 7"]);
 }
 
 #[test]

@@ -4,12 +4,14 @@ use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 use std::thread;
+use std::time::Duration;
 
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 use super::{assert_every_request_fails, list, put};
 use crate::location::bucket::Endpoint;
+use crate::location::http::hedged;
 use crate::location::s3::S3;
 use crate::{Access, Store as _, wait};
 
@@ -78,7 +80,7 @@ fn error(status: u16, code: &str) -> (u16, String) {
     (
         status,
         format!(
-            "<Error>\n<Code>{code}</Code><Message>hunter2</Message><Region>eu-west-1</Region></Error>"
+            "<Error>\n<Code>{code}</Code><Message>not\n&quot;hunter2&quot;</Message><Region>eu-west-1</Region></Error>"
         ),
     )
 }
@@ -99,7 +101,7 @@ fn a_request_is_signed_and_retried_twice() {
         put(&store, "c/1")
             .unwrap_err()
             .to_string()
-            .ends_with("answers 503 SlowDown")
+            .ends_with("answers 503 SlowDown (not \"***\")")
     );
     put(&store, "c/2").unwrap();
     let head = &heads.join().unwrap()[3];
@@ -111,6 +113,74 @@ fn a_request_is_signed_and_retried_twice() {
     ] {
         assert!(head.contains(part), "{head}");
     }
+}
+
+#[test]
+fn an_upload_has_the_signed_checksum_that_object_lock_needs() {
+    for (setting, has_checksum) in [("", true), ("WHEN_REQUIRED", false)] {
+        let server = Server::new();
+        let store = server.open("", &[("AWS_REQUEST_CHECKSUM_CALCULATION", setting)]);
+        let heads = server.script(vec![(200, String::new())]);
+        put(&store.unwrap(), "c/1").unwrap();
+        let head = &heads.join().unwrap()[0];
+        assert_eq!(
+            head.contains(";x-amz-checksum-sha256;"),
+            has_checksum,
+            "{head}"
+        );
+    }
+}
+
+#[test]
+fn foreign_keys_do_not_break_a_listing() {
+    let keys = [
+        "c//x", "c/1", "c/2/", "c/../x", "c/./x", "c/&#x1;", "c/&#0;", "c/\n", "c/&lt;",
+    ];
+    let rest = "<Size>7</Size><LastModified>2026-01-01T00:00:00Z</LastModified>";
+    let keys = keys.map(|it| format!("<Contents><Key>my app/{it}</Key>{rest}</Contents>"));
+    let folders = ["", "..", "c", "&#9;"]
+        .map(|it| format!("<CommonPrefixes><Prefix>my app/{it}/</Prefix></CommonPrefixes>"));
+    let page = |items: &str| (200, format!("<ListBucketResult>{items}</ListBucketResult>"));
+    let more = "<IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>";
+    let server = Server::new();
+    let store = server.open("", &[]).unwrap();
+    server.script(vec![
+        page(&format!("{more}{}", keys[0])),
+        page(&keys[1..].concat()),
+        page(&folders.concat()),
+    ]);
+    assert_eq!(list(&store, "c", None).unwrap(), ["c/1 7", "c/< 7"]);
+    assert_eq!(wait(store.folders()).unwrap(), ["c"]);
+}
+
+#[test]
+fn an_answer_that_is_no_whole_listing_is_an_error() {
+    for (body, expected) in [
+        ("<html><body>Sign in</body></html>", "the S3 API"),
+        (
+            "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>",
+            "ListObjectsV2",
+        ),
+    ] {
+        let server = Server::new();
+        let store = server.open("", &[]).unwrap();
+        server.script(vec![(200, body.into())]);
+        let error = list(&store, "c", None).unwrap_err().to_string();
+        assert!(error.ends_with(expected), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_listing_finishes_and_a_lost_one_is_overtaken() {
+    let first = async |minutes| {
+        tokio::time::sleep(Duration::from_mins(minutes)).await;
+        Ok("first")
+    };
+    let (fails, answers) = (|| async { None }, || async { Some("other") });
+    assert_eq!(hedged(first(10), fails).await.unwrap(), "first");
+    assert_eq!(hedged(first(1), answers).await.unwrap(), "other");
+    let error = hedged(first(60), fails).await.unwrap_err();
+    assert!(error.to_string().ends_with("delete markers"), "{error}");
 }
 
 #[test]
@@ -144,16 +214,16 @@ fn only_a_missing_object_is_no_error_and_no_error_has_a_secret() {
     for (refusal, expected) in [
         (
             error(404, "NoSuchBucket"),
-            "404 NoSuchBucket; make the bucket, or correct its name",
+            "404 NoSuchBucket (not \"***\"); make the bucket, or correct its name",
         ),
         ((404, "<html>\nhunter2".into()), "404 Not Found"),
         (
             error(403, "SignatureDoesNotMatch"),
-            "403 SignatureDoesNotMatch; check AWS_SECRET_ACCESS_KEY",
+            "403 SignatureDoesNotMatch (not \"***\"); check AWS_SECRET_ACCESS_KEY",
         ),
         (
             error(301, "PermanentRedirect"),
-            "301 PermanentRedirect; set AWS_REGION to eu-west-1",
+            "301 PermanentRedirect (not \"***\"); set AWS_REGION to eu-west-1",
         ),
     ] {
         let server = Server::new();
