@@ -92,6 +92,11 @@ impl Hostctl {
         ] {
             command.env_remove(variable);
         }
+        for (variable, _) in std::env::vars_os() {
+            if variable.as_encoded_bytes().starts_with(b"PG") {
+                command.env_remove(variable);
+            }
+        }
         command
     }
 

@@ -2,12 +2,14 @@
 
 use std::fs;
 use std::io::Write as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{
-    Artifacts, Cluster, HostctlOutput, Postgres, Process, Signal, Tool, WAIT_TIMEOUT, has, wait_for,
+    Artifacts, Cluster, HostctlOutput, Postgres, Process, Signal, Tool, WAIT_TIMEOUT, free_address,
+    has, wait_for,
 };
 use serde_json::json;
 
@@ -199,6 +201,177 @@ fn views_grants_and_indexes_outlast_a_migration_a_restore_and_an_upgrade() {
                 .log_since_start()
                 .contains("table export orders --follow")
         );
+        Ok(())
+    });
+}
+
+#[test]
+fn deferred_foreign_keys_outlast_new_columns_types_and_keys() {
+    story("orders", 1, |cluster, postgres| {
+        let hostctl = cluster.hostctl();
+        let write = || {
+            hostctl.call(&["note", "a"])?;
+            hostctl.call(&["place", "ada", "1"])
+        };
+        let once = || export(cluster, &postgres.url(), &["orders"]);
+        write()?;
+        once()?.ok()?;
+        postgres.sql(
+            "ALTER TABLE orders.orders ADD CONSTRAINT mine FOREIGN KEY (id) REFERENCES orders.notes INITIALLY DEFERRED;
+             COMMENT ON CONSTRAINT mine ON orders.orders IS 'kept'",
+        )?;
+        let state = "SELECT (SELECT count(customer) FROM orders.orders), attnotnull, condeferred, obj_description(oid)
+            FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid WHERE conname = 'mine' AND attname = 'customer'";
+        // Each gives a table the shape that an older version would have left.
+        let older = [
+            "orders DROP customer",
+            "notes ALTER id TYPE numeric(9)",
+            "orders ALTER id TYPE integer",
+        ];
+        for (rows, older) in (2..).zip(older) {
+            postgres.sql(&format!("ALTER TABLE orders.{older}"))?;
+            write()?;
+            once()?.ok()?;
+            assert_eq!(postgres.sql(state)?, format!("{rows}|t|t|kept"));
+        }
+
+        // Only `orders` is loaded. Its new row refers to a note that the feed brings afterwards.
+        postgres.sql("ALTER TABLE orders.orders DROP customer; UPDATE orders._hostd_export SET shape = 'old' WHERE table_name = 'orders'")?;
+        write()?;
+        let mut follower = Follower::start("follower", cluster, postgres, "orders")?;
+        follower.brings(postgres, state, "5|t|t|kept")?;
+        ensure!(!follower.said().contains("orders.notes"));
+
+        postgres.sql("ALTER TABLE orders.orders ADD CONSTRAINT unfit FOREIGN KEY (total) REFERENCES orders.notes INITIALLY DEFERRED")?;
+        let file = Artifacts::locate()?.plugin("orders-migrated")?;
+        hostctl.ok([
+            "plugin",
+            "upgrade",
+            &file.to_string_lossy(),
+            "--allow-breaking",
+        ])?;
+        wait_for("the refusal", WAIT_TIMEOUT, || {
+            follower
+                .said()
+                .contains("unfit of orders.orders cannot be kept")
+        })?;
+        ensure!(postgres.sql("SELECT sum(total) FROM orders.orders")? == "5");
+        Ok(())
+    });
+}
+
+/// Variables, a URL, and either the server that gets the rows or a part of the refusal. `$A` and `$B` are the servers' ports.
+const CONNECTIONS: &str = "\
+    | postgres@127.0.0.1:$A/postgres?port=$B | B
+    | postgres@127.0.0.1:$A?host=$HOME&port=$B&sslmode=require | B
+    | ?user=postgres&host=127.0.0.1,127.0.0.1&port=$DOWN,$B&target_session_attrs=primary | B
+    | reader:hush@127.0.0.1:$A,127.0.0.1:$B/postgres?target_session_attrs=read-write | B
+    | localhost:$A/postgres?hostaddr=127.0.0.1&user=postgres&application_name=a@b | A
+    PGHOST=127.0.0.1 PGPORT=$B PGUSER=postgres | | B
+    PGPORT=$B | postgres@127.0.0.1:$A | A
+    PGPORT=$A PGSERVICE=reports | | B
+    | 127.0.0.1:$A?service=reports | A
+    PGSERVICE=typo | postgres@127.0.0.1:$A | service typo
+    | feed@127.0.0.1:$DOWN,127.0.0.1:$B/postgres | B
+    PGPASSWORD=hushA | feed:@127.0.0.1:$A/postgres | A
+    | feed:hushB@127.0.0.1:$A,127.0.0.1:$B/postgres | password authentication failed
+    PGPASSFILE=$HOME/public | feed@127.0.0.1:$B/postgres | chmod 600
+    PGCHANNELBINDING=require | postgres@127.0.0.1:$A | channel binding
+    PGSSLMODE=require | postgres@127.0.0.1:$A?sslmode= | sslmode in the URL
+    PGREQUIRESSL=1 | postgres@127.0.0.1:$A | PGREQUIRESSL
+    | postgres@127.0.0.1:$A?port=$A,$B | one port
+    | postgres@127.0.0.1:$A?schema=shop | schema in the URL
+    | postgres@127.0.0.1:$A?password=a&hush=b | %26";
+
+#[test]
+fn rows_go_to_the_server_that_psql_chooses() {
+    story("bank", 1, |cluster, first| {
+        let (mut second, down) = (Postgres::start()?, free_address()?.port());
+        let pgpass = format!("*:{}:*:feed:hushB\n*:*:*:*:wrong", second.port);
+        let public = second.write("public", &pgpass)?;
+        fs::set_permissions(&public, fs::Permissions::from_mode(0o644))?;
+        let home = public.parent().context("no directory")?.to_string_lossy();
+        second.write(".pgpass", &pgpass)?;
+        let service = format!(
+            "[reports]\n# B\nhost=127.0.0.1\nport={}\nuser=postgres\n[other]\ndbname=no\n",
+            second.port
+        );
+        second.write(".pg_service.conf", &service)?;
+        second.write(
+            "pg_hba.conf",
+            "local all all trust\nhost all postgres all trust\nhost all all all scram-sha-256\n",
+        )?;
+        second.sql(&format!(
+            "ALTER SYSTEM SET unix_socket_directories = '{home}'"
+        ))?;
+        second.stop()?;
+        second.resume()?;
+        let servers = [("A", &*first), ("B", &second)];
+        let mut cases = CONNECTIONS
+            .replace("$DOWN", &down.to_string())
+            .replace("$HOME", &home);
+        for (name, server) in servers {
+            cases = cases.replace(&format!("${name}"), &server.port.to_string());
+            server.sql(&format!(
+                "CREATE USER feed SUPERUSER PASSWORD 'hush{name}'; CREATE USER reader SUPERUSER PASSWORD 'hush'"
+            ))?;
+        }
+        first.sql("ALTER USER reader SET default_transaction_read_only = on")?;
+        for case in cases.lines() {
+            let parts: Vec<_> = case.split('|').map(str::trim).collect();
+            let url = format!("postgres://{}", parts[1]);
+            let run = |command: &mut Command| {
+                let variables = parts[0].split(' ').filter_map(|it| it.split_once('='));
+                command
+                    .env_clear()
+                    .env("HOME", &*home)
+                    .envs(variables)
+                    .output()
+            };
+            let psql = run(Command::new(first.psql().get_program()).args([
+                "-Xwc",
+                "CREATE TABLE seen ()",
+                &url,
+            ]))?;
+            let ours = run(&mut cluster
+                .hostctl()
+                .command(["table", "export", "bank", "--to", &url]))?;
+            let said = String::from_utf8_lossy(&ours.stderr);
+            ensure!(
+                psql.status.success() == ours.status.success(),
+                "{case}: {psql:?} {said}"
+            );
+            match servers.iter().find(|(name, _)| *name == parts[2]) {
+                Some((_, server)) => {
+                    _ = server.sql("DROP TABLE seen, bank.accounts").context(url)?
+                }
+                None => ensure!(
+                    !ours.status.success() && said.contains(parts[2]) && !said.contains("hush"),
+                    "{case}: {said}"
+                ),
+            }
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn time_limits_in_the_url_apply_and_those_of_the_role_are_lifted_with_a_note() {
+    story("bank", 1, |cluster, postgres| {
+        export(cluster, &postgres.url(), &["bank"])?.ok()?;
+        postgres.sql(
+            "ALTER USER postgres SET idle_session_timeout = '1h'; ALTER USER postgres SET lock_timeout = '2h';
+             ALTER TABLE bank.accounts ADD limits text[] DEFAULT
+             ARRAY[current_setting('idle_session_timeout'), current_setting('lock_timeout'), current_setting('statement_timeout')]",
+        )?;
+        cluster.hostctl().call(&["open", "ada", "1"])?;
+        let url = postgres.url() + "?options=-cstatement_timeout%3D3h";
+        let told = export(cluster, &url, &["bank"])?;
+        assert_eq!(
+            postgres.sql("SELECT limits FROM bank.accounts")?,
+            "{0,2h,3h}"
+        );
+        ensure!(told.stderr.contains("idle_session_timeout off"), "{told:?}");
         Ok(())
     });
 }

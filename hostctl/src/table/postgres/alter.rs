@@ -5,6 +5,7 @@ use tokio_postgres::error::SqlState;
 
 use super::stop::Stop;
 use super::table::{Table, list};
+use super::target::Constraint;
 use crate::exit::Exit;
 use crate::output;
 use crate::table::format::quoted;
@@ -25,13 +26,20 @@ struct Present {
     key: Option<String>,
 }
 
-/// Alters the tables. Each comes with the names of the columns that exports have made, which are updated. Returns the
-/// statements to run once the rows are merged.
+/// What has to wait: after a write to a table with deferred constraints, PostgreSQL does not alter it until they are checked.
+#[derive(Default)]
+pub(super) struct Later {
+    /// The statements to run once all tables are altered or dropped.
+    pub(super) writes: Vec<String>,
+    pub(super) constraints: Vec<Constraint>,
+}
+
+/// Alters the tables. Each comes with the names of the columns that exports have made, which are updated.
 pub(super) async fn adapt(
     client: &Client,
     tables: &mut [(&Table, Vec<String>)],
-) -> Result<String, Stop> {
-    let (mut views, mut afterwards) = (Vec::new(), Vec::new());
+) -> Result<Later, Stop> {
+    let (mut views, mut later) = (Vec::new(), Later::default());
     for (table, own) in &mut *tables {
         let mut present = Vec::new();
         for row in client.query(COLUMNS, &[&table.path]).await? {
@@ -53,8 +61,14 @@ pub(super) async fn adapt(
             client.batch_execute(&format!("DROP VIEW {name}")).await?;
             views.push((name, view.try_get::<_, String>(1)?));
         }
+        later
+            .constraints
+            .extend(drop_foreign_keys(client, table, &plan).await?);
         client.batch_execute(&plan.now.join("; ")).await?;
-        afterwards.extend(plan.afterwards);
+        for statement in plan.afterwards {
+            let context = format!("PostgreSQL, table {}", table.name);
+            later.constraints.push(Constraint { statement, context });
+        }
     }
     for (name, create) in views.iter().rev() {
         let context = format!(
@@ -68,12 +82,34 @@ pub(super) async fn adapt(
     for (table, own) in tables {
         let wanted = table.columns.iter().map(|it| it.name.clone()).collect();
         for name in std::mem::replace(own, wanted) {
-            if !own.contains(&name) && !drop_column(client, table, &name).await? {
+            if !own.contains(&name) && !drop_column(client, table, &name, &mut later).await? {
                 own.push(name);
             }
         }
     }
-    Ok(afterwards.join("; "))
+    Ok(later)
+}
+
+/// Drops the foreign keys that are in the way of new types or a new primary key, and returns them.
+async fn drop_foreign_keys(
+    client: &Client,
+    table: &Table,
+    plan: &Plan<'_>,
+) -> Result<Vec<Constraint>, Stop> {
+    let (query, mut dropped) = (include_str!("foreign_keys.sql"), Vec::new());
+    for key in client
+        .query(query, &[&table.path, &plan.retyped, &plan.has_new_key])
+        .await?
+    {
+        let (name, statement): (String, _) = (key.try_get(0)?, key.try_get(2)?);
+        let context = format!(
+            "the foreign key {name} cannot be kept with the plugin's new tables (drop it, and run this again)"
+        );
+        let done = client.batch_execute(key.try_get(1)?).await;
+        done.map_err(|error| Stop::of(&context, &error))?;
+        dropped.push(Constraint { statement, context });
+    }
+    Ok(dropped)
 }
 
 /// The statements that add and change the columns of one table.
@@ -83,6 +119,7 @@ struct Plan<'a> {
     afterwards: Vec<String>,
     /// The columns that get other types.
     retyped: Vec<&'a str>,
+    has_new_key: bool,
 }
 
 impl<'a> Plan<'a> {
@@ -92,8 +129,8 @@ impl<'a> Plan<'a> {
             .iter()
             .filter(|it| it.key.is_some())
             .map(|it| (&it.name, &*it.ty));
-        let has_new_key = old_key.ne(table.key().into_iter().map(|it| (&it.name, it.ty)));
-        if has_new_key {
+        plan.has_new_key = old_key.ne(table.key().into_iter().map(|it| (&it.name, it.ty)));
+        if plan.has_new_key {
             let key = present.first().and_then(|it| it.key.as_ref());
             plan.now
                 .extend(key.map(|key| format!("{alter} DROP CONSTRAINT {}", quoted(key))));
@@ -126,7 +163,7 @@ impl<'a> Plan<'a> {
                     .push(format!("{alter} ALTER {name} SET NOT NULL"));
             }
         }
-        if has_new_key {
+        if plan.has_new_key {
             plan.now.push(format!(
                 "{alter} ADD PRIMARY KEY ({})",
                 list("", table.key())
@@ -137,7 +174,12 @@ impl<'a> Plan<'a> {
 }
 
 /// Drops a column that is no longer exported, and returns whether that was possible. Otherwise it loses its values.
-async fn drop_column(client: &Client, table: &Table, name: &str) -> Result<bool, Stop> {
+async fn drop_column(
+    client: &Client,
+    table: &Table,
+    name: &str,
+    later: &mut Later,
+) -> Result<bool, Stop> {
     let (path, column) = (&table.path, quoted(name));
     let gone = format!("the column {name} of {} is no longer exported", table.name);
     if try_drop(client, &format!("ALTER TABLE {path} DROP {column}")).await? {
@@ -147,10 +189,11 @@ async fn drop_column(client: &Client, table: &Table, name: &str) -> Result<bool,
     output::warn(&format!(
         "{gone}: it stays NULL while a view or another object uses it"
     ));
-    let clear = format!(
-        "ALTER TABLE {path} ALTER {column} DROP NOT NULL; UPDATE {path} SET {column} = NULL WHERE {column} IS NOT NULL"
-    );
-    client.batch_execute(&clear).await?;
+    let allow_null = format!("ALTER TABLE {path} ALTER {column} DROP NOT NULL");
+    client.batch_execute(&allow_null).await?;
+    later.writes.push(format!(
+        "UPDATE {path} SET {column} = NULL WHERE {column} IS NOT NULL"
+    ));
     Ok(false)
 }
 

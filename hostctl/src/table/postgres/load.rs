@@ -21,7 +21,7 @@ use crate::table::format::quoted;
 /// Returns the loaded tables with their numbers of rows. If some are kept, the transaction stays open until the feed has brought
 /// those at least as far.
 pub(super) async fn load<'t>(
-    target: &Target,
+    target: &mut Target,
     source: &Source,
     tables: &'t [Table],
     kept: &Kept,
@@ -69,7 +69,12 @@ pub(super) async fn load<'t>(
             .note_loaded(&table.name, &table.shape, &columns, source)
             .await?;
     }
-    let afterwards = alter::adapt(client, &mut old).await?;
+    let mut later = alter::adapt(client, &mut old).await?;
+    for (name, row) in owned {
+        let columns: Vec<_> = row.try_get("columns")?;
+        remove(target, source, &name, &columns, &mut later).await?;
+    }
+    client.batch_execute(&later.writes.join("; ")).await?;
     for (number, (table, columns)) in old.iter().enumerate() {
         client
             .batch_execute(&merge(table, &staging(number)))
@@ -78,12 +83,9 @@ pub(super) async fn load<'t>(
             .note_loaded(&table.name, &table.shape, columns, source)
             .await?;
     }
-    client.batch_execute(&afterwards).await?;
-    for (name, row) in owned {
-        remove(target, source, &name, &row.try_get::<_, Vec<_>>("columns")?).await?;
-    }
+    target.constraints = later.constraints;
     if kept.names.is_empty() {
-        client.batch_execute("COMMIT").await?;
+        target.constrain_and_commit().await?;
     }
     Ok(counts)
 }
@@ -164,6 +166,7 @@ async fn remove(
     source: &Source,
     name: &str,
     columns: &[String],
+    later: &mut alter::Later,
 ) -> Result<(), Stop> {
     let path = path(&target.schema, name);
     if alter::try_drop(&target.client, &format!("DROP TABLE {path}")).await? {
@@ -175,9 +178,6 @@ async fn remove(
     output::warn(&format!(
         "the plugin no longer has the table {name}: it stays empty while a view or another object uses it"
     ));
-    target
-        .client
-        .batch_execute(&format!("DELETE FROM {path}"))
-        .await?;
+    later.writes.push(format!("DELETE FROM {path}"));
     target.note_loaded(name, "", columns, source).await
 }

@@ -2,7 +2,8 @@
 //!
 //! | file | its job |
 //! |---|---|
-//! | `server`, `tls` | the URL, the password and the connection |
+//! | `parameters`, `pgpass` | the URL, the variables and the files of `psql` |
+//! | `server`, `tls` | the connection |
 //! | `table` | names, types and values as PostgreSQL has them |
 //! | `target` | which tables are the export's, and at which revision; applies changes |
 //! | `load`, `alter` | brings all rows and columns to the state of a read snapshot, in one transaction |
@@ -11,6 +12,8 @@
 mod alter;
 mod feed;
 mod load;
+mod parameters;
+mod pgpass;
 mod server;
 mod stop;
 mod table;
@@ -111,12 +114,17 @@ struct Job<'a> {
 
 impl Job<'_> {
     async fn once(&self, at: At) -> Result<(), Stop> {
-        let target = self.connect().await?;
+        let mut target = self.connect().await?;
         target.lock().await?;
         let source = Source::open(self.global, at, &self.purpose(), self.secrets).await?;
         let loaded = async {
-            self.load(&target, &source, &self.tables(&source)?, &Kept::default())
-                .await
+            self.load(
+                &mut target,
+                &source,
+                &self.tables(&source)?,
+                &Kept::default(),
+            )
+            .await
         }
         .await;
         source.close().await;
@@ -239,7 +247,7 @@ impl Job<'_> {
     }
 
     async fn connect(&self) -> Result<Target, Stop> {
-        let client = self.server.connect().await?;
+        let client = Box::pin(self.server.connect()).await?;
         Ok(Target::new(client, &self.schema, self.plugin, self.table))
     }
 
@@ -269,7 +277,7 @@ impl Job<'_> {
     /// Loads the tables that are not kept, and prints the result.
     async fn load(
         &self,
-        target: &Target,
+        target: &mut Target,
         source: &Source,
         tables: &[Table],
         kept: &Kept,

@@ -38,6 +38,7 @@ impl Stop {
             let code = error.code().code();
             let advice = match (code, error.detail()) {
                 ("2BP01" | "0A000", Some(detail)) => format!(" ({detail}); drop that, and run this again"),
+                ("23503", _) => "; a foreign key must be DEFERRABLE INITIALLY DEFERRED, and the plugin's rows must satisfy it".into(),
                 ("28P01", _) => "; set PGPASSWORD, or use --password-file".into(),
                 ("42501", _) => "; the user must own the exported tables, and needs CREATE and TEMPORARY on the database".into(),
                 _ => String::new(),

@@ -33,6 +33,13 @@ pub(super) struct Kept {
     pub(super) is_all: bool,
 }
 
+/// A constraint that a load adds once all tables are at the same revision.
+pub(super) struct Constraint {
+    pub(super) statement: String,
+    /// The beginning of the message if it fails.
+    pub(super) context: String,
+}
+
 pub(super) struct Target {
     pub(super) client: Client,
     pub(super) schema: String,
@@ -44,6 +51,8 @@ pub(super) struct Target {
     /// The first log entry that the committed or just loaded rows lack.
     pub(super) next_index: u64,
     pub(super) is_in_transaction: bool,
+    /// What the open transaction adds before it commits.
+    pub(super) constraints: Vec<Constraint>,
     committed: Instant,
 }
 
@@ -57,6 +66,7 @@ impl Target {
             state: path(schema, "_hostd_export"),
             next_index: 0,
             is_in_transaction: false,
+            constraints: Vec::new(),
             committed: Instant::now(),
         }
     }
@@ -287,13 +297,28 @@ impl Target {
                 "a table was dropped or replaced in PostgreSQL".into(),
             ));
         }
-        self.client.batch_execute("COMMIT").await?;
+        self.constrain_and_commit().await?;
         (self.next_index, self.is_in_transaction, self.committed) =
             (next_index, false, Instant::now());
         Ok(())
     }
 
+    pub(super) async fn constrain_and_commit(&mut self) -> Result<(), Stop> {
+        if !self.constraints.is_empty() {
+            // PostgreSQL alters no table whose rows have deferred checks pending.
+            self.client
+                .batch_execute("SET CONSTRAINTS ALL IMMEDIATE")
+                .await?;
+        }
+        for Constraint { statement, context } in std::mem::take(&mut self.constraints) {
+            let added = self.client.batch_execute(&statement).await;
+            added.map_err(|error| Stop::of(&context, &error))?;
+        }
+        Ok(self.client.batch_execute("COMMIT").await?)
+    }
+
     pub(super) async fn roll_back(&mut self) -> Result<(), Stop> {
+        self.constraints.clear();
         if std::mem::take(&mut self.is_in_transaction) {
             self.client.batch_execute("ROLLBACK").await?;
         }

@@ -1,7 +1,6 @@
 //! TLS to PostgreSQL, with the meanings that `sslmode` has in `psql`.
 
-use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -13,43 +12,47 @@ use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, Signatur
 use tokio_postgres::config::SslMode;
 use tokio_postgres_rustls::MakeRustlsConnect;
 
+use super::parameters::{Parameters, in_home};
 use crate::exit::Exit;
 use crate::import::tls::{authorities, certificates, private_key, unusable};
 
-/// The parameters of a URL that are for TLS.
-pub(super) const PARAMETERS: [&str; 4] = ["sslmode", "sslrootcert", "sslcert", "sslkey"];
-
+/// The mode to try first, the one to try if `pg_hba.conf` refuses that, and the certificates.
 pub(super) fn settings(
-    parameters: &BTreeMap<&str, String>,
-) -> Result<(SslMode, MakeRustlsConnect), Exit> {
-    let [mode, root, certificate, key] =
-        PARAMETERS.map(|name| parameters.get(name).map(String::as_str));
-    let file = root.filter(|root| *root != "system").map(Path::new);
-    let default = if root == Some("system") {
-        "verify-full"
-    } else {
-        "prefer"
+    parameters: &Parameters,
+    is_socket: bool,
+) -> Result<(SslMode, Option<SslMode>, MakeRustlsConnect), Exit> {
+    let is_system = parameters.get("sslrootcert") == Some("system");
+    let name = match parameters.get("sslmode") {
+        _ if is_socket => "disable",
+        Some(name) => name,
+        None if is_system => "verify-full",
+        None => "prefer",
     };
-    let name = mode.unwrap_or(default);
-    let (mode, verifies) = match name {
-        "disable" => (SslMode::Disable, false),
-        "allow" | "prefer" => (SslMode::Prefer, root.is_some()),
-        "require" => (SslMode::Require, root.is_some()),
-        "verify-ca" | "verify-full" => (SslMode::Require, true),
-        _ => {
-            return Err(Exit::Usage(
-                "sslmode is one of disable, prefer, require, verify-ca and verify-full".into(),
-            ));
-        }
+    let (mode, fallback) = match name {
+        "disable" => (SslMode::Disable, None),
+        "allow" => (SslMode::Disable, Some(SslMode::Require)),
+        "prefer" => (SslMode::Prefer, Some(SslMode::Disable)),
+        _ => (SslMode::Require, None),
     };
+    let find = |parameter: &str, default: &str, has_default: bool| {
+        let default = || in_home(&format!(".postgresql/{default}")).filter(|_| has_default);
+        let file = parameters.get(parameter).map(PathBuf::from);
+        file.or_else(default).filter(|_| name != "disable")
+    };
+    // In the weaker modes, `psql` goes on without TLS if the check fails.
+    let root = find("sslrootcert", "root.crt", mode == SslMode::Require);
+    let certificate = find("sslcert", "postgresql.crt", true);
+    let key = find("sslkey", "postgresql.key", certificate.is_some());
+    let file = root.as_deref().filter(|_| !is_system);
+    if let Some(revoked) = find("sslcrl", "root.crl", file.is_some()) {
+        let why = "hostctl cannot check revoked certificates; to connect without that check, run it with another HOME";
+        return Err(unusable(&revoked, why));
+    }
+    let verifies = root.is_some() || name.starts_with("verify-");
     let provider = hostd_pki::provider();
     let verifier = Verifier {
         authorities: verifies.then(|| authorities(file)).transpose()?,
-        pinned: file
-            .filter(|_| verifies)
-            .map(certificates)
-            .transpose()?
-            .unwrap_or_default(),
+        pinned: file.map(certificates).transpose()?.unwrap_or_default(),
         // The system's authorities sign for anybody.
         checks_name: name == "verify-full" || file.is_none(),
         algorithms: provider.signature_verification_algorithms,
@@ -59,7 +62,7 @@ pub(super) fn settings(
         .map_err(|error| Exit::Failed(error.to_string()))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
-    let config = match (certificate.map(Path::new), key.map(Path::new)) {
+    let config = match (&certificate, &key) {
         (Some(certificate), Some(key)) => config
             .with_client_auth_cert(certificates(certificate)?, private_key(key)?)
             .map_err(|error| unusable(key, error))?,
@@ -70,7 +73,7 @@ pub(super) fn settings(
             ));
         }
     };
-    Ok((mode, MakeRustlsConnect::new(config)))
+    Ok((mode, fallback, MakeRustlsConnect::new(config)))
 }
 
 #[derive(Debug)]
