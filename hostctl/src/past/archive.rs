@@ -64,8 +64,10 @@ impl Archive {
                         "reading {location}, which the cluster names as its archive, with your credentials for S3"
                     ));
                 }
-                // The node's part of the answer must not wait for all attempts at a store that hangs.
-                let answer = tokio::time::timeout(STORE_TIMEOUT, source.store.folders()).await;
+                // The node's part of the answer must not wait for all attempts at a store that hangs. A listing cannot
+                // show that, because it can be slow in a healthy bucket.
+                let probe = source.store.get(format!("{timeline}/probe"));
+                let answer = tokio::time::timeout(STORE_TIMEOUT, probe).await;
                 answer.map_err(|_| Exit::Failed("it does not answer".into()))??;
                 Self::open(options, source, Target::Latest, Some(secrets.clone())).await
             };

@@ -109,12 +109,12 @@ impl Http {
         };
         let query = request.uri().query().unwrap_or("");
         let is_listing = query.split('&').any(|it| it == "list-type=2");
-        let retried = |patience| async move {
-            let mut answer = self.attempt(request, patience).await;
+        let retried = |limit_min| async move {
+            let mut answer = self.attempt(request, limit_min).await;
             for pause in PAUSES {
                 if !answer.as_ref().is_ok_and(is_final) {
                     sleep(pause).await;
-                    answer = self.attempt(request, patience).await;
+                    answer = self.attempt(request, limit_min).await;
                 }
             }
             answer
@@ -142,13 +142,16 @@ impl Http {
         Ok(Response::from_parts(head, body.into()))
     }
 
-    /// `patience` raises the usual time limits.
+    /// `limit_min` raises the usual time limits.
     async fn attempt(
         &self,
         request: &HttpRequest,
-        patience: Duration,
+        limit_min: Duration,
     ) -> io::Result<Response<Vec<u8>>> {
-        let (limit, pause_max) = (time_for(request).max(patience), SLOW_TIMEOUT.max(patience));
+        let (limit, pause_max) = (
+            time_for(request).max(limit_min),
+            SLOW_TIMEOUT.max(limit_min),
+        );
         let answer = within(limit, self.0.request(request.clone())).await?;
         let (head, mut body) = answer.into_parts();
         let mut bytes = Vec::with_capacity(body.size_hint().lower().min(16 << 20) as usize);

@@ -21,7 +21,7 @@ use crate::import::tls::unusable;
 use crate::{input, output};
 
 /// Default time for connecting to one address, and between two probes of a silent connection.
-const PATIENCE_SECONDS: i32 = 5;
+const WAIT_SECONDS: i32 = 5;
 
 /// Default time for which the server may take no data, or answer no probe.
 const TCP_USER_TIMEOUT_MS: i32 = 120_000;
@@ -267,13 +267,13 @@ fn config(parameters: &Parameters) -> Result<Config, Exit> {
     if parameters.get("sslnegotiation") == Some("direct") {
         config.ssl_negotiation(SslNegotiation::Direct);
     }
-    if let Some(seconds) = parameters.positive("connect_timeout", PATIENCE_SECONDS)? {
+    if let Some(seconds) = parameters.positive("connect_timeout", WAIT_SECONDS)? {
         config.connect_timeout(Duration::from_secs(seconds.into()));
     }
-    if let Some(seconds) = parameters.positive("keepalives_idle", PATIENCE_SECONDS)? {
+    if let Some(seconds) = parameters.positive("keepalives_idle", WAIT_SECONDS)? {
         config.keepalives_idle(Duration::from_secs(seconds.into()));
     }
-    if let Some(seconds) = parameters.positive("keepalives_interval", PATIENCE_SECONDS)? {
+    if let Some(seconds) = parameters.positive("keepalives_interval", WAIT_SECONDS)? {
         config.keepalives_interval(Duration::from_secs(seconds.into()));
     }
     if let Some(count) = parameters.positive("keepalives_count", 3)? {
