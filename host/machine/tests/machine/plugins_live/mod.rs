@@ -1,8 +1,8 @@
 //! Plugins are uploaded, activated, migrated, rolled back and removed. A node that was away reaches the same state.
 
+pub(crate) mod accounting;
 pub(crate) mod cluster;
 
-mod accounting;
 mod calls;
 mod databases;
 mod deliveries;

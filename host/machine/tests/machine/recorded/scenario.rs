@@ -1,15 +1,20 @@
 //! What a new recording contains. Each part takes the usual way and the ways that fail.
 
 use hostd_machine::Engine;
-use hostd_protocol::outbox::{Delivery, Endpoint, HttpResponse, OutboxChange};
+use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
+use hostd_protocol::outbox::{Delivery, Endpoint, HttpResponse, OutboxChange, Selection};
+use hostd_protocol::rows::write::{self, Expect, Keep, Part, Purpose, Write};
 use hostd_protocol::{
     Batch, Command, EngineIdentity, Entry, Limits, Once, Outcome, PluginChange, PolicyChange,
-    RejectionCode, TimerAction, TimerChange,
+    RejectionCode, Revision, TimerAction, TimerChange, principal,
 };
+use serde_json::{Value, json};
 
 use super::{Step, TARGET, instructions, open};
 use crate::common::{Disk, Rig, call, call_once, component, integer};
-use crate::plugins_live::cluster::{activate, change, upload};
+use crate::plugins_live::accounting::plugin::{Rule, Version};
+use crate::plugins_live::accounting::{self, cancel, migration, options, table, with_field};
+use crate::plugins_live::cluster::{activate, change, digest, upload};
 
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -40,6 +45,13 @@ pub(super) fn record() -> Vec<Step> {
         request_ids,
         nested_calls_and_outbox,
         migrations,
+        tables_in_the_host,
+        rows_of_an_admin,
+        converted_values,
+        joins_and_removed_fields,
+        bad_status,
+        schedules,
+        webhooks,
         access_rules,
     ] {
         part(&mut log);
@@ -252,25 +264,12 @@ fn nested_calls_and_outbox(log: &mut Recorder) {
         with("secret-url"),
         plain(),
     ] {
-        log.one(Command::Outbox {
-            principal: "admin".into(),
-            change: Box::new(change),
-        });
+        log.outbox(change);
     }
     log.calls("run send [ put answered yes ]; run send [ panic ]; run send [ send [ ] ]");
     log.checkpoint();
     for (id, status) in [(1, 200), (1, 200), (2, 401), (3, 409)] {
-        log.one(Command::Respond(Box::new(Delivery {
-            endpoint: "out".into(),
-            id,
-            attempts: 2,
-            outcome: Ok(HttpResponse {
-                status,
-                headers: Vec::new(),
-                body: b"body".to_vec().into(),
-                truncated: false,
-            }),
-        })));
+        log.respond("out", id, status);
     }
 }
 
@@ -302,6 +301,207 @@ fn migrations(log: &mut Recorder) {
         log.calls("stamp; count k1 1; wake-at 500");
     }
     log.install("tally");
+}
+
+fn tables_in_the_host(log: &mut Recorder) {
+    // The last post does not fit into the shared buffer.
+    for (version, id, size) in [("posts-own", 1, 1), ("posts", 2, 2), ("posts", 3, 2_100)] {
+        log.install(version);
+        log.work();
+        let post = json!({"id": id, "slug": "s".repeat(size), "score": -0.0, "labels": ["a", "l".repeat(size)]});
+        log.calls(&format!("posts.put {post}"));
+    }
+    log.calls(
+        "probe; renumber 2 4; renumber 4 1; posts.delete 3; author ada a@x b@x; author bo b@x; inflate cy photo 20000;
+         inflate cy name 5000; inflate cy email 5000; inflate cy emails 5000; inflate cy mentors 200",
+    );
+}
+
+fn rows_of_an_admin(log: &mut Recorder) {
+    let import = |from| {
+        Purpose::Import(write::Step {
+            from,
+            total: 3,
+            ..write::Step::default()
+        })
+    };
+    let stale = Revision::start_of(1);
+    for (purpose, expect, posts) in [
+        (Purpose::Put, Expect::Present, &[(1, "ss"), (4, "s")][..]),
+        (Purpose::Put, Expect::Any, &[(5, "e"), (6, "s")]),
+        (Purpose::Put, Expect::Absent, &[(1, "a")]),
+        (import(2), Expect::Absent, &[(8, "h")]),
+        (import(0), Expect::AbsentOrSkip, &[(1, "a"), (7, "g")]),
+        (import(0), Expect::AbsentOrSkip, &[(1, "a"), (7, "g")]),
+        (import(2), Expect::Absent, &[(8, "h")]),
+        (Purpose::Undo(stale), Expect::Revision(stale), &[(8, "i")]),
+        (Purpose::Undo(stale), Expect::Any, &[(8, "h"), (99, "z")]),
+        (Purpose::Delete, Expect::Any, &[(7, ""), (70, "")]),
+    ] {
+        let rows = posts
+            .iter()
+            .map(|(id, slug)| json!({"id": id, "slug": slug, "labels": [slug]}));
+        log.write_rows(["posts", "posts"], purpose, expect, rows);
+    }
+    log.remove("posts", false);
+}
+
+/// Conversions that give all rows the same value, which may or may not count as a loss.
+fn converted_values(log: &mut Recorder) {
+    let row = |ty: &str| with_field(accounting::record([]), "token", json!(ty));
+    for (ty, token) in [
+        ("f64", "(i64.reinterpret_f64 (f64.const nan))"),
+        ("f64", "(i64.reinterpret_f64 (f64.const inf))"),
+        ("f64", "(i64.reinterpret_f64 (f64.const 7))"),
+        ("f64", "(i64.const 0)"),
+        // The text "Infinity".
+        ("text", "(i64.const 0x7974696e69666e49)"),
+    ] {
+        let first = Version {
+            state_version: 1,
+            tables: vec![table('a', row("text"))],
+            ..Version::default()
+        };
+        log.activate(&first.component());
+        log.put_rows(
+            "a",
+            (1..=30).map(|id| json!({"id": id, "token": format!("{id},99")})),
+        );
+        let next = Version {
+            number: 2,
+            state_version: 2,
+            tables: vec![table('a', row(ty))],
+            conversions: vec![json!({"table": "a", "into": "a", "old": row("text")})],
+            rules: vec![Rule {
+                from: 'a',
+                into: 'a',
+                token: Some(token),
+                ..Rule::default()
+            }],
+            ..Version::default()
+        };
+        log.limit("app", "fuel_per_command", Some(1_000_000));
+        log.activate(&next.component());
+        log.one(Command::Work);
+        log.put_rows("a", [json!({"id": 1, "token": "meanwhile"})]);
+        log.work();
+        log.upgrade(&next, options(true, false));
+        log.remove("app", true);
+    }
+}
+
+fn joins_and_removed_fields(log: &mut Recorder) {
+    let row = |fields: &[&str], at: &str| with_field(accounting::record(fields), "at", json!(at));
+    let mails = accounting::record(&["mail"]);
+    let version = |number, row| Version {
+        number,
+        state_version: 1,
+        tables: vec![table('a', row), table('b', mails.clone())],
+        ..Version::default()
+    };
+    log.activate(&version(1, row(&["phone"], "time")).component());
+    log.put_rows(
+        "a",
+        (1..=3).map(|id| json!({"id": id, "phone": "555", "at": "2040-06-01T09:00:00Z"})),
+    );
+    log.put_rows("b", (2..=4).map(|id| json!({"id": id, "mail": "a@x"})));
+    for (number, fields, consent) in [
+        (2, &[][..], options(false, false)),
+        (3, &["phone"], options(false, false)),
+        (3, &["phone"], options(false, true)),
+        (4, &[], options(false, false)),
+        (5, &["phone"], options(true, false)),
+    ] {
+        log.upgrade(&version(number, row(fields, "time")), consent);
+    }
+    log.upgrade(&version(6, row(&[], "timestamp")), options(false, false));
+    let old = with_field(row(&[], "timestamp"), "b", json!({"option": mails}));
+    let mut joined = Version {
+        number: 7,
+        state_version: 2,
+        tables: vec![table('a', row(&["mail"], "timestamp"))],
+        conversions: vec![json!({"tables": ["a", "b"], "into": "a", "old": old})],
+        rules: vec![Rule {
+            from: 'a',
+            into: 'a',
+            join: Some('b'),
+            fields: vec![("at", "at"), ("mail", "mail")],
+            ..Rule::default()
+        }],
+        ..Version::default()
+    };
+    log.activate(&joined.component());
+    log.one(cancel("app"));
+    // One row is joined to no other.
+    log.upgrade(&joined, options(false, false));
+    joined.conversions[0]["drops"] = json!(["b"]);
+    log.upgrade(&joined, options(false, false));
+}
+
+fn bad_status(log: &mut Recorder) {
+    log.install("checkout");
+    log.outbox(OutboxChange::SetEndpoint(Endpoint {
+        plugins: ["checkout".to_owned()].into(),
+        ..Endpoint::new("payments", vec!["https://example.com".into()])
+    }));
+    log.calls("checkout.pay 7 900");
+    for status in [401, 402] {
+        (1..=6).for_each(|id| log.respond("payments", id, status));
+        log.outbox(OutboxChange::Retry(Selection {
+            endpoint: "payments".into(),
+            ids: (1..=6).collect(),
+        }));
+        log.checkpoint();
+    }
+}
+
+fn schedules(log: &mut Recorder) {
+    // It is refused while the cluster has no time zones.
+    log.install("beat");
+    for rules in ["Europe/Berlin", "UTC"] {
+        let mut data = Box::new(hostd_schema::bundled_zones());
+        data.zones.retain(|zone| zone.0 == rules);
+        data.zones[0].0 = "Europe/Berlin".into();
+        let principal = Some("admin".into());
+        log.one(Command::Zones { principal, data });
+        log.install("beat");
+        log.wake_after(70);
+        log.calls("set-broken changed true");
+    }
+    log.install("beat-next");
+    log.wake_after(5);
+    log.remove("beat", true);
+    log.install("web");
+    log.wake_after(3 * 86_400);
+    log.calls("local Europe/Berlin 2027-03-28T01:30:00Z; start-of Europe/Berlin 2027-03-28; start-of Mars 2027-03-28");
+}
+
+fn webhooks(log: &mut Recorder) {
+    let deliver = |log: &mut Recorder, style: &str, body: &str| {
+        let mut command = call(&format!("{style} {body}"));
+        if let Command::Call {
+            principal, once, ..
+        } = &mut command
+        {
+            let claims = json!({"signature": style}).to_string();
+            *principal = principal::join(&format!("webhook:{style}"), Some(&claims));
+            *once = Some(Once::Key(blake3::hash(body.as_bytes()).to_string()));
+        }
+        log.one(command);
+    };
+    log.calls("github unsigned; set-broken hooks true");
+    deliver(log, "github", "add");
+    log.calls("set-broken hooks false");
+    // The last round comes after the deliveries are forgotten.
+    for days in [0, 6, 2] {
+        log.wake_after(days * 86_400);
+        for style in ["github", "stripe", "standard"] {
+            for body in ["add", "remove", "add"] {
+                deliver(log, style, body);
+            }
+        }
+    }
+    log.remove("web", false);
 }
 
 struct Recorder {
@@ -365,6 +565,80 @@ impl Recorder {
             self.batch(upload(component));
             self.one(activate(component));
         }
+    }
+
+    fn upgrade(&mut self, version: &Version, options: UpgradeOptions) {
+        let component = version.component();
+        self.batch(upload(&component));
+        self.one(migration(MigrationChange::Activate {
+            digest: digest(&component),
+            replace: true,
+            options,
+        }));
+        self.work();
+    }
+
+    fn put_rows(&mut self, table: &str, rows: impl IntoIterator<Item = Value>) {
+        self.write_rows(["app", table], Purpose::Put, Expect::Any, rows);
+    }
+
+    /// An admin's write, and its retry.
+    fn write_rows(
+        &mut self,
+        [plugin, table]: [&str; 2],
+        purpose: Purpose,
+        expect: Expect,
+        rows: impl IntoIterator<Item = Value>,
+    ) {
+        let view = self.rig.machine.views().latest();
+        let (schema, dates) = (view.schema_named(plugin).unwrap(), view.schema_dates());
+        let table = schema.table(table).unwrap();
+        let mut part = Part {
+            plugin: plugin.into(),
+            table: table.name.clone(),
+            row_type: schema.row_type(table),
+            keep: (purpose == Purpose::Put).then(Keep::default),
+            ..Part::default()
+        };
+        for row in rows {
+            if purpose == Purpose::Delete {
+                let key = schema.parse_key_text(table, &row["id"].to_string(), dates);
+                part.rows.delete(&key.unwrap(), expect);
+            } else {
+                let row = schema.encode_json(&table.row, &row, dates);
+                part.rows.put(&row.unwrap(), expect);
+            }
+        }
+        let command = Command::Rows {
+            principal: "admin".into(),
+            write: Box::new(Write {
+                purpose,
+                once: Some(self.time.to_string()),
+                parts: vec![part],
+            }),
+        };
+        self.batch(vec![command; 2]);
+    }
+
+    fn outbox(&mut self, change: OutboxChange) {
+        self.one(Command::Outbox {
+            principal: "admin".into(),
+            change: Box::new(change),
+        });
+    }
+
+    fn respond(&mut self, endpoint: &str, id: u64, status: u16) {
+        self.one(Command::Respond(Box::new(Delivery {
+            endpoint: endpoint.into(),
+            id,
+            attempts: 2,
+            outcome: Ok(HttpResponse {
+                status,
+                headers: Vec::new(),
+                body: b"body".to_vec().into(),
+                truncated: false,
+            }),
+        })));
     }
 
     fn remove(&mut self, plugin: &str, purge: bool) {

@@ -2,7 +2,7 @@
 
 mod cases;
 mod model;
-mod plugin;
+pub(crate) mod plugin;
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use super::cluster::{Cluster, digest, upload};
 use plugin::Version;
 
 /// A record with an id and these optional texts.
-fn record<'a>(fields: impl IntoIterator<Item = &'a &'a str>) -> Value {
+pub(crate) fn record<'a>(fields: impl IntoIterator<Item = &'a &'a str>) -> Value {
     let fields = fields
         .into_iter()
         .map(|name| json!({"name": name, "type": {"option": "text"}}));
@@ -23,7 +23,7 @@ fn record<'a>(fields: impl IntoIterator<Item = &'a &'a str>) -> Value {
     json!({"record": std::iter::once(id).chain(fields).collect::<Value>()})
 }
 
-fn with_field(mut record: Value, name: &str, ty: Value) -> Value {
+pub(crate) fn with_field(mut record: Value, name: &str, ty: Value) -> Value {
     record["record"]
         .as_array_mut()
         .unwrap()
@@ -31,7 +31,7 @@ fn with_field(mut record: Value, name: &str, ty: Value) -> Value {
     record
 }
 
-fn table(name: char, row: Value) -> Value {
+pub(crate) fn table(name: char, row: Value) -> Value {
     json!({"name": name, "row": row, "key": ["id"]})
 }
 
@@ -46,20 +46,20 @@ pub(super) fn with_timestamp() -> Vec<u8> {
     version.component()
 }
 
-fn options(allow_data_loss: bool, keep_old_values: bool) -> UpgradeOptions {
+pub(crate) fn options(allow_data_loss: bool, keep_old_values: bool) -> UpgradeOptions {
     let mut options = UpgradeOptions::default();
     (options.allow_data_loss, options.keep_old_values) = (allow_data_loss, keep_old_values);
     options
 }
 
-fn migration(change: MigrationChange) -> Command {
+pub(crate) fn migration(change: MigrationChange) -> Command {
     Command::Migration {
         principal: "admin".into(),
         change,
     }
 }
 
-fn cancel(plugin: &str) -> Command {
+pub(crate) fn cancel(plugin: &str) -> Command {
     migration(MigrationChange::Cancel {
         plugin: plugin.into(),
     })

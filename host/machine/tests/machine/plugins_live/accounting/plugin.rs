@@ -9,28 +9,28 @@ use wit_component::{StringEncoding, embed_component_metadata};
 
 /// What a conversion does with each row.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Rule {
-    pub(super) from: char,
-    pub(super) into: char,
-    pub(super) join: Option<char>,
+pub(crate) struct Rule {
+    pub(crate) from: char,
+    pub(crate) into: char,
+    pub(crate) join: Option<char>,
     /// The old and the new name of the fields that it copies.
-    pub(super) fields: Vec<(&'static str, &'static str)>,
-    pub(super) skips_odd_ids: bool,
+    pub(crate) fields: Vec<(&'static str, &'static str)>,
+    pub(crate) skips_odd_ids: bool,
     /// Code whose result, an `i64`, becomes the field `token`.
-    pub(super) token: Option<&'static str>,
+    pub(crate) token: Option<&'static str>,
 }
 
 /// A version that migrates from the state version before its own, if it has rules or writes.
 #[derive(Clone, Debug, Default)]
 #[expect(clippy::struct_field_names, reason = "the name in a description")]
-pub(super) struct Version {
-    pub(super) number: usize,
-    pub(super) state_version: u32,
-    pub(super) tables: Vec<Value>,
-    pub(super) conversions: Vec<Value>,
-    pub(super) rules: Vec<Rule>,
+pub(crate) struct Version {
+    pub(crate) number: usize,
+    pub(crate) state_version: u32,
+    pub(crate) tables: Vec<Value>,
+    pub(crate) conversions: Vec<Value>,
+    pub(crate) rules: Vec<Rule>,
     /// What a migration as a whole writes.
-    pub(super) writes: Vec<[Vec<u8>; 2]>,
+    pub(crate) writes: Vec<[Vec<u8>; 2]>,
 }
 
 /// The constants of a module.
@@ -61,7 +61,7 @@ fn tag(name: &str) -> u32 {
 }
 
 impl Version {
-    pub(super) fn component(&self) -> Vec<u8> {
+    pub(crate) fn component(&self) -> Vec<u8> {
         let text = [
             include_str!("plugin.wat"),
             &self.constants(),
