@@ -89,6 +89,12 @@ fn start(cluster: &mut Cluster, port: u16) -> Result<()> {
     for id in 1..=3 {
         let mut launch = cluster.launch(id)?;
         launch.listen = ([127, 0, 0, 1], port + id as u16).into();
+        let secrets = cluster.directory().join("webhook-secrets");
+        if secrets.exists() {
+            launch
+                .flags
+                .push(format!("--webhook-secrets={}", secrets.display()));
+        }
         if let Some(clocks) = &clocks {
             launch.through = in_2090(clocks, id)?;
         }
@@ -513,12 +519,18 @@ const VALUES_OF_A8CFE39: &[(&str, [&str; 2])] = &[
     ("kv.llen list", ["1999", "2000"]),
 ];
 
-fn check_values_of_a8cfe39(cluster: &Cluster, is_backup: bool) -> Result<()> {
-    let hostctl = cluster.hostctl().timeout("2m");
+fn wait_for_newest_version(cluster: &Cluster) -> Result<()> {
+    let hostctl = cluster.hostctl();
     wait_for("the cluster version rises", WAIT_TIMEOUT, || {
         let status = hostctl.json(&["status"]);
         status.is_ok_and(|rows| rows[0]["engine"]["rules"] == Engine::identity().rules)
     })?;
+    Ok(())
+}
+
+fn check_values_of_a8cfe39(cluster: &Cluster, is_backup: bool) -> Result<()> {
+    let hostctl = cluster.hostctl().timeout("2m");
+    wait_for_newest_version(cluster)?;
     for (call, expected) in VALUES_OF_A8CFE39 {
         let reply = hostctl.call(&call.split(' ').collect::<Vec<_>>())?;
         let expected = expected[usize::from(is_backup)].split(' ');
@@ -570,6 +582,70 @@ fn data_and_backup_of_a8cfe39_are_whole() {
         ensure!(has_format_2(cluster, 1)?);
         line_is(&mut Resp::to(cluster, 1)?, "STRLEN wide", ":300003")?;
         cluster.wait_voters(3)?;
+        cluster.compare_digests()?;
+        Ok(())
+    });
+}
+
+/// Starts a node from the unpacked continuous backup, at the moment that these options name.
+fn restore_archive(cluster: &Cluster, moment: &[&str]) -> Result<Cluster> {
+    let mut restored = Cluster::empty(&[])?;
+    let [archive, key] = ["archive", "backup-key.txt"]
+        .map(|name| cluster.directory().join(name).display().to_string());
+    let data = restored.data().display().to_string();
+    let words = [
+        "backup",
+        "restore",
+        &archive,
+        "--backup-identity",
+        &key,
+        "--data",
+        &data,
+    ];
+    cluster.hostctl().ok(words.iter().chain(moment))?;
+    let launch = restored.launch(1)?;
+    restored.start(launch)?;
+    Ok(restored)
+}
+
+/// `tracker` is the example, and `vgo` the template in Go.
+fn check_values_of_2ad8567(cluster: &Cluster) -> Result<()> {
+    wait_for_newest_version(cluster)?;
+    let hostctl = cluster.hostctl().timeout("2m");
+    for (call, expected) in [
+        ("bank.balance ada", "87"),
+        ("bank.balance a8000", "3"),
+        ("vgo.top", "home\n14\nüber\n7"),
+        ("create-issue web Next", "4"),
+    ] {
+        let reply = hostctl.call(&call.split(' ').collect::<Vec<_>>())?;
+        ensure!(reply == expected, "{call} answers {reply:?}");
+    }
+    let deleted = hostctl.run(["call", "bank.balance", "a7"])?;
+    ensure!(deleted.stderr.contains("not_found"), "{deleted:?}");
+    let sums = hostctl.ok(["sql", "SELECT count(*), sum(balance) FROM bank.accounts"])?;
+    ensure!(
+        sums.split_whitespace().skip(2).eq(["8001", "18099"]),
+        "{sums}"
+    );
+    let found = hostctl.call(&["list-issues", "web", "true", "SEARCH", "zür"])?;
+    ensure!(found.contains("Login fails in Zürich"), "{found}");
+    let timers = hostctl.ok(["timer", "list", "--pending", "--schedules"])?;
+    let parts = ["digest", "in Europe/Berlin", "T09:00:00+"];
+    ensure!(parts.iter().all(|it| timers.contains(it)), "{timers}");
+    Ok(())
+}
+
+#[test]
+fn data_backup_and_archive_of_2ad8567_are_whole() {
+    story_with(&[], 0, |cluster| {
+        unpack(cluster, "2ad8567")?;
+        let ada = |it: Cluster| it.hostctl().timeout("2m").call(&["bank.balance", "ada"]);
+        assert_eq!(ada(restore(cluster)?)?, "95");
+        assert_eq!(ada(restore_archive(cluster, &["--before", "66-0"])?)?, "88");
+        check_values_of_2ad8567(&restore_archive(cluster, &[])?)?;
+        start(cluster, 28_030)?;
+        check_values_of_2ad8567(cluster)?;
         cluster.compare_digests()?;
         Ok(())
     });

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Packs `data` and `backup.hostd` of a directory so that they open on any machine, for decades. Changes the directory.
+# It adds `archive`, `backup-key.txt` and `webhook-secrets` if they are there.
 #
 #   pack.sh DIRECTORY ARCHIVE
 set -euo pipefail
@@ -20,6 +21,11 @@ cd "$1"
 # A node that finds its machine's boot id counts the time since its end in another way.
 find data -name clock -exec sed -i 's/^[0-9a-f-]* /00000000-0000-0000-0000-000000000000 /' {} +
 
+files=(data backup.hostd)
+for name in archive backup-key.txt webhook-secrets; do
+    [ ! -e $name ] || files+=("$name")
+done
+
 # The window is large enough to find one node's data in another's.
-tar --sort=name --owner=0 --group=0 --numeric-owner --exclude=compiled -c data backup.hostd |
+tar --sort=name --owner=0 --group=0 --numeric-owner --exclude=compiled -c "${files[@]}" |
     zstd -q -19 --long=26 -fo "$archive"
