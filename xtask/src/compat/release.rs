@@ -73,14 +73,8 @@ impl Release {
         Ok(())
     }
 
-    /// Builds the programs. The newest release gets `xtask/features`, so that it shares the dependencies of the tests.
+    /// Builds the programs. A release that has `xtask/features` shares the dependencies of the tests.
     pub(super) fn build(&self) -> Result<Libraries> {
-        if !self.has("xtask/features") && !self.precedes(NEWEST) {
-            let script = r#"cp -r "$1/xtask/features" xtask
-                cat "$1/xtask/src/compat/features.toml" >> xtask/features/Cargo.toml
-                sed -i '/^members = /a "xtask/features",' Cargo.toml"#;
-            run::run(&mut shell(&self.tree.root, script, &[&workspace_root()]))?;
-        }
         let mut cargo = self.tree.cargo(&["build", "--workspace"]);
         cargo.args(self.has("xtask/features").then_some(build::FEATURES));
         Libraries::build(cargo.args(build::PROGRAMS))
@@ -172,8 +166,8 @@ fn resolve(name: &str) -> Option<String> {
     ])
 }
 
-/// The newest release: hostd 0.3.0.
-pub(super) const NEWEST: &str = "a8cfe39";
+/// The newest release: hostd 0.4.0.
+pub(super) const NEWEST: &str = "2ad8567";
 
 /// What git prints, if it succeeds.
 fn git(arguments: &[&str]) -> Option<String> {
