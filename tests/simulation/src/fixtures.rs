@@ -37,8 +37,8 @@ pub(crate) struct Orders {
 pub(crate) struct Fixtures {
     /// Compiles and runs plugins.
     pub(crate) engine: Arc<Engine>,
-    /// The engine of the previous version of hostd.
-    pub(crate) older: Arc<Engine>,
+    /// The engines of the two previous versions of hostd.
+    pub(crate) older: [Arc<Engine>; 2],
     /// The plugins with which the cluster begins.
     pub(crate) plugins: Vec<PluginFile>,
     /// Versions of the plugin that is upgraded, one for each layout.
@@ -115,11 +115,13 @@ impl Fixtures {
         let plugins = hostd::load_plugins(&engine, &files)?;
         let (nodes, client, guest) = certificates(directory)?;
         let older = match engine.honours() {
-            [.., before, _] => engine.up_to_cluster_version(before.rules),
+            [.., first, second, _] => {
+                [first, second].map(|it| engine.up_to_cluster_version(it.rules))
+            }
             _ => return Err(anyhow!("there are no older rules to upgrade from")),
         };
         let fixtures = Self {
-            older: Arc::new(older),
+            older: older.map(Arc::new),
             engine,
             plugins,
             tallies,

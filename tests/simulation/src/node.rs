@@ -63,6 +63,8 @@ pub(crate) struct SimNode {
     pub(crate) recover: bool,
     /// Whether it starts the previous version of hostd, which does not know the newest rules.
     pub(crate) older: bool,
+    /// Which of [`Fixtures::older`] that is. All nodes of a run have the same.
+    older_release: usize,
     /// Whether it is started with `--policy`.
     pub(crate) guarded: bool,
     /// Its `--backup-to`.
@@ -173,6 +175,7 @@ impl SimNode {
             checkpoint,
             election_timeout: hostd_replica::Timing::ELECTION_TIMEOUT,
             verifies: Chance::new(seed, &format!("verification {id}")).percent(60),
+            older_release: Chance::new(seed, "older release").percent(50).into(),
             unit_bytes: unit_bytes(seed, id),
             watch_bytes: watch_bytes(seed),
             client_memory_bytes: shares::client_memory_bytes(seed),
@@ -240,7 +243,7 @@ impl SimNode {
             address: self.address(),
             formation: self.formation.clone(),
             recover: self.recover,
-            older: self.older,
+            older: self.older.then_some(self.older_release),
             checkpoint: self.checkpoint,
             election_timeout: self.election_timeout,
             watch_bytes: self.watch_bytes,
@@ -407,7 +410,7 @@ struct Begin {
     address: SocketAddr,
     formation: Formation,
     recover: bool,
-    older: bool,
+    older: Option<usize>,
     checkpoint: CheckpointPolicy,
     election_timeout: Duration,
     watch_bytes: usize,
@@ -432,8 +435,8 @@ impl Begin {
             .open_database(STATE_FILE, &self.process)
             .map_err(|error| text(&error))?;
         let state = WriteBuffer::new(state, self.buffer_bytes);
-        let engine = if self.older {
-            &self.fixtures.older
+        let engine = if let Some(release) = self.older {
+            &self.fixtures.older[release]
         } else {
             &self.fixtures.engine
         };
