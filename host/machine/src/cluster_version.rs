@@ -101,6 +101,12 @@ pub const VERSION_TIMESTAMPS: u32 = 13;
 /// From this version on, a migration accounts for rows and values before it takes over, and can be cancelled.
 pub const VERSION_ACCOUNTING: u32 = hostd_protocol::migration::CLUSTER_VERSION;
 
+/// In a migration that begins from this version on, values are lost if they become NaN, another placeholder, or one constant.
+pub(crate) const VERSION_WIPES: u32 = 14;
+
+/// From this version on, all nodes can tell what a whole transaction has changed, which its undo needs.
+pub const VERSION_TRANSACTION_EFFECTS: u32 = 14;
+
 /// From this version on, subjects of the form `:NAME:SUB` belong to the identity provider of that name.
 pub const VERSION_PROVIDERS: u32 = 13;
 

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hostd_protocol::TimeNs;
-use hostd_protocol::migration::{MigrationReport, UpgradeOptions};
-use hostd_schema::{Transition, table_prefix};
+use hostd_protocol::migration::UpgradeOptions;
+use hostd_schema::{Ledger, Transition, table_prefix};
 use serde::{Deserialize, Serialize};
 
 use crate::Fault;
@@ -206,20 +206,24 @@ fn report_key(plugin: u32) -> Key {
 }
 
 /// The report of a plugin's migration. It stays until the next one begins.
-pub(crate) fn report(layers: &Layers, plugin: u32) -> Result<Option<MigrationReport>, Fault> {
-    layers.value(&report_key(plugin))
+pub(crate) fn report(layers: &Layers, plugin: u32) -> Result<Option<Ledger>, Fault> {
+    let Some(row) = layers.get(&report_key(plugin))? else {
+        return Ok(None);
+    };
+    let (report, wipes) = decode_with(&row.value)?;
+    Ok(Some(Ledger { report, wipes }))
 }
 
 /// Sets what [`report`] returns.
 pub(crate) fn set_report(
     layers: &Layers,
     plugin: u32,
-    report: Option<&MigrationReport>,
+    ledger: Option<&Ledger>,
     writes: &mut Writes,
 ) -> Result<(), Fault> {
     let (key, row) = (
         report_key(plugin),
-        report.map(|report| encode(report).into()),
+        ledger.map(|it| encode_with(&it.report, it.wipes.as_ref()).into()),
     );
     if layers.get_with(writes, &key)? != row {
         writes.insert(key, row);

@@ -62,7 +62,7 @@ pub use id_field::IdField;
 pub use invalid::Invalid;
 pub use layout::{Fields, Layout, Layouts, Order, Selection, is_cursor, project};
 pub use merge::SCHEMA_BYTES_MAX;
-pub use migration::{Leftover, Pair, Transition};
+pub use migration::{Ledger, Leftover, Pair, Transition, Wipes};
 pub use pieces::{Pieces, Reference};
 pub use projection::Projection;
 pub use redis::{

@@ -118,6 +118,41 @@ pub(crate) fn values<'a>((schema, ty): Typed<'a>, row: &'a [u8]) -> Vec<Found<'a
     found
 }
 
+/// Visits the scalars, the records and the names of variants in a value. It leaves out the keys of maps, and enters no record.
+pub(crate) fn leaves(
+    (schema, ty): Typed<'_>,
+    mut bytes: &[u8],
+    depth: usize,
+    visit: &mut dyn FnMut(&Type, &[u8]),
+) -> Result<(), Invalid> {
+    match schema.resolve(ty) {
+        _ if depth == DEPTH_MAX => {}
+        Type::Option(inner) if !bytes.is_empty() => {
+            leaves((schema, inner), &bytes[1..], depth + 1, visit)?
+        }
+        ty @ Type::Enum(variants) => {
+            let (variant, value) = value::variant(variants, bytes)?;
+            visit(ty, variant.name.as_bytes());
+            if let Some(ty) = &variant.ty {
+                leaves((schema, ty), value, depth + 1, visit)?;
+            }
+        }
+        ty @ (Type::List(_) | Type::Map(..) | Type::Tuple(_)) => {
+            for (name, ty) in members((schema, ty)).iter().cycle() {
+                if bytes.is_empty() {
+                    break;
+                }
+                let child = take_child(&mut bytes)?;
+                if name != KEY {
+                    leaves((schema, ty), child, depth + 1, visit)?;
+                }
+            }
+        }
+        ty => visit(ty, bytes),
+    }
+    Ok(())
+}
+
 fn is_zero(ty: &Type, bytes: &[u8]) -> bool {
     let is_first =
         || value::integer(ty, bytes).ok() == ty.stored_integers().map(|range| *range.start());

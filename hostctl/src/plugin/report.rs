@@ -82,10 +82,13 @@ fn row(name: String, counts: &Counts, changed: &str, mut notes: Vec<String>) -> 
     } else {
         "LOST"
     };
+    // If no other value is left, the zeros are among the lost ones.
+    let zeroed = if counts.nonzero > 0 { counts.zeroed } else { 0 };
     let all = [
         (counts.lost, lost),
         (counts.removed, "removed"),
         (counts.changed, changed),
+        (zeroed, "became zero or empty"),
     ];
     notes.extend(
         all.iter()

@@ -2,12 +2,12 @@
 //! writes, and at the end the verdict on its report and the sequences of its tables.
 
 use hostd_protocol::migration::{MigrationReport, UpgradeOptions};
-use hostd_schema::{Leftover, Transition};
+use hostd_schema::{Ledger, Leftover, Transition, Wipes};
 
 use super::Machine;
 use super::convert::{Converter, Halt, in_space};
 use crate::catalogue::{Installed, Record};
-use crate::cluster_version::VERSION_ACCOUNTING;
+use crate::cluster_version::{VERSION_ACCOUNTING, VERSION_WIPES};
 use crate::indexes::Indexes;
 use crate::migrations::{self, Accounting, Moving, Phase};
 use crate::moment::Moment;
@@ -92,10 +92,13 @@ impl Machine {
         {
             report.time_correction_ns = Some(accounting.correction().0);
         }
+        let can_wipe = self.cluster_version() >= VERSION_WIPES && transition.from.is_some();
+        let wipes = can_wipe.then(Wipes::default);
+        let ledger = Ledger { report, wipes };
         self.put_report(
             moment,
             id,
-            Some(&report).filter(|_| moving.row.phase != Phase::Indexes),
+            Some(&ledger).filter(|_| moving.row.phase != Phase::Indexes),
         )
     }
 
@@ -103,10 +106,10 @@ impl Machine {
         &mut self,
         moment: &Moment<'_>,
         id: u32,
-        report: Option<&MigrationReport>,
+        ledger: Option<&Ledger>,
     ) -> Result<(), Fault> {
         let mut writes = Writes::new();
-        migrations::set_report(&self.state.layers, id, report, &mut writes)?;
+        migrations::set_report(&self.state.layers, id, ledger, &mut writes)?;
         self.state.write(writes, moment.revision)
     }
 
@@ -122,7 +125,7 @@ impl Machine {
             return Ok(());
         };
         let (layers, transition) = (&self.state.layers, moving.transition(installed));
-        let mut report = migrations::report(layers, installed.id)?.unwrap_or_default();
+        let mut ledger = migrations::report(layers, installed.id)?.unwrap_or_default();
         let indexes = Indexes::of(transition.new).prefixes();
         for (database, space) in installed.databases.iter().zip(moving.row.spaces()) {
             for (key, write) in &*writes {
@@ -144,14 +147,14 @@ impl Machine {
                     [&old, &before].map(|row| row.as_ref().map(|row| (own, &*row.value)));
                 let after = write.as_deref().map(|value| (own, value));
                 transition.count(
-                    &mut report,
+                    &mut ledger,
                     old.as_slice(),
                     before.as_slice(),
                     -1,
                     accounting.correction(),
                 );
                 let loses = transition.count(
-                    &mut report,
+                    &mut ledger,
                     old.as_slice(),
                     after.as_slice(),
                     1,
@@ -159,7 +162,7 @@ impl Machine {
                 );
                 if accounting.takes_samples {
                     transition.sample(
-                        &mut report,
+                        &mut ledger.report,
                         [old.as_slice(), after.as_slice()],
                         loses,
                         accounting.correction(),
@@ -167,7 +170,7 @@ impl Machine {
                 }
             }
         }
-        migrations::set_report(layers, installed.id, Some(&report), writes)
+        migrations::set_report(layers, installed.id, Some(&ledger), writes)
     }
 
     /// Completes the report of a migration that has converted all rows. It fails if it would lose data without consent.
@@ -178,26 +181,27 @@ impl Machine {
         installed: &Installed,
         moving: &Moving,
     ) -> Result<(), Halt> {
-        let report = migrations::report(&self.state.layers, installed.id)?;
-        let (Some(accounting), Some(mut report)) = (&moving.row.accounting, report) else {
+        let ledger = migrations::report(&self.state.layers, installed.id)?;
+        let (Some(accounting), Some(mut ledger)) = (&moving.row.accounting, ledger) else {
             return Ok(());
         };
         let transition = moving.transition(installed);
-        transition.complete(&mut report, moving.row.phase == Phase::Steps);
-        self.put_report(moment, installed.id, Some(&report))?;
+        transition.complete(&mut ledger, moving.row.phase == Phase::Steps);
+        self.put_report(moment, installed.id, Some(&ledger))?;
         let language = moving.plugin.language();
         let rename = || {
             transition
-                .incomplete_rename(&report, language)
+                .incomplete_rename(&ledger.report, language)
                 .filter(|_| accounting.options.check_renames)
         };
         if !accounting.options.allow_data_loss
-            && let Some(reason) = transition.refusal(&report, language).or_else(rename)
+            && let Some(reason) = transition.refusal(&ledger, language).or_else(rename)
         {
             return Err(reason.into());
         }
         for (old, new) in installed.databases.iter().zip(moving.row.spaces()) {
-            let writes = self.sequences(moment, installed, moving, &report, [old.space, new])?;
+            let writes =
+                self.sequences(moment, installed, moving, &ledger.report, [old.space, new])?;
             self.write_new(moment, installed, moving, writes)?;
         }
         Ok(())

@@ -4,8 +4,7 @@
 use std::collections::BTreeSet;
 
 use hostd_protocol::Access;
-use hostd_protocol::migration::MigrationReport;
-use hostd_schema::{Language, Table, Transition};
+use hostd_schema::{Language, Ledger, Table, Transition};
 
 use super::Machine;
 use crate::Fault;
@@ -46,7 +45,7 @@ pub(super) struct Converter<'a> {
     installed: &'a Installed,
     moving: &'a Moving,
     transition: Transition<'a>,
-    report: MigrationReport,
+    ledger: Ledger,
     /// What the new version's code has used.
     fuel: u64,
     /// The changes of the new key spaces.
@@ -61,7 +60,7 @@ impl<'a> Converter<'a> {
         moving: &'a Moving,
     ) -> Result<Self, Fault> {
         Ok(Self {
-            report: migrations::report(&machine.state.layers, installed.id)?.unwrap_or_default(),
+            ledger: migrations::report(&machine.state.layers, installed.id)?.unwrap_or_default(),
             transition: moving.transition(installed),
             machine,
             moment,
@@ -185,7 +184,7 @@ impl<'a> Converter<'a> {
             .with_entries(self.installed, self.moving, self.writes)?;
         if self.moving.row.accounting.is_some() {
             let layers = &self.machine.state.layers;
-            migrations::set_report(layers, self.installed.id, Some(&self.report), &mut writes)?;
+            migrations::set_report(layers, self.installed.id, Some(&self.ledger), &mut writes)?;
         }
         Ok(writes)
     }
@@ -253,7 +252,7 @@ impl<'a> Converter<'a> {
         };
         let (before, after) = (borrowed(old), borrowed(&new));
         let loses = transition.count(
-            &mut self.report,
+            &mut self.ledger,
             &before,
             &after,
             sign,
@@ -261,7 +260,7 @@ impl<'a> Converter<'a> {
         );
         if accounting.takes_samples && sign > 0 {
             transition.sample(
-                &mut self.report,
+                &mut self.ledger.report,
                 [&before, &after],
                 loses,
                 accounting.correction(),
@@ -293,7 +292,8 @@ impl<'a> Converter<'a> {
             }
         };
         if erased > 0 {
-            self.report
+            self.ledger
+                .report
                 .tables
                 .entry(name.to_owned())
                 .or_default()

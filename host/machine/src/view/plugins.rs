@@ -18,7 +18,9 @@ impl View {
         let Some(record) = self.catalogue.record(plugin) else {
             return Ok(None);
         };
-        Ok(migrations::report(&self.layers, record.id)?.filter(|report| report.complete))
+        Ok(migrations::report(&self.layers, record.id)?
+            .map(|it| it.report)
+            .filter(|report| report.complete))
     }
 
     /// The calls that a plugin declares and that fail or may fail.

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use hostd_protocol::migration::{Counts, MigrationReport, TableCounts};
+use hostd_protocol::migration::{Counts, MigrationReport};
+use serde::{Deserialize, Serialize};
 
 use super::rewrite::timestamp_of;
+use super::wipes::{Values, Wipe};
 use super::{Pair, Transition};
 use crate::paths::{self, Found};
 use crate::{Dates, Language, Schema, Table, Type, value};
@@ -14,6 +16,39 @@ const FIELDS_MAX: usize = 2_048;
 
 /// The most losses that a refusal names. The report has all.
 const NAMED_MAX: usize = 8;
+
+/// All that is counted during a migration.
+#[derive(Clone, Debug, Default)]
+pub struct Ledger {
+    /// What clients get.
+    pub report: MigrationReport,
+    /// `None` if placeholders and constants are no losses, as in a migration that has begun before cluster version 14.
+    pub wipes: Option<Wipes>,
+}
+
+/// Counts of placeholders and constants, by table and field. The state keeps them.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Wipes(BTreeMap<String, BTreeMap<String, Wipe>>);
+
+impl Wipes {
+    fn entry(&mut self, table: &str, path: &str) -> &mut Wipe {
+        field_entry(entry(&mut self.0, table), path)
+    }
+
+    fn of(wipes: Option<&Self>, table: &str, path: &str) -> Wipe {
+        let found = wipes.and_then(|it| it.0.get(table)?.get(path));
+        found.copied().unwrap_or_default()
+    }
+
+    fn add_non_finite(&mut self, row: &Row<'_>, count: impl Fn(&[Found<'_>]) -> i64) {
+        for values in row.fields() {
+            let count = count(values);
+            if count != 0 {
+                self.entry(&row.table.name, &values[0].path).non_finite += count;
+            }
+        }
+    }
+}
 
 /// A row of a table with its values.
 pub(super) struct Row<'a> {
@@ -56,7 +91,7 @@ impl<'a> Row<'a> {
         let table = entry(&mut report.tables, &self.table.name);
         *column(&mut table.rows)[0] += sign;
         for values in self.fields() {
-            let [all, nonzero] = column(field_entry(table, &values[0].path));
+            let [all, nonzero] = column(field_entry(&mut table.fields, &values[0].path));
             *all += sign * values.len() as i64;
             *nonzero += sign * count_nonzero(values);
         }
@@ -71,9 +106,9 @@ fn entry<'a, T: Default>(map: &'a mut BTreeMap<String, T>, name: &str) -> &'a mu
     map.get_mut(name).expect("it is there")
 }
 
-fn field_entry<'a>(table: &'a mut TableCounts, path: &str) -> &'a mut Counts {
-    let fits = table.fields.len() < FIELDS_MAX || table.fields.contains_key(path);
-    entry(&mut table.fields, if fits { path } else { "(others)" })
+fn field_entry<'a, T: Default>(fields: &'a mut BTreeMap<String, T>, path: &str) -> &'a mut T {
+    let fits = fields.len() < FIELDS_MAX || fields.contains_key(path);
+    entry(fields, if fits { path } else { "(others)" })
 }
 
 fn count_nonzero(values: &[Found<'_>]) -> i64 {
@@ -100,7 +135,7 @@ impl Transition<'_> {
             for table in &schema.tables {
                 let counts = entry(&mut report.tables, &table.name);
                 for (name, _) in paths::members((schema, &table.row)) {
-                    field_entry(counts, &name);
+                    field_entry(&mut counts.fields, &name);
                 }
             }
         }
@@ -111,12 +146,13 @@ impl Transition<'_> {
     /// pair is followed by the rows that are joined to it. Returns whether anything is lost.
     pub fn count(
         self,
-        report: &mut MigrationReport,
+        ledger: &mut Ledger,
         old: &[Pair<'_>],
         new: &[Pair<'_>],
         sign: i64,
         dates: Dates,
     ) -> bool {
+        let Ledger { report, wipes } = &mut *ledger;
         let rows: Vec<_> = new
             .iter()
             .filter_map(|pair| Row::of(self.new, *pair))
@@ -125,6 +161,9 @@ impl Transition<'_> {
             row.count(report, sign, |counts| {
                 [&mut counts.after, &mut counts.nonzero_after]
             });
+            if let Some(wipes) = wipes {
+                wipes.add_non_finite(row, |it| sign * Values(self.new, it).non_finite());
+            }
         }
         report.other_keys.after += sign * (new.len() - rows.len()) as i64;
         let Some((first, joined)) = old.split_first() else {
@@ -140,6 +179,9 @@ impl Transition<'_> {
         row.count(report, sign, |counts| {
             [&mut counts.before, &mut counts.nonzero_before]
         });
+        if let Some(wipes) = wipes {
+            wipes.add_non_finite(&row, |it| -sign * Values(self.old, it).meant_non_finite());
+        }
         let name = &row.table.name;
         let table = entry(&mut report.tables, name);
         if rows.is_empty() {
@@ -148,27 +190,35 @@ impl Transition<'_> {
             table.rows.removed += sign * i64::from(!is_lost);
             return is_lost;
         }
-        let mut loses = self.compare(table, &row, &rows, sign, dates);
-        for row in joined.iter().filter_map(|pair| Row::of(self.old, *pair)) {
+        let joined: Vec<_> = joined
+            .iter()
+            .filter_map(|pair| Row::of(self.old, *pair))
+            .collect();
+        let sources = joined.iter().chain([&row]);
+        let sources: Vec<_> = sources.map(|it| Values(self.old, &it.values)).collect();
+        let mut loses = self.compare(ledger, &row, &sources, &rows, sign, dates);
+        for row in &joined {
             if self.is_absorbed(&row.table.name) {
-                let table = entry(&mut report.tables, &row.table.name);
+                let table = entry(&mut ledger.report.tables, &row.table.name);
                 // By itself it becomes no row, and counts as lost. So those stay that are joined to nothing.
                 table.rows.lost -= sign;
-                loses |= self.compare(table, &row, &rows, sign, dates);
+                loses |= self.compare(ledger, row, &sources, &rows, sign, dates);
             }
         }
         loses
     }
 
-    /// Counts what has become of an old row's values in these new rows. Returns whether any is lost.
+    /// Counts what has become of an old row's values in these new rows, which are made of `sources`. Returns whether any is lost.
     fn compare(
         self,
-        table: &mut TableCounts,
+        ledger: &mut Ledger,
         old: &Row<'_>,
+        sources: &[Values<'_>],
         new: &[Row<'_>],
         sign: i64,
         dates: Dates,
     ) -> bool {
+        let table = entry(&mut ledger.report.tables, &old.table.name);
         table.rows.changed += sign * i64::from(new.iter().any(|row| row.primary != old.primary));
         for row in new {
             if !table.into.contains(&row.table.name) {
@@ -177,8 +227,26 @@ impl Transition<'_> {
         }
         let mut loses = false;
         for values in old.fields() {
-            let fate = self.fate(old, values, new, dates);
-            let counts = field_entry(table, &values[0].path);
+            let mut fate = self.fate(old, values, new, dates);
+            if let Some(wipes) = &mut ledger.wipes {
+                let wipe = wipes.entry(&old.table.name, &values[0].path);
+                let now = new.iter().map(|row| row.field(&values[0].path));
+                for now in now.filter(|it| !it.is_empty()) {
+                    wipe.add(Values(self.old, values), Values(self.new, now), sign);
+                }
+                let replaced = if fate.removed > 0 {
+                    &mut fate.removed
+                } else {
+                    &mut fate.changed
+                };
+                if *replaced > 0 {
+                    let count = self.placeholders(old, values, sources, new).min(*replaced);
+                    *replaced -= count;
+                    fate.lost += count;
+                    wipe.placeholders += sign * count;
+                }
+            }
+            let counts = field_entry(&mut table.fields, &values[0].path);
             counts.changed += sign * fate.changed;
             counts.removed += sign * fate.removed;
             counts.lost += sign * fate.lost;
@@ -187,6 +255,42 @@ impl Transition<'_> {
             loses |= fate.lost > 0;
         }
         loses
+    }
+
+    /// Number of placeholders that stand for the values of one field: in that field, or in new fields that take its place.
+    fn placeholders(
+        self,
+        old: &Row<'_>,
+        values: &[Found<'_>],
+        sources: &[Values<'_>],
+        new: &[Row<'_>],
+    ) -> i64 {
+        let path = &*values[0].path;
+        let is_gone = new.iter().all(|row| row.field(path).is_empty());
+        let has_fields = |row: &Row<'_>| {
+            row.values
+                .iter()
+                .any(|it| it.path != path && paths::within(&it.path, path).is_some())
+        };
+        let is_copy = |value: &Found<'_>| {
+            sources
+                .iter()
+                .flat_map(|row| row.1)
+                .any(|it| it.bytes == value.bytes)
+        };
+        let takes_its_place = |now: &[Found<'_>]| {
+            (is_gone || (paths::within(&now[0].path, path).is_some() && !has_fields(old)))
+                && !paths::has((self.old, &old.table.row), &now[0].path)
+                && !now.iter().all(is_copy)
+        };
+        let (mut floats, mut texts) = (0, 0);
+        for now in new.iter().flat_map(Row::fields) {
+            if now[0].path == path || takes_its_place(now) {
+                floats = floats.max(Values(self.new, now).non_finite());
+                texts += Values(self.new, now).placeholder_texts(sources);
+            }
+        }
+        texts + (floats - Values(self.old, values).meant_non_finite()).max(0)
     }
 
     /// What has become of the values of one field.
@@ -248,7 +352,7 @@ impl Transition<'_> {
 
     /// Completes a report in which all rows are counted. `is_whole` says that the plugin has changed a copy of the data, in
     /// which hostd cannot follow a row that gets another key.
-    pub fn complete(self, report: &mut MigrationReport, is_whole: bool) {
+    pub fn complete(self, Ledger { report, wipes }: &mut Ledger, is_whole: bool) {
         report.complete = true;
         for (name, table) in &mut report.tables {
             let missing = |counts: &Counts| (counts.before - counts.after).max(0);
@@ -274,6 +378,13 @@ impl Transition<'_> {
                 if field.nonzero == 0 {
                     field.lost += field.zeroed;
                     field.changed -= field.zeroed;
+                }
+                let wipe = Wipes::of(wipes.as_ref(), name, path);
+                if wipe.is_constant() {
+                    field.lost += std::mem::take(&mut field.changed);
+                }
+                if is_whole && table.rows.changed > 0 {
+                    field.lost = field.lost.max(wipe.non_finite.min(field.before));
                 }
                 field.declared = field.lost > 0 && self.drops(name, path);
             }
@@ -307,7 +418,7 @@ impl Transition<'_> {
     }
 
     /// Why the new version must not take over, if a complete report has losses that the plugin does not declare.
-    pub fn refusal(self, report: &MigrationReport, language: Language) -> Option<String> {
+    pub fn refusal(self, Ledger { report, wipes }: &Ledger, language: Language) -> Option<String> {
         let is_loss = |counts: &Counts| counts.lost > 0 && !counts.declared;
         let (mut places, mut losses) = (Vec::new(), Vec::new());
         for (name, table) in &report.tables {
@@ -329,10 +440,17 @@ impl Transition<'_> {
                 {
                     continue;
                 }
-                let why = if field.lost == field.zeroed {
+                let wipe = Wipes::of(wipes.as_ref(), name, path);
+                let why = if wipe.placeholders > 0 || wipe.non_finite >= field.lost {
+                    ", which become NaN, infinite or a text such as \"undefined\""
+                } else if field.lost == field.zeroed {
                     ", which all become zero or empty"
                 } else if self.reads(name, path) {
-                    ""
+                    if wipe.is_constant() {
+                        ", which all become the same value"
+                    } else {
+                        ""
+                    }
                 } else {
                     ", which the conversion's old type lacks"
                 };

@@ -1,5 +1,5 @@
 //! What two versions of a plugin mean for the rows of its tables in a migration: which types read them, what hostd changes
-//! by itself (`rewrite`), and what becomes of each value (`account`, `sample`).
+//! by itself (`rewrite`), and what becomes of each value (`account`, `wipes`, `sample`).
 //!
 //! Removing a field or a table changes no row, so that a rollback finds the values. Until a row is written again, they are
 //! *leftovers*, which no later version must take for its own.
@@ -9,9 +9,11 @@ mod rewrite;
 mod sample;
 #[cfg(test)]
 mod tests;
+mod wipes;
 
 use hostd_protocol::migration::MigrationReport;
 
+pub use self::account::{Ledger, Wipes};
 use crate::{Conversion, Schema, Table, Type, key, paths, value};
 
 /// A key of a plugin's state and its value.

@@ -1,7 +1,6 @@
-use hostd_protocol::migration::MigrationReport;
 use serde_json::{Value, json};
 
-use super::Transition;
+use super::{Ledger, Transition, Wipes};
 use crate::{Dates, Language, Schema, Severity, Upgrade};
 
 /// A record with the fields of an object of types.
@@ -40,8 +39,11 @@ fn encode(schema: &Schema, row: &Value) -> (Vec<u8>, Vec<u8>) {
 }
 
 /// The report of a migration that makes the second row of each pair from the first.
-fn report(transition: Transition<'_>, rows: &Value) -> MigrationReport {
-    let mut report = transition.report();
+fn report(transition: Transition<'_>, rows: &Value) -> Ledger {
+    let mut report = Ledger {
+        report: transition.report(),
+        wipes: Some(Wipes::default()),
+    };
     for pair in rows.as_array().unwrap() {
         let (old, new) = (
             encode(transition.old, &pair[0]),
@@ -84,7 +86,7 @@ fn a_default_in_place_of_an_unread_value_is_a_loss() {
         "the migration would lose 1 of 2 values of t.plan, which the conversion's old type lacks. Correct it; if the loss is \
          intended, declare it with .Drops(\"t.plan\"), or upgrade with --allow-data-loss"
     );
-    assert_eq!(refusal(&fields, &fields, &rows), "");
+    assert!(refusal(&fields, &fields, &rows).contains("which all become the same value"));
 }
 
 #[test]
@@ -133,7 +135,7 @@ fn a_sequence_goes_on_after_the_last_new_id_unless_the_ids_stay() {
         from: Some(1),
     };
     let last_id = |id: u32| {
-        let report = report(transition, &json!([[{"id": 7}, {"id": id}]]));
+        let report = report(transition, &json!([[{"id": 7}, {"id": id}]])).report;
         transition.last_id(&report, &encode(new, &json!({"id": id})).0)
     };
     assert_eq!([last_id(7), last_id(1_007)], [None, Some(1_007)]);
@@ -246,7 +248,7 @@ fn an_empty_value_that_becomes_none_and_a_value_that_moves_are_not_lost() {
         [{"id": 2, "note": "moved"}, {"id": 2, "old_note": "moved"}],
         [{"id": 3, "note": "lost"}, {"id": 3}],
     ]);
-    let note = report(transition, &rows).tables["t"].fields["note"];
+    let note = report(transition, &rows).report.tables["t"].fields["note"];
     assert_eq!((note.changed, note.lost), (2, 1));
 }
 
@@ -264,7 +266,7 @@ fn a_rename_that_does_not_copy_its_values_is_named() {
     };
     let said = |mobile: &str| {
         let rows = json!([[{"id": 1, "phone": "555"}, {"id": 1, "mobile": mobile}]]);
-        transition.incomplete_rename(&report(transition, &rows), Language::Go)
+        transition.incomplete_rename(&report(transition, &rows).report, Language::Go)
     };
     assert_eq!([said("555"), said("+1 555")], [None, None]);
     assert!(
@@ -296,5 +298,94 @@ fn times_are_converted_for_a_split_if_its_conversions_agree() {
                 .unwrap();
             assert_eq!(rewritten, encode(&new, &row("2040-06-01T09:00:00Z")).1);
         }
+    }
+}
+
+/// Why a conversion of the field `v` stops. A case has its old type and values, and its new name, type and values.
+fn refusal_of(case: &Value) -> String {
+    let (before, name) = (json!({"v": case[0]}), case[2].as_str().unwrap());
+    let (old, new) = (
+        &schema(before.clone(), None),
+        &schema(json!({name: case[3]}), Some(before)),
+    );
+    let transition = Transition {
+        old,
+        new,
+        from: Some(1),
+    };
+    let ids = 0..case[1].as_array().unwrap().len();
+    let rows = ids.map(|id| json!([{"id": id, "v": case[1][id]}, {"id": id, name: case[4][id]}]));
+    let ledger = report(transition, &rows.collect());
+    transition
+        .refusal(&ledger, Language::Go)
+        .unwrap_or_default()
+}
+
+#[test]
+fn one_value_that_becomes_a_placeholder_is_a_loss() {
+    let money = record(json!({"amount": "f64"}));
+    let texts = [
+        "undefined",
+        "Ada undefined",
+        "$NaN",
+        "+Inf",
+        "null",
+        "[object Object]",
+        "Invalid Date",
+        "%!d(string=b)",
+        "Z\u{fffd}rich",
+    ];
+    let texts = texts.map(|text| json!(["text", ["a", "b"], "v", "text", ["A", text]]));
+    for case in texts.iter().chain(&[
+        json!(["text", ["5", "4,99"], "v", "f64", [5, "NaN"]]),
+        json!(["text", ["5", "4,99"], "renamed", "f64", [5, "NaN"]]),
+        json!(["f64", [1, 0], "v", {"option": "f32"}, [1, "-Infinity"]]),
+        json!(["text", ["5", "4,99"], "v", money, [{"amount": 5}, {"amount": "NaN"}]]),
+        json!([{"list": "f64"}, [[], ["NaN", 2]], "v", {"list": "f64"}, [[], ["NaN", "NaN"]]]),
+        json!(["text", ["5", "x"], "v", {"map": ["text", "f64"]}, [{"a": 5}, {"a": "NaN"}]]),
+    ]) {
+        let said = refusal_of(case);
+        assert!(
+            said.contains("lose 1 of 2 values of t.v, which become NaN"),
+            "{case}: {said}"
+        );
+    }
+    let nested = refusal_of(&json!([money, [{"amount": 5}], "v", money, [{"amount": "NaN"}]]));
+    assert!(nested.contains(r#".Drops("t.v.amount")"#), "{nested}");
+}
+
+#[test]
+fn different_values_that_all_become_one_are_a_loss() {
+    let (plan, money) = (
+        json!({"enum": [{"name": "free"}, {"name": "gold"}]}),
+        record(json!({"cents": "u32"})),
+    );
+    for case in [
+        json!(["text", ["a", "b"], "v", "i32", [-1, -1]]),
+        json!(["text", ["true", "false"], "v", "bool", [true, true]]),
+        json!(["text", ["Free", "Gold"], "v", plan, ["free", "free"]]),
+        json!(["u32", [1, 2], "v", money, [{"cents": 0}, {"cents": 0}]]),
+        json!([{"list": "text"}, [["a"], ["b", "c"]], "v", {"list": "f64"}, [[0], [0, 0]]]),
+    ] {
+        let said = refusal_of(&case);
+        assert!(
+            said.contains("2 of 2 values of t.v, which all become the same"),
+            "{case}: {said}"
+        );
+    }
+}
+
+#[test]
+fn placeholders_and_constants_that_were_there_before_are_no_loss() {
+    for case in [
+        json!(["text", ["nan", "-inf"], "v", "f64", ["NaN", "-Infinity"]]),
+        json!(["f64", ["NaN", 1], "renamed", "f64", ["NaN", 2]]),
+        json!(["f64", ["NaN", 1], "v", "text", ["NaN", "1"]]),
+        json!(["text", ["UNDEFINED"], "v", "text", ["undefined"]]),
+        json!([{"enum": [{"name": "undefined"}]}, ["undefined"], "v", "text", ["undefined"]]),
+        json!(["u32", [1, 2], "v", "text", ["info", "x/NaN+y"]]),
+        json!(["text", ["eur", "eur"], "v", "text", ["EUR", "EUR"]]),
+    ] {
+        assert_eq!(refusal_of(&case), "", "{case}");
     }
 }

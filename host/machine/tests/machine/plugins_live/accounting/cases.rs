@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use hostd_protocol::{Command, PluginChange, RejectionCode, Reply, TableQuery};
+use hostd_machine::Engine;
+use hostd_protocol::{Command, Limits, PluginChange, RejectionCode, Reply, TableQuery};
 use serde_json::{Value, json};
 
 use super::super::cluster::{Cluster, change, result, tally, tally_steps};
 use super::plugin::{Rule, Version};
 use super::{App, cancel, options, record, table, with_field, write};
-use crate::common::{code, component, integer};
+use crate::common::{Log, Rig, code, component, integer};
 
 /// A version with the one table `a`.
 fn version(number: usize, row: Value) -> Version {
@@ -345,4 +346,91 @@ fn a_migration_as_a_whole_that_moves_rows_must_not_empty_a_field() {
     };
     let reason = app.upgrade(&next, options(false, false)).unwrap_err();
     assert!(reason.contains("lose 1 of 1 values of a.phone"), "{reason}");
+}
+
+const NAN: &str = "(i64.reinterpret_f64 (f64.const nan))";
+
+fn floats() -> Value {
+    with_field(record([]), "token", json!("f64"))
+}
+
+/// Thirty rows, of which the first has the token 1 and the others 2.
+fn with_floats(cluster_version: u32) -> App {
+    let limits = Limits {
+        fuel_per_command: 1_000_000,
+        ..Limits::default()
+    };
+    let log = Log::with_limits(vec![version(1, floats()).component()], limits);
+    let (log, mut rig) = (log.with_cluster_version(cluster_version), Rig::new());
+    rig.follow(&log);
+    let mut app = App(Cluster {
+        rig,
+        log,
+        time: 2_000_000,
+    });
+    for id in 1..=30_u32 {
+        app.put('a', &json!({"id": id, "token": id.min(2)}));
+    }
+    app
+}
+
+fn replacing_floats(token: &'static str) -> Version {
+    Version {
+        tables: vec![table('a', floats())],
+        conversions: vec![json!({"table": "a", "into": "a", "old": floats()})],
+        ..with_token(token)
+    }
+}
+
+#[test]
+fn nan_is_a_loss_by_the_cluster_version_in_which_the_migration_begins() {
+    for (cluster_version, lost) in [(13, 0), (14, 30)] {
+        let (mut app, mut next) = (with_floats(cluster_version), replacing_floats(NAN));
+        app.begin(&next.component(), options(false, false)).unwrap();
+        app.0.one(Command::Work).unwrap();
+        let engine = Engine::identity();
+        app.0.one(Command::Engine { engine }).unwrap();
+        app.0.checkpoint();
+        app.put('a', &json!({"id": 1, "token": 3}));
+        app.0.work();
+        let token = app.report().tables["a"].fields["token"];
+        assert_eq!((token.lost, token.changed), (lost, 30 - lost));
+        assert_eq!(app.info().failed.is_some(), lost > 0);
+        next.conversions[0]["drops"] = json!(["a.token"]);
+        app.upgrade(&next, options(false, false)).unwrap();
+        app.0.others_agree_after("write key value");
+    }
+}
+
+#[test]
+fn a_constant_is_judged_by_the_rows_at_the_end_of_the_migration() {
+    let (mut app, next) = (with_floats(14), replacing_floats("(i64.const 7)"));
+    let reason = app.upgrade(&next, options(false, false)).unwrap_err();
+    assert!(reason.contains("all become the same value"), "{reason}");
+    app.begin(&next.component(), options(false, false)).unwrap();
+    app.0.one(Command::Work).unwrap();
+    app.put('a', &json!({"id": 1, "token": 2}));
+    app.0.work();
+    assert!(app.info().failed.is_none());
+}
+
+#[test]
+fn nan_is_a_loss_in_a_migration_as_a_whole_also_under_another_key() {
+    let mut app = with_floats(14);
+    for id in [1, 99] {
+        let [key, _] = app.encode('a', &json!({"id": 1, "token": 1}));
+        let next = Version {
+            state_version: 2,
+            writes: vec![
+                [key, Vec::new()],
+                app.encode('a', &json!({"id": id, "token": "NaN"})),
+            ],
+            ..version(2, floats())
+        };
+        let reason = app.upgrade(&next, options(false, false)).unwrap_err();
+        assert!(
+            reason.contains("1 of 30 values of a.token, which become NaN"),
+            "{reason}"
+        );
+    }
 }
