@@ -69,10 +69,7 @@ impl Source {
             let opened = past
                 .state(target, purpose, secrets)
                 .await
-                .and_then(|state| match state {
-                    State::Node(snapshot, contents) => Self::of_node(snapshot, contents, secrets),
-                    State::Archive(state) => Self::of_archive(state, secrets),
-                });
+                .and_then(|state| Self::of_state(state, secrets));
             (past.end(), opened)
         } else {
             let client = connect::one_shot(global).await?;
@@ -94,6 +91,13 @@ impl Source {
             .await?
             .map_err(|_| past::unexpected())?;
         Self::of_node(snapshot, contents, secrets)
+    }
+
+    pub(crate) fn of_state(state: State, secrets: bool) -> Result<Self, Exit> {
+        match state {
+            State::Node(snapshot, contents) => Self::of_node(snapshot, contents, secrets),
+            State::Archive(state) => Self::of_archive(state, secrets),
+        }
     }
 
     fn of_node(snapshot: ReadSnapshot, contents: Contents, secrets: bool) -> Result<Self, Exit> {

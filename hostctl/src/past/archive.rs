@@ -148,7 +148,7 @@ fn target_of(question: &Question) -> Target {
 }
 
 /// Why the archive has not answered, as a part of another message.
-pub(super) fn reason(why: &Exit) -> String {
+pub(crate) fn reason(why: &Exit) -> String {
     match why {
         Exit::Call(error) => exit::message(error),
         Exit::Invalid(message, more) if !more.is_empty() => {

@@ -1,23 +1,25 @@
-//! Collects all that one command has changed, and finds undos.
+//! Collects all that one command has changed, and finds undos and transactions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use hostd_client::Client;
 use hostd_protocol::backup::Target;
 use hostd_protocol::past::{Answer, Effects, LogQuery, LoggedCommand, Period, Question};
 use hostd_protocol::{Logged, Revision};
 
-use super::{Past, reason, unexpected};
+use super::{Past, join, reason, unexpected};
 use crate::exit::Exit;
 
 impl Past {
-    /// The undos from the first to the last of some commands. It asks a node also with `--archive`, which lacks the newest.
+    /// The undos from the first to the last of some commands, each with the command that it takes back. It asks a node also
+    /// with `--archive`, which lacks the newest.
     pub(crate) async fn undos(
         &mut self,
         client: &Client,
         among: &BTreeSet<Revision>,
-    ) -> BTreeSet<Revision> {
-        let mut undos = BTreeSet::new();
+    ) -> BTreeMap<Revision, Revision> {
+        let mut undos = BTreeMap::new();
         if among.is_empty() {
             return undos;
         }
@@ -31,11 +33,9 @@ impl Past {
             ..LogQuery::default()
         };
         let mut add = |commands: &[LoggedCommand]| {
-            let lines = commands.iter().filter_map(|it| it.lines.first());
-            let own = lines.filter(|it| matches!(it.logged, Logged::Own { .. }));
-            undos.extend(own.map(|it| Revision {
-                index: it.index,
-                position: it.offset,
+            undos.extend(commands.iter().filter_map(|it| {
+                let undone: Revision = detail(it)?.split_once(':')?.0.parse().ok()?;
+                Some((join::revision(it), undone))
             }));
             Ok(())
         };
@@ -48,6 +48,40 @@ impl Past {
         }
         self.client = own;
         undos
+    }
+
+    /// The commands of the transaction that a command begins or belongs to.
+    pub(crate) async fn transaction(
+        &mut self,
+        command: Revision,
+    ) -> Result<Option<RangeInclusive<Revision>>, Exit> {
+        let mut next = Some(Box::new(LogQuery {
+            period: Period {
+                since: Some(Target::Before(Revision::start_of(command.index))),
+                until: Some(Target::After(command)),
+            },
+            command: Some("transaction".into()),
+            count: u64::MAX,
+            ..LogQuery::default()
+        }));
+        while let Some(query) = next {
+            let Answer::Log(page) = self.read(Question::Log(*query)).await? else {
+                return Err(unexpected());
+            };
+            for found in &page.commands {
+                let Some(detail) = detail(found) else {
+                    continue;
+                };
+                let calls = detail.split(' ').find_map(|word| word.parse::<u32>().ok());
+                let first = join::revision(found);
+                let position = first.position.saturating_add(calls.ok_or_else(unexpected)?);
+                if position >= command.position {
+                    return Ok(Some(first..=Revision { position, ..first }));
+                }
+            }
+            next = page.next;
+        }
+        Ok(None)
     }
 
     /// The effects of a command of this `cluster`, or of the timeline that the user has named.
@@ -78,5 +112,13 @@ impl Past {
                 return Ok(Effects { rows, ..*page });
             }
         }
+    }
+}
+
+/// What the log says of a command of hostd, such as `2107-0: 3 rows` or `of the next 2 calls`. Nodes send these facts only as text.
+fn detail(command: &LoggedCommand) -> Option<&str> {
+    match &command.lines.first()?.logged {
+        Logged::Own { detail, .. } => Some(detail),
+        Logged::Call { .. } => None,
     }
 }

@@ -256,7 +256,7 @@ fn merged(mut archived: Vec<LoggedCommand>, node: &mut Vec<LoggedCommand>) -> Ve
     archived
 }
 
-fn revision(command: &LoggedCommand) -> Revision {
+pub(super) fn revision(command: &LoggedCommand) -> Revision {
     let line = command.lines.first();
     line.map_or_else(Revision::default, |line| Revision {
         index: line.index,

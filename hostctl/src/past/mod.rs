@@ -21,7 +21,8 @@ use hostd_protocol::{
 use hostd_schema::Schema;
 use tokio::time::timeout;
 
-use self::archive::{Archive, reason};
+use self::archive::Archive;
+pub(crate) use self::archive::reason;
 pub(crate) use self::options::{At, During, Source, revision};
 use crate::args::Global;
 use crate::exit::Exit;
@@ -122,9 +123,20 @@ impl Past {
         purpose: &str,
         secrets: bool,
     ) -> Result<State, Exit> {
-        let Some(client) = &self.client else {
-            return self.archived_state(target).await;
-        };
+        match self.client.clone() {
+            Some(client) => self.state_through(&client, target, purpose, secrets).await,
+            None => self.archived_state(target).await,
+        }
+    }
+
+    /// As [`Self::state`], but it asks a node first also with `--archive`, which lacks the newest moments.
+    pub(crate) async fn state_through(
+        &mut self,
+        client: &Client,
+        target: Target,
+        purpose: &str,
+        secrets: bool,
+    ) -> Result<State, Exit> {
         let open = Open {
             at: Some(target),
             secrets,

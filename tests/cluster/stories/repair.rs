@@ -7,7 +7,7 @@ use hostd_client::{Consistency, Schema};
 use serde_json::{Value, json};
 
 use crate::live_plugins::fixture;
-use crate::support::{connect, runtime, story_with};
+use crate::support::{Resp, connect, runtime, story_with};
 
 /// The JSON of a command that ends with this exit code.
 fn run(cluster: &Cluster, exit: i32, words: &str) -> Result<Value> {
@@ -31,6 +31,36 @@ fn undo(cluster: &Cluster, exit: i32, revision: &Value) -> Result<Value> {
         exit,
         &format!("table undo {}", revision.as_str().context("no revision")?),
     )
+}
+
+fn undo_partly(cluster: &Cluster, exit: i32, revision: &Value) -> Result<Value> {
+    let revision = revision.as_str().context("no revision")?;
+    run(cluster, exit, &format!("table undo {revision} --partial"))
+}
+
+/// Runs one call, or several as a transaction. Returns the revision of the last.
+fn write(cluster: &Cluster, calls: &[impl AsRef<str>]) -> Result<Value> {
+    let mut lines: Vec<_> = calls.iter().map(AsRef::as_ref).collect();
+    let last = lines[lines.len() - 1].split(' ').next().unwrap_or_default();
+    if lines.len() > 1 {
+        lines.insert(0, "MULTI");
+        lines.push("EXEC");
+    }
+    let mut node = Resp::to(cluster, 1)?;
+    for line in lines {
+        let reply = node.ask(&line.split(' ').collect::<Vec<_>>())?;
+        assert!(!reply.contains("ERR"), "{line}: {reply}");
+    }
+    let listed = run(cluster, 0, &format!("log show --command {last}"))?;
+    let newest = listed.as_array().and_then(|it| it.last());
+    Ok(newest.context("no call")?["revision"].clone())
+}
+
+fn balances(cluster: &Cluster) -> Result<String> {
+    let page = run(cluster, 0, "data bank accounts")?;
+    let rows = page["rows"].as_array().context("no rows")?.iter();
+    let balances: Vec<_> = rows.filter_map(|it| it["balance"].as_str()).collect();
+    Ok(balances.join(" "))
 }
 
 fn upgrade(cluster: &Cluster, to: &str) -> Result<String> {
@@ -169,7 +199,7 @@ fn an_undo_puts_back_secrets_and_leaves_rows_that_were_changed_or_migrated() {
         let put = run(cluster, 0, "table put orders orders 2 card=other")?["revision"].take();
         let delete = run(cluster, 0, "table delete orders orders 3")?["revision"].take();
 
-        let first = undo(cluster, 4, &discount)?;
+        let first = undo_partly(cluster, 4, &discount)?;
         assert_eq!(
             first["rows"][0]["fields"],
             json!([{"name": "total", "old": 0, "new": 10}])
@@ -219,6 +249,82 @@ fn an_undo_puts_back_secrets_and_leaves_rows_that_were_changed_or_migrated() {
 }
 
 #[test]
+fn an_undo_of_a_call_or_a_transaction_is_whole_or_nothing() {
+    story_with(&["bank"], 1, |cluster| {
+        write(cluster, &["open ada 100", "open bob 100", "open cy 100"])?;
+        for calls in [
+            &["transfer ada bob 70"][..],
+            &["transfer ada bob 30", "transfer ada bob 40"],
+        ] {
+            let mistake = write(cluster, calls)?;
+            let later = write(cluster, &["transfer bob cy 1"])?;
+            undo(cluster, 4, &mistake)?;
+            assert_eq!(balances(cluster)?, "30 169 101");
+            for revision in [&later, &mistake, &mistake] {
+                undo(cluster, 0, revision)?;
+            }
+            assert_eq!(balances(cluster)?, "100 100 100");
+        }
+        let second = write(cluster, &["open ada 1", "open bob 2"])?;
+        undo_partly(cluster, 0, &second)?;
+        assert_eq!(balances(cluster)?, "1 100 100");
+        assert_eq!(undo(cluster, 0, &second)?["already"], 1);
+
+        // The account that got the money is closed, which does not give it back.
+        let gift = write(cluster, &["open dee 0", "transfer ada dee 70"])?;
+        run(cluster, 0, "table delete bank accounts dee")?;
+        assert_eq!(
+            undo(cluster, 4, &gift)?["left"][0]["reason"],
+            "deleted since"
+        );
+        assert_eq!(balances(cluster)?, "30 100 100");
+        Ok(())
+    });
+}
+
+#[test]
+fn an_undo_does_not_pass_over_a_write_that_still_stands() {
+    story_with(&["bank"], 1, |cluster| {
+        let set = |balance: u32| write(cluster, &[format!("open ada {balance}")]);
+        let [_, first, between] = [set(0)?, set(1)?, set(1)?];
+        let reason = format!("changed again at {}", between.as_str().unwrap_or_default());
+        for balance in [2, 3] {
+            undo(cluster, 0, &set(balance)?)?;
+            assert_eq!(undo(cluster, 4, &first)?["left"][0]["reason"], reason);
+        }
+        // The undo of the earlier call happens to restore the value that the later one wrote.
+        let [earlier, later] = [set(5)?, set(1)?];
+        for (revision, exit) in [(&later, 0), (&earlier, 0), (&later, 4)] {
+            undo(cluster, exit, revision)?;
+        }
+        let first = set(7)?;
+        undo_partly(cluster, 0, &write(cluster, &["open ada 7", "open ada 8"])?)?;
+        undo(cluster, 4, &first)?;
+        assert_eq!(balances(cluster)?, "7");
+        Ok(())
+    });
+}
+
+#[test]
+fn an_undo_that_needs_several_commands_is_refused() {
+    story_with(&["posts"], 1, |cluster| {
+        let mut node = Resp::to(cluster, 1)?;
+        for name in 0..18 {
+            node.ask(&["inflate", &name.to_string(), "photo", "1000000"])?;
+        }
+        let calls: Vec<_> = (0..18)
+            .map(|name| format!("inflate {name} photo 0"))
+            .collect();
+        let refused = undo(cluster, 4, &write(cluster, &calls)?)?;
+        assert_eq!(
+            [&refused["withheld"], &refused["revisions"]],
+            [&json!(18), &json!([])]
+        );
+        Ok(())
+    });
+}
+
+#[test]
 fn an_undo_reaches_nested_calls_and_counts_what_is_no_row() {
     story_with(&["orders"], 1, |cluster| {
         // The caller declares this call in place of another.
@@ -237,11 +343,9 @@ fn an_undo_reaches_nested_calls_and_counts_what_is_no_row() {
             0,
             "call run put key value repeat 2 [ call orders.place [ acme 1 ] ]",
         )?;
-        let undone = undo(
-            cluster,
-            0,
-            &run(cluster, 0, "log show --command run")?[0]["revision"],
-        )?;
+        let revision = run(cluster, 0, "log show --command run")?[0]["revision"].take();
+        assert_eq!(undo(cluster, 4, &revision)?["withheld"], 2);
+        let undone = undo_partly(cluster, 0, &revision)?;
         assert_eq!(undone["rows"][1]["key"], json!(["2"]));
         assert_eq!(
             undone["not_undone"],
@@ -273,7 +377,8 @@ fn unique_values_are_exchanged_in_a_plugin_that_keeps_its_own_indexes() {
         // Post 1 cannot get `a` back, so it keeps `b` from post 2.
         let shift = write(&[(1, "b"), (2, "c")])?;
         write(&[(5, "a")])?;
-        assert_eq!(undo(cluster, 4, &shift)?["rows"], json!([]));
+        assert_eq!(undo(cluster, 4, &shift)?["withheld"], 1);
+        assert_eq!(undo_partly(cluster, 4, &shift)?["rows"], json!([]));
         cluster
             .hostctl()
             .call(&["put", r#"{"id":5,"slug":"~a","labels":[]}"#])?;

@@ -12,7 +12,7 @@ use hostd_schema::{Dates, Schema, Secrets};
 use serde_json::Value;
 
 use crate::exit::Exit;
-use crate::past::{Past, unexpected};
+use crate::past::unexpected;
 use crate::source::{Source, SourceTable};
 
 /// A row that the command has changed.
@@ -33,6 +33,8 @@ pub(super) enum Verdict {
     Already,
     /// It stays, for this reason.
     Left(String),
+    /// It could be put back, but stays because the undo would not be whole.
+    Withheld,
 }
 
 impl Row {
@@ -55,27 +57,18 @@ impl Row {
     }
 }
 
-fn changed_again(revision: Revision) -> Verdict {
+pub(super) fn changed_again(revision: Revision) -> Verdict {
     Verdict::Left(format!("changed again at {revision}"))
 }
 
-/// Leaves the rows to which a later command has given the same values. An undo does not count, so that it can be repeated, and
-/// several calls can be undone from the last to the first.
-pub(super) async fn leave_rewritten(
-    past: &mut Past,
-    client: &Client,
-    undone: Revision,
-    rows: &mut [Row],
-) {
-    let writer = |row: &Row| match (&row.verdict, row.expect) {
-        (Verdict::Undone | Verdict::Already, Expect::Revision(at)) if at != undone => Some(at),
-        _ => None,
-    };
-    let writers = rows.iter().filter_map(writer).collect();
-    let undos = past.undos(client, &writers).await;
-    for row in rows {
-        if let Some(revision) = writer(row).filter(|it| !undos.contains(it)) {
-            row.verdict = changed_again(revision);
+/// Leaves the inserted rows that are gone while other rows are still to be put back. What has deleted one may have moved its
+/// content elsewhere, so it does not count as undone.
+pub(super) fn leave_deleted(rows: &mut [Row]) {
+    if rows.iter().any(|it| it.verdict == Verdict::Undone) {
+        for row in rows {
+            if row.verdict == Verdict::Already && row.expect == Expect::Absent {
+                row.verdict = Verdict::Left("deleted since".into());
+            }
         }
     }
 }

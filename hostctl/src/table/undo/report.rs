@@ -35,6 +35,14 @@ impl Report {
             Format::Text => self.page().print()?,
         }
         let revision = self.revision;
+        if let withheld @ 1.. = self.with(Verdict::Withheld).count() {
+            return Err(Exit::Incomplete(format!(
+                "{revision} cannot be undone as a whole, so nothing was written: {}. --partial puts back up to {} all the same; \
+                 try it with --dry-run first",
+                self.obstacle(),
+                rows(withheld as u64)
+            )));
+        }
         match self.left().count() {
             0 if self.rows.is_empty() => Err(Exit::Incomplete(format!(
                 "{revision} has changed no row of a table; `hostctl log show {revision}` shows what it did"
@@ -45,6 +53,20 @@ impl Report {
                 rows(left as u64),
                 self.rows.len()
             ))),
+        }
+    }
+
+    /// Why rows are withheld.
+    fn obstacle(&self) -> String {
+        let others: Vec<_> = self.effects.others.keys().map(String::as_str).collect();
+        match self.left().count() {
+            0 if others.is_empty() => "its rows do not fit into one atomic command".into(),
+            0 => format!("an undo does not take back {}", others.join(", ")),
+            left => format!(
+                "{} of {} cannot be put back. Undo later calls first, or repair with `hostctl table put`",
+                rows(left as u64),
+                self.rows.len()
+            ),
         }
     }
 
@@ -95,6 +117,7 @@ impl Report {
             "revisions": self.revisions.iter().map(Revision::to_string).collect::<Value>(),
             "rows": self.with(Verdict::Undone).map(|it| of_row_change(&self.reverse(it))).collect::<Value>(),
             "already": self.with(Verdict::Already).count(),
+            "withheld": self.with(Verdict::Withheld).count(),
             "left": left.collect::<Value>(),
             "not_undone": self.effects.others,
         })
