@@ -11,7 +11,7 @@ use hostd_pki::{Credentials, CurrentCredentials, Identity};
 use hostd_protocol::TimeNs;
 use hostd_replica::{
     CheckpointPolicy, Clock, DiskSpace, Entropy, LogDisk, MeasureDiskSpace, Uptime, WriterMode,
-    once_free, open_database,
+    advice, once_free, open_database,
 };
 
 use crate::audit::AuditLog;
@@ -66,22 +66,15 @@ impl Environment {
             );
         }
         let state_file = data.file(STATE_FILE);
-        let damaged = |error: OpenError| StartError::State {
-            path: state_file.clone(),
-            detail: error.to_string(),
-            damage: matches!(
-                error,
-                OpenError::Corrupt(_) | OpenError::Fault(Fault::Corrupt(_))
-            ),
-        };
+        let unusable = |error| state_error(&state_file, &error, config.recover);
         let backend = once_free(|| open_database(&state_file, config.sync, STATE_GROWTH_BYTES))
             .await
-            .map_err(|error| damaged(OpenError::Storage(error.to_string())))?;
+            .map_err(|error| unusable(OpenError::Storage(error.to_string())))?;
         let budget = Budget::of(config);
         set_row_cache_bytes(budget.state());
         let backend = WriteBuffer::new(backend, budget.write_buffer());
         let options = state_file::options(config, &state_file, budget.write_buffer());
-        let machine = Machine::open_with(engine, backend, options).map_err(damaged)?;
+        let machine = Machine::open_with(engine, backend, options).map_err(unusable)?;
         let log = once_free(|| LogDisk::open(data.path(), config.sync))
             .await
             .map_err(|error| StartError::Log {
@@ -102,6 +95,25 @@ impl Environment {
             audit: AuditLog::open(data.path())?,
             directory: data.path().to_owned(),
         })
+    }
+}
+
+/// Why the state cannot be opened. `is_verified` says that all of the file was verified before its rows were loaded.
+fn state_error(path: &Path, error: &OpenError, is_verified: bool) -> StartError {
+    let (detail, damage) = match error {
+        OpenError::Fault(Fault::Corrupt(_)) if is_verified => {
+            (format!("{error}. {}", advice::UNCONFIRMED), false)
+        }
+        OpenError::Corrupt(_) | OpenError::Fault(Fault::Corrupt(_)) => (error.to_string(), true),
+        OpenError::Storage(_) | OpenError::Fault(Fault::Storage(_)) => {
+            (format!("{error}. {}", advice::IO_ERROR), false)
+        }
+        _ => (error.to_string(), false),
+    };
+    StartError::State {
+        path: path.to_owned(),
+        detail,
+        damage,
     }
 }
 

@@ -9,6 +9,7 @@ use std::convert::Infallible;
 use std::io::{self, Write};
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use allocator::SmallPages;
@@ -81,7 +82,7 @@ async fn serve(options: ExtendedOptions, small_pages: Option<SmallPages>) -> Exi
     if let Some(pages) = small_pages {
         tokio::spawn(pages.end_when_large(config.memory_budget()));
     }
-    log_panics();
+    let has_started = handle_panics();
     open_files::raise_limit();
     supervisor::status("Starting. The log says what it waits for");
     let advanced = Arc::new(Notify::new());
@@ -99,7 +100,7 @@ async fn serve(options: ExtendedOptions, small_pages: Option<SmallPages>) -> Exi
     };
     // Only now, so that the reason for a refused start is the only line.
     open_files::log_limit();
-    stop_on_panic();
+    has_started.store(true, Ordering::Relaxed);
     tokio::select! {
         never = announce(&node) => match never {},
         () = stop => {}
@@ -203,21 +204,33 @@ fn workers() -> usize {
     std::thread::available_parallelism().map_or(1, |cores| (cores.get() / 2).max(1))
 }
 
-/// Puts panics into the log. Some panics that a damaged file causes are caught, and reported as damage.
-fn log_panics() {
-    std::panic::set_hook(Box::new(|panic| tracing::error!("internal error: {panic}")));
-}
-
-/// Ends the process when any thread or task panics: the node would go on without that part. A restart loses nothing, and the
-/// other nodes serve meanwhile.
-fn stop_on_panic() {
-    std::panic::set_hook(Box::new(|panic| {
-        logging::last_words(&format!(
-            "hostd: internal error, stopping: {panic}\nNo data was lost. Start this node again. If it stops again, start it \
-             with --recover"
-        ));
-        std::process::exit(1);
+/// Puts panics into the log. Once the returned flag is set, a panic of any thread or task ends the process: the node would go
+/// on without that part. The other nodes serve meanwhile.
+///
+/// The hook is set only once, because [`hostd_machine::catch_panic`] puts its own in front of it.
+fn handle_panics() -> Arc<AtomicBool> {
+    let has_started = Arc::<AtomicBool>::default();
+    let stops = Arc::clone(&has_started);
+    std::panic::set_hook(Box::new(move |panic| {
+        let (what, advice) = if hostd_machine::is_panic_of_redb(panic) {
+            (
+                "a database file seems damaged",
+                hostd_replica::advice::DAMAGE,
+            )
+        } else {
+            (
+                "internal error",
+                "This is a bug in hostd: please report it, and start this node again. If it stops again, \
+                 start it with --recover, which verifies its data",
+            )
+        };
+        if stops.load(Ordering::Relaxed) {
+            logging::last_words(&format!("hostd: {what}, stopping: {panic}\n{advice}"));
+            std::process::exit(1);
+        }
+        tracing::error!("{what}: {panic}");
     }));
+    has_started
 }
 
 /// Completes on SIGTERM or SIGINT, also if the signal arrives before it is first polled.

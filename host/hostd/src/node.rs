@@ -169,7 +169,16 @@ impl Node {
             })
         };
         config.base = recover::resume(config.base, &data)?;
-        let (started, data) = match start(&config, &data).await {
+        let mut started = start(&config, &data).await;
+        if config.recover
+            && let Err(reason @ (StartError::State { .. } | StartError::Log { .. })) = &started
+            && reason.calls_for_recovery()
+        {
+            // One read can return wrong bytes of a good file.
+            tracing::warn!(%reason, "reading the files again, to confirm the damage");
+            started = start(&config, &data).await;
+        }
+        let (started, data) = match started {
             Err(error) if config.recover && StartError::calls_for_recovery(&error) => {
                 let (base, data) = recover::set_aside(config.base, data, &error)?;
                 config.base = base;

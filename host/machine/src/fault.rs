@@ -3,13 +3,15 @@
 //!
 //! It must not know: plugins and clients. None of them can cause a fault.
 
+use std::io::ErrorKind;
+
 use thiserror::Error;
 
 /// This node cannot go on: its disk failed, its memory ran out, its file is damaged.
 ///
 /// A fault stops apply on this node and is never part of a replicated outcome. No plugin can
 /// cause one.
-#[derive(Debug, Error)]
+#[derive(Clone, Debug, Error)]
 pub enum Fault {
     /// The state database could not be read or written.
     #[error("state database: {0}")]
@@ -26,6 +28,11 @@ pub enum Fault {
     /// The caller broke the contract of [`crate::Machine`].
     #[error("machine used out of order: {0}")]
     Misuse(String),
+    /// A bug in hostd. It says nothing about the data.
+    #[error(
+        "internal error: {0}. This is a bug in hostd: please report it, and start this node again"
+    )]
+    Internal(String),
 }
 
 /// Why a state database could not be opened.
@@ -50,22 +57,39 @@ pub enum OpenError {
     Fault(#[from] Fault),
 }
 
+impl From<redb::Error> for Fault {
+    /// Only bytes that were read and are wrong count as damage. A read that fails may succeed the next time.
+    fn from(error: redb::Error) -> Self {
+        use redb::Error;
+        match error {
+            Error::Corrupted(detail) => Self::Corrupt(detail),
+            Error::Io(io) if io.kind() == ErrorKind::UnexpectedEof => {
+                Self::Corrupt("a page lies beyond the end of the file".into())
+            }
+            Error::Io(io) if io.kind() == ErrorKind::InvalidData => Self::Corrupt(io.to_string()),
+            Error::UpgradeRequired(_)
+            | Error::TableDoesNotExist(_)
+            | Error::TableIsMultimap(_)
+            | Error::TableTypeMismatch { .. }
+            | Error::TypeDefinitionChanged { .. } => Self::Corrupt(error.to_string()),
+            Error::DatabaseAlreadyOpen => Self::Storage("in use by another process".into()),
+            _ => Self::Storage(error.to_string()),
+        }
+    }
+}
+
 macro_rules! storage_fault {
     ($($error:ty),*) => {$(
         impl From<$error> for Fault {
             fn from(error: $error) -> Self {
-                match redb::Error::from(error) {
-                    redb::Error::Corrupted(detail) => Fault::Corrupt(detail),
-                    redb::Error::Io(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {
-                        Fault::Corrupt("a page lies beyond the end of the file".into())
-                    }
-                    other => Fault::Storage(other.to_string()),
-                }
+                redb::Error::from(error).into()
             }
         }
     )*};
 }
 storage_fault!(
+    redb::DatabaseError,
+    redb::CompactionError,
     redb::StorageError,
     redb::TableError,
     redb::TransactionError,

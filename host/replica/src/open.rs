@@ -19,7 +19,7 @@ use thiserror::Error;
 use tokio::sync::watch;
 
 use crate::{
-    archiver,
+    advice, archiver,
     clock::ClusterClock,
     config::{MeasureDiskSpace, ReplicaConfig, ReplicaParts},
     files::{partial::Incoming, spool},
@@ -120,8 +120,7 @@ impl Replica {
         }
         let promise = Promise::of_earlier_process(&log, config.id, config.timing.election_max)?;
 
-        let unread =
-            |fault| OpenError::Mismatch(format!("{}: {fault}", config.state_file.display()));
+        let unread = |fault| state_error(&config, &ApplyFault::from(fault));
         let past = machine.keep_past(config.watch_bytes).map_err(unread)?;
         let changed_keys = machine.keep_keys(config.watch_bytes / 4).map_err(unread)?;
         let next = machine.position().map_or(0, |position| position.index + 1);
@@ -175,9 +174,11 @@ impl Replica {
         let raft = tokio::select! {
             biased;
             raft = raft => raft.map_err(|error| match &*progress.fault.borrow() {
-                Some(ApplyFault::Damaged(detail)) => {
-                    OpenError::Mismatch(format!("{}: {detail}", config.state_file.display()))
+                // With `--recover`, all rows were verified when the state was opened.
+                Some(ApplyFault::Damaged(detail)) if config.replaces => {
+                    OpenError::Raft(format!("{}: {detail}. {}", config.state_file.display(), advice::UNCONFIRMED))
                 }
+                Some(fault @ (ApplyFault::Damaged(_) | ApplyFault::Io(_))) => state_error(&config, fault),
                 _ => OpenError::Raft(error.to_string()),
             })?,
             never = log_progress(&progress.applied_next, committed) => match never {},
@@ -310,6 +311,15 @@ async fn log_progress(applied_next: &watch::Receiver<u64>, committed: Option<Log
             committed = committed.as_ref().map_or(0, LogId::index),
             "still starting: applying the entries since the last checkpoint again"
         );
+    }
+}
+
+/// The error for a state that cannot be read. Only damage calls for a recovery.
+fn state_error(config: &ReplicaConfig, fault: &ApplyFault) -> OpenError {
+    let file = config.state_file.display();
+    match fault {
+        ApplyFault::Damaged(detail) => OpenError::Mismatch(format!("{file}: {detail}")),
+        _ => std::io::Error::other(format!("{file}: {fault}")).into(),
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use redb::ReadableDatabase as _;
 
 use super::lsm::{DISK_PAGE_BYTES, KeyRange};
-use super::test_disk::{BLOCK_BYTES, Disk, Image};
+use super::test_disk::{BLOCK_BYTES, Disk, Image, Mishap};
 use super::*;
 use crate::{Fault, OpenError, Position};
 
@@ -547,4 +547,59 @@ fn a_verifying_start_finds_copied_damage_in_a_replaced_value() {
     assert_eq!(damaged.disk.files().renames, 1);
     let opened = Node::open(Disk::of(&damaged.disk.image()), &node.models, u64::MAX);
     assert!(matches!(opened, Err(OpenError::Corrupt(_))));
+}
+
+/// The faults of a start, reads, a checkpoint, a merge and a scrub, if one read of the disk after another goes wrong.
+fn faults_after(mishap: Mishap) -> Vec<Fault> {
+    let start = filled(Format::Runs, 12);
+    let mut faults = Vec::new();
+    for verify_bytes_max in [0, u64::MAX] {
+        for reads in 0.. {
+            let disk = Disk::of(&start.disk.image());
+            disk.files().bad_read = Some((reads, mishap));
+            faults.extend(
+                match Node::open(disk.clone(), &start.models, verify_bytes_max) {
+                    Ok(mut node) => {
+                        let done = node.write(0..6, None).and_then(|()| node.idle());
+                        let done = done.and_then(|()| node.read());
+                        disk.files().is_off = true;
+                        done.err()
+                    }
+                    Err(OpenError::Storage(detail)) => Some(Fault::Storage(detail)),
+                    Err(OpenError::Fault(fault)) => Some(fault),
+                    Err(other) => panic!("read {reads}: {other}"),
+                },
+            );
+            if disk.files().bad_read.is_some() {
+                break;
+            }
+        }
+    }
+    assert!(faults.len() > 20, "{faults:?}");
+    faults
+}
+
+#[test]
+fn a_failed_read_is_not_damage() {
+    for fault in faults_after(|| Err(std::io::ErrorKind::TimedOut.into())) {
+        assert!(matches!(fault, Fault::Storage(_)), "{fault:?}");
+    }
+}
+
+#[test]
+fn a_panic_outside_of_redb_is_not_damage() {
+    for fault in faults_after(|| panic!("a bug")) {
+        assert!(
+            matches!(&fault, Fault::Internal(it) if it == "a bug"),
+            "{fault:?}"
+        );
+    }
+}
+
+#[test]
+fn a_failed_read_of_a_query_stops_the_node() {
+    let node = filled(Format::Runs, 1).restarted();
+    node.disk.files().bad_read = Some((0, || Err(std::io::Error::other("no cable"))));
+    assert!(node.read().is_err());
+    assert!(matches!(node.settle(), Err(Fault::Storage(it)) if it.contains("no cable")));
 }

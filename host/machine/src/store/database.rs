@@ -11,13 +11,13 @@ use redb::{
 
 use super::caches::page_cache_bytes;
 use super::legacy::ROWS;
-use super::lsm::{DISK_PAGE_BYTES, PAGES, unwound};
+use super::lsm::{DISK_PAGE_BYTES, PAGES};
 use super::options::StoreOptions;
 use super::record::{self, Checkpoint};
 use super::retained::RetainedCheckpoints;
 use super::shrinker::Shrinker;
 use super::tree::Tree;
-use crate::Fault;
+use crate::{Fault, catch_panic};
 
 /// What a node keeps beside the state: the newest changes, for watchers.
 pub(crate) const BESIDE: TableDefinition<u64, &[u8]> = TableDefinition::new("past");
@@ -68,7 +68,7 @@ impl Store {
         &self,
         read: impl FnOnce(&Database) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        unwound(|| read(&self.writer().database))
+        catch_panic(|| read(&self.writer().database))?
     }
 }
 

@@ -10,12 +10,12 @@ use super::database::{Writer, begin, free_replaced};
 use super::digest::RowHash;
 use super::key::Sought;
 use super::legacy::ROWS;
-use super::lsm::{PageWriter, Partition, Run, RunRow, RunWriter, row_bytes, unwound};
+use super::lsm::{PageWriter, Partition, Run, RunRow, RunWriter, row_bytes};
 use super::row_cache::{BATCH_CHANGES, NO_HASH, Summary};
 use super::tree::Tree;
 use super::versions::Change;
 use super::{Base, Changes, Checkpoint, Key, Layers, StateDigest, Store};
-use crate::{Fault, Position};
+use crate::{Fault, Position, catch_panic};
 
 /// A checkpoint does overdue merges of up to so many times its own size: more than its rows cause in the long run.
 const CATCH_UP_FACTOR: u64 = 8;
@@ -104,12 +104,12 @@ impl FlushJob {
     pub fn run(self) -> Result<Flushed, Fault> {
         let (store, bytes) = (self.store.clone(), self.changes.bytes());
         let mut writer = store.writer();
-        unwound(|| {
+        catch_panic(|| {
             writer.make_space(bytes)?;
             let flushed = self.write(&mut writer)?;
             writer.catch_up(CATCH_UP_FACTOR * bytes)?;
             Ok(flushed)
-        })
+        })?
     }
 
     #[hostd_planted::site("split-checkpoint", "flush-skips-deletes", "wrong-row")]

@@ -8,10 +8,10 @@ use super::database::{Writer, begin, free_replaced};
 use super::legacy::ROWS;
 use super::lsm::{
     DISK_PAGE_BYTES, KeyRange, PageWriter, Partition, Run, RunWriter, Urgency, partition_bytes,
-    plan, unwound,
+    plan,
 };
 use super::{Key, Row, StateDigest, Store};
-use crate::Fault;
+use crate::{Fault, catch_panic};
 
 /// What is scrubbed before each pause, in units.
 const SCRUB_UNITS: u64 = 16;
@@ -58,16 +58,17 @@ impl Maintenance {
     /// # Errors
     /// The disk has failed, or is damaged. Nothing may be written to it afterwards.
     pub fn step(&mut self) -> Result<bool, Fault> {
+        catch_panic(|| self.step_unguarded())?
+    }
+
+    fn step_unguarded(&mut self) -> Result<bool, Fault> {
         let mut writer = self.store.writer();
-        // A query or a snapshot that meets damage only fails itself, and would do so again until the next scrub.
-        if let Some(detail) = writer.tree().pages.damage.get() {
-            return Err(Fault::Corrupt(detail.clone()));
+        // A query or a snapshot that meets a fault only fails itself. Damage stays, and after an I/O error redb refuses all
+        // reads until the file is opened again.
+        if let Some(fault) = writer.tree().pages.fault.get() {
+            return Err(fault.clone());
         }
-        if unwound(|| {
-            Ok(writer.delete_unused()?
-                || writer.improve(Urgency::DUE)?.is_some()
-                || writer.shrink()?)
-        })? {
+        if writer.delete_unused()? || writer.improve(Urgency::DUE)?.is_some() || writer.shrink()? {
             return Ok(true);
         }
         let (tree, unit) = (writer.tree(), writer.options.unit_bytes);

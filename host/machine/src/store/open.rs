@@ -3,20 +3,18 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use redb::{
-    Database, DatabaseError, ReadableDatabase, ReadableTable, ReadableTableMetadata, StorageBackend,
-};
+use redb::{Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, StorageBackend};
 
 use super::database::{Writer, begin, builder, delete_pages, free_replaced, optional};
 use super::legacy::{Legacy, ROWS};
-use super::lsm::{DISK_PAGE_BYTES, PAGES, Pages, Partition, unwound};
+use super::lsm::{DISK_PAGE_BYTES, PAGES, Pages, Partition};
 use super::options::StoreOptions;
 use super::record::{self, Checkpoint, FORMAT, Manifest, Record};
 use super::retained::RetainedCheckpoints;
 use super::shrinker::Shrinker;
 use super::tree::Tree;
 use super::{Base, StateDigest, Store};
-use crate::{Fault, OpenError};
+use crate::{Fault, OpenError, catch_panic};
 
 /// A file up to this size is never compacted.
 const COMPACT_ABOVE_BYTES: u64 = 64 << 20;
@@ -27,7 +25,11 @@ impl Store {
         backend: impl StorageBackend,
         options: StoreOptions,
     ) -> Result<Self, OpenError> {
-        unwound(|| Ok(open(backend, options))).map_err(damage)?
+        match catch_panic(|| open(backend, options)).unwrap_or_else(|fault| Err(fault.into())) {
+            Err(OpenError::Fault(Fault::Corrupt(detail))) => Err(OpenError::Corrupt(detail)),
+            Err(OpenError::Fault(Fault::Storage(detail))) => Err(OpenError::Storage(detail)),
+            opened => opened,
+        }
     }
 
     #[cfg(test)]
@@ -42,19 +44,24 @@ fn open(backend: impl StorageBackend, options: StoreOptions) -> Result<Store, Op
     if let Some(file) = &options.file {
         file.remove_copy().map_err(storage)?;
     }
-    let mut database = builder().create_with_backend(backend).map_err(open_error)?;
+    let mut database = builder()
+        .create_with_backend(backend)
+        .map_err(Fault::from)?;
     let verifies = length <= options.verify_bytes_max;
     let read = |database: &Database| record::read(&database.begin_read()?);
     // Only runs have checksums that lead to the record. For all else, redb has to check its own.
-    let has_only_runs =
-        || matches!(read(&database), Ok(Record::Known(_, it)) if it.legacy.is_none());
-    if verifies || !has_only_runs() {
-        database.check_integrity().map_err(open_error)?;
+    let unverified = (!verifies).then(|| read(&database));
+    if !matches!(&unverified, Some(Ok(Record::Known(_, it))) if it.legacy.is_none()) {
+        // After a failed read, redb only says that there was one.
+        let first = unverified.and_then(Result::err);
+        database
+            .check_integrity()
+            .map_err(|error| first.unwrap_or_else(|| error.into()))?;
     }
     let (checkpoint, manifest) = loop {
-        match read(&database).map_err(damage)? {
+        match read(&database)? {
             Record::Known(checkpoint, manifest) => break (checkpoint, manifest),
-            Record::Missing => initialize(&database).map_err(storage)?,
+            Record::Missing => initialize(&database)?,
             Record::Newer { format } => {
                 return Err(OpenError::NewerFormat {
                     found: format,
@@ -63,16 +70,16 @@ fn open(backend: impl StorageBackend, options: StoreOptions) -> Result<Store, Op
             }
         }
     };
-    let pages = pages(&database, &manifest).map_err(damage)?;
+    let pages = pages(&database, &manifest)?;
     if let Some(bytes) = size_to_compact(length, &options)
         && count(&manifest.pages()) * DISK_PAGE_BYTES * 3 < bytes
     {
-        compact(&mut database, &pages, bytes).map_err(storage)?;
+        compact(&mut database, &pages, bytes)?;
     }
     let legacy_readers = Arc::default();
-    let base = Base::new(tree(&database, manifest, pages, &legacy_readers).map_err(damage)?);
+    let base = Base::new(tree(&database, manifest, pages, &legacy_readers)?);
     if verifies {
-        verify(&base, &checkpoint).map_err(damage)?;
+        verify(&base, &checkpoint)?;
     }
     Ok(Store::new(Writer {
         database,
@@ -187,35 +194,11 @@ fn compact(database: &mut Database, pages: &Pages, bytes: u64) -> Result<(), Fau
             used >> 20,
             bytes >> 20,
         );
-        let failed = |error: redb::CompactionError| Fault::Storage(error.to_string());
-        database.compact().map_err(failed)?;
+        database.compact()?;
     }
     Ok(())
 }
 
 fn storage(error: impl ToString) -> OpenError {
     OpenError::Storage(error.to_string())
-}
-
-fn open_error(error: DatabaseError) -> OpenError {
-    match error {
-        DatabaseError::Storage(redb::StorageError::Io(io))
-            if io.kind() != std::io::ErrorKind::InvalidData
-                && io.kind() != std::io::ErrorKind::UnexpectedEof =>
-        {
-            OpenError::Storage(io.to_string())
-        }
-        DatabaseError::DatabaseAlreadyOpen => {
-            OpenError::Storage("in use by another process".into())
-        }
-        other => OpenError::Corrupt(other.to_string()),
-    }
-}
-
-/// A fault that would stop a running node means, while the file is being opened, that the file is damaged.
-fn damage(fault: Fault) -> OpenError {
-    match fault {
-        Fault::Storage(detail) | Fault::Corrupt(detail) => OpenError::Corrupt(detail),
-        other => OpenError::Fault(other),
-    }
 }

@@ -16,6 +16,8 @@ pub(super) type Block = Option<Arc<[u8; BLOCK_BYTES]>>;
 /// The contents of a file. Clones share their blocks.
 pub(super) type Image = Vec<Block>;
 
+pub(super) type Mishap = fn() -> io::Result<()>;
+
 #[derive(Clone, Debug)]
 pub(super) struct Disk(Arc<Mutex<Files>>);
 
@@ -34,6 +36,8 @@ pub(super) struct Files {
     pub(super) full_after: Option<usize>,
     /// Whether reads fail.
     pub(super) is_off: bool,
+    /// What happens to the one read that follows so many others.
+    pub(super) bad_read: Option<(usize, Mishap)>,
     /// If set, it collects what a power cut at each sync and rename could leave of the state's file.
     pub(super) cuts: Option<Vec<Image>>,
     /// The blocks that were overwritten, by number.
@@ -138,6 +142,10 @@ impl StorageBackend for OpenFile {
         let mut files = self.0.files();
         if files.is_off {
             return Err(io::ErrorKind::NotConnected.into());
+        }
+        match files.bad_read.take() {
+            Some((0, mishap)) => mishap()?,
+            later => files.bad_read = later.map(|(reads, mishap)| (reads - 1, mishap)),
         }
         files.read_bytes += out.len();
         for (number, part) in (block_at(offset)..).zip(out.chunks_mut(BLOCK_BYTES)) {

@@ -99,7 +99,7 @@ pub(crate) async fn watch_faults(replica: Replica) {
     let fault = tokio::select! {
         biased;
         fault = first_fault(&mut apply) => match fault {
-            ApplyFault::Damaged(_) => format!("{}: {fault}", replica.inner.config.state_file.display()),
+            ApplyFault::Damaged(_) | ApplyFault::Io(_) => format!("{}: {fault}", replica.inner.config.state_file.display()),
             _ => fault.to_string(),
         },
         fault = first_fault(&mut writer) => fault,

@@ -23,7 +23,7 @@ mod run;
 pub(super) use block::row_bytes;
 pub(super) use excerpt::Excerpt;
 pub(super) use merged::KeyRange;
-pub(super) use pages::{Caching, DISK_PAGE_BYTES, PAGES, PageWriter, Pages, checksum, unwound};
+pub(super) use pages::{Caching, DISK_PAGE_BYTES, PAGES, PageWriter, Pages, checksum};
 pub(super) use partition::{Partition, PartitionRecord, PartitionRows, visit_run};
 pub(super) use policy::{Urgency, partition_bytes, plan};
 pub(super) use run::{Run, RunRow, RunWriter};

@@ -1,7 +1,6 @@
 //! Keeps compressed byte strings in a sequence of pages, and verifies each when it is read.
 
 use std::ops::{Bound, Range};
-use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
@@ -10,8 +9,8 @@ use quick_cache::{Weighter, sync::Cache};
 use redb::{ReadOnlyTable, Table, TableDefinition, WriteTransaction};
 use serde::{Deserialize, Serialize};
 
-use crate::Fault;
 use crate::store::caches::{CacheMetrics, cache_bytes};
+use crate::{Fault, catch_panic};
 
 pub(crate) const PAGES: TableDefinition<u64, &[u8]> = TableDefinition::new("pages");
 
@@ -56,8 +55,8 @@ pub(crate) struct Pages {
     /// Memory of the indexes that are loaded.
     pub(crate) index_bytes: AtomicUsize,
     pub(crate) merged_bytes: AtomicU64,
-    /// The first damage that a read has met.
-    pub(crate) damage: OnceLock<String>,
+    /// The first fault that a read has met.
+    pub(crate) fault: OnceLock<Fault>,
 }
 
 #[derive(Clone)]
@@ -74,12 +73,6 @@ pub(crate) fn checksum(bytes: &[u8]) -> [u8; 8] {
     twox_hash::XxHash3_64::oneshot(bytes).to_le_bytes()
 }
 
-/// Runs code that uses redb, which panics on some damaged pages.
-pub(crate) fn unwound<T>(run: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
-    std::panic::catch_unwind(AssertUnwindSafe(run))
-        .unwrap_or_else(|_| Err(Fault::Corrupt("its pages contradict each other".into())))
-}
-
 impl Pages {
     pub(crate) fn new(next: u64) -> Self {
         let bytes = cache_bytes(0);
@@ -92,7 +85,7 @@ impl Pages {
             unused: Mutex::default(),
             index_bytes: AtomicUsize::new(0),
             merged_bytes: AtomicU64::new(0),
-            damage: OnceLock::new(),
+            fault: OnceLock::new(),
         }
     }
 
@@ -136,14 +129,12 @@ impl Pages {
 
     pub(super) fn read(&self, at: &Extent) -> Result<Arc<[u8]>, Fault> {
         self.read_verified(at).inspect_err(|fault| {
-            if let Fault::Corrupt(detail) = fault {
-                self.damage.get_or_init(|| detail.clone());
-            }
+            self.fault.get_or_init(|| fault.clone());
         })
     }
 
     fn read_verified(&self, at: &Extent) -> Result<Arc<[u8]>, Fault> {
-        let stored = unwound(|| self.read_stored(at))?;
+        let stored = catch_panic(|| self.read_stored(at))??;
         if checksum(&stored) != at.checksum {
             return Err(at.damaged());
         }

@@ -62,7 +62,7 @@ impl Replica {
             self.reach(checkpoint, reach_by).await?;
             let rows = match verification.verifier.latest() {
                 Ok(rows) => Arc::new(rows),
-                Err(fault) => return Ok(PeerResponse::Damaged(fault.to_string())),
+                Err(fault) => return unreadable(&fault),
             };
             if rows.position().map(|position| position.index) != Some(checkpoint) {
                 return Ok(PeerResponse::Passed);
@@ -89,7 +89,7 @@ impl Replica {
             biased;
             answer = answer => match answer {
                 Some(Ok(answer)) => Ok(PeerResponse::Rows(Box::new(answer))),
-                Some(Err(fault)) => Ok(PeerResponse::Damaged(fault.to_string())),
+                Some(Err(fault)) => unreadable(&fault),
                 None => Err(late("the thread that read them has panicked")),
             },
             () = end => Err(late("it has not read all its rows in time")),
@@ -104,6 +104,13 @@ impl Replica {
             Ok(None) => Err(late("it is stopping")),
             Err(_) => Err(late("it has not reached the checkpoint in time")),
         }
+    }
+}
+
+fn unreadable(fault: &Fault) -> Result<PeerResponse, Refusal> {
+    match fault {
+        Fault::Corrupt(_) => Ok(PeerResponse::Damaged(fault.to_string())),
+        _ => Err(late(&format!("it cannot read its rows: {fault}"))),
     }
 }
 

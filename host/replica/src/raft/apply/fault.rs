@@ -6,6 +6,8 @@ use std::{io, sync::Arc};
 use hostd_machine::Fault;
 use thiserror::Error;
 
+use crate::advice;
+
 /// This node cannot apply any more.
 #[derive(Clone, Debug, Error)]
 pub(crate) enum ApplyFault {
@@ -17,10 +19,11 @@ pub(crate) enum ApplyFault {
     )]
     Gap,
     /// The state's file is not what was written.
-    #[error(
-        "{0}. Start this node again with --recover to copy the data from the other members. Without them, restore a snapshot"
-    )]
+    #[error("{0}. {advice}", advice = advice::DAMAGE)]
     Damaged(Arc<str>),
+    /// The state's file could not be read or written.
+    #[error("{0}. {advice}", advice = advice::IO_ERROR)]
+    Io(Arc<str>),
     /// The machine, a file or a thread has failed.
     #[error("{0}")]
     Failed(Arc<str>),
@@ -36,6 +39,7 @@ impl From<Fault> for ApplyFault {
     fn from(fault: Fault) -> Self {
         match fault {
             Fault::Corrupt(_) => Self::Damaged(fault.to_string().into()),
+            Fault::Storage(_) => Self::Io(fault.to_string().into()),
             other => Self::failed(other),
         }
     }

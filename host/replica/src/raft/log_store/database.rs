@@ -1,13 +1,14 @@
 //! The log on disk. Every commit is written to the journal. Entries for which the journal has no space are in
 //! `log.redb`.
 
-use std::{collections::BTreeMap, io, ops::Range, panic::AssertUnwindSafe};
+use std::{collections::BTreeMap, io, ops::Range};
 
+use hostd_machine::catch_panic;
 use hostd_protocol::NodeId;
 use parking_lot::{Mutex, RwLock};
 
 use super::{
-    error::{OpenLogError, Problem, lost},
+    error::{OpenLogError, Problem, io_error, lost, with_advice},
     journal::{Boundary, Frame, Journal, JournalIndex, LastFrame, RowLocation, Space, Start},
     record::{FORMAT, Fact, GroupMeta, Identity, LogKey, Meta, Record, read_entry},
     rows::{Head, Rows},
@@ -98,11 +99,8 @@ impl LogDatabase {
         random: Option<&dyn Fn() -> u64>,
     ) -> Result<Self, OpenLogError> {
         let file = disk.name.clone();
-        // redb panics on some damaged pages. While opening, this counts as an error.
-        let opened =
-            std::panic::catch_unwind(AssertUnwindSafe(|| Self::open_verified(disk, node, random)));
-        opened
-            .unwrap_or_else(|_| Err(Problem::Damaged("its pages contradict each other".into())))
+        catch_panic(|| Self::open_verified(disk, node, random))
+            .unwrap_or_else(|fault| Err(Problem::of_rows(io_error(fault))))
             .map_err(|problem| problem.of(file, node))
     }
 
@@ -196,7 +194,7 @@ impl LogDatabase {
             reading: RwLock::default(),
         };
         if random.is_some() {
-            database.settle(&replayed.last).map_err(Problem::Io)?;
+            database.settle(&replayed.last).map_err(Problem::of_rows)?;
         }
         Ok(database)
     }
@@ -234,23 +232,27 @@ impl LogDatabase {
         self.rows.bytes()
     }
 
+    /// Runs work on the log's files. If it fails or panics, the error says what the operator should do.
+    pub(super) fn explained<T>(&self, work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+        let done = catch_panic(work).unwrap_or_else(|fault| Err(io_error(fault)));
+        done.map_err(|error| {
+            let message = format!("{} or its journal: {}", self.file, with_advice(&error));
+            io::Error::new(error.kind(), message)
+        })
+    }
+
     /// Runs work that reads `log.redb`. If it fails in a long file, the next start verifies the file.
     /// Otherwise a damaged node would start and fail for ever, and `--recover` would find nothing wrong.
     pub(super) fn guarded<T>(&self, work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
-        if self.rows.is_verified() && !self.rows.is_long() {
-            return work();
-        }
-        let done = std::panic::catch_unwind(AssertUnwindSafe(work));
-        let done =
-            done.unwrap_or_else(|_| Err(io::Error::other("the log's pages contradict each other")));
-        if done.is_err() {
+        let done = self.explained(work);
+        if done.is_err() && (!self.rows.is_verified() || self.rows.is_long()) {
             let note = Change::Note {
                 group: GROUP,
                 fact: Fact::Suspect,
                 on: true,
             };
             // The first error is the one to report.
-            drop(self.commit(vec![note]));
+            drop(catch_panic(|| self.commit(vec![note])));
         }
         done
     }
@@ -275,7 +277,7 @@ impl LogDatabase {
         if !self.rows.is_verified() {
             expected = expected.max(rows_end.saturating_sub(1));
         }
-        let mut verify = || -> io::Result<()> {
+        let verify = || -> io::Result<()> {
             for entry in self.entries(group, expected..u64::MAX)? {
                 let entry = entry?;
                 let index = entry.log_id.index();
@@ -296,13 +298,9 @@ impl LogDatabase {
             }
             Ok(())
         };
-        let verified = std::panic::catch_unwind(AssertUnwindSafe(&mut verify));
-        let reason = match verified {
-            Ok(Ok(())) => return Ok(()),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => "its pages contradict each other".into(),
-        };
-        Err(self.damaged(reason))
+        catch_panic(verify)
+            .unwrap_or_else(|fault| Err(io_error(fault)))
+            .map_err(|error| Problem::of_rows(error).of(self.file.clone(), self.identity.node))
     }
 
     /// What is wrong with this log.

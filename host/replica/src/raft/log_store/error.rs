@@ -2,11 +2,12 @@
 
 use std::{io, path::Path};
 
+use hostd_machine::Fault;
 use hostd_protocol::NodeId;
 use thiserror::Error;
 
 use super::record::FORMAT;
-use crate::{files::JOURNAL_FILE, types::LogId};
+use crate::{advice, files::JOURNAL_FILE, types::LogId};
 
 /// Why a log could not be opened. Every message names the file.
 #[derive(Debug, Error)]
@@ -37,8 +38,8 @@ pub enum OpenLogError {
         /// The node that wanted to open it.
         expected: NodeId,
     },
-    /// The disk failed.
-    #[error("{file}: {source}")]
+    /// The disk failed, or hostd has a bug.
+    #[error("{file}: {}", with_advice(source))]
     Io {
         /// The file's name.
         file: String,
@@ -87,13 +88,47 @@ impl Problem {
         }
     }
 
+    /// Classifies an error from reading `log.redb`.
+    pub(super) fn of_rows(error: io::Error) -> Self {
+        if is_damage(&error) {
+            Self::Damaged(error.to_string())
+        } else {
+            Self::Io(error)
+        }
+    }
+
     /// Classifies an error from reading the journal.
     pub(super) fn of_journal(error: io::Error) -> Self {
-        if error.kind() == io::ErrorKind::InvalidData {
+        if is_damage(&error) {
             Self::DamagedJournal(error.to_string())
         } else {
             Self::Io(error)
         }
+    }
+}
+
+/// Converts a fault or an error of redb. The result still tells damage, an I/O error and a bug apart.
+pub(super) fn io_error(fault: impl Into<Fault>) -> io::Error {
+    match fault.into() {
+        Fault::Corrupt(detail) => io::Error::new(io::ErrorKind::InvalidData, detail),
+        Fault::Storage(detail) => io::Error::other(detail),
+        bug => io::Error::other(bug),
+    }
+}
+
+fn is_damage(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof
+    )
+}
+
+/// The error, and what the operator should do.
+pub(super) fn with_advice(error: &io::Error) -> String {
+    match error.get_ref() {
+        Some(bug) if bug.is::<Fault>() => bug.to_string(),
+        _ if is_damage(error) => format!("the log is damaged: {error}. {}", advice::DAMAGE),
+        _ => format!("{error}. {}", advice::IO_ERROR),
     }
 }
 

@@ -16,6 +16,7 @@ use std::{
     },
 };
 
+use hostd_machine::Fault;
 use parking_lot::Mutex;
 use redb::{
     Database, ReadableDatabase, ReadableTableMetadata, StorageBackend, TableDefinition,
@@ -24,7 +25,7 @@ use redb::{
 use serde::de::DeserializeOwned;
 
 use super::{
-    error::Problem,
+    error::{Problem, io_error},
     journal::{GroupIndex, JournalIndex, Start},
     record::{FORMAT, Identity, LogKey, Meta, read_entry, read_row, write_row},
     terms::Terms,
@@ -84,7 +85,7 @@ impl Rows {
             .set_cache_size(CACHE_BYTES)
             .set_repair_callback(move |_| flag.store(true, Ordering::Relaxed))
             .create_with_backend(Boxed(backend))
-            .map_err(|error| open_problem(error.into()))?;
+            .map_err(open_problem)?;
         let mut rows = Self {
             database,
             bytes: AtomicU64::new(0),
@@ -94,12 +95,12 @@ impl Rows {
             is_verified: is_repaired.load(Ordering::Relaxed),
         };
         if file_bytes <= LONG_BYTES
-            || rows.saved::<u64>(SIZE) <= Some(LONG_BYTES)
-            || rows.saved::<StartRow>(START).is_none()
+            || rows.saved::<u64>(SIZE)? <= Some(LONG_BYTES)
+            || rows.saved::<StartRow>(START)?.is_none()
         {
             rows.verify(file)?;
         }
-        rows.bytes = rows.saved::<u64>(SIZE).unwrap_or(0).into();
+        rows.bytes = rows.saved::<u64>(SIZE)?.unwrap_or(0).into();
         Ok(rows)
     }
 
@@ -107,7 +108,7 @@ impl Rows {
     pub(super) fn verify(&mut self, file: &str) -> Result<(), Problem> {
         if !self.is_verified {
             let intact = self.database.check_integrity();
-            if !intact.map_err(|error| open_problem(error.into()))? {
+            if !intact.map_err(open_problem)? {
                 tracing::info!(%file, "the log was not closed; its free space was found anew");
             }
             self.is_verified = true;
@@ -118,9 +119,7 @@ impl Rows {
     /// Gives back the space of a file that was long. redb needs the file alone for that, so only a start does it.
     pub(super) fn shrink(&mut self) -> Result<(), Problem> {
         if !self.is_long() && self.file_bytes > LONG_BYTES + OVERHEAD_MAX * self.bytes() {
-            self.database
-                .compact()
-                .map_err(|error| open_problem(error.into()))?;
+            self.database.compact().map_err(open_problem)?;
         }
         Ok(())
     }
@@ -138,40 +137,43 @@ impl Rows {
         self.bytes() > LONG_BYTES
     }
 
-    fn saved<T: DeserializeOwned>(&self, key: LogKey) -> Option<T> {
-        let table = self.database.begin_read().ok()?.open_table(ROWS).ok()?;
-        read_row(key, table.get(key).ok()??.value()).ok()
+    /// `None` if the row is missing or has another form.
+    fn saved<T: DeserializeOwned>(&self, key: LogKey) -> Result<Option<T>, Problem> {
+        let transaction = self.database.begin_read().map_err(open_problem)?;
+        let table = match transaction.open_table(ROWS) {
+            Err(redb::TableError::TableDoesNotExist(_)) => return Ok(None),
+            table => table.map_err(open_problem)?,
+        };
+        let row = table.get(key).map_err(open_problem)?;
+        Ok(row.and_then(|row| read_row(key, row.value()).ok()))
     }
 
     /// Commits a transaction after which the entries have `bytes`.
     fn commit(&self, mut transaction: WriteTransaction, mut bytes: u64) -> io::Result<()> {
         {
-            let mut table = transaction.open_table(ROWS).map_err(io::Error::other)?;
-            if table.len().map_err(storage_error)? <= OTHER_ROWS {
+            let mut table = transaction.open_table(ROWS).map_err(io_error)?;
+            if table.len().map_err(io_error)? <= OTHER_ROWS {
                 bytes = 0;
             }
             table
                 .insert(SIZE, write_row(SIZE, &bytes).as_slice())
-                .map_err(storage_error)?;
+                .map_err(io_error)?;
         }
         self.bytes.store(bytes, Ordering::Relaxed);
         // It costs a second sync. Without it, redb reads the whole file after a crash.
         transaction.set_quick_repair(self.is_long());
-        transaction.commit().map_err(io::Error::other)
+        transaction.commit().map_err(io_error)
     }
 
     /// Also loads the terms. `None` in a file in which nothing was written yet.
     pub(super) fn load(&self) -> Result<Option<Head>, Problem> {
-        let transaction = self
-            .database
-            .begin_read()
-            .map_err(|error| open_problem(error.into()))?;
+        let transaction = self.database.begin_read().map_err(open_problem)?;
         let table = match transaction.open_table(ROWS) {
             Ok(table) => table,
             Err(redb::TableError::TableDoesNotExist(_)) => return Ok(None),
-            Err(error) => return Err(open_problem(error.into())),
+            Err(error) => return Err(open_problem(error)),
         };
-        let find = |key: LogKey| table.get(key).map_err(|error| open_problem(error.into()));
+        let find = |key: LogKey| table.get(key).map_err(open_problem);
         let row = |key: LogKey| {
             find(key)?.ok_or_else(|| Problem::Damaged("a row that every log has is missing".into()))
         };
@@ -185,7 +187,7 @@ impl Rows {
             1 => None,
             _ => Some(read_row(START, row(START)?.value()).map_err(damage)?),
         };
-        let terms = match (self.saved::<StartRow>(START), &mut start) {
+        let terms = match (self.saved::<StartRow>(START)?, &mut start) {
             (None, _) => self.scan_terms().map_err(open_problem)?,
             (Some((_, horizon, terms)), Some(start)) if meta.sequence >= start.from.number => {
                 start.horizon = horizon;
@@ -257,14 +259,14 @@ impl Rows {
         group: u64,
         indexes: Range<u64>,
     ) -> io::Result<impl Iterator<Item = io::Result<LogEntry>> + Send + use<>> {
-        let transaction = self.database.begin_read().map_err(io::Error::other)?;
-        let table = transaction.open_table(ROWS).map_err(io::Error::other)?;
+        let transaction = self.database.begin_read().map_err(io_error)?;
+        let table = transaction.open_table(ROWS).map_err(io_error)?;
         let rows = table
             .range((group, indexes.start)..(group, indexes.end.max(indexes.start)))
-            .map_err(storage_error)?;
+            .map_err(io_error)?;
         let terms = self.terms();
         Ok(rows.map(move |row| {
-            let (key, value) = row.map_err(storage_error)?;
+            let (key, value) = row.map_err(io_error)?;
             let index = key.value().1;
             let entry = read_entry((group, index), value.value())?;
             if indexes.contains(&index) && terms.contains(group, entry.log_id) {
@@ -286,11 +288,11 @@ impl Rows {
         meta: &Meta,
         start: &Start,
     ) -> io::Result<()> {
-        let transaction = self.database.begin_write().map_err(io::Error::other)?;
+        let transaction = self.database.begin_write().map_err(io_error)?;
         let mut bytes = self.bytes();
         let mut terms = Terms::clone(&self.terms());
         {
-            let mut table = transaction.open_table(ROWS).map_err(io::Error::other)?;
+            let mut table = transaction.open_table(ROWS).map_err(io_error)?;
             for (group, end) in ends {
                 terms.truncate(*group, *end);
                 table
@@ -298,20 +300,20 @@ impl Rows {
                         bytes = bytes.saturating_sub(row.len() as u64);
                         false
                     })
-                    .map_err(storage_error)?;
+                    .map_err(io_error)?;
             }
             for row in rows {
                 let (key, row) = row?;
                 terms.push(key.0, read_entry(key, &row)?.log_id);
                 bytes += row.len() as u64;
-                table.insert(key, row.as_slice()).map_err(storage_error)?;
+                table.insert(key, row.as_slice()).map_err(io_error)?;
             }
             terms.purge(meta);
             for (key, row) in [
                 (META, write_row(META, meta)),
                 (START, start_row(start, &terms)),
             ] {
-                table.insert(key, row.as_slice()).map_err(storage_error)?;
+                table.insert(key, row.as_slice()).map_err(io_error)?;
             }
         }
         self.commit(transaction, bytes)?;
@@ -322,15 +324,15 @@ impl Rows {
     /// Removes at most `count` entries that were purged. Returns whether there may be more.
     pub(super) fn sweep(&self, purged: &BTreeMap<u64, u64>, count: usize) -> io::Result<bool> {
         let (mut left, mut swept_bytes) = (count, 0);
-        let transaction = self.database.begin_write().map_err(io::Error::other)?;
+        let transaction = self.database.begin_write().map_err(io_error)?;
         {
-            let mut table = transaction.open_table(ROWS).map_err(io::Error::other)?;
+            let mut table = transaction.open_table(ROWS).map_err(io_error)?;
             for (group, through) in purged {
                 let rows = table
                     .extract_from_if((*group, 0)..=(*group, *through), |_, _| true)
-                    .map_err(storage_error)?;
+                    .map_err(io_error)?;
                 for row in rows.take(left) {
-                    swept_bytes += row.map_err(storage_error)?.1.value().len() as u64;
+                    swept_bytes += row.map_err(io_error)?.1.value().len() as u64;
                     left -= 1;
                     if swept_bytes >= SWEEP_BYTES {
                         left = 0;
@@ -340,7 +342,7 @@ impl Rows {
             }
         }
         if left == count {
-            transaction.abort().map_err(storage_error)?;
+            transaction.abort().map_err(io_error)?;
             return Ok(false);
         }
         self.commit(transaction, self.bytes().saturating_sub(swept_bytes))?;
@@ -353,30 +355,10 @@ fn start_row(start: &Start, terms: &Terms) -> Vec<u8> {
     write_row(START, &(start, start.horizon, terms))
 }
 
-fn open_problem(error: redb::Error) -> Problem {
-    match error {
-        redb::Error::Io(error)
-            if !matches!(
-                error.kind(),
-                io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof
-            ) =>
-        {
-            Problem::Io(error)
-        }
-        redb::Error::DatabaseAlreadyOpen => {
-            Problem::Io(io::Error::other("in use by another process"))
-        }
-        other => Problem::Damaged(other.to_string()),
-    }
+fn open_problem(error: impl Into<Fault>) -> Problem {
+    Problem::of_rows(io_error(error))
 }
 
 fn damage(error: io::Error) -> Problem {
     Problem::Damaged(error.to_string())
-}
-
-fn storage_error(error: redb::StorageError) -> io::Error {
-    match error {
-        redb::StorageError::Io(error) => error,
-        other => io::Error::other(other),
-    }
 }

@@ -307,12 +307,16 @@ async fn only_damage_to_entries_that_are_needed_is_refused() {
     assert_eq!(indexes(&mut store).await, left);
 }
 
+type Mishap = fn() -> io::Result<()>;
+
 /// A file in memory that survives a restart, and whose syncs can fail.
 #[derive(Clone, Debug, Default)]
 struct Platter {
     bytes: Arc<Mutex<Vec<u8>>>,
     broken: Arc<AtomicBool>,
     read_bytes: Arc<AtomicU64>,
+    /// What happens to the one read that follows so many others.
+    bad_read: Arc<Mutex<Option<(usize, Mishap)>>>,
     syncs: Arc<AtomicU64>,
 }
 
@@ -346,6 +350,12 @@ impl StorageBackend for Platter {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        let bad_read = self.bad_read.lock().unwrap().take();
+        match bad_read {
+            Some((0, mishap)) => mishap()?,
+            Some((reads, mishap)) => *self.bad_read.lock().unwrap() = Some((reads - 1, mishap)),
+            None => {}
+        }
         let bytes = self.bytes.lock().unwrap();
         self.read_bytes
             .fetch_add(out.len() as u64, Ordering::SeqCst);

@@ -300,7 +300,7 @@ async fn run_task(shared: Weak<Shared>, wake: Arc<Notify>, pace: Pace) {
 
 impl Shared {
     fn run(&self) {
-        // A panic of redb is a fault like an error of redb. Otherwise callers would wait for ever.
+        // A panic is a fault like an error. Otherwise callers would wait for ever.
         let finished = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             let mut commits = 0_u64;
             while self.wait_for_work() {
@@ -375,7 +375,7 @@ impl Shared {
                 .flat_map(|write| std::mem::take(&mut write.changes))
                 .collect();
             let begun = Instant::now();
-            let committed = self.database.commit(changes);
+            let committed = self.database.explained(|| self.database.commit(changes));
             self.measures.log_commit.observe(begun.elapsed());
             committed
         };

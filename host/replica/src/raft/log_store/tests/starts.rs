@@ -13,7 +13,7 @@ use super::{
         journal::Start,
         record::{LogKey, Record, read_row, write_row},
     },
-    Platters, entry,
+    Mishap, Platters, entry,
 };
 use crate::types::{Vote, log_id};
 
@@ -130,7 +130,11 @@ fn a_stale_or_lost_page_of_a_long_log_is_not_served() {
         }
         let reader = start(&damaged).unwrap();
         assert_eq!(reader.read(27..28, 1).unwrap(), [entry(2, 27, 3_000)]);
-        assert!(reader.read(30..31, 1).is_err());
+        let error = reader.read(30..31, 1).unwrap_err().to_string();
+        assert!(
+            error.contains("is damaged") && error.contains("--recover"),
+            "{error}"
+        );
         drop(reader);
         assert_refused(&damaged, "is damaged");
     }
@@ -223,4 +227,35 @@ fn a_start_gives_back_the_space_of_purged_entries() {
     assert_eq!(reader.read(0..99, 1).unwrap(), [entry(1, 39, LARGE)]);
     let length = killed.rows.len().unwrap();
     assert!(length <= 32 << 20, "{length} bytes");
+}
+
+#[test]
+fn a_failed_read_or_a_bug_is_not_damage() {
+    let mishaps: [(Mishap, &str); 2] = [
+        (
+            || Err(std::io::ErrorKind::TimedOut.into()),
+            "Check the disk",
+        ),
+        (|| panic!("a bug"), "internal error: a bug"),
+    ];
+    let platters = Platters::default();
+    replace_end(&open(&platters), 1, 0);
+    put(&open(&platters), 1, 9..12, 10);
+    for (mishap, advice) in mishaps {
+        for reads in 0.. {
+            let mut files = copy(&platters);
+            let bad_read = Arc::clone(&files.rows.bad_read);
+            files.journal.bad_read = Arc::clone(&bad_read);
+            *bad_read.lock().unwrap() = Some((reads, mishap));
+            let started = start(&files);
+            if bad_read.lock().unwrap().take().is_some() {
+                assert!(started.is_ok() && reads > 10);
+                break;
+            }
+            let error = started.err().expect("it is refused");
+            assert!(matches!(error, OpenLogError::Io { .. }), "{error}");
+            assert!(error.to_string().contains(advice), "{error}");
+            assert_eq!(start(&files).unwrap().last_index(), 11);
+        }
+    }
 }
