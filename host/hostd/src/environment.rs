@@ -10,8 +10,8 @@ use hostd_machine::{Engine, Fault, Machine, OpenError, set_row_cache_bytes};
 use hostd_pki::{Credentials, CurrentCredentials, Identity};
 use hostd_protocol::TimeNs;
 use hostd_replica::{
-    CheckpointPolicy, Clock, DiskSpace, Entropy, LogDisk, MeasureDiskSpace, Uptime, WriterMode,
-    advice, once_free, open_database,
+    CheckpointPolicy, Clock, Entropy, LogDisk, MeasureDiskSpace, Uptime, WriterMode, advice,
+    once_free, open_database,
 };
 
 use crate::audit::AuditLog;
@@ -145,13 +145,7 @@ pub(crate) fn system_entropy() -> Entropy {
 /// Measures the free space of a directory's file system.
 fn measure_room(directory: &Path) -> MeasureDiskSpace {
     let directory = directory.to_owned();
-    Arc::new(move || {
-        let found = fs4::statvfs(&directory).ok()?;
-        Some(DiskSpace {
-            free_bytes: found.available_space(),
-            total_bytes: found.total_space(),
-        })
-    })
+    Arc::new(move || state_file::disk_space(&directory))
 }
 
 /// The operating system's wall clock. Before 1970 it reads 0.

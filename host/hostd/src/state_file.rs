@@ -9,8 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 
 use hostd_machine::{StateFile, StoreOptions};
-use hostd_replica::open_database;
+use hostd_replica::{DiskSpace, open_database};
 use redb::{Builder, Database, DatabaseError};
+use rustix::fs::{SeekFrom, seek};
+use rustix::io::Errno;
 
 use crate::config::Config;
 use crate::write_buffer::WriteBuffer;
@@ -49,6 +51,15 @@ pub(crate) fn options(config: &Config, path: &Path, buffer_bytes: usize) -> Stor
     options
 }
 
+/// The space of the file system that has this path.
+pub(crate) fn disk_space(path: &Path) -> Option<DiskSpace> {
+    let found = fs4::statvfs(path).ok()?;
+    Some(DiskSpace {
+        free_bytes: found.available_space(),
+        total_bytes: found.total_space(),
+    })
+}
+
 impl StateFile for InFileSystem {
     fn disk_bytes(&self) -> io::Result<u64> {
         Ok(fs::metadata(&self.path)?.blocks() * 512)
@@ -56,6 +67,24 @@ impl StateFile for InFileSystem {
 
     fn free_bytes(&self) -> io::Result<u64> {
         fs4::available_space(&self.path)
+    }
+
+    fn is_almost_full(&self) -> bool {
+        disk_space(&self.path).is_some_and(|space| space.is_short(true))
+    }
+
+    fn hole_bytes(&self, end: u64) -> io::Result<u64> {
+        let file = fs::File::open(&self.path)?;
+        let (mut offset, mut holes) = (0, end);
+        loop {
+            let data = match seek(&file, SeekFrom::Data(offset)) {
+                Ok(data) if data < end => data,
+                Ok(_) | Err(Errno::NXIO) => return Ok(holes),
+                Err(error) => return Err(error.into()),
+            };
+            offset = seek(&file, SeekFrom::Hole(data))?;
+            holes -= offset.min(end) - data;
+        }
     }
 
     fn create_copy(&self, builder: &Builder) -> Result<Database, DatabaseError> {

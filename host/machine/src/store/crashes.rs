@@ -244,7 +244,8 @@ fn filled(format: Format, rows: u8) -> Node {
 /// A node whose file is mostly free space. A copy takes two steps.
 fn emptied() -> Node {
     let mut node = Node::new(Format::Runs);
-    node.disk.files().free_bytes = 0;
+    // Enough for merges, and too little for a copy.
+    node.disk.files().free_bytes = 50_000;
     node.write([99], Some(600_000)).unwrap();
     node.write([99], None).unwrap();
     node.write(0..4, Some(10_000)).unwrap();
@@ -397,6 +398,74 @@ fn a_copy_gives_way_when_space_runs_out_and_is_made_later() {
         assert_eq!(node.disk.files().renames, 1);
         node.check_settled();
     }
+}
+
+fn fill_up(disk: &Disk) {
+    let mut files = disk.files();
+    (files.is_almost_full, files.free_bytes) = (true, 64 * UNIT_BYTES);
+}
+
+/// A node with rows of 20 kB, of which every fourth was deleted on an almost full disk.
+fn thinned_out(rows: u8) -> Node {
+    let mut node = Node::new(Format::Runs);
+    for first in (0..rows).step_by(10) {
+        node.write(first..first + 10, Some(20_000)).unwrap();
+        node.settle().unwrap();
+    }
+    fill_up(&node.disk);
+    node.write((0..rows).step_by(4), None).unwrap();
+    node
+}
+
+#[test]
+fn deleted_rows_give_their_space_back_to_a_full_disk() {
+    let node = thinned_out(80);
+    let bytes = || node.disk.disk_bytes().unwrap();
+    node.disk.files().hole_bytes = 64 * UNIT_BYTES;
+    node.idle().unwrap();
+    assert!(bytes() > 80 * 20_000, "the holes would take all free space");
+    node.disk.files().hole_bytes = 0;
+    node.idle().unwrap();
+    assert!(bytes() < 80 * 20_000, "{}", bytes());
+    let syncs = node.disk.files().syncs;
+    node.idle().unwrap();
+    assert_eq!(node.disk.files().syncs, syncs, "it is compacted again");
+    node.check_settled();
+}
+
+#[test]
+fn a_large_file_is_compacted_only_at_a_start() {
+    let node = thinned_out(160);
+    node.idle().unwrap();
+    let disk = Disk::of(&node.disk.image());
+    assert!(disk.disk_bytes().unwrap() > 160 * 20_000);
+    fill_up(&disk);
+    let started = Node::open(disk, &node.models, 0).unwrap();
+    assert!(started.disk.disk_bytes().unwrap() < 160 * 20_000);
+    started.check_settled();
+}
+
+#[test]
+fn a_compaction_in_place_can_be_interrupted() {
+    let start = emptied();
+    let node = interrupt(&start, |node| {
+        fill_up(&node.disk);
+        node.settle()
+    });
+    assert_eq!(node.disk.files().renames, 0);
+    assert!(node.disk.disk_bytes().unwrap() < start.disk.disk_bytes().unwrap() / 3);
+}
+
+#[test]
+fn a_merge_does_not_count_on_free_pages_of_the_file() {
+    let mut node = emptied();
+    node.disk.files().free_bytes = 0;
+    node.write(0..4, Some(9_000)).unwrap();
+    node.settle().unwrap();
+    assert!(node.store.base().metrics().garbage_bytes >= 40_000);
+    node.disk.files().free_bytes = 50_000;
+    node.settle().unwrap();
+    assert!(node.store.base().metrics().garbage_bytes < 20_000);
 }
 
 #[test]

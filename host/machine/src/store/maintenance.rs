@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use super::compact::SERVING_UNITS_MAX;
 use super::database::{Writer, begin, free_replaced};
 use super::legacy::ROWS;
 use super::lsm::{
@@ -68,7 +69,16 @@ impl Maintenance {
         if let Some(fault) = writer.tree().pages.fault.get() {
             return Err(fault.clone());
         }
-        if writer.delete_unused()? || writer.improve(Urgency::DUE)?.is_some() || writer.shrink()? {
+        let urgency = if writer.is_disk_almost_full() {
+            Urgency::LOW_DISK
+        } else {
+            Urgency::DUE
+        };
+        if writer.delete_unused()?
+            || writer.improve(urgency)?.is_some()
+            || writer.compact(SERVING_UNITS_MAX)?
+            || writer.shrink()?
+        {
             return Ok(true);
         }
         let (tree, unit) = (writer.tree(), writer.options.unit_bytes);
@@ -127,9 +137,15 @@ impl Writer {
 
     fn merge(&self, urgency: Urgency) -> Result<Option<u64>, Fault> {
         let (mut tree, unit) = (self.tree(), self.options.unit_bytes);
-        let merges = plan(&tree.partitions, unit, urgency);
-        let written_max = merges.iter().map(|merge| merge.written_bytes_max).sum();
-        if merges.is_empty() || !self.has_space(written_max)? {
+        // A merge that waits for space would hold up checkpoints.
+        let merges = plan(&tree.partitions, unit, urgency, self.free_bytes());
+        if merges.is_empty() {
+            if urgency == Urgency::LOW_DISK
+                && !plan(&tree.partitions, unit, urgency, u64::MAX).is_empty()
+            {
+                // Older checkpoints may have the space that the next merge lacks.
+                self.retained.forget_before(u64::MAX);
+            }
             return Ok(None);
         }
         let size = partition_bytes(&tree.partitions, unit);
@@ -152,17 +168,11 @@ impl Writer {
         Ok(Some(merges.iter().map(|merge| merge.bytes).sum()))
     }
 
-    /// Whether so much is free on the disk or in the file. A merge that waits for space would hold up checkpoints.
-    fn has_space(&self, bytes: u64) -> Result<bool, Fault> {
-        let sizes = self
-            .options
-            .file
-            .as_ref()
-            .map(|it| (it.free_bytes(), it.disk_bytes()));
-        let Some((Ok(free), Ok(file))) = sizes else {
-            return Ok(true);
-        };
-        Ok(free.saturating_add(file.saturating_sub(self.used_bytes()?)) >= bytes)
+    /// Free space of the disk; unlimited if it is unknown. Free pages in the file do not count: the file is sparse, and redb
+    /// may choose pages that take no space yet.
+    fn free_bytes(&self) -> u64 {
+        let file = self.options.file.as_ref();
+        file.and_then(|it| it.free_bytes().ok()).unwrap_or(u64::MAX)
     }
 
     /// Moves the first rows of the table of format 1 into a new partition. The next step reuses their space.
@@ -171,12 +181,7 @@ impl Writer {
         let Some(mut legacy) = tree.legacy.take().filter(|_| !tree.partitions.is_empty()) else {
             return Ok(None);
         };
-        let free = self
-            .options
-            .file
-            .as_ref()
-            .and_then(|it| it.free_bytes().ok());
-        if free.is_some_and(|free| free < CONVERSION_RESERVE_UNITS * unit) {
+        if self.free_bytes() < CONVERSION_RESERVE_UNITS * unit {
             return Ok(None);
         }
         free_replaced(&self.database)?;

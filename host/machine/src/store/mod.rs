@@ -17,6 +17,7 @@ mod bytes;
 mod caches;
 mod changed;
 mod changes;
+mod compact;
 #[cfg(test)]
 mod crashes;
 mod database;

@@ -81,14 +81,16 @@ fn open(backend: impl StorageBackend, options: StoreOptions) -> Result<Store, Op
     if verifies {
         verify(&base, &checkpoint)?;
     }
-    Ok(Store::new(Writer {
+    let mut writer = Writer {
         database,
         retained: RetainedCheckpoints::new(base, checkpoint, options.unit_bytes).into(),
         options,
         legacy_readers,
         shrinker: Shrinker::default(),
         was_verified: verifies,
-    }))
+    };
+    writer.compact(u64::MAX)?;
+    Ok(Store::new(writer))
 }
 
 /// A new database has format 1, since its cluster's version is not known yet.

@@ -38,6 +38,16 @@ pub trait StateFile: Send {
     /// The free space of its disk.
     fn free_bytes(&self) -> io::Result<u64>;
 
+    /// Whether its disk has so little free space that writes of clients may be refused.
+    fn is_almost_full(&self) -> bool {
+        false
+    }
+
+    /// How many of its bytes before an offset take no space yet, because the file is sparse.
+    fn hole_bytes(&self, _end: u64) -> io::Result<u64> {
+        Ok(0)
+    }
+
     /// Makes an empty database beside it.
     fn create_copy(&self, builder: &Builder) -> Result<Database, DatabaseError>;
 

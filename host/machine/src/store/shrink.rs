@@ -70,17 +70,27 @@ impl Writer {
         if bytes <= shrinker.bytes_max(&tree, used, unit) {
             return Ok(false);
         }
+        self.measure_beside()?;
+        Ok(bytes > self.shrinker.bytes_max(&tree, used, unit))
+    }
+
+    pub(super) fn measure_beside(&mut self) -> Result<(), Fault> {
         if let Some(beside) = optional(&self.database.begin_read()?, BESIDE)? {
             let it = beside.stats()?;
-            shrinker.beside_bytes = it.stored_bytes() + it.metadata_bytes() + it.fragmented_bytes();
+            self.shrinker.beside_bytes =
+                it.stored_bytes() + it.metadata_bytes() + it.fragmented_bytes();
         }
-        Ok(bytes > shrinker.bytes_max(&tree, used, unit))
+        Ok(())
+    }
+
+    /// Whether a reader of format 1 has a transaction of the file.
+    pub(super) fn has_legacy_readers(&self) -> bool {
+        std::sync::Arc::strong_count(&self.legacy_readers) > 1
     }
 
     /// Returns the copy once it is complete.
     fn copy_some(&mut self, file: &dyn StateFile) -> Result<Option<FileCopy>, Fault> {
-        // A reader of format 1 has a transaction of the old file.
-        if std::sync::Arc::strong_count(&self.legacy_readers) > 1 {
+        if self.has_legacy_readers() {
             if self.shrinker.copy.take().is_some() {
                 file.remove_copy().map_err(failed)?;
             }
@@ -95,7 +105,7 @@ impl Writer {
         let needed = all.saturating_sub(begun.as_ref().map_or(0, |it| it.copied_bytes)) + step;
         if file.free_bytes().map_err(failed)? < needed {
             return Err(Fault::Storage(format!(
-                "a copy needs {} MiB of free space. Free that much, or restart the node",
+                "a copy needs {} MiB of free space. Until then, new rows reuse the space in the file",
                 needed.div_ceil(1 << 20)
             )));
         }

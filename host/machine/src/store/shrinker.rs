@@ -21,6 +21,10 @@ pub(super) struct Shrinker {
     pub(super) delay: u32,
     /// What is beside the state, as it was last measured.
     pub(super) beside_bytes: u64,
+    /// Pauses until a compaction in place is considered again.
+    pub(super) compaction_delay: u32,
+    /// Unused space that the last compaction did not give back. It is no reason for another one.
+    pub(super) immovable_bytes: u64,
 }
 
 pub(super) struct FileCopy {

@@ -32,6 +32,8 @@ pub(super) struct Files {
     pub(super) read_bytes: usize,
     /// What it reports as free.
     pub(super) free_bytes: u64,
+    pub(super) is_almost_full: bool,
+    pub(super) hole_bytes: u64,
     /// After so many syncs, writes fail.
     pub(super) full_after: Option<usize>,
     /// Whether reads fail.
@@ -104,6 +106,14 @@ impl StateFile for Disk {
 
     fn free_bytes(&self) -> io::Result<u64> {
         Ok(self.files().free_bytes)
+    }
+
+    fn is_almost_full(&self) -> bool {
+        self.files().is_almost_full
+    }
+
+    fn hole_bytes(&self, _: u64) -> io::Result<u64> {
+        Ok(self.files().hole_bytes)
     }
 
     fn create_copy(&self, builder: &Builder) -> Result<Database, DatabaseError> {

@@ -25,7 +25,7 @@ const HAND_OVER: Duration = Duration::from_secs(5);
 impl DiskSpace {
     /// Whether clients must not use more space. Once this is true, there must be a quarter more free space before it is
     /// false again. Otherwise a node close to the limit would change all the time.
-    fn is_short(self, was_short: bool) -> bool {
+    pub fn is_short(self, was_short: bool) -> bool {
         let reserve = RESERVE_BYTES.min(self.total_bytes / RESERVE_PART);
         let wanted = if was_short {
             reserve + reserve / 4

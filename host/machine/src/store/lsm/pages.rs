@@ -95,6 +95,20 @@ impl Pages {
         self.cache.set_capacity(self.cache_bytes() as u64);
     }
 
+    /// Ends the read transaction, and makes readers wait until `work` returns the table of a new one.
+    pub(crate) fn without_readers(
+        &self,
+        work: impl FnOnce() -> Result<Option<ReadOnlyTable<u64, &'static [u8]>>, Fault>,
+    ) -> Result<(), Fault> {
+        let mut table = self.table.write();
+        *table = None;
+        // Without a table, readers get this fault.
+        *table = catch_panic(work).flatten().inspect_err(|fault| {
+            self.fault.get_or_init(|| fault.clone());
+        })?;
+        Ok(())
+    }
+
     /// Memory for each of the two caches.
     pub(crate) fn cache_bytes(&self) -> usize {
         cache_bytes(self.index_bytes.load(Relaxed))
@@ -155,7 +169,9 @@ impl Pages {
             let start = (offset % PAGE_BYTES as u64) as usize;
             let end = PAGE_BYTES.min(start + length - stored.len());
             let table = self.table.read();
-            let table = table.as_ref().ok_or_else(|| at.damaged())?;
+            let Some(table) = &*table else {
+                return Err(self.fault.get_or_init(|| at.damaged()).clone());
+            };
             let page = table.get(offset / PAGE_BYTES as u64)?;
             let part = page.as_ref().and_then(|page| page.value().get(start..end));
             stored.extend_from_slice(part.ok_or_else(|| at.damaged())?);

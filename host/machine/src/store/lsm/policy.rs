@@ -26,6 +26,11 @@ impl Urgency {
         runs: 8,
         growth: 2,
     };
+    /// The same while the disk is almost full, and writers wait for the space of deleted rows.
+    pub(crate) const LOW_DISK: Self = Self {
+        garbage_percent: 1,
+        ..Self::DUE
+    };
     /// If there is no such time. Checkpoints then take longer, which slows writers down.
     pub(crate) const OVERDUE: Self = Self {
         garbage_percent: 55,
@@ -43,7 +48,6 @@ pub(crate) struct Merge {
     pub(crate) kept: usize,
     /// Size of its runs.
     pub(crate) bytes: u64,
-    pub(crate) written_bytes_max: u64,
 }
 
 /// The size of new partitions. A merge needs space for a copy of one, so a small state has small ones.
@@ -52,8 +56,13 @@ pub(crate) fn partition_bytes(partitions: &[Arc<Partition>], unit: u64) -> u64 {
     (live / 64).clamp(unit, 16 * unit)
 }
 
-/// The merges of the next transaction, from the last partition to the first.
-pub(crate) fn plan(partitions: &[Arc<Partition>], unit: u64, urgency: Urgency) -> Vec<Merge> {
+/// The merges of the next transaction, from the last partition to the first. They write at most `free_bytes`.
+pub(crate) fn plan(
+    partitions: &[Arc<Partition>],
+    unit: u64,
+    urgency: Urgency,
+    mut free_bytes: u64,
+) -> Vec<Merge> {
     let size = partition_bytes(partitions, unit);
     let mut due: Vec<(Range<usize>, usize)> = Vec::new();
     let whole = |number: usize| (number..number + 1, 0);
@@ -64,7 +73,7 @@ pub(crate) fn plan(partitions: &[Arc<Partition>], unit: u64, urgency: Urgency) -
     for (number, it) in by_runs {
         let has_grown = it.live_bytes > it.runs[0].record.bytes + urgency.growth * size;
         let slows_scans = it.wasted_steps.load(Relaxed) * BYTES_FOR_EACH_STEP > it.bytes() + unit;
-        if has_grown || (slows_scans && urgency == Urgency::DUE) {
+        if has_grown || (slows_scans && urgency != Urgency::OVERDUE) {
             due.push(whole(number));
         } else if it.runs.len() > urgency.runs {
             due.extend(older_tiers(it).map(|kept| (number..number + 1, kept)));
@@ -78,18 +87,22 @@ pub(crate) fn plan(partitions: &[Arc<Partition>], unit: u64, urgency: Urgency) -
         if all_bytes >= 2 * size + 4 * unit || is_taken[range.clone()].contains(&true) {
             continue;
         }
-        is_taken[range.clone()].fill(true);
         let runs = partitions[range.clone()]
             .iter()
             .flat_map(|it| &it.runs[kept..]);
-        let bytes = runs.map(|run| run.record.bytes).sum();
+        let bytes: u64 = runs.map(|run| run.record.bytes).sum();
         let live = partitions[range.clone()].iter().map(|it| it.live_bytes);
+        let written_max = if kept == 0 { live.sum() } else { bytes };
+        if written_max > free_bytes {
+            continue;
+        }
+        is_taken[range.clone()].fill(true);
+        free_bytes -= written_max;
         all_bytes += bytes;
         merges.push(Merge {
             partitions: range,
             kept,
             bytes,
-            written_bytes_max: if kept == 0 { live.sum() } else { bytes },
         });
     }
     merges.sort_by_key(|merge| Reverse(merge.partitions.start));
