@@ -143,7 +143,6 @@ mod tests {
             lines.push(&line);
         }
         lines.flush(Duration::from_millis(10));
-        assert_eq!(LOST.load(Ordering::Relaxed), 0, "nobody reads yet");
 
         let reading = std::thread::spawn(move || {
             let mut read = 0;

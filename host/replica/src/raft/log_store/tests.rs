@@ -399,11 +399,12 @@ async fn a_start_reads_the_journal_once() {
     for next in (0..30_u64).step_by(3) {
         let journal = &platters.journal;
         journal.read_bytes.store(0, Ordering::SeqCst);
+        // A writer grows the journal as soon as it runs. As a task, it cannot run before the next `await`.
         let Opened {
             mut store,
             database,
             ..
-        } = open_disk(disk(), WriterMode::Thread).unwrap();
+        } = open_disk(disk(), WriterMode::Task(Pace::instant())).unwrap();
         let kept = next.saturating_sub(2)..next;
         let found = database.entries(0, kept.clone()).unwrap();
         assert!(found.map(Result::unwrap).eq(entries(kept)));

@@ -421,7 +421,9 @@ impl Shared {
         }
         let more = self.unless_failed(self.database.sweep(SWEEP_ENTRIES));
         if !more {
-            self.queue.lock().sweep = false;
+            // A commit that waits may have a purge, which this sweep has not seen.
+            let mut queue = self.queue.lock();
+            queue.sweep &= queue.wanted;
         }
         more
     }

@@ -245,10 +245,14 @@ pub async fn until(what: &str, condition: impl AsyncFn() -> bool) {
     }
 }
 
+/// Also waits for the end of the joint membership: until then, the loss of an old voter can stop the cluster.
 pub async fn until_voters(replica: &Replica, count: usize) {
     until(&format!("{count} voters"), async || {
         let members = replica.members();
-        members.len() == count && members.iter().all(|member| member.voter)
+        let applied = replica.membership().borrow().clone();
+        matches!(&applied.membership().get_joint_config()[..], [voters] if voters.len() == count)
+            && members.len() == count
+            && members.iter().all(|member| member.voter)
     })
     .await;
 }
