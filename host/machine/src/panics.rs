@@ -31,7 +31,7 @@ pub fn catch_panic<T>(run: impl FnOnce() -> T) -> Result<T, Fault> {
         panic::set_hook(Box::new(move |panic| {
             if GUARD.get() == Guard::Armed && is_panic_of_redb(panic) {
                 GUARD.set(Guard::RedbPanicked);
-                tracing::warn!("redb cannot use a page: {panic}");
+                tracing::debug!("redb cannot use a page: {panic}");
             } else {
                 next(panic);
             }

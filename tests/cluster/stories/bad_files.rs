@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, Launch, WAIT_TIMEOUT, wait_for_value};
+use cluster_tests::{Cluster, Launch, Tool, WAIT_TIMEOUT, has, skip, wait_for_value};
 
-use crate::support::{Resp, copy_directory, reason, story};
+use crate::support::{Resp, copy_directory, noise, reason, story};
 
 /// The file to which the log's commits are written first.
 const JOURNAL: &str = "log.journal";
@@ -155,6 +155,78 @@ fn damage_in_a_large_state_file_stops_the_node_although_no_client_reads() {
             code == Some(1) && why.contains("state.redb") && why.contains("--recover"),
             "it ended with {code:?}:\n{log}"
         );
+        Ok(())
+    });
+}
+
+/// redb panics on such a page.
+#[test]
+fn a_zeroed_page_that_a_client_reads_is_reported_as_damage() {
+    story(0, |cluster| {
+        let mut launch = cluster.launch(1)?;
+        launch.flags = vec!["--watch-history".into(), "64KiB".into()];
+        cluster.start(launch)?;
+        let (mut client, filler) = (Resp::to(cluster, 1)?, noise(500_000));
+        ensure!(client.ask(&["set", "k", &filler.to_uppercase()])? == "+OK");
+        // So much that the file is not verified at a start.
+        for number in 0..70 {
+            ensure!(client.ask(&["set", &format!("k{number}"), &filler])? == "+OK");
+        }
+        cluster.compare_digests()?;
+        cluster.node(1)?.kill()?;
+        let path = file(cluster, "state.redb")?;
+        let mut bytes = std::fs::read(&path)?;
+        let is_of_k = |page: &&mut [u8]| page[100..].iter().all(u8::is_ascii_uppercase);
+        for page in bytes.chunks_exact_mut(4096).filter(is_of_k) {
+            page.fill(0);
+        }
+        std::fs::write(&path, bytes)?;
+        let hostctl = cluster.hostctl_at(1)?.timeout("2s");
+        let node = cluster.node(1)?;
+        node.spawn()?;
+        let code = wait_for_value("the node ends", WAIT_TIMEOUT, || {
+            assert!(hostctl.call(&["get", "k"]).is_err());
+            node.exit_code()
+        })?;
+        let log = node.log_since_start();
+        let why = reason(&log);
+        ensure!(
+            code == Some(1)
+                && why.contains("state.redb")
+                && why.contains("--recover")
+                && !log.contains("internal error"),
+            "it ended with {code:?}:\n{log}"
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn one_read_with_wrong_bytes_starts_no_recovery() {
+    if !has(&[Tool::STRACE]) {
+        return;
+    }
+    let traced = std::process::Command::new("strace").arg("true").output();
+    if !traced.is_ok_and(|output| output.status.success()) {
+        skip("strace may not trace here");
+        return;
+    }
+    story(1, |cluster| {
+        for name in ["state.redb", "log.redb"] {
+            let path = file(cluster, name)?.display().to_string();
+            let node = cluster.node(1)?;
+            node.kill()?;
+            let strace = "strace -D -o /dev/null -e inject=pread64:poke_exit=@arg2=ffff:when=1 -P";
+            node.launch.through = strace.split(' ').map(String::from).chain([path]).collect();
+            node.launch.flags = vec!["--recover".into()];
+            node.spawn()?;
+            node.wait_ready(WAIT_TIMEOUT)?;
+            let log = node.log_since_start();
+            ensure!(
+                log.contains("to confirm the damage") && log.contains("nothing is set aside"),
+                "{log}"
+            );
+        }
         Ok(())
     });
 }

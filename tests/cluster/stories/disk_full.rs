@@ -3,13 +3,14 @@
 
 use std::fs::File;
 use std::io::Write as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
 use cluster_tests::{WAIT_TIMEOUT, skip, wait_for};
 
-use crate::support::story;
+use crate::support::{Resp, noise, story};
 
 /// Size of the disk. Clients must leave a tenth of it free.
 const DISK_BYTES: usize = 200 << 20;
@@ -86,6 +87,45 @@ fn a_full_disk_refuses_writes_serves_reads_and_recovers_by_itself() {
         wait_for("a snapshot is taken", WAIT_TIMEOUT, || {
             hostctl.ok(["snapshot", "now"]).is_ok()
         })?;
+        cluster.stop()
+    });
+}
+
+#[test]
+fn deleting_half_of_the_rows_ends_a_full_disk() {
+    story(0, |cluster| {
+        let Some(disk) = SmallDisk::mount(cluster.data().join("node-1"))? else {
+            skip("this user may not mount a small disk");
+            return Ok(());
+        };
+        let mut launch = cluster.launch(1)?;
+        launch.flags = vec!["--watch-history".into(), "64KiB".into()];
+        cluster.start(launch)?;
+        let (mut client, value) = (Resp::to(cluster, 1)?, noise(100_000));
+        for number in 0..500 {
+            ensure!(client.ask(&["set", &format!("k{number:03}"), &value])? == "+OK");
+            if number % 100 == 99 {
+                cluster.compare_digests()?;
+            }
+        }
+        // The node may give some space back before any row is deleted.
+        let ballast = File::create(disk.ballast())?;
+        cluster.wait_status("the disk is almost full", |rows| {
+            let used = fs_used(&disk.0).unwrap() as usize;
+            let more = (DISK_BYTES * 23 / 25).saturating_sub(used);
+            (&ballast).write_all(&vec![1; more]).unwrap();
+            rows[0].health == "no_space"
+        })?;
+        for number in (0..500).step_by(2) {
+            ensure!(client.ask(&["del", &format!("k{number:03}")])? == ":1");
+        }
+        cluster.compare_digests()?;
+        wait_for("writes go on in a smaller file", WAIT_TIMEOUT, || {
+            let file = disk.0.join("state.redb").metadata();
+            file.is_ok_and(|file| file.blocks() * 512 < 40_000_000)
+                && client.ask(&["set", "new", "1"]).is_ok_and(|it| it == "+OK")
+        })?;
+        cluster.hostctl().ok(["verify"])?;
         cluster.stop()
     });
 }

@@ -10,7 +10,7 @@ use crate::Fault;
 
 /// The most that may be in use in a file that is compacted while the node serves, in units. With more, reads could wait for
 /// minutes, and on all nodes at once.
-pub(super) const SERVING_UNITS_MAX: u64 = 2048;
+pub(super) const SERVING_UNITS_MAX: u64 = 1024;
 
 /// Pauses of maintenance between two compactions.
 const COMPACTION_PAUSES: u32 = 10;

@@ -419,14 +419,14 @@ fn thinned_out(rows: u8) -> Node {
 
 #[test]
 fn deleted_rows_give_their_space_back_to_a_full_disk() {
-    let node = thinned_out(80);
+    let node = thinned_out(60);
     let bytes = || node.disk.disk_bytes().unwrap();
     node.disk.files().hole_bytes = 64 * UNIT_BYTES;
     node.idle().unwrap();
-    assert!(bytes() > 80 * 20_000, "the holes would take all free space");
+    assert!(bytes() > 60 * 20_000, "the holes would take all free space");
     node.disk.files().hole_bytes = 0;
     node.idle().unwrap();
-    assert!(bytes() < 80 * 20_000, "{}", bytes());
+    assert!(bytes() < 60 * 20_000, "{}", bytes());
     let syncs = node.disk.files().syncs;
     node.idle().unwrap();
     assert_eq!(node.disk.files().syncs, syncs, "it is compacted again");
@@ -435,13 +435,13 @@ fn deleted_rows_give_their_space_back_to_a_full_disk() {
 
 #[test]
 fn a_large_file_is_compacted_only_at_a_start() {
-    let node = thinned_out(160);
+    let node = thinned_out(100);
     node.idle().unwrap();
     let disk = Disk::of(&node.disk.image());
-    assert!(disk.disk_bytes().unwrap() > 160 * 20_000);
+    assert!(disk.disk_bytes().unwrap() > 100 * 20_000);
     fill_up(&disk);
     let started = Node::open(disk, &node.models, 0).unwrap();
-    assert!(started.disk.disk_bytes().unwrap() < 160 * 20_000);
+    assert!(started.disk.disk_bytes().unwrap() < 100 * 20_000);
     started.check_settled();
 }
 
@@ -667,7 +667,7 @@ fn a_panic_outside_of_redb_is_not_damage() {
 
 #[test]
 fn a_failed_read_of_a_query_stops_the_node() {
-    let node = filled(Format::Runs, 1).restarted();
+    let node = filled(Format::Runs, 12).restarted();
     node.disk.files().bad_read = Some((0, || Err(std::io::Error::other("no cable"))));
     assert!(node.read().is_err());
     assert!(matches!(node.settle(), Err(Fault::Storage(it)) if it.contains("no cable")));

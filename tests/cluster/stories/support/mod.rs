@@ -9,6 +9,7 @@ mod load;
 pub(crate) mod npm;
 pub(crate) mod site;
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::Path;
 use std::time::Duration;
@@ -96,4 +97,11 @@ pub(crate) fn reason(log: &str) -> &str {
     log.lines()
         .rfind(|line| line.starts_with("hostd: "))
         .unwrap_or_default()
+}
+
+/// Letters that the state's compression cannot make shorter.
+pub(crate) fn noise(length: usize) -> String {
+    let hasher = BuildHasherDefault::<DefaultHasher>::default();
+    let letter = |at: usize| char::from(b'a' + (hasher.hash_one(at) % 26) as u8);
+    (0..length).map(letter).collect()
 }

@@ -102,7 +102,10 @@ impl Problem {
         if is_damage(&error) {
             Self::DamagedJournal(error.to_string())
         } else {
-            Self::Io(error)
+            Self::Io(io::Error::new(
+                error.kind(),
+                format!("its journal: {error}"),
+            ))
         }
     }
 }
