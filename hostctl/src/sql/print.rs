@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::io::{self, Write as _};
 
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
-use clap::{Arg, ArgMatches, Command};
+use clap::{Arg, ArgAction, ArgMatches, Command};
 use hostd_protocol::text;
 use hostd_schema::Cell;
 use serde_json::Value;
@@ -28,6 +28,8 @@ const WIDTH_MAX: usize = 80;
 pub(super) enum Style {
     Table,
     Csv,
+    /// CSV without apostrophes against formulas.
+    PlainCsv,
     Json,
     JsonLines,
 }
@@ -41,7 +43,13 @@ impl clap::Args for Style {
             .short('o')
             .long("output")
             .value_name("FORMAT");
-        command.arg(
+        let plain = Arg::new("no_apostrophes")
+            .long("no-apostrophes")
+            .action(ArgAction::SetTrue)
+            .help(
+                "In CSV, put no apostrophe before text that a spreadsheet would run as a formula",
+            );
+        command.arg(plain).arg(
             option
                 .help("Output format")
                 .default_value("text")
@@ -61,6 +69,7 @@ impl clap::FromArgMatches for Style {
                 .get_raw("output")
                 .and_then(|mut it| it.next()?.to_str())
             {
+                Some("csv") if matches.get_flag("no_apostrophes") => Self::PlainCsv,
                 Some("csv") => Self::Csv,
                 Some("json") => Self::Json,
                 Some("jsonl") => Self::JsonLines,
@@ -111,7 +120,8 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Printer<W> {
         self.layout = vec![(0, false); names.len()];
         match self.style {
             Style::Table => self.add_line(&header),
-            Style::Csv => csv::push_row(&mut self.out, &header),
+            Style::Csv => csv::push_row(&mut self.out, &header, true),
+            Style::PlainCsv => csv::push_row(&mut self.out, &header, false),
             Style::Json => {
                 let (revision, columns) = (&self.revision, self.names.join(","));
                 self.out =
@@ -124,7 +134,8 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Printer<W> {
     pub(super) fn row(&mut self, cells: &[Cell<'_>]) -> io::Result<()> {
         match self.style {
             Style::Table => self.add_line(cells),
-            Style::Csv => csv::push_row(&mut self.out, cells),
+            Style::Csv => csv::push_row(&mut self.out, cells, true),
+            Style::PlainCsv => csv::push_row(&mut self.out, cells, false),
             Style::Json | Style::JsonLines => {
                 let is_line = self.style == Style::JsonLines;
                 let mut before = if self.has_rows && !is_line { ",{" } else { "{" };

@@ -79,6 +79,10 @@ fn importing_an_export_restores_rows_and_keeps_their_secrets() {
                 all.trim_end()
             );
         }
+        assert_has(
+            &run("export zoo animals --to - --no-apostrophes")?.ok()?,
+            "\n=A1,",
+        );
         run("export zoo --to @/z.sqlite")?.ok()?;
         assert_has(
             &run("export zoo animals --to @/z.sqlite")?.refused(1, "failed")?,

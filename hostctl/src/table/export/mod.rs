@@ -42,9 +42,8 @@ pub(crate) struct Export {
     /// The format of the file [default: by its name; csv for -]
     #[arg(long)]
     format: Option<FileFormat>,
-    /// Begin CSV with a byte order mark, by which Excel recognises UTF-8
-    #[arg(long)]
-    bom: bool,
+    #[command(flatten)]
+    csv: CsvOptions,
     /// Include secret fields
     #[arg(long)]
     secrets: bool,
@@ -57,11 +56,22 @@ pub(crate) struct Export {
     at: past::At,
 }
 
+#[derive(Clone, Copy, Debug, clap::Args)]
+#[group(skip)]
+struct CsvOptions {
+    /// Begin CSV with a byte order mark, by which Excel recognises UTF-8
+    #[arg(long)]
+    bom: bool,
+    /// In CSV, put no apostrophe before text that a spreadsheet would run as a formula
+    #[arg(long)]
+    no_apostrophes: bool,
+}
+
 /// An export to files.
 struct Files<'a> {
     to: &'a Path,
     format: FileFormat,
-    bom: bool,
+    csv: CsvOptions,
     secrets: bool,
 }
 
@@ -79,16 +89,17 @@ pub(super) async fn run(global: &Global, export: Export) -> Result<(), Exit> {
         table,
         to,
         format,
-        bom,
+        csv,
         secrets,
         follow,
         postgres: options,
         at,
     } = export;
     let usage = |message: &str| Err(Exit::Usage(message.into()));
+    let is_for_csv = csv.bom || csv.no_apostrophes;
     if postgres::is_url(&to) {
-        if format.is_some() || bom {
-            return usage("--format and --bom are only for files");
+        if format.is_some() || is_for_csv {
+            return usage("--format, --bom and --no-apostrophes are only for files");
         }
         let export = postgres::Export {
             plugin: &plugin,
@@ -115,13 +126,13 @@ pub(super) async fn run(global: &Global, export: Export) -> Result<(), Exit> {
             "--to must be FILE.csv, FILE.jsonl, FILE.sqlite or a postgres:// URL; a file with another name needs --format",
         );
     };
-    if bom && format != FileFormat::Csv {
-        return usage("--bom is only for CSV");
+    if is_for_csv && format != FileFormat::Csv {
+        return usage("--bom and --no-apostrophes are only for CSV");
     }
     let files = Files {
         to: Path::new(&to),
         format,
-        bom,
+        csv,
         secrets,
     };
     let purpose = format!(
@@ -225,7 +236,8 @@ impl Files<'_> {
         write: impl Fn(&[u8]) -> io::Result<()>,
     ) -> Result<u64, Exit> {
         let mut writer = Writer::new(table.layout(), &table.columns, self.secrets);
-        let mut out = Vec::from(if self.bom { "\u{feff}" } else { "" });
+        writer.apostrophes = !self.csv.no_apostrophes;
+        let mut out = Vec::from(if self.csv.bom { "\u{feff}" } else { "" });
         let push = if self.format == FileFormat::Csv {
             writer.csv_header(&mut out);
             Writer::csv

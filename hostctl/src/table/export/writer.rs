@@ -14,6 +14,8 @@ pub(in crate::table) struct Writer<'a> {
     columns: Vec<&'a Column>,
     fields: Fields,
     text: String,
+    /// Whether text in CSV that looks like a formula gets an apostrophe.
+    pub(in crate::table) apostrophes: bool,
 }
 
 impl<'a> Writer<'a> {
@@ -26,17 +28,19 @@ impl<'a> Writer<'a> {
                 .collect(),
             fields: Fields::default(),
             text: String::new(),
+            apostrophes: true,
         }
     }
 
     pub(in crate::table) fn csv_header(&self, out: &mut Vec<u8>) {
         let names: Vec<_> = self.columns.iter().map(|it| Cell::Text(&it.name)).collect();
-        csv::push_row(out, &names);
+        csv::push_row(out, &names, self.apostrophes);
     }
 
     pub(in crate::table) fn csv(&mut self, row: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
+        let apostrophes = self.apostrophes;
         self.each_cell(row, |number, _, cell, _| {
-            csv::push_cell(out, number, &cell);
+            csv::push_cell(out, number, &cell, apostrophes);
             Ok(())
         })?;
         out.write_all(b"\n")

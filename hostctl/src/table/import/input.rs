@@ -13,7 +13,7 @@ use crate::table::format::FileFormat;
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub(super) struct FileOptions {
-    /// CSV with a header, JSONL or SQLite; - for standard input
+    /// CSV, a text dump of PostgreSQL or MySQL, JSONL or SQLite; - for standard input
     file: PathBuf,
     /// The format of the file [default: by its name or content]
     #[arg(long)]
@@ -86,6 +86,7 @@ impl FileOptions {
         let mut visible = start[..length].iter().filter(|it| it.is_ascii_graphic());
         let likely = match (visible.next(), visible.next()) {
             _ if start == *b"SQLite format 3\0" => FileFormat::Sqlite,
+            _ if self.reading.need_csv() => FileFormat::Csv,
             (Some(b'{'), _) | (Some(b'['), Some(b'{')) => FileFormat::Jsonl,
             _ => FileFormat::Csv,
         };
@@ -99,6 +100,11 @@ impl FileOptions {
             }
             FileFormat::Csv | FileFormat::Jsonl if self.from_table.is_some() => {
                 Err(io::Error::other("--from-table is only for SQLite"))
+            }
+            FileFormat::Jsonl | FileFormat::Sqlite if self.reading.need_csv() => {
+                Err(io::Error::other(
+                    "--dialect, --columns, --quoted-null and --remove-apostrophes are not for JSON or SQLite",
+                ))
             }
             format => Ok((file, format)),
         }
@@ -134,6 +140,8 @@ impl Input {
             FileFormat::Csv => read::csv::read(&self.file, rows),
             FileFormat::Jsonl => read::jsonl::read(&self.file, rows),
             FileFormat::Sqlite => sqlite::read(file, from_table.as_deref().unwrap_or(table), rows),
-        }
+        }?;
+        rows.refuse_unused_options();
+        Ok(())
     }
 }

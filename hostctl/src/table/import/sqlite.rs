@@ -6,7 +6,7 @@ use hostd_schema::Type;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OpenFlags};
 
-use super::read::{Given, Rows, Stop, Target};
+use super::read::{Given, Origin, Rows, Stop, Target};
 use crate::table::format::quoted;
 
 /// From here on, a double does not hold every integer.
@@ -36,6 +36,7 @@ pub(super) fn read(path: &Path, table: &str, rows: &mut Rows<'_>) -> Result<(), 
         )));
     }
     let mut select = database.prepare(&format!("SELECT * FROM {}", quoted(table)))?;
+    rows.origin = Origin::Database;
     let targets = rows.header(&select.column_names().collect::<Vec<_>>())?;
     let mut found = select.raw_query();
     for number in 1.. {

@@ -99,6 +99,31 @@ impl Table {
             .collect()
     }
 
+    #[track_caller]
+    fn assert_reads(&self, content: &[u8], options: &str, field: &str, values: &Value) {
+        let row = |it: &Vec<u8>| {
+            self.schema
+                .value_json(&self.schema.tables[0].row, it, Dates(0))
+                .unwrap()
+        };
+        let read: Value = self
+            .rows(content, options)
+            .iter()
+            .map(|it| row(it)[field].clone())
+            .collect();
+        assert_eq!(read, *values, "{} {options}", content.escape_ascii());
+    }
+
+    #[track_caller]
+    fn assert_refuses(&self, content: &[u8], options: &str, reason: &str) {
+        let refusal = format!("{:?}", self.check(content, options).err());
+        assert!(
+            refusal.contains(reason),
+            "{}: {refusal}",
+            content.escape_ascii()
+        );
+    }
+
     /// As CSV, JSONL and SQLite.
     fn export(&self, rows: &[Vec<u8>], secrets: bool) -> [Vec<u8>; 3] {
         let columns = Column::all(&self.schema, &self.schema.tables[0], Dates(0), secrets);
@@ -230,7 +255,7 @@ fn files_as_spreadsheets_save_them_give_the_same_rows() {
         (plain.replace(',', ", ").into(), ""),
         (plain.replace(",Zoë", ", Zoë ").into(), "--trim"),
         (plain.replace(",,", ",NULL,").into(), "--null NULL"),
-        (format!("\"{}\"", plain.replace(',', "\",\"").replace('\n', "\"\n\"")).into(), ""),
+        (format!("\"{}\"", plain.replace(',', "\",\"").replace('\n', "\"\n\"")).into(), "--quoted-null absent"),
         (format!("sep=~\n{}", plain.replace(',', "~")).into(), ""),
         (format!("\"Orders, 2025\nName,Ada\n\n{plain}Total,,3,\n").into(), "--ignore-line 7"),
         (plain.replace("name", "Kunde").replace('\n', ",x\n").into(), "--rename kunde=name --ignore x"),
@@ -336,6 +361,145 @@ fn a_refusal_names_the_place_and_the_remedy() {
             file.escape_ascii()
         );
     }
+}
+
+#[test]
+fn text_formats_of_databases_keep_their_values() {
+    let (table, names) = (
+        Table::new(),
+        json!([null, "", "\"a\tb\nc\rd\\", "'@' ", "\\N"]),
+    );
+    for (file, dialect) in [
+        (
+            "1\t\\N\n2\t\n3\t\"a\\tb\\nc\\rd\\\\\n4\t'@' \n5\t\\\\N\n",
+            "postgres",
+        ),
+        (
+            "1\t\\N\n2\t\n3\t\"a\\\tb\\\nc\rd\\\\\n4\t'@' \n5\t\\\\N\n",
+            "mysql",
+        ),
+        (
+            "1\tNULL\n2\t\n3\t\"a\\tb\\nc\rd\\\\\n4\t'@' \n5\t\\\\N\n",
+            "mysql-batch",
+        ),
+        (
+            "1,\\N\n2,\"\"\n3,\"\\\"a\tb\\\nc\rd\\\\\"\n4,\"'@' \"\n5,\"\\\\N\"\n",
+            "mysql-quoted",
+        ),
+    ] {
+        table.assert_refuses(file.as_bytes(), "", "--columns");
+        table.assert_refuses(file.as_bytes(), "--columns id,name", "--dialect");
+        table.assert_reads(
+            file.as_bytes(),
+            &format!("--columns id,name --dialect {dialect}"),
+            "name",
+            &names,
+        );
+    }
+    for (file, field, values) in [
+        ("id,photo\n1,\\x00ff\n2,\\x\n", "photo", json!(["AP8=", ""])),
+        ("id,nap\n1,1 day 02:00:00\n", "nap", json!(["26h"])),
+        (
+            "[{\"id\":1,\"paid\":1},\n{\"id\":2,\"paid\":0}]\n",
+            "paid",
+            json!([true, false]),
+        ),
+        (
+            "\"id\",\"name\"\n\"1\",\"\"\n\"2\",\n",
+            "name",
+            json!(["", null]),
+        ),
+        (
+            "\"id\",\"name\",\"day\"\n\"1\",\"\",\"\"\n",
+            "name",
+            json!([null]),
+        ),
+    ] {
+        table.assert_reads(file.as_bytes(), "", field, &values);
+    }
+    table.assert_refuses(b"[{\"id\":1},\n", "", "cut");
+}
+
+#[test]
+fn a_value_with_two_meanings_needs_its_option() {
+    let (table, file) = (Table::new(), NamedTempFile::new().unwrap());
+    for (file, option, field, value) in [
+        (
+            "\"id\",\"name\"\n\"1\",\"\"\n",
+            "--quoted-null text",
+            "name",
+            "",
+        ),
+        (
+            "id,name\n1,'@' is missing\n",
+            "--keep-apostrophes",
+            "name",
+            "'@' is missing",
+        ),
+        (
+            "id,name,paid\n1,\"'@'\",1\n",
+            "--keep-apostrophes",
+            "name",
+            "'@'",
+        ),
+        ("id,name\n1,'+49\n", "--remove-apostrophes", "name", "+49"),
+        ("id;name\n1;NULL\n", "--dialect csv", "name", "NULL"),
+        ("id\tname\n1\tC:\\new\n", "--dialect csv", "name", "C:\\new"),
+        (
+            "id\tname\r\n1\ta\\nb\r\n",
+            "--dialect postgres",
+            "name",
+            "a\nb",
+        ),
+        ("id,photo\n1,00ff\n", "--bytes hex", "photo", "AP8="),
+        ("id,photo\n1,0xFF\n", "--bytes hex", "photo", "/w=="),
+        ("id,photo\n1,00ff\n", "--bytes base64", "photo", "00ff"),
+        ("id;photo\n1;word\n", "--bytes text", "photo", "d29yZA=="),
+        (
+            "{\"id\":1,\"digest\":\"000000\"}\n",
+            "--bytes hex",
+            "digest",
+            "AAAA",
+        ),
+    ] {
+        table.assert_refuses(file.as_bytes(), "", option.split(' ').next().unwrap());
+        table.assert_reads(file.as_bytes(), option, field, &json!([value]));
+    }
+    let database = rusqlite::Connection::open(file.path()).unwrap();
+    database
+        .execute_batch(
+            "CREATE TABLE t(id, photo BLOB); INSERT INTO t VALUES (1, 'AP8='), (2, x'00ff')",
+        )
+        .unwrap();
+    let file = std::fs::read(file.path()).unwrap();
+    table.assert_refuses(&file, "", "--bytes");
+    table.assert_reads(&file, "--bytes text", "photo", &json!(["QVA4PQ==", "AP8="]));
+}
+
+#[test]
+fn an_export_needs_no_option_and_its_reading_is_told() {
+    let (table, file) = (Table::new(), b"id,name,email,photo\n1,\"'+49\",NULL,AAAA\n");
+    let row = json!({"id": 1, "name": "+49", "email": "NULL", "photo": "AAAA"});
+    assert_eq!(table.rows(file, ""), [table.encode(&row)]);
+    assert_eq!(table.check(file, "").unwrap().warnings.len(), 3);
+}
+
+#[test]
+fn an_option_that_names_nothing_is_refused() {
+    let table = Table::new();
+    for file in ["id,name\n1,a\n", "{\"id\":1,\"name\":\"a\"}\n"] {
+        for (option, reason) in [
+            ("--ignore nmae", "--ignore names the column 'nmae'"),
+            ("--ignore 3", "--ignore names the column '3'"),
+            ("--rename nmae=email", "--rename names the column 'nmae'"),
+            ("--rename name=emial", "--rename names the field 'emial'"),
+            ("--ignore-line 3", "--ignore-line names line 3"),
+        ] {
+            table.assert_refuses(file.as_bytes(), option, reason);
+        }
+    }
+    table.assert_refuses(b"1,a\n", "--columns id,nmae", "no field 'nmae'");
+    table.assert_refuses(b"id,name\n", "--columns id,name", "is a header");
 }
 
 #[test]

@@ -66,7 +66,7 @@ fn rows_of(file: &[u8]) -> Vec<Value> {
 fn run(bytes: &[u8]) {
     rows_of(bytes);
     let (text, mut file) = (String::from_utf8_lossy(bytes), b"text,u64\n".to_vec());
-    csv::push_row(&mut file, &[Cell::Text(&text), Cell::Absent]);
+    csv::push_row(&mut file, &[Cell::Text(&text), Cell::Absent], true);
     let texts: Vec<_> = rows_of(&file)
         .iter()
         .map(|row| row["text"].clone())

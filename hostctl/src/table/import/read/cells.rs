@@ -78,8 +78,13 @@ impl<'a> Cells<'a> {
             Type::Date | Type::Timestamp | Type::Time => Some(self.moment(column, text)?),
             // With one colon, it could be hours or minutes.
             Type::Duration if text.matches(':').count() == 2 => {
-                let mut rest = text;
+                // PostgreSQL writes `2 days 01:30:00`.
+                let split = text.split_once(" days ").or(text.split_once(" day "));
+                let (days, mut rest) = split.unwrap_or(("0", text));
                 let nanos = dates::clock(&mut rest).filter(|_| rest.is_empty());
+                let nanos = nanos
+                    .zip(days.parse::<u32>().ok())
+                    .map(|(nanos, days)| nanos + i128::from(days) * 86_400 * SECOND_NS);
                 nanos.and_then(|it| it.try_into().ok()).map(Cell::Duration)
             }
             Type::Enum(variants) if !column.is_json() => {

@@ -1,30 +1,42 @@
-//! Reads JSON Lines: one object of typed JSON in each line.
+//! Reads JSON Lines: one object of typed JSON in each line. The lines may form an array, as from `sqlite3 -json`.
 
 use std::fmt;
 use std::io::{Read, Seek};
 
+use hostd_schema::Type;
 use serde::Deserializer as _;
 use serde::de::{MapAccess, Visitor};
 use serde_json::Value;
 
 use super::findings::Stop;
 use super::lines::Lines;
-use super::rows::{Given, Rows, Target};
+use super::rows::{Given, Origin, Rows, Target};
+
+const ONE_OBJECT: &str = "each line must be one whole object; `jq -c '.[]'` makes that of an array, but rounds large integers before jq 1.7";
 
 pub(crate) fn read(file: impl Read + Seek, rows: &mut Rows<'_>) -> Result<(), Stop> {
     let (mut lines, mut pairs) = (Lines::new(file, rows.options.encoding)?, Vec::new());
+    let mut is_in_array = false;
     for number in 1.. {
-        let Some(line) = lines.next()?.map(str::trim_end) else {
+        let Some(mut line) = lines.next()?.map(str::trim_end) else {
             break;
         };
-        if line.is_empty() || !rows.begin(number) {
-            continue;
+        if number == 1 && (line == "[" || line == "{") {
+            return Err(Stop::Refused(format!("line 1: {ONE_OBJECT}")));
         }
-        if number == 1 && (line.starts_with('[') || line == "{") {
-            return Err(Stop::Refused(
-                "line 1: each line must be one whole object; `jq -c '.[]'` makes that of an array"
-                    .into(),
-            ));
+        if number == 1
+            && let Some(rest) = line.strip_prefix('[')
+        {
+            (line, is_in_array, rows.origin, rows.is_transcoded) =
+                (rest, true, Origin::Other, true);
+        }
+        let is_item = is_in_array;
+        if is_item {
+            is_in_array = !line.ends_with(']');
+            line = line.strip_suffix([',', ']']).unwrap_or(line);
+        }
+        if !rows.begin(number) || line.is_empty() {
+            continue;
         }
         pairs.clear();
         let mut parser = serde_json::Deserializer::from_str(line);
@@ -33,7 +45,9 @@ pub(crate) fn read(file: impl Read + Seek, rows: &mut Rows<'_>) -> Result<(), St
             .and_then(|()| parser.end())
         {
             // The library's message may quote a secret.
-            let cause = if error.is_eof() {
+            let cause = if is_item {
+                ONE_OBJECT
+            } else if error.is_eof() {
                 "the object does not end; the line seems to be cut"
             } else {
                 "this is not an object in valid JSON"
@@ -47,16 +61,30 @@ pub(crate) fn read(file: impl Read + Seek, rows: &mut Rows<'_>) -> Result<(), St
             continue;
         }
         for (position, (name, value)) in pairs.iter().enumerate() {
+            rows.note_column(name);
             match (rows.target(name), value) {
                 (Target::Ignored, _) => {}
                 (Target::Unknown, _) => rows.unknown(position, name),
-                (Target::Field(field), Value::String(text)) if !rows.columns[field].is_json() => {
+                (Target::Field(field), Value::String(text))
+                    if is_item || !rows.columns[field].is_json() =>
+                {
                     rows.set(position, field, Given::Text(text))?;
+                }
+                // SQLite and MySQL have no booleans.
+                (Target::Field(field), Value::Number(number))
+                    if rows.columns[field].ty == Type::Bool =>
+                {
+                    rows.set(position, field, Given::Text(&number.to_string()))?;
                 }
                 (Target::Field(field), _) => rows.set(position, field, Given::Json(value))?,
             }
         }
         rows.end()?;
+    }
+    if is_in_array {
+        return Err(Stop::Refused(
+            "the array does not end; the file seems to be cut".into(),
+        ));
     }
     Ok(())
 }

@@ -94,7 +94,7 @@ impl<R: Read + Seek> Lines<R> {
         if self.is_malformed {
             return Err(Stop::Refused(format!(
                 "line {line}, character {}: this is not {}; name the encoding, such as --encoding windows-1252 for \
-                 Excel in Western Europe and America",
+                 Excel in Western Europe and America. If these are raw bytes, select hex(COLUMN) instead, and use --bytes hex",
                 self.text.chars().count() + 1,
                 self.decoder.encoding().name()
             )));

@@ -1,8 +1,9 @@
-//! Reads text files as people and spreadsheets save them, and encodes their rows. What can be read in two ways is refused,
+//! Reads text files as people, spreadsheets and databases save them, and encodes their rows. What can be read in two ways is refused,
 //! with the option that settles it.
 //!
 //! It must not know the cluster or the terminal: the fuzzer compiles it too.
 
+mod bytes;
 mod cells;
 pub(crate) mod csv;
 mod dates;
@@ -18,4 +19,4 @@ mod rows;
 pub(crate) use findings::{Findings, Stop};
 pub(crate) use notation::Notation;
 pub(crate) use options::Options;
-pub(crate) use rows::{Given, Row, Rows, Target};
+pub(crate) use rows::{Given, Origin, Row, Rows, Target};

@@ -1,4 +1,4 @@
-//! How a file writes numbers and dates: an option says so, or a value that can be read in only one way.
+//! How a file writes numbers, dates and absent values: an option says so, or a value that can be read in only one way.
 
 use clap::ValueEnum;
 
@@ -17,10 +17,18 @@ pub(super) enum DateOrder {
     Ymd,
 }
 
+/// What `""`, or the text of `--null` in quotes, means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum QuotedNull {
+    Text,
+    Absent,
+}
+
 /// What values have shown so far. It outlives one reading of the file.
 #[derive(Debug, Default)]
 pub(crate) struct Notation {
     pub(super) decimal: Evidence<Decimal>,
+    pub(super) quoted_null: Evidence<QuotedNull>,
     /// For each field: a spreadsheet has a date format for each column.
     pub(super) dates: Vec<Evidence<DateOrder>>,
 }

@@ -2,13 +2,21 @@
 
 use encoding_rs::Encoding;
 
+use super::bytes::Spelling;
 use super::dates;
-use super::notation::{DateOrder, Decimal};
+use super::notation::{DateOrder, Decimal, QuotedNull};
+use super::record::Dialect;
 
 #[derive(Debug, Default, clap::Args)]
 #[group(skip)]
 #[command(next_help_heading = "How the file is written")]
 pub(crate) struct Options {
+    /// How cells are quoted and escaped [default: csv, unless a value suggests another]
+    #[arg(long, value_name = "NAME")]
+    pub(super) dialect: Option<Dialect>,
+    /// The names of the columns, for a file without a header
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub(super) columns: Vec<String>,
     /// Read this column into that field
     #[arg(long, value_name = "COLUMN=FIELD", value_parser = renaming)]
     pub(super) rename: Vec<(String, String)>,
@@ -39,12 +47,30 @@ pub(crate) struct Options {
     /// A cell with this text and no quotes is absent, such as NULL or n/a
     #[arg(long, value_name = "TEXT")]
     pub(super) null: Vec<String>,
+    /// What "" means, and the text of --null in quotes [default: as the file's absent values show]
+    #[arg(long, value_name = "MEANING")]
+    pub(super) quoted_null: Option<QuotedNull>,
+    /// How bytes are written [default: as the column's values show]
+    #[arg(long, value_name = "FORM")]
+    pub(super) bytes: Option<Spelling>,
     /// Remove spaces around text that has no quotes
     #[arg(long)]
     pub(super) trim: bool,
     /// Keep the apostrophe in '=, '+, '- and '@, which an export adds against formulas
     #[arg(long)]
     pub(super) keep_apostrophes: bool,
+    /// Remove that apostrophe, also if another program has saved the export
+    #[arg(long, conflicts_with = "keep_apostrophes")]
+    pub(super) remove_apostrophes: bool,
+}
+
+impl Options {
+    pub(crate) fn need_csv(&self) -> bool {
+        self.dialect.is_some()
+            || !self.columns.is_empty()
+            || self.quoted_null.is_some()
+            || self.remove_apostrophes
+    }
 }
 
 fn renaming(text: &str) -> Result<(String, String), &'static str> {

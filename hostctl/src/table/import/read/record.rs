@@ -1,4 +1,4 @@
-//! Splits lines of CSV into cells. The crate `csv` does not say whether a cell had quotes, and accepts unclosed ones.
+//! Splits lines of CSV, or of a database's text format, into cells. The crate `csv` does not say whether a cell had quotes, and accepts unclosed ones.
 
 use std::io::{Read, Seek};
 use std::ops::Range;
@@ -9,10 +9,54 @@ use super::lines::{Lines, ROW_BYTES_MAX};
 /// The columns of a spreadsheet.
 const CELLS_MAX: usize = 16_384;
 
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Dialect {
+    /// Quotes, and no escapes with backslashes
+    #[default]
+    Csv,
+    /// Neither quotes nor escapes, as from sqlite3 without options
+    Plain,
+    /// COPY in its text format
+    Postgres,
+    /// SELECT INTO OUTFILE
+    Mysql,
+    /// SELECT INTO OUTFILE with ENCLOSED BY '"'
+    MysqlQuoted,
+    /// mysql --batch
+    MysqlBatch,
+}
+
+impl Dialect {
+    pub(super) fn has_escapes(self) -> bool {
+        !matches!(self, Self::Csv | Self::Plain)
+    }
+
+    /// What a character means after a backslash.
+    fn unescape(self, escaped: Option<char>) -> Result<char, &'static str> {
+        Ok(match (escaped, self == Self::Postgres) {
+            (Some('n'), _) => '\n',
+            (Some('r'), _) => '\r',
+            (Some('t'), _) => '\t',
+            (Some('b'), _) => '\x08',
+            (Some('v'), true) => '\x0b',
+            (Some('f'), true) => '\x0c',
+            (Some('0'), false) => '\0',
+            (Some('Z'), false) => '\x1a',
+            (Some(other), _) if !other.is_alphanumeric() => other,
+            _ => return Err("this --dialect writes no such backslash; --dialect csv keeps it"),
+        })
+    }
+}
+
 /// One row of CSV. It keeps its memory for the next.
 #[derive(Default)]
 pub(super) struct Record {
     delimiter: u8,
+    dialect: Dialect,
+    /// With escapes: the lines of the row as they are written.
+    escaped: String,
+    /// With escapes: whether the first row has ended with CRLF. Otherwise a CR belongs to its value.
+    has_crlf: Option<bool>,
     text: String,
     /// Where each cell is in `text`, and whether it had quotes.
     cells: Vec<(Range<usize>, bool)>,
@@ -24,14 +68,15 @@ pub(super) struct Record {
 }
 
 impl Record {
-    pub(super) fn new(delimiter: u8) -> Self {
+    pub(super) fn new(delimiter: u8, dialect: Dialect) -> Self {
         Self {
             delimiter,
+            dialect,
             ..Self::default()
         }
     }
 
-    /// The text of each cell, and whether it had quotes.
+    /// The text of each cell, and whether it had quotes. With escapes, all cells but NULL count as quoted.
     pub(super) fn cells(&self) -> impl ExactSizeIterator<Item = (&str, bool)> {
         self.cells
             .iter()
@@ -44,6 +89,9 @@ impl Record {
         self.text.clear();
         self.cells.clear();
         self.line = lines.number + 1;
+        if self.dialect.has_escapes() {
+            return self.read_escaped(lines);
+        }
         let problem = loop {
             match lines.next()?.map(|line| self.add(line)) {
                 Some(Ok(())) if !self.is_open => return Ok(true),
@@ -53,11 +101,82 @@ impl Record {
                 _ => break UNCLOSED,
             }
         };
-        Err(Stop::Refused(format!(
+        Err(self.refusal(problem))
+    }
+
+    fn refusal(&self, problem: &str) -> Stop {
+        Stop::Refused(format!(
             "line {}, column {}: {problem}",
             self.line,
             self.cells.len() + 1
-        )))
+        ))
+    }
+
+    /// MySQL writes a CR as it is, and an LF after a backslash.
+    fn read_escaped(&mut self, lines: &mut Lines<impl Read + Seek>) -> Result<bool, Stop> {
+        let mut escaped = std::mem::take(&mut self.escaped);
+        escaped.clear();
+        self.has_line_end = false;
+        while !self.has_line_end
+            && let Some(line) = lines.next()?
+        {
+            let content = line.trim_end_matches(['\r', '\n']);
+            let backslashes = content.len() - content.trim_end_matches('\\').len();
+            self.has_line_end = line.ends_with('\n') && backslashes.is_multiple_of(2);
+            escaped.push_str(line);
+            if escaped.len() > ROW_BYTES_MAX {
+                return Err(self.refusal("the row does not end"));
+            }
+        }
+        let has_crlf = *self.has_crlf.get_or_insert(escaped.ends_with("\r\n"));
+        let end = match (self.has_line_end, has_crlf) {
+            (false, _) => "",
+            (true, false) => "\n",
+            (true, true) => "\r\n",
+        };
+        let row = escaped
+            .strip_suffix(end)
+            .ok_or("it ends with LF and the first row with CRLF; write the file with LF");
+        row.and_then(|row| self.add_escaped(row))
+            .map_err(|problem| self.refusal(problem))?;
+        self.escaped = escaped;
+        Ok(!self.escaped.is_empty())
+    }
+
+    fn add_escaped(&mut self, row: &str) -> Result<(), &'static str> {
+        let (mut rest, delimiter) = (row.chars(), char::from(self.delimiter));
+        let null = if self.dialect == Dialect::MysqlBatch {
+            "NULL"
+        } else {
+            "\\N"
+        };
+        while self.cells.len() < CELLS_MAX {
+            let (start, mut is_open) = (self.text.len(), false);
+            let after_null = rest
+                .as_str()
+                .strip_prefix(null)
+                .filter(|it| it.is_empty() || it.starts_with(delimiter));
+            if let Some(after) = after_null {
+                self.text.push_str(null);
+                rest = after.chars();
+            }
+            let is_last = loop {
+                match rest.next() {
+                    None if is_open => return Err("its quote is never closed"),
+                    None => break true,
+                    Some('\\') => self.text.push(self.dialect.unescape(rest.next())?),
+                    Some('"') if self.dialect == Dialect::MysqlQuoted => is_open = !is_open,
+                    Some(next) if next == delimiter && !is_open => break false,
+                    Some(next) => self.text.push(next),
+                }
+            };
+            self.cells
+                .push((start..self.text.len(), after_null.is_none()));
+            if is_last {
+                return Ok(());
+            }
+        }
+        Err("there are too many columns")
     }
 
     /// Adds the cells of one line.
@@ -68,6 +187,7 @@ impl Record {
         self.has_line_end = !line_end.is_empty();
         while self.cells.len() < CELLS_MAX {
             if !self.is_open
+                && self.dialect != Dialect::Plain
                 && let Some(inside) = rest.trim_start_matches(is_padding).strip_prefix('"')
             {
                 (self.is_open, rest) = (true, inside);
