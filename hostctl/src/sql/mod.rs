@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `query` | splits the text into tokens, and rewrites what SQLite would misread |
 //! | `session` | sets up SQLite, and runs the statement |
+//! | `times` | refuses a query that takes a time for a number |
+//! | `math` | the mathematical functions |
 //! | `sqlite` | the callbacks, which need `unsafe` |
 //! | `table` | a table as SQL sees it, and what a query has to report |
 //! | `values` | fields as values of SQLite, and the reverse for keys |
@@ -15,6 +17,7 @@
 
 mod cursor;
 mod local;
+mod math;
 mod plan;
 mod print;
 mod query;
@@ -24,6 +27,7 @@ mod sqlite;
 mod table;
 #[cfg(test)]
 mod tests;
+mod times;
 mod values;
 
 use std::io::{self, IsTerminal as _, Read as _};

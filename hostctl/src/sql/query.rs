@@ -174,7 +174,11 @@ impl Query {
     }
 
     /// Lets `max(created) > '2026-01-31 12:00'` and its mirror image compare instants. Only columns have a collation of their own.
-    pub(super) fn compare_instants(&mut self, is_other_column: impl Fn(&str) -> bool) {
+    pub(super) fn compare_instants(
+        &mut self,
+        is_instant_column: impl Fn(&str) -> bool,
+        is_other_column: impl Fn(&str) -> bool,
+    ) {
         let may_be_instant = |it: &Token| match it.class {
             Class::Word => it.plain != "not" && !is_other_column(&it.plain),
             _ => ["(", ")"].contains(&&*it.text),
@@ -194,11 +198,14 @@ impl Query {
                 .iter()
                 .take_while(|[dot, _]| dot.text == ".");
             let right = path.last().map_or(right, |[_, name]| name);
+            let passes_instant = left.text == ")"
+                && ["min", "max", "coalesce", "ifnull"].contains(&&*head.plain)
+                && is_instant_column(&self.tokens[at - 1].plain);
             let compares_instants = match &*operator.plain {
                 "in" => left.text == ")" && rest.first().is_some_and(is_instant),
                 "=" | "==" | "!=" | "<>" | "<" | "<=" | ">" | ">=" | "between" => {
                     (is_instant(right) && may_be_instant(left))
-                        || (is_instant(head) && may_be_instant(right))
+                        || ((is_instant(head) || passes_instant) && may_be_instant(right))
                 }
                 _ => false,
             };
@@ -212,7 +219,7 @@ impl Query {
 fn is_instant(token: &Token) -> bool {
     match token.class {
         Class::Text => Cell::parse_instant(token.text.trim_matches('\'')).is_some(),
-        _ => ["datetime", "current_timestamp"].contains(&&*token.plain),
+        _ => ["date", "datetime", "current_date", "current_timestamp"].contains(&&*token.plain),
     }
 }
 

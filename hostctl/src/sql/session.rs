@@ -19,9 +19,9 @@ use tokio::runtime::Handle;
 
 use super::print::Printer;
 use super::query::Query;
-use super::sqlite;
 use super::table::{Report, Shared};
 use super::values::{self, Kind};
+use super::{math, sqlite, times};
 use crate::exit::Exit;
 use crate::source::Source;
 use crate::table::format::quoted;
@@ -65,6 +65,7 @@ impl Session {
             connection.set_db_config(DbConfig::SQLITE_DBCONFIG_DQS_DML, false)?;
             sqlite::register(&connection, &shared)?;
             add_functions(&connection)?;
+            math::register(&connection)?;
             connection.execute_batch(&statements.join(";"))?;
             Ok(connection)
         };
@@ -103,6 +104,7 @@ impl Session {
         if !statement.readonly() || statement.column_count() == 0 {
             return Err(read_only());
         }
+        times::check(&self.shared)?;
         let kinds: Vec<_> = statement
             .columns()
             .map(|it| it.decl_type().and_then(Kind::declared_as))
@@ -214,7 +216,10 @@ fn declare(source: &Source, query: &mut Query, report: &mut Report) -> Vec<Strin
         .into_iter()
         .partition(|it| Kind::of(it).collation() == values::INSTANT);
     if instants.iter().any(|it| query.has(&[&it.name])) {
-        query.compare_instants(|name| others.iter().any(|it| it.name.eq_ignore_ascii_case(name)));
+        query.compare_instants(
+            |name| instants.iter().any(|it| it.name.eq_ignore_ascii_case(name)),
+            |name| others.iter().any(|it| it.name.eq_ignore_ascii_case(name)),
+        );
     }
     statements
 }

@@ -494,6 +494,94 @@ fn what_would_write_or_mislead_is_refused() {
 }
 
 #[test]
+fn mathematical_functions_are_there() {
+    for (list, row) in [
+        (
+            "floor(-2.5) = -3, ceil('2.5') = 3, sqrt(4) = 2, power(2, 3) = 8, log(100) = 2, log(2, 4) = 2, cos(pi()) = -1",
+            "1,1,1,1,1,1,1",
+        ),
+        (
+            "sqrt(-1), ln(0), mod(1, 0), floor('x'), pow(NULL, 0)",
+            ",,,,",
+        ),
+        (
+            "floor(9007199254740993), mod(9007199254740993, 2) = 1",
+            "9007199254740993,1",
+        ),
+    ] {
+        assert_eq!(
+            answer(session(&SHOP, &format!("SELECT {list}"), false)),
+            row
+        );
+    }
+}
+
+#[test]
+fn a_time_is_not_taken_for_a_number() {
+    for case in [
+        "SELECT CAST(at AS date) = '2026-01-31' FROM t => write date(at)",
+        "SELECT CAST(word AS timestamp with time zone) FROM t => datetime(word)",
+        "SELECT CAST(day AS INTEGER) FROM shop.t => unixepoch(day)",
+        "SELECT 1 FROM shop@1.t a JOIN t b ON a.at - b.seen > 7 => unixepoch(a.at) - unixepoch(b.seen)",
+        "SELECT 1 FROM t WHERE '2026-01-31' - day > 7 => julianday(day)",
+        "SELECT date(2026-01-31) => without quotes",
+        "SELECT max(day) > '31.01.2026' FROM t => a time in quotes",
+        "SELECT current_date - 7 => '+7 days'",
+        "SELECT avg(at) FROM t => avg(unixepoch(at))",
+        "SELECT floor(at) FROM t => its year",
+        "SELECT id FROM t ORDER BY -at => its year",
+        "SELECT max(at) last FROM t HAVING last > 2025 => a time in quotes",
+        "SELECT sum(x) FROM (SELECT * FROM (SELECT coalesce(at, seen) x FROM t)) => unixepoch(x)",
+        "SELECT (SELECT o.day + 1) FROM t o => its year",
+        "SELECT (SELECT NULL UNION SELECT CASE WHEN flag THEN at END FROM t) * 1 => its year",
+        "WITH d(x) AS (VALUES (date('now')) UNION SELECT x + 1 FROM d LIMIT 3) SELECT * FROM d => its year",
+        "SELECT at - lag(at) OVER (ORDER BY id) FROM t => only the years",
+        "SELECT count(*) OVER (ORDER BY day RANGE 7 PRECEDING) FROM t => julianday(day)",
+        "SELECT (id, 2026) IN (SELECT id, day FROM t) FROM t => is a number",
+        "SELECT time(at) - time(seen) FROM t => first digits",
+        "SELECT strftime('%Y', at) = 2026 FROM t => AS INTEGER",
+        "SELECT unixepoch(at) > '2026-01-31' FROM t => unixepoch('2026-01-31')",
+        "SELECT at + duration('1h') FROM t => / 1e9",
+        "SELECT unixepoch(at) - unixepoch(seen) > duration('1h') FROM t => / 1e9",
+        "SELECT datetime(at, '+' || duration('1h') || ' seconds') FROM t => / 1e9",
+        "SELECT duration('2h') > '1h' => duration('1h30m')",
+    ] {
+        let (query, advice) = case.split_once(" => ").unwrap();
+        let answer = answer(session(&SHOP, query, false));
+        assert!(answer.contains(advice), "{query}: {answer}");
+    }
+    let long = format!("SELECT 0{} => 990", " + 1".repeat(990));
+    for case in [
+        "SELECT unixepoch(at) - unixepoch(seen) FROM t WHERE id = 1 => 3600",
+        "SELECT at + 1 FROM (SELECT id AS at FROM t WHERE id = 1) => 2",
+        "SELECT day AS id FROM t WHERE id + 1 = 2 => 2026-01-31",
+        "WITH t(day) AS (SELECT 1) SELECT day + 1 FROM t => 2",
+        "SELECT strftime('%Y', at) - 1, substr(day, 1, 4) + 1 FROM t WHERE id = 1 => 2025,2027",
+        "SELECT time(at, (duration('1h') / 1e9) || ' seconds') FROM t WHERE id = 1 => 13:00:00",
+        "SELECT max(at) = max(date(at)), date(max(at)) = max(at) FROM t WHERE id = 3 => 1,1",
+        &long,
+    ] {
+        let (query, rows) = case.split_once(" => ").unwrap();
+        assert_eq!(answer(session(&SHOP, query, false)), rows, "{query}");
+    }
+    let (_, report) = print(
+        session(&SHOP, "SELECT duration('1s') > 30", false),
+        Style::Csv,
+    )
+    .unwrap();
+    assert!(report.notes.first().unwrap().ends_with("duration('30s')"));
+}
+
+#[test]
+fn csv_for_programs_has_no_apostrophes() {
+    let printed = print(
+        session(&SHOP, "SELECT '+49 30' AS phone", false),
+        Style::PlainCsv,
+    );
+    assert_eq!(printed.unwrap().0, "phone\n+49 30\n");
+}
+
+#[test]
 fn secrets_are_read_only_if_asked_for_and_never_audited() {
     let query = "SELECT * FROM t /* hush */ WHERE id = 1 AND word != 'it''s'";
     assert_eq!(
