@@ -48,7 +48,8 @@ fn importing_an_export_restores_rows_and_keeps_their_secrets() {
         let imported: Value =
             serde_json::from_str(&run("import zoo animals @/all.csv -o json")?.ok()?)?;
         let revision = imported["revision"].as_str().unwrap_or_default();
-        let refusal = run("import zoo animals @/all.csv")?.refused(3, "invalid_argument")?;
+        let refusal = run("import zoo animals @/all.csv --remove-apostrophes")?
+            .refused(3, "invalid_argument")?;
         assert_has(&refusal, "--existing update");
         assert_has(
             &run("import zoo animals @/all.csv --existing skip")?.ok()?,
