@@ -419,14 +419,15 @@ fn thinned_out(rows: u8) -> Node {
 
 #[test]
 fn deleted_rows_give_their_space_back_to_a_full_disk() {
-    let node = thinned_out(60);
+    let node = thinned_out(40);
     let bytes = || node.disk.disk_bytes().unwrap();
+    let rows_bytes = node.store.writer().tree().disk_bytes();
     node.disk.files().hole_bytes = 64 * UNIT_BYTES;
     node.idle().unwrap();
-    assert!(bytes() > 60 * 20_000, "the holes would take all free space");
+    assert!(bytes() > rows_bytes, "the holes would take all free space");
     node.disk.files().hole_bytes = 0;
     node.idle().unwrap();
-    assert!(bytes() < 60 * 20_000, "{}", bytes());
+    assert!(bytes() < rows_bytes, "{}", bytes());
     let syncs = node.disk.files().syncs;
     node.idle().unwrap();
     assert_eq!(node.disk.files().syncs, syncs, "it is compacted again");
