@@ -55,7 +55,8 @@ func (c *command) schema(types *codec.Types) string {
 		rejections = append(rejections, "duplicate")
 	}
 	return codec.Object("name", codec.Quote(c.name), "arguments", arguments, "reply", types.Describe(c.reply),
-		"rejections", codec.Array(rejections, codec.Quote), c.trigger.kind, c.trigger.schema())
+		"rejections", codec.Array(rejections, codec.Quote), c.trigger.kind, c.trigger.schema(),
+		"deduplicate", codec.If(c.trigger.byBody, `"body"`))
 }
 
 func (r parser) schema(types *codec.Types, ifUnchecked string) string {

@@ -39,7 +39,14 @@ const (
 func Signed(style SignatureStyle, secretFile string) CommandOption {
 	return func(c *command) {
 		c.trigger.signature = codec.Object("style", codec.Quote(string(style)), "secret", codec.Quote(secretFile))
+		c.trigger.style = style
 	}
+}
+
+// DeduplicateByBody makes a delivery from [GitHub] a duplicate if its body is equal, whatever its X-GitHub-Delivery, which is
+// not signed. That stops replayed requests, and drops events that recur. By default both must be equal.
+func DeduplicateByBody() CommandOption {
+	return func(c *command) { c.trigger.byBody = true }
 }
 
 // Cron runs a write at the times of an expression such as "0 9 * * *", in a zone such as "Europe/Berlin" or "UTC". The
@@ -72,6 +79,8 @@ type trigger struct {
 	kind       string
 	members    []string
 	signature  string
+	style      SignatureStyle
+	byBody     bool
 	onlyLatest bool
 }
 
@@ -86,6 +95,9 @@ func (c *command) setTrigger(kind string, members ...string) {
 func (t trigger) check(place string) {
 	if t.signature != "" && t.kind != "route" {
 		codec.Mistake(place, "hostd.Signed needs hostd.Route")
+	}
+	if t.byBody && t.style != GitHub {
+		codec.Mistake(place, "hostd.DeduplicateByBody needs hostd.Signed with hostd.GitHub")
 	}
 	if t.onlyLatest && t.kind != "schedule" {
 		codec.Mistake(place, "hostd.OnlyLatest needs hostd.Cron or hostd.Every")

@@ -124,6 +124,7 @@ pub fn commands(arguments: TokenStream, item: TokenStream) -> TokenStream {
 /// | `route = "PUT /files/{id}"` | Serves `/app/PLUGIN/files/…`. Parameters are filled by name: from the path, `body`, `raw_query`, and all others from the query. The reply is a `hostd_sdk::HttpResponse`, or is sent as JSON. |
 /// | `headers = ["content-type"]` | These headers are parameters too, here `content_type`. |
 /// | `signature = "github", secret_file = "NAME"` | Only signed deliveries reach it, in the style `standard`, `stripe` or `github`. The file is in the directory of `hostd --webhook-secrets`. |
+/// | `deduplicate = "body"` | In the style `github`, an equal body is a duplicate whatever its `X-GitHub-Delivery`, which is not signed. That stops replayed requests, and drops events that recur. |
 /// | `cron = "0 9 * * *", zone = "Europe/Berlin"` | Runs at these times, in UTC without a zone. The method takes `(ctx)` or `(ctx, due: Timestamp)`. |
 /// | `every = "5m"` | Runs at each multiple of this duration since the Unix epoch. |
 /// | `missed = "latest"` | After an outage, only the last missed time runs. The default is `"all"`. |

@@ -205,8 +205,8 @@ impl Command {
                     schema = Some(members(&meta.value()?.parse()?)?);
                 } else if !trigger.read(&meta)? {
                     return Err(meta.error(
-                        "expected name, example, rejects, schema or waits; route, headers, signature or \
-                         secret_file; cron, zone, every or missed",
+                        "expected name, example, rejects, schema or waits; route, headers, signature, \
+                         secret_file or deduplicate; cron, zone, every or missed",
                     ));
                 }
                 Ok(())

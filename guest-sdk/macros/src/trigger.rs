@@ -20,6 +20,7 @@ pub(crate) struct Trigger {
     headers: Vec<LitStr>,
     signature: Option<LitStr>,
     secret_file: Option<LitStr>,
+    deduplicate: Option<LitStr>,
     cron: Option<LitStr>,
     zone: Option<LitStr>,
     every: Option<LitStr>,
@@ -38,6 +39,7 @@ impl Trigger {
             "route" => &mut self.route,
             "signature" => &mut self.signature,
             "secret_file" => &mut self.secret_file,
+            "deduplicate" => &mut self.deduplicate,
             "cron" => &mut self.cron,
             "zone" => &mut self.zone,
             "every" => &mut self.every,
@@ -101,12 +103,18 @@ impl Trigger {
                 signature.is_some(),
                 "add `signature = \"standard\"`, \"stripe\" or \"github\"",
             ),
+            (
+                self.deduplicate.as_ref(),
+                signature.is_some_and(|style| style.value() == "github"),
+                "this needs `signature = \"github\"`; the other styles sign the id of an event",
+            ),
         ] {
             if let (Some(literal), false) = (given, is_allowed) {
                 return Err(Error::new_spanned(literal, advice));
             }
         }
         check_choice(signature, &["standard", "stripe", "github"])?;
+        check_choice(self.deduplicate.as_ref(), &["delivery", "body"])?;
         check_choice(self.missed.as_ref(), &["all", "latest"])?;
         match &self.route {
             Some(route) => self.route(route, is_write, parameters).map(Some),
@@ -150,7 +158,12 @@ impl Trigger {
             members += r#","signature":"#;
             members += &json_object(&[("style", &self.signature), ("secret", &self.secret_file)]);
         }
-        Ok(format!(r#""route":{{{members}}}"#))
+        let rule = self.deduplicate.as_ref();
+        let rule = rule.map(|it| format!(r#","deduplicate":"{}""#, it.value()));
+        Ok(format!(
+            r#""route":{{{members}}}{}"#,
+            rule.unwrap_or_default()
+        ))
     }
 
     fn schedule(&self) -> String {
@@ -231,6 +244,8 @@ mod tests {
             write(route = "POST /", signature = "github") => add `secret_file
             write(route = "POST /", secret_file = "a") => add `signature
             write(route = "POST /", signature = "gitlab", secret_file = "a") => "stripe"
+            write(route = "POST /", signature = "stripe", secret_file = "a", deduplicate = "body") => needs `signature = "github"`
+            write(route = "POST /", signature = "github", secret_file = "a", deduplicate = "id") => "delivery"
             write(route = "POST /", every = "1s") => not both
             write(cron = "* * * * *", every = "1s") => not both
             read(every = "1s") => needs #[write]

@@ -16,7 +16,7 @@ export function checkOptions<T extends object>(what: string, options: T, known: 
 
 /** What is likely meant as a route, a schedule or a limit. Ignoring it could leave a webhook open to everybody. */
 const MEANT =
-  "route headers signature signed secretfile schedule cron every zone timezone missed limits fuelpercommand";
+  "route headers signature signed secretfile deduplicate schedule cron every zone timezone missed limits fuelpercommand";
 
 /** Whether at most one letter is missing, added or wrong, or two are swapped. */
 function isNear(a: string, b: string): boolean {

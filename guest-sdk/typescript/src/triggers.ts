@@ -30,6 +30,11 @@ export interface Signature {
   style: "standard" | "stripe" | "github";
   /** The name of a file in the directory of `hostd --webhook-secrets`. The caller is `webhook:NAME`. */
   secretFile: string;
+  /**
+   * What makes a duplicate in the style `github`. With `delivery`, the default, the body and `X-GitHub-Delivery` must be equal.
+   * That header is not signed: `body` stops replayed requests, and drops events that recur.
+   */
+  deduplicate?: "delivery" | "body";
 }
 
 /** `{ cron: "0 9 * * *", zone: "Europe/Berlin" }`, which is in UTC without a zone, or `{ every: "5m" }`. */
@@ -40,7 +45,7 @@ export type Schedule = (
   missed?: "all" | "latest";
 };
 
-/** The properties `route` and `schedule` of a command in the schema. */
+/** The properties `route`, `deduplicate` and `schedule` of a command in the schema. */
 export function describeTriggers(
   command: string,
   { route, headers, signature, schedule }: TriggerOptions<string>,
@@ -49,7 +54,9 @@ export function describeTriggers(
     checkOptions(`the schedule of '${command}'`, schedule, { cron: true, zone: true, every: true, missed: true });
   }
   if (signature !== undefined)
-    checkOptions(`the signature of '${command}'`, signature, { style: true, secretFile: true });
+    checkOptions(`the signature of '${command}'`, signature, { style: true, secretFile: true, deduplicate: true });
+  if (signature?.deduplicate !== undefined && signature.style !== "github")
+    throw new TypeError(`'${command}' has \`deduplicate\`, which is only for the style "github"`);
   if (route === undefined) {
     if (signature || headers)
       throw new TypeError(`'${command}' has \`signature\` or \`headers\`, so it needs a \`route\``);
@@ -59,6 +66,7 @@ export function describeTriggers(
   if (!path) throw new TypeError(`the route of '${command}' must be a method and a path, such as "GET /files/{id}"`);
   return {
     schedule,
+    deduplicate: signature?.deduplicate,
     route: {
       method,
       path,

@@ -44,6 +44,8 @@ test("no option is ignored, also where the type checker misses it", () => {
     /no option `secret`/,
   );
   assert.throws(() => described(write({ schedule: { cron: "", ...{ tz: "" } }, run })), /no option `tz`/);
+  const stripe = { style: "stripe", secretFile: "pay", deduplicate: "body" } as const;
+  assert.throws(() => described(write({ route, signature: stripe, run })), /only for the style "github"/);
   assert.throws(() => described(write({ signature, run })), /needs a `route`/);
   assert.throws(() => plugin({ commands: {}, ...{ limit: {} } }), /no option `limit`/);
   assert.throws(() => HttpResponse.text("", 404 as never), /must be an object with: status, headers/);

@@ -40,8 +40,8 @@ pub enum Credential {
     /// An end user's JSON Web Token that expires in this second since the Unix epoch. A WebSocket can outlast it with a
     /// newer token, so frontends look after the expiry, and [`Authenticator::verify`] does not.
     Token(u64),
-    /// The signature of a webhook's delivery, whose signed content has this digest.
-    Signature([u8; 32]),
+    /// The signature of a webhook's delivery, whose signed content has this digest. One from GitHub also has a digest of its id.
+    Signature([u8; 32], Option<[u8; 16]>),
 }
 
 impl Caller {

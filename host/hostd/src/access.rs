@@ -107,7 +107,7 @@ pub(crate) fn check_credential(
 ) -> Result<(), Failure> {
     let name = &*caller.identity;
     let message = match caller.credential {
-        Some(Credential::Token(_) | Credential::Signature(_)) => return Ok(()),
+        Some(Credential::Token(_) | Credential::Signature(..)) => return Ok(()),
         _ if is_reserved(name, cluster_version) => format!(
             "'{}' is the identity of a plugin or an end user; use a user or a certificate with another name",
             one_line(name)

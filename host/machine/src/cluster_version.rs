@@ -137,6 +137,9 @@ pub(crate) const VERSION_SHARED_BUFFER: u32 = 13;
 /// From this version on, commands can have routes and schedules, and plugins can import `zones` and `hashes`.
 pub const VERSION_TRIGGERS: u32 = 13;
 
+/// From this version on, the key of a delivery from GitHub has its id, so that an event can recur.
+pub const VERSION_DELIVERY_IDS: u32 = 14;
+
 /// From this version on, a request id is valid only for its own call, and in the history in which it was made.
 pub const VERSION_REQUEST_SCOPE: u32 = 13;
 

@@ -21,6 +21,9 @@ const UNIT_BYTES: usize = 1 << 10;
 pub(crate) const SWEPT_BY_DELIVERY: usize = 16;
 pub(crate) const SWEPT_BY_CHECKPOINT: usize = 1_024;
 
+/// Leading bytes of a digest that depend only on the content, so that the rows of all its ids are adjacent.
+const CONTENT_BYTES: usize = 16;
+
 /// The kinds of rows in [`Table::Delivery`].
 #[derive(Clone, Copy)]
 enum Row {
@@ -60,6 +63,24 @@ impl Delivery {
         let parts = encode(&(plugin, caller, content));
         let digest = blake3::hash(&parts).into();
         Self { plugin, digest }
+    }
+
+    /// One of several events that have this content.
+    #[hostd_planted::site("recurring-event-is-duplicate")]
+    pub(crate) fn with_id(&self, id: &str) -> Self {
+        let (plugin, mut digest) = (self.plugin, self.digest);
+        let both = blake3::keyed_hash(&digest, id.as_bytes());
+        digest[CONTENT_BYTES..].copy_from_slice(&both.as_bytes()[CONTENT_BYTES..]);
+        Self { plugin, digest }
+    }
+
+    /// `None` unless this content has taken effect, with any id or with none.
+    pub(crate) fn first_with_any_id(&self, layers: &Layers) -> Result<Option<First>, Fault> {
+        let content = &self.digest[..CONTENT_BYTES];
+        let start = Row::First.key(content);
+        let end = Row::First.key(&[content, &[u8::MAX; 32]].concat());
+        let found = layers.rows(Span::new(&start, &end))?.next().transpose()?;
+        found.map(|(_, row)| decode(&row.value)).transpose()
     }
 
     /// `None` unless this one is a duplicate.

@@ -94,6 +94,10 @@ pub struct Command {
     /// The HTTP requests that it handles.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub route: Option<Route>,
+    /// Which deliveries are duplicates, if its route is signed in GitHub's style. It is not part of [`Signature`], where
+    /// hostd 0.4.0 would refuse it: so a plugin can declare it before the cluster is upgraded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deduplicate: Option<Deduplicate>,
     /// When hostd runs it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedule: Option<Schedule>,
@@ -135,6 +139,17 @@ pub enum SignatureStyle {
     Stripe,
     /// `X-Hub-Signature-256`.
     Github,
+}
+
+/// What must be equal for a delivery from GitHub to be a duplicate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Deduplicate {
+    /// The body and `X-GitHub-Delivery`. This is the default.
+    Delivery,
+    /// Only the body, which is all that GitHub signs.
+    Body,
 }
 
 /// When hostd runs a command. It has either `cron` or `every`.

@@ -55,8 +55,8 @@ pub use cell::Cell;
 pub use column::Column;
 pub use compare::{Finding, Plugins, Report, Severity, Upgrade};
 pub use document::{
-    Argument, Command, Conversion, Field, Handler, Index, Job, Kind, Missed, Route, Schedule,
-    Schema, Signature, SignatureStyle, Table, Topic, Type, Variant,
+    Argument, Command, Conversion, Deduplicate, Field, Handler, Index, Job, Kind, Missed, Route,
+    Schedule, Schema, Signature, SignatureStyle, Table, Topic, Type, Variant,
 };
 pub use id_field::IdField;
 pub use invalid::Invalid;
@@ -71,6 +71,7 @@ pub use redis::{
 };
 pub use schedule::Recurrence;
 pub use secrets::Secrets;
+pub use signature::{DeliveryKey, GITHUB_DELIVERY};
 pub use stored_row::{StoredRow, changed_fields};
 pub use table::{COUNTER_TAG, INDEX_TAG, JOB_TAG, ROW_TAG, SEQUENCE_TAG, table_prefix};
 pub use time::{Dates, parse_duration};

@@ -1,12 +1,48 @@
 //! Who calls the handler of a signed route, and which answers take a delivery. It must not know how a signature is verified.
 
+use std::fmt;
+
 use hostd_protocol::Reply;
 use hostd_protocol::principal::WEBHOOK_PREFIX;
 
 use crate::document::{Command, Schema, Signature, SignatureStyle};
 use crate::time::Dates;
 
+/// The header that tells apart two of GitHub's events with equal bodies. A redelivery keeps it. It is not signed.
+pub const GITHUB_DELIVERY: &str = "x-github-delivery";
+
+/// The idempotency key of a delivery in the log.
+#[derive(Clone, Copy, Debug)]
+pub struct DeliveryKey<'a> {
+    /// Stands for the signed content. It has no tab.
+    pub content: &'a str,
+    /// Stands for [`GITHUB_DELIVERY`]. Other styles have none, and neither have keys from before cluster version 14.
+    pub id: Option<&'a str>,
+}
+
+impl<'a> DeliveryKey<'a> {
+    /// Reads a key as it is displayed.
+    pub fn parse(key: &'a str) -> Self {
+        let parts = key.split_once('\t');
+        let (content, id) = parts.map_or((key, None), |(content, id)| (content, Some(id)));
+        Self { content, id }
+    }
+}
+
+impl fmt::Display for DeliveryKey<'_> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.content)?;
+        self.id.map_or(Ok(()), |id| write!(formatter, "\t{id}"))
+    }
+}
+
 impl Command {
+    /// Whether it handles a webhook in GitHub's style.
+    pub fn is_for_github(&self) -> bool {
+        self.signature()
+            .is_some_and(|it| it.style == SignatureStyle::Github)
+    }
+
     /// How its requests are signed, if it handles a webhook.
     pub fn signature(&self) -> Option<&Signature> {
         self.route.as_ref()?.signature.as_ref()

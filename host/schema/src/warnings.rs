@@ -52,6 +52,11 @@ impl Schema {
                     route.path
                 ));
             }
+            if command.deduplicate.is_some() && !command.is_for_github() {
+                warnings.push(format!(
+                    "`deduplicate` has no effect on `{name}`; it is for signatures in the style `github`"
+                ));
+            }
             let has = |source| {
                 command
                     .arguments

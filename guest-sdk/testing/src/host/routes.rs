@@ -2,7 +2,7 @@
 
 use hostd_protocol::{Once, Rejection, RejectionCode, principal};
 use hostd_schema::route::{Request, Unmatched};
-use hostd_schema::{Schema, SignatureStyle};
+use hostd_schema::{DeliveryKey, GITHUB_DELIVERY, Schema, SignatureStyle};
 
 use super::Host;
 
@@ -37,7 +37,8 @@ impl Host {
     /// `/files/7?size=2`. The answer is the plugin's, without what a node adds for caches and browsers.
     ///
     /// A request to a signed route counts as verified. It is a duplicate if an earlier one had the same body, and in the
-    /// style `standard` also the same `webhook-id`. Without that header, each request has a new id.
+    /// style `standard` also the same `webhook-id`. Without that header, each request has a new id. In the style `github`,
+    /// `x-github-delivery` must be the same too, or be missing in both, unless the route deduplicates by the body.
     ///
     /// # Errors
     /// The command's rejection, `invalid_argument` if the request does not fit its arguments, or `not_found`.
@@ -69,10 +70,15 @@ impl Host {
             complete(&mut headers, TIMESTAMP, &now);
         }
         let (caller, key) = match signature {
-            Some(signature) => (
-                principal::join(&signature.identity(), Some(signature.claims())),
-                Some(format!("{id:?}{}", body.escape_ascii())),
-            ),
+            Some(signature) => {
+                let github_id = find(&headers, GITHUB_DELIVERY).unwrap_or_default();
+                let key = DeliveryKey {
+                    content: &format!("{id:?}{}", body.escape_ascii()),
+                    id: matched.command.is_for_github().then_some(github_id),
+                };
+                let caller = principal::join(&signature.identity(), Some(signature.claims()));
+                (caller, Some(key.to_string()))
+            }
             None => (
                 self.principal(),
                 find(&headers, "idempotency-key").map(str::to_owned),

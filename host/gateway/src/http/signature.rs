@@ -8,8 +8,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use hostd_protocol::{CallError, Failure, FailureCode};
-use hostd_schema::{Signature, SignatureStyle};
-use hyper::HeaderMap;
+use hostd_schema::{GITHUB_DELIVERY, Signature, SignatureStyle};
+use hyper::header::{HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
 use ring::hmac;
 use tokio::time::sleep;
@@ -57,11 +57,19 @@ pub(super) async fn verify<S: Service>(
         audit_refusal(service, peer.from, &identity, &what, &refused.message);
         sleep(WRONG_PAUSE).await;
     }
+    let id = (signature.style == SignatureStyle::Github).then(|| github_id(&parts.headers));
     Ok(Caller {
-        credential: Some(Credential::Signature(checked?)),
+        credential: Some(Credential::Signature(checked?, id)),
         claims: Some(signature.claims().into()),
         ..Caller::new(identity.into(), peer.from)
     })
+}
+
+/// The digest of a delivery's id. A missing id counts as an empty one. Nodes of all versions must agree on it.
+fn github_id(headers: &HeaderMap) -> [u8; 16] {
+    let id = headers.get(GITHUB_DELIVERY).map(HeaderValue::as_bytes);
+    let digest = blake3::hash(id.unwrap_or_default());
+    std::array::from_fn(|at| digest.as_bytes()[at])
 }
 
 /// The digest of the signed content, if the signature is good.

@@ -41,7 +41,7 @@ async fn whoami<S: Service>(
         None | Some(Credential::Secret(_)) => "password",
         Some(Credential::Certificate(_)) => "certificate",
         Some(Credential::Token(_)) => "token",
-        Some(Credential::Signature(_)) => "signature",
+        Some(Credential::Signature(..)) => "signature",
     };
     Ok(answer::document(&json!({
         "identity": &*caller.identity,

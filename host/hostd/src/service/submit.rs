@@ -13,13 +13,13 @@ use std::sync::atomic::Ordering;
 
 use hostd_gateway::{CallResult, Caller, Credential, Mode, Submission, Submitted};
 use hostd_machine::policy::judge_trigger;
-use hostd_machine::{QueryTime, View};
+use hostd_machine::{QueryTime, VERSION_DELIVERY_IDS, View};
 use hostd_protocol::operation::Right;
 use hostd_protocol::{
     CallError, Command, Consistency, Failure, FailureCode, Health, Once, Rejection, RejectionCode,
-    Reply, principal,
+    Reply, hex, principal,
 };
-use hostd_schema::ResolvedCall;
+use hostd_schema::{DeliveryKey, ResolvedCall};
 use tokio::time::{Duration, Instant, sleep};
 
 use super::deduplicate::{Proposed, have_ids, must_wait};
@@ -137,7 +137,7 @@ impl Service {
         }
         let checked = checked.map_err(|error| self.with_hint(call, error));
         if let Err(CallError::Rejected(rejection)) = &checked
-            && let Some(Credential::Signature(_)) = submission.caller.credential
+            && let Some(Credential::Signature(..)) = submission.caller.credential
         {
             let view = self.views.latest();
             view.log_refusal(&call.call, &submission.caller.identity, rejection);
@@ -174,7 +174,8 @@ impl Service {
         deadline: Instant,
     ) -> Vec<CallResult> {
         let (caller, mode) = (submission.caller, &submission.mode);
-        let (commands, is_read) = take_commands(calls, caller, mode);
+        let (commands, is_read) =
+            take_commands(calls, caller, mode, self.delivery_key(caller).as_ref());
         let proposed = if let Err(refused) = self.confirm_credential(caller, deadline).await {
             vec![Err(refused); commands.len()]
         } else {
@@ -206,6 +207,21 @@ impl Service {
             Box::pin(self.read_instead(caller, tail.collect(), has_written, deadline)).await;
         }
         results
+    }
+
+    /// The request id of a webhook's delivery; `None` for other callers.
+    fn delivery_key(&self, caller: &Caller) -> Option<Once> {
+        let Some(Credential::Signature(content, id)) = &caller.credential else {
+            return None;
+        };
+        // Until all nodes add the id, a redelivery to another node would have another key.
+        let has_ids = self.views.latest().cluster_version() >= VERSION_DELIVERY_IDS;
+        let id = id.filter(|_| has_ids).map(|id| hex(&id));
+        let key = DeliveryKey {
+            content: &hex(content),
+            id: id.as_deref(),
+        };
+        Some(Once::Key(key.to_string()))
     }
 
     /// Proposes a transaction or the end of a pipeline again while it must wait. No write runs after a later one.
@@ -448,7 +464,7 @@ impl Service {
     ) {
         self.calls.count(calls, results, begun.elapsed());
         // No person reads the answer to a delivery.
-        let is_delivery = matches!(caller.credential, Some(Credential::Signature(_)));
+        let is_delivery = matches!(caller.credential, Some(Credential::Signature(..)));
         for (call, result) in calls.iter().zip(results) {
             if let Err(error) = result
                 && (audit::is_refusal(error) || (is_delivery && error.code() == "no_space"))
@@ -474,7 +490,7 @@ pub(super) fn check(
 fn check_command(view: &View, call: &ResolvedCall, caller: &Caller) -> Result<(), CallError> {
     check_credential(view.policy(), view.cluster_version(), caller)?;
     // The refusal of a delivery's command names the rule that it needs.
-    if !matches!(caller.credential, Some(Credential::Signature(_))) {
+    if !matches!(caller.credential, Some(Credential::Signature(..))) {
         permit_entry(view.policy(), &caller.identity)?;
     }
     let command = call.command.as_ref().map_err(Rejection::clone)?;
@@ -523,6 +539,7 @@ fn take_commands(
     calls: &mut [ResolvedCall],
     caller: &Caller,
     mode: &Mode,
+    delivery_key: Option<&Once>,
 ) -> (Vec<Command>, Vec<bool>) {
     let mut commands = Vec::with_capacity(calls.len() + 1);
     let mut is_read = Vec::with_capacity(calls.len() + 1);
@@ -544,10 +561,8 @@ fn take_commands(
             plugin: call.plugin.take(),
             command: take(&mut call.command),
             arguments: take(&mut call.arguments),
-            once: match (caller.credential, mode) {
-                (Some(Credential::Signature(content)), _) => {
-                    Some(Once::Key(blake3::Hash::from(content).to_string()))
-                }
+            once: match (delivery_key, mode) {
+                (Some(key), _) => Some(key.clone()),
                 (_, Mode::Attempt) => call.once.clone().map(Once::into_attempt),
                 _ => call.once.clone(),
             },

@@ -1,13 +1,15 @@
-//! Runs the delivery of a webhook that a node has verified, unless the same content has taken effect.
+//! Runs the delivery of a webhook that a node has verified, unless the same delivery has taken effect.
 //!
-//! A delivery is a call. Its principal says what was verified, and its idempotency key stands for the signed content.
+//! A delivery is a call. Its principal says what was verified, and its idempotency key is a [`DeliveryKey`].
 
 use std::sync::Arc;
 
 use hostd_protocol::{Outcome, Rejection, RejectionCode};
+use hostd_schema::{Deduplicate, DeliveryKey};
 
 use super::Machine;
 use super::call::Call;
+use super::logs::Cause;
 use crate::deliveries::{self, Delivery, First, SWEPT_BY_DELIVERY};
 use crate::moment::Moment;
 use crate::sandbox::Event;
@@ -20,7 +22,7 @@ impl Machine {
         &mut self,
         moment: &Moment<'_>,
         call: Call<'_>,
-        content: &str,
+        key: &str,
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
         let catalogue = Arc::clone(&self.state.catalogue);
@@ -36,8 +38,26 @@ impl Machine {
         }
         let layers = &mut self.state.layers;
         deliveries::sweep(layers, moment.now, SWEPT_BY_DELIVERY, moment.revision)?;
-        let delivery = Delivery::new(installed.id, caller, content);
-        if let Some(first) = delivery.first(layers)? {
+        let DeliveryKey { content, id } = DeliveryKey::parse(key);
+        let without_id = Delivery::new(installed.id, caller, content);
+        let with_id = id.map(|id| without_id.with_id(id));
+        let delivery = with_id.as_ref().unwrap_or(&without_id);
+        let layers = &self.state.layers;
+        let mut first = delivery.first(layers)?;
+        if first.is_none() && command.is_for_github() {
+            if id.is_none() || command.deduplicate == Some(Deduplicate::Body) {
+                first = without_id.first_with_any_id(layers)?;
+            } else if let Some(earlier) = without_id.first(layers)? {
+                let whose = (
+                    &installed.name,
+                    Cause::Delivery(&command.name),
+                    call.principal,
+                );
+                self.log_run(moment, whose, Vec::new(), Some(&first_id_is_unknown()));
+                first = Some(earlier);
+            }
+        }
+        if let Some(first) = first {
             // A handler that is gone was renamed by an upgrade.
             let is_of_other = first.command != command.name
                 && catalogue
@@ -64,6 +84,13 @@ impl Machine {
         delivery.remember(&first, &mut self.state.layers, moment)?;
         Ok(Ok(first.reply))
     }
+}
+
+/// A redelivery must not run twice across an upgrade, but this may be a new event. Only an operator can tell.
+fn first_id_is_unknown() -> Rejection {
+    let message = "a delivery was taken for a duplicate and has not run: the same body took effect before cluster version 14, \
+                   which kept no X-GitHub-Delivery. If GitHub lists it as a new event, make its change by hand";
+    Rejection::new(RejectionCode::Rejected("duplicate".into()), message)
 }
 
 /// Another handler's reply would tell the sender that this one has run.

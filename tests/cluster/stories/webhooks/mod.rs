@@ -46,7 +46,8 @@ fn signed_deliveries_are_verified_and_take_effect_once() {
         files_are_read_for_each_delivery(node, sender, &secrets)?;
         only_the_route_reaches_a_handler(cluster)?;
         a_refused_delivery_can_succeed_later(cluster, node, sender)?;
-        deliveries_outlast_the_leader(cluster, sender)
+        deliveries_outlast_the_leader(cluster, sender)?;
+        an_event_of_github_can_recur(cluster, sender)
     });
 }
 
@@ -91,13 +92,7 @@ fn duplicates_get_the_first_answer(cluster: &Cluster, sender: &mut Sender) -> Re
             let (name, value) = delivery.signature();
             private.push(value[value.len() - 40..].into());
             let mut copy = delivery.with(name, &format!("{other}{value}"));
-            for unsigned in [
-                "x-github-event",
-                "x-github-delivery",
-                "idempotency-key",
-                "authorization",
-                "Host",
-            ] {
+            for unsigned in ["x-github-event", "idempotency-key", "authorization", "Host"] {
                 copy = copy.with(unsigned, "other");
             }
             copy.gets(node, 200, answer);
@@ -205,6 +200,18 @@ fn deliveries_outlast_the_leader(cluster: &mut Cluster, sender: &mut Sender) -> 
         sender.sign("github", "last", 0)?.gets(node, 200, "6");
     }
     cluster.compare_digests().map(drop)
+}
+
+fn an_event_of_github_can_recur(cluster: &Cluster, sender: &mut Sender) -> Result<()> {
+    let delivery = sender.sign("github", "removed", 0)?;
+    for node in &cluster.addresses() {
+        for (id, answer) in [("a", "7"), ("b", "8")] {
+            delivery
+                .with("X-GitHub-Delivery", id)
+                .gets(node, 200, answer);
+        }
+    }
+    Ok(())
 }
 
 #[test]
