@@ -11,11 +11,13 @@ use hostd_protocol::{
     CommandDescription, FailedMigration, Limits, PluginDescription, Rejection, RejectionCode,
     TimeNs,
 };
-use hostd_schema::{CommandSpec, Dates, ResolvedCommand, Schema};
+use hostd_schema::{CommandSpec, Dates, ResolvedCommand, Schema, UnknownFields};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-use crate::cluster_version::{VERSION_SCHEMA, VERSION_TIMESTAMPS, VERSION_UNHANDLED_TIMERS};
+use crate::cluster_version::{
+    VERSION_FIELD_SPELLINGS, VERSION_SCHEMA, VERSION_TIMESTAMPS, VERSION_UNHANDLED_TIMERS,
+};
 use crate::databases::Database;
 use crate::prefetch::KeyPatterns;
 use crate::sandbox::{
@@ -141,12 +143,17 @@ impl Target {
         // A read stores nothing, and callers give bounds such as `-100y` to get everything.
         let exact_at =
             (cluster_version >= VERSION_TIMESTAMPS && self.spec.declared().writes).then_some(now);
-        schema.check_arguments_at(
+        let if_signed = if cluster_version >= VERSION_FIELD_SPELLINGS {
+            UnknownFields::MatchOrSkip
+        } else {
+            UnknownFields::Skip
+        };
+        schema.check_arguments_by(
             self.spec.declared(),
             self.description(),
             arguments,
             dates,
-            exact_at,
+            (exact_at, if_signed),
         )
     }
 }

@@ -4,7 +4,7 @@ use hostd_protocol::{CommandDescription, Rejection, RejectionCode};
 use serde_bytes::ByteBuf;
 
 use crate::scalar::Scalar;
-use crate::value::Codec;
+use crate::value::{Codec, UnknownFields};
 use crate::{Argument, Command, Dates, Invalid, Kind, Schema, Type, scalar};
 
 /// Stands in the place of an optional positional argument that is not given, so that a later one can be.
@@ -37,6 +37,19 @@ impl Schema {
         dates: Dates,
         exact_at: Option<u64>,
     ) -> Result<Option<Vec<ByteBuf>>, Rejection> {
+        let rules = (exact_at, UnknownFields::MatchOrSkip);
+        self.check_arguments_by(command, description, arguments, dates, rules)
+    }
+
+    /// As [`Schema::check_arguments_at`]. `rules` has `exact_at`, and what a signed route does with unknown fields.
+    pub fn check_arguments_by(
+        &self,
+        command: &Command,
+        description: &CommandDescription,
+        arguments: &[ByteBuf],
+        dates: Dates,
+        rules: (Option<u64>, UnknownFields),
+    ) -> Result<Option<Vec<ByteBuf>>, Rejection> {
         let declared = &command.arguments;
         if declared.iter().all(|argument| argument.unchecked) {
             return Ok(None);
@@ -52,12 +65,12 @@ impl Schema {
             if pairs.all(|(argument, bytes)| scalar::is_plainly_valid(&argument.ty, bytes)) {
                 return Ok(None);
             }
-            self.check_each(command, places.map(Some), arguments, dates, exact_at)
+            self.check_each(command, places.map(Some), arguments, dates, rules)
         } else {
             let places = description
                 .indexes(arguments)
                 .map(|index| declared.get(index?));
-            self.check_each(command, places, arguments, dates, exact_at)
+            self.check_each(command, places, arguments, dates, rules)
         };
         checked.map_err(|invalid| {
             let message = format!("{invalid}; usage: {}", description.usage());
@@ -71,13 +84,15 @@ impl Schema {
         places: impl Iterator<Item = Option<&'a Argument>>,
         arguments: &[ByteBuf],
         dates: Dates,
-        exact_at: Option<u64>,
+        (exact_at, if_signed): (Option<u64>, UnknownFields),
     ) -> Result<Option<Vec<ByteBuf>>, Invalid> {
         // All arguments share one limit on steps.
         let mut codec = Codec::new(self, dates);
         codec.exact_at = exact_at;
         // The sender of a webhook has many more fields than a handler needs, and adds new ones at any time.
-        codec.skips_unknown = command.signature().is_some();
+        if command.signature().is_some() {
+            codec.unknown_fields = if_signed;
+        }
         let mut rewritten = None;
         for (position, (place, bytes)) in places.zip(arguments).enumerate() {
             let Some(argument) = place.filter(|argument| !argument.unchecked) else {

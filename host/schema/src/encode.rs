@@ -4,8 +4,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
 
+use crate::route::is_same_name;
 use crate::scalar::{self, Scalar, mismatch};
-use crate::value::{Codec, push_child, tag};
+use crate::value::{Codec, UnknownFields, push_child, tag};
 use crate::{Dates, Field, Invalid, Schema, Type, Variant, time};
 
 /// Rust does not promise the bits of its own NaN, and all replicas must write the same ones.
@@ -126,7 +127,7 @@ impl<'a> Codec<'a> {
         let known = fields
             .iter()
             .filter(|field| object.contains_key(&field.name));
-        if !self.skips_unknown
+        if self.unknown_fields == UnknownFields::Refuse
             && known.count() < object.len()
             && let Some(name) = object
                 .keys()
@@ -136,7 +137,11 @@ impl<'a> Codec<'a> {
         }
         for field in fields {
             let (ty, is_optional) = self.schema.without_option(&field.ty);
-            match object.get(&field.name) {
+            let mut given = object.get(&field.name);
+            if given.is_none() && self.unknown_fields == UnknownFields::MatchOrSkip {
+                given = spelt_otherwise(&field.name, fields, object)?;
+            }
+            match given {
                 None | Some(Value::Null) if is_optional => {}
                 None => return Err(Invalid::missing(&field.name)),
                 Some(json) => {
@@ -148,6 +153,28 @@ impl<'a> Codec<'a> {
         }
         Ok(())
     }
+}
+
+/// The value of a field that an object has in another spelling. A name that the record has stands only for its own field.
+fn spelt_otherwise<'j>(
+    name: &str,
+    fields: &[Field],
+    object: &'j Map<String, Value>,
+) -> Result<Option<&'j Value>, Invalid> {
+    let mut found = object.iter().filter(|(key, _)| {
+        is_same_name(key, name) && fields.iter().all(|field| field.name != **key)
+    });
+    let Some((_, json)) = found.next() else {
+        return Ok(None);
+    };
+    let alike = fields
+        .iter()
+        .filter(|field| is_same_name(&field.name, name));
+    if found.next().is_some() || alike.count() > 1 {
+        let problem = "is ambiguous: several names differ only in case, `-` or `_`; spell it as the sender does";
+        return Err(Invalid::new(problem).within(name));
+    }
+    Ok(Some(json))
 }
 
 /// The name, the type and the value in `{"name": value}`.

@@ -54,14 +54,24 @@ pub(crate) fn steps_for_bytes(bytes: usize) -> usize {
     VALUE_STEPS * (bytes.min(STEPS_MAX) * 64 + 2_048).min(STEPS_MAX / VALUE_STEPS)
 }
 
+/// What becomes of a field in JSON that its record lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UnknownFields {
+    /// It is an error.
+    Refuse,
+    /// It is left out.
+    Skip,
+    /// It fills the field whose name differs only in case, `-` and `_`. Without one it is left out.
+    MatchOrSkip,
+}
+
 /// One conversion between JSON and the value encoding.
 pub(crate) struct Codec<'a> {
     pub(crate) schema: &'a Schema,
     pub(crate) dates: Dates,
     /// As in [`Schema::check_arguments_at`].
     pub(crate) exact_at: Option<u64>,
-    /// Whether JSON may have fields that its record lacks.
-    pub(crate) skips_unknown: bool,
+    pub(crate) unknown_fields: UnknownFields,
     pub(crate) steps_left: usize,
     /// How many bytes of JSON may still go into absent fields. Then they are left out, which means the same.
     pub(crate) absent_bytes_left: usize,
@@ -75,7 +85,7 @@ impl<'a> Codec<'a> {
             schema,
             dates,
             exact_at: None,
-            skips_unknown: false,
+            unknown_fields: UnknownFields::Refuse,
             steps_left: STEPS_MAX,
             absent_bytes_left: 0,
             has_json_numbers: false,

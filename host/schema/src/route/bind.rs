@@ -46,6 +46,15 @@ pub(super) fn normal(name: &str) -> String {
     name.replace(['-', '_'], "").to_ascii_lowercase()
 }
 
+/// Whether two names are equal once they are [`normal`].
+pub(crate) fn is_same_name(one: &str, other: &str) -> bool {
+    let [one, other] = [one, other].map(|name| {
+        let letters = name.bytes().filter(|byte| !b"-_".contains(byte));
+        letters.map(|byte| byte.to_ascii_lowercase())
+    });
+    one.eq(other)
+}
+
 /// Whether a header or a parameter with this name is likely to have a credential.
 pub(super) fn is_credential(name: &str) -> bool {
     const WORDS: [&str; 10] = [
@@ -151,12 +160,17 @@ impl Schema {
                     values.map(|it| it.1.as_slice().into()).collect()
                 }
                 Source::Header(name) => header(request, name).map(Cow::Owned).into_iter().collect(),
-                Source::Body if self.is_compound(&argument.ty) => whole(
-                    request
-                        .body
-                        .strip_prefix(b"\xef\xbb\xbf")
-                        .unwrap_or(request.body),
-                ),
+                Source::Body if self.is_compound(&argument.ty) => {
+                    match form_payload(command, request.body) {
+                        Some(json) => vec![json.into()],
+                        None => whole(
+                            request
+                                .body
+                                .strip_prefix(b"\xef\xbb\xbf")
+                                .unwrap_or(request.body),
+                        ),
+                    }
+                }
                 Source::Body => whole(request.body),
                 Source::RawQuery => whole(request.query.as_bytes()),
                 Source::Query => query.remove(&normal(&argument.name)).unwrap_or_default(),
@@ -229,6 +243,19 @@ impl Schema {
     }
 }
 
+/// A name or a value of a query or a form.
+fn decoded(text: &str) -> Vec<u8> {
+    percent_decode_str(&text.replace('+', " ")).collect()
+}
+
+/// The JSON that GitHub has sent as a form. No JSON begins like that, so `Content-Type`, which is not signed, need not decide.
+fn form_payload(command: &Command, body: &[u8]) -> Option<Vec<u8>> {
+    let value = body
+        .strip_prefix(b"payload=")
+        .filter(|_| command.is_for_github())?;
+    str::from_utf8(value).ok().map(decoded)
+}
+
 /// The lines of a header as one (RFC 9110, section 5.3).
 fn header(request: &Request<'_>, name: &str) -> Option<Vec<u8>> {
     let lines = request
@@ -252,7 +279,6 @@ fn parameters(
         .collect();
     // Other sites add parameters to links, and so do senders of webhooks.
     let is_lenient = matched.route.method == "GET" || matched.route.signature.is_some();
-    let decoded = |text: &str| percent_decode_str(&text.replace('+', " ")).collect::<Vec<_>>();
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         let name = String::from_utf8_lossy(&decoded(name)).into_owned();

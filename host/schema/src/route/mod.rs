@@ -11,5 +11,6 @@ mod tests;
 mod validate;
 
 pub use answer::Answer;
+pub(crate) use bind::is_same_name;
 pub use bind::{Request, Source};
 pub use path::{Matched, Unmatched};

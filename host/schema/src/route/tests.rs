@@ -286,3 +286,21 @@ fn a_redirect_does_not_lead_to_the_node_or_another_plugin() {
         assert_eq!(found.collect::<Vec<_>>(), allowed);
     }
 }
+
+#[test]
+fn a_typed_body_is_taken_from_githubs_form() {
+    let form = "payload=%5B%22a+b%2B%26%22%5D";
+    for (style, ty, body) in [
+        ("github", json!({"list": "text"}), "['a b+&']"),
+        ("github", json!("text"), form),
+        ("stripe", json!({"list": "text"}), form),
+    ] {
+        let mut hook = handler("POST /", &["body"]);
+        hook["arguments"][0]["type"] = ty;
+        hook["route"]["signature"] = json!({"style": style, "secret": "s"});
+        assert_eq!(
+            bound(&load(&[hook]).unwrap(), "/", &[], form.as_bytes()),
+            body
+        );
+    }
+}

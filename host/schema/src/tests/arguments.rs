@@ -305,3 +305,42 @@ fn only_a_signed_route_skips_unknown_fields() {
     );
     assert!(check(json!(null), more).is_err());
 }
+
+#[test]
+fn a_signed_route_takes_fields_in_other_spellings() {
+    use crate::UnknownFields::{MatchOrSkip, Skip};
+    let description = super::description(&[("body", hostd_protocol::ArgumentKind::Required)]);
+    let fields = ["paymentIntent", "id", "ID"].map(|name| (name, json!({"option": "u8"})));
+    let document = json!({"commands": [{
+        "name": "run",
+        "arguments": [{"type": {"list": super::record(&fields)}}],
+        "route": {"method": "POST", "path": "/", "signature": {"style": "stripe", "secret": "s"}},
+    }]});
+    let schema = Schema::new(&description, Some(&document.to_string())).unwrap();
+    let check = |members: &str, unknown| {
+        let body = [Vec::from(format!("[{{{members}}}]")).into()];
+        let (command, described) = (&schema.commands[0], &description.commands[0]);
+        schema.check_arguments_by(command, described, &body, UTC, (None, unknown))
+    };
+    for (sent, meant) in [
+        (r#""payment_intent": 1"#, r#""paymentIntent": 1"#),
+        (r#""Payment-Intent": 1"#, r#""paymentIntent": 1"#),
+        (
+            r#""payment_intent": 1, "paymentIntent": 2"#,
+            r#""paymentIntent": 2"#,
+        ),
+        (r#""payment_intent": null, "payment": 1"#, ""),
+        (r#""id": 1"#, r#""id": 1"#),
+    ] {
+        assert_eq!(
+            check(sent, MatchOrSkip).unwrap(),
+            check(meant, Skip).unwrap(),
+            "{sent}"
+        );
+    }
+    for sent in [r#""payment_intent": 1, "PaymentIntent": 2"#, r#""Id": 1"#] {
+        let refused = check(sent, MatchOrSkip).unwrap_err();
+        assert!(refused.message.contains("is ambiguous"), "{refused}");
+    }
+    assert_eq!(check(r#""payment_intent": 1"#, Skip), check("", Skip));
+}
