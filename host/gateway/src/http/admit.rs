@@ -7,15 +7,13 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use hyper::body::Body as _;
-use hyper::header::{
-    CACHE_CONTROL, CONTENT_RANGE, CONTENT_TYPE, ETAG, HeaderValue, IF_NONE_MATCH,
-    X_CONTENT_TYPE_OPTIONS,
-};
+use hyper::header::{CACHE_CONTROL, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::{StatusCode, Version};
 use parking_lot::Mutex;
 
 use super::body::CountedBody;
 use super::events::EventSource;
+use super::preconditions::Preconditions;
 use super::request::{Connection, Endless, HEADER_LIST_BYTES_MAX, RequestMemory};
 use super::sandbox::{APP, confine};
 use crate::Service;
@@ -90,17 +88,14 @@ async fn counted<S: Service>(shared: &Shared<S>, mut request: Request, next: Nex
     };
     request.extensions_mut().insert(memory.clone());
     let reads = request.method().is_safe();
-    let known = if reads {
+    if reads {
         // Nobody reads its body, and the received part would stay in memory until the answer is sent.
         request = request.map(|_| Body::empty());
-        request.headers().get(IF_NONE_MATCH).cloned()
-    } else {
-        None
-    };
-    let mut response = next.run(request).await;
-    if is_known(known.as_ref(), &response) {
-        response = unchanged(response);
     }
+    let mut response = match Preconditions::of(&request) {
+        Ok(preconditions) => preconditions.apply(next.run(request).await),
+        Err(refused) => refused.into_response(),
+    };
     response
         .headers_mut()
         .entry(CACHE_CONTROL)
@@ -136,30 +131,4 @@ fn no_room(reads: bool) -> Refused {
     let message = "the node has no memory for this large answer at present; the command may have taken effect, so check \
                    before you repeat it";
     Refused::new(StatusCode::SERVICE_UNAVAILABLE, "timeout", message)
-}
-
-/// Whether the client already has this answer (RFC 9110, section 13.1.2).
-fn is_known(known: Option<&HeaderValue>, response: &Response) -> bool {
-    let (Some(known), Some(tag)) = (known, response.headers().get(ETAG)) else {
-        return false;
-    };
-    let (Ok(known), Ok(tag)) = (known.to_str(), tag.to_str()) else {
-        return false;
-    };
-    let tag = tag.strip_prefix("W/").unwrap_or(tag);
-    matches!(
-        response.status(),
-        StatusCode::OK | StatusCode::PARTIAL_CONTENT
-    ) && known.split(',').any(|one| {
-        let one = one.trim();
-        one == "*" || one.strip_prefix("W/").unwrap_or(one) == tag
-    })
-}
-
-fn unchanged(response: Response) -> Response {
-    let (mut parts, _) = response.into_parts();
-    parts.status = StatusCode::NOT_MODIFIED;
-    parts.headers.remove(CONTENT_TYPE);
-    parts.headers.remove(CONTENT_RANGE);
-    Response::from_parts(parts, Body::empty())
 }

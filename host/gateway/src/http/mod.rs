@@ -28,6 +28,7 @@ mod metrics;
 mod openapi;
 mod operations;
 mod policy;
+mod preconditions;
 mod refused;
 mod request;
 mod route;

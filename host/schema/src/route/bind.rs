@@ -9,6 +9,7 @@ use percent_encoding::percent_decode_str;
 use serde_bytes::ByteBuf;
 use serde_json::Value;
 
+use super::conditions::unchecked_condition;
 use super::path::Matched;
 use crate::decode::float_json;
 use crate::named::Named;
@@ -142,6 +143,14 @@ impl Schema {
                 .iter()
                 .any(|it| route.source(it) == source)
         };
+        if route.method != "GET"
+            && let Some(name) =
+                unchecked_condition(|name| header(request, name).is_some(), &route.headers)
+        {
+            let problem = "is not checked by this route, so the request has not run; leave the header out, or name it in the \
+                           route's `headers` and check it in the handler";
+            return Err(Invalid::new(problem).within(name));
+        }
         // The body of a delivery is used by its signature.
         if !request.body.is_empty() && !has(Source::Body) && route.signature.is_none() {
             return Err(Invalid::new("must be empty for this route").within("body"));

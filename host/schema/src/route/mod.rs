@@ -4,6 +4,7 @@
 
 mod answer;
 mod bind;
+mod conditions;
 mod path;
 mod redirect;
 #[cfg(test)]
@@ -13,4 +14,5 @@ mod validate;
 pub use answer::Answer;
 pub(crate) use bind::is_same_name;
 pub use bind::{Request, Source};
+pub use conditions::unchecked_condition;
 pub use path::{Matched, Unmatched};

@@ -304,3 +304,13 @@ fn a_typed_body_is_taken_from_githubs_form() {
         );
     }
 }
+
+#[test]
+fn a_write_gets_a_precondition_or_is_refused() {
+    let mut put = handler("POST /", &["if-match"]);
+    put["route"]["headers"] = json!(["if-match"]);
+    let schema = load(&[put]).unwrap();
+    let with = |name| bound(&schema, "/", &[("If-Match", b"7"), (name, b"*")], b"");
+    assert_eq!(with("If-Unmodified-Since"), "7");
+    assert!(with("If-None-Match").starts_with("`if-none-match` is not checked"));
+}

@@ -60,6 +60,65 @@ impl Web {
 }
 
 #[test]
+fn no_precondition_is_ignored() {
+    story_with(&[], 0, |cluster| {
+        let web = Web::start(cluster, &[])?;
+        web.put("a", "text/plain", b"first")?;
+        let date = "Sat, 01 Jan 2000 00:00:00 GMT";
+        for condition in [
+            ("If-Match", "\"old\""),
+            ("If-None-Match", "*"),
+            ("If-Unmodified-Since", date),
+            ("Content-Range", "bytes 5-9/10"),
+        ] {
+            for (method, path) in [
+                ("PUT", "/app/web/files/a"),
+                ("DELETE", "/app/web/files/a"),
+                ("POST", "/v1/call/web/delete-file?arg=a"),
+                ("PUT", "/keys/a"),
+            ] {
+                let answer = ask(
+                    &web.0,
+                    method,
+                    path,
+                    &[condition, ("Content-Type", "text/plain")],
+                    b"",
+                )?;
+                ensure!(
+                    answer.status == 400 && answer.text().contains("is not checked"),
+                    "{method} {path} {condition:?}: {}",
+                    answer.status
+                );
+            }
+        }
+        let file = web.plain(200, "GET /files/a")?;
+        ensure!(file.body == b"first");
+        let tag = file.header("etag").unwrap();
+        for (status, tags) in [
+            (206, "*"),
+            (206, &format!("\"old\", {tag}")),
+            (412, "\"a,*,b\""),
+            (412, &format!("W/{tag}")),
+        ] {
+            web.send(
+                status,
+                "GET /files/a",
+                &[("If-Match", tags), ("Range", "bytes=3-")],
+                b"",
+            )?;
+        }
+        let dated = format!(
+            "GET /answer?status=200&name=Last-Modified&value={}",
+            date.replace(' ', "+")
+        );
+        for (status, since) in [(200, date), (412, "Fri, 31 Dec 1999 23:59:59 GMT")] {
+            web.send(status, &dated, &[("If-Unmodified-Since", since)], b"")?;
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn a_follower_serves_the_routes_of_a_new_plugin() {
     story_with(&[], 2, |cluster| {
         let web = Web(cluster.address(cluster.follower()?)?);
