@@ -1,5 +1,6 @@
 //! `hostctl zones`: shows and updates the rules of time zones. It must not know what uses them.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -83,10 +84,20 @@ async fn update(
             "these time zones are of {version}, and the cluster has the newer ones of {before}; --force goes back"
         )));
     }
+    let missing = missing_names(&data);
     client.update_zones(data).await?;
+    if !missing.is_empty() {
+        output::warn(&format!(
+            "the directory lacks these time zones, which keep the rules that they had: {}. Use a complete one; Debian and \
+             Ubuntu have the old names in the package tzdata-legacy",
+            missing.join(" ")
+        ));
+    }
     match global.output {
         Format::Json => {
-            output::json(&json!({"version": version, "before": before, "zones": count}))?;
+            output::json(
+                &json!({"version": version, "before": before, "zones": count, "missing": missing}),
+            )?;
         }
         Format::Text => output::line(&format!("updated {count} time zones to {version}"))?,
     }
@@ -113,7 +124,44 @@ fn read(directory: &Path) -> Result<ZoneData, Exit> {
         zones: Vec::new(),
     };
     collect(directory, "", &mut data)?;
+    // Without this file, `missing_names` reports the links.
+    if let Ok(source) = hostd_files::read(&directory.join("tzdata.zi"), FILE_BYTES_MAX) {
+        add_links(&String::from_utf8_lossy(&source), &mut data);
+    }
     Ok(data)
+}
+
+/// Adds the names that the text of `tzdata.zi` links to a zone. Debian 13 has no files for old ones such as `Europe/Kiev`.
+fn add_links(source: &str, data: &mut ZoneData) {
+    let links =
+        source.lines().filter_map(
+            |line| match line.split_whitespace().collect::<Vec<_>>()[..] {
+                ["L" | "Link", target, name, ..] => Some((name, target)),
+                _ => None,
+            },
+        );
+    let links: BTreeMap<_, _> = links.take(ZONES_MAX).collect();
+    let mut zones: BTreeMap<_, _> = data.zones.drain(..).collect();
+    for name in links.keys() {
+        // A link can lead to another one. The limit ends a circle.
+        let chain = std::iter::successors(Some(name), |name| links.get(**name));
+        if let Some(rules) = chain
+            .take(links.len() + 1)
+            .find_map(|name| zones.get(*name))
+            .cloned()
+        {
+            zones.insert((*name).to_owned(), rules);
+        }
+    }
+    data.zones.extend(zones);
+}
+
+/// The zones that come with hostctl, and that an update with this data leaves as they are.
+fn missing_names(data: &ZoneData) -> Vec<String> {
+    let names = bundled_zones().zones.into_iter().map(|(name, _)| name);
+    names
+        .filter(|name| !data.zones.iter().any(|it| it.0.eq_ignore_ascii_case(name)))
+        .collect()
 }
 
 fn collect(directory: &Path, prefix: &str, data: &mut ZoneData) -> Result<(), Exit> {

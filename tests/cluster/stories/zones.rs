@@ -36,6 +36,16 @@ fn time_zones_come_with_a_plugin_and_can_be_updated() {
         let pending = hostctl.ok(["timer", "list", "--pending"])?;
         ensure!(pending.contains("09:00:00+05:00"), "{pending}");
 
+        // Old names have no files. One is linked through another, and one to itself.
+        let links = "# version 2999b\nL Europe/Berlin Poland\nL Poland CET\nL Japan Japan\n";
+        fs::write(directory.join("tzdata.zi"), links)?;
+        let warning = hostctl.run(update)?.stderr;
+        ensure!(local("CET")?.contains("T12:00:00+05:00"));
+        ensure!(
+            warning.contains("Japan") && !warning.contains("Poland"),
+            "{warning}"
+        );
+
         ensure!(hostctl.run(["zones", "update"])?.stderr.contains("--force"));
         hostctl.ok(["zones", "update", "--force"])?;
         ensure!(local("Europe/Berlin")?.contains("T09:00:00+02:00"));
