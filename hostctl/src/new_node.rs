@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use hostd_machine::Engine;
 use hostd_protocol::{DEFAULT_ADDRESS, NodeId, hex};
-use hostd_replica::{OUTBOX_PAUSED, Restoration};
+use hostd_replica::{OUTBOX_PAUSED, Restoration, UNFINISHED_RESTORE_FILE, announce_restore};
 use rustix::fs::OFlags;
 use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
@@ -32,8 +32,8 @@ pub(crate) struct NewNode {
 }
 
 impl NewNode {
-    /// Lets `fill` write the node's files. Returns the new cluster's identity too. After an error or a signal, what was
-    /// made is removed.
+    /// Lets `fill` write the node's files. Returns the new cluster's identity too. After an error or a signal, the files
+    /// are removed, and a mark stays that keeps hostd from starting without them.
     pub(crate) async fn restore<T: Send + 'static>(
         &self,
         fill: impl FnOnce(&Path, Engine, &Restoration) -> Result<T, Exit> + Send + 'static,
@@ -52,7 +52,9 @@ impl NewNode {
             .ancestors()
             .take_while(|it| !it.exists())
             .collect();
+        let is_new = !self.data.exists();
         let _lock = lock(&directory)?;
+        announce_restore(&directory)?;
         let path = directory.clone();
         let filled = spawn_blocking(move || {
             fill(&path, engine, &restoration).map(|it| (restoration.cluster, it))
@@ -65,10 +67,12 @@ impl NewNode {
                 let abandoned = directory.join("abandoned");
                 let _ = fs::rename(directory.join("restoring"), &abandoned);
                 let _ = fs::remove_dir_all(abandoned);
-                Err(Exit::Failed("the restore was interrupted; run the command again".into()))
+                return Err(Exit::Failed("the restore was interrupted; run the command again".into()));
             }
         };
-        if restored.is_err() && !made.is_empty() {
+        // No service has used a new --data. A signal differs: when the machine shuts down, nobody reads the error.
+        if restored.is_err() && is_new {
+            let _ = fs::remove_file(directory.join(UNFINISHED_RESTORE_FILE));
             let _ = fs::remove_file(directory.join(LOCK_FILE));
             let _ = made.into_iter().try_for_each(fs::remove_dir);
         }

@@ -40,7 +40,10 @@ pub(crate) fn resume(config: Config, data: &DataDir) -> Result<Config, StartErro
     let path = data.file(RECOVERING_FILE);
     match fs::read_to_string(&path) {
         Ok(text) => {
-            tracing::info!("a recovery was interrupted and continues now");
+            tracing::info!(
+                "a recovery was interrupted and continues now; to give it up, stop this node and remove {}",
+                data.path().display()
+            );
             Ok(rejoining(config, text.lines().map(str::to_owned)))
         }
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(&path, &error)),
@@ -54,7 +57,13 @@ pub(crate) fn resume(config: Config, data: &DataDir) -> Result<Config, StartErro
                 );
                 Err(ConfigError::flag("--recover", detail).into())
             }
-            Formation::Join(_) | Formation::Expect { .. } => Ok(config),
+            // The next start may have the usual flags again, with which this node would start a cluster.
+            Formation::Join(through) => {
+                replace_file(&path, &lines(through), FILE_MODE)
+                    .map_err(|error| failed(&path, &error))?;
+                Ok(config)
+            }
+            Formation::Expect { .. } => Ok(config),
         },
         Err(_) => Ok(config),
     }
@@ -331,6 +340,8 @@ mod tests {
             formation: Formation::Join(vec!["b:2".into()]),
             ..config
         };
-        assert!(resume(told, &data).is_ok());
+        let begun = resume(told, &data).unwrap();
+        let without_flags = resume(Config::new(root.path()), &data).unwrap();
+        assert!(without_flags.recover && without_flags.formation == begun.formation);
     }
 }

@@ -7,7 +7,7 @@ use hostd_machine::Engine;
 use hostd_protocol::NodeId;
 use hostd_replica::{OUTBOX_PAUSED, Restoration, SnapshotError, SnapshotFile};
 
-use crate::config::{Config, ConfigError, Formation};
+use crate::config::{Config, ConfigError};
 use crate::data_dir::DataDir;
 use crate::environment::system_entropy;
 use crate::replication::new_cluster_id;
@@ -33,7 +33,7 @@ pub(crate) fn restore(
     progress: &Progress,
 ) -> Result<(), StartError> {
     let Some(file) = &config.restore else {
-        return refuse_interrupted(config, data);
+        return refuse_interrupted(data);
     };
     progress.work("restoring the snapshot", file);
     let restoration = restoration(config.node_id, config.address(listening));
@@ -54,9 +54,10 @@ pub(crate) fn restore(
     Ok(())
 }
 
-/// A node must not bootstrap an empty cluster where its operator expects a restored one.
-fn refuse_interrupted(config: &Config, data: &DataDir) -> Result<(), StartError> {
-    if config.formation == Formation::Found && data.is_empty() && data.file("restoring").exists() {
+/// A node must not bootstrap an empty cluster where its operator expects a restored one. `--join` is no exception: it can
+/// name this node, or others that have no data either.
+pub(crate) fn refuse_interrupted(data: &DataDir) -> Result<(), StartError> {
+    if hostd_replica::has_unfinished_restore(data.path()) {
         return Err(StartError::DataDir {
             path: data.path().into(),
             detail: "a restore into it has not finished; run it again, or remove this directory to start without data".into(),

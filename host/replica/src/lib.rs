@@ -78,8 +78,9 @@ pub use inspect::{
     },
     backup::{
         Checked, OUTBOX_PAUSED, Restoration, Restored, RestoredMoment, SnapshotError, SnapshotFile,
-        SnapshotHeader, Survivor, Syncing, begin_from_survivor, finish_restore, restore,
-        restore_moment, write_snapshot,
+        SnapshotHeader, Survivor, Syncing, UNFINISHED_RESTORE_FILE, announce_restore,
+        begin_from_survivor, finish_restore, has_unfinished_restore, restore, restore_moment,
+        write_snapshot,
     },
     history::{ArchivedPast, Compared, History, HistoryError, NodePast},
 };

@@ -43,8 +43,8 @@ pub(super) async fn run(global: &Global, restore: Restore) -> Result<(), Exit> {
     let (node, target) = (&restore.node, restore.before.unwrap_or(restore.to));
     let source = restore.options.open(&restore.from)?;
     let progress = source::progress("restoring", &source);
-    let reader = source.open(target)?;
     let restoring = node.restore(move |directory, engine, restoration| {
+        let reader = source.open(target)?;
         restore_moment(reader, target, directory, &engine, restoration)
             .map_err(|error| Exit::of_archive(&error, advice(&error, target)))
     });

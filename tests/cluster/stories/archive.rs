@@ -504,30 +504,54 @@ fn a_missing_cut_or_altered_object_is_named_with_what_is_left() {
 }
 
 #[test]
-fn an_interrupted_restore_leaves_nothing() {
+fn no_node_starts_after_an_interrupted_restore_until_one_succeeds() {
     story_with(&["ticket"], 1, |cluster| {
-        let (file, pipe, data) = (
-            &place(cluster, "snapshot"),
-            &place(cluster, "pipe"),
-            &place(cluster, "new"),
-        );
-        cluster.hostctl().ok(["snapshot", "save", file])?;
+        let (file, pipe) = (&place(cluster, "snapshot"), &place(cluster, "pipe"));
+        let hostctl = cluster.hostctl();
+        hostctl.call(&["ticket"])?;
+        hostctl.ok(["snapshot", "save", file])?;
+        let beginning = &fs::read(file)?[..4096];
+        let truncated = &place(cluster, "truncated");
+        fs::write(truncated, beginning)?;
         // Both kinds of restore share the code. That of a snapshot can be held up, by a pipe that has only its beginning.
         ensure!(Command::new("mkfifo").arg(pipe).status()?.success());
-        let _open = fs::File::options().read(true).write(true).open(pipe)?;
-        fs::write(pipe, &fs::read(file)?[..4096])?;
-        let hostctl = cluster
-            .hostctl()
-            .command(["snapshot", "restore", pipe, "--data", data])
-            .spawn()?;
-        wait_for("the node's files", WAIT_TIMEOUT, || files(data).len() >= 5)?;
-        Signal::Int.send(hostctl.id())?;
-        let output = hostctl.wait_with_output()?;
-        says(
-            &String::from_utf8(output.stderr)?,
-            &["failed: the restore was interrupted"],
-        );
-        ensure!(!Path::new(data).exists(), "{:?}", files(data));
+        for is_killed in [true, false] {
+            let mut copy = Cluster::empty(&[])?;
+            let data = &place(&copy, "data");
+            let restore = |from| ["snapshot", "restore", from, "--data", data.as_str()];
+            let _open = fs::File::options().read(true).write(true).open(pipe)?;
+            fs::write(pipe, beginning)?;
+            let mut restoring = hostctl.command(restore(pipe.as_str())).spawn()?;
+            wait_for("the node's files", WAIT_TIMEOUT, || files(data).len() >= 6)?;
+            if is_killed {
+                restoring.kill()?;
+                restoring.wait()?;
+                // An attempt that fails does not hide the first.
+                ensure!(hostctl.run(restore(truncated))?.code == Some(3));
+            } else {
+                Signal::Int.send(restoring.id())?;
+                let said = String::from_utf8(restoring.wait_with_output()?.stderr)?;
+                says(&said, &["failed: the restore was interrupted"]);
+            }
+            ensure!(files(data).len() == 2, "{:?}", files(data));
+            for flags in ["", "--join=SELF", "--join=SELF --bootstrap-expect=1"] {
+                let mut launch = copy.launch(1)?;
+                launch.flags = flags
+                    .split_whitespace()
+                    .map(|it| it.replace("SELF", &launch.listen.to_string()))
+                    .collect();
+                let node = copy.spawn(launch)?;
+                ensure!(node.wait_exit(WAIT_TIMEOUT)? == Some(1));
+                says(
+                    &node.log_since_start(),
+                    &["a restore into it has not finished"],
+                );
+                copy.forget(1);
+            }
+            hostctl.ok(restore(file))?;
+            start(&mut copy, 1, &[])?;
+            ensure!(copy.hostctl().call(&["ticket"])? == "2");
+        }
         Ok(())
     });
 }

@@ -32,7 +32,7 @@ use crate::config::{Config, ExtendedConfig};
 use crate::data_dir::{self, DataDir};
 use crate::environment::{self, Environment};
 use crate::node::{Extras, Node};
-use crate::restore::restoration;
+use crate::restore::{refuse_interrupted, restoration};
 use crate::start_error::StartError;
 use crate::starting::PROGRESS_EVERY;
 use changes::Changes;
@@ -184,6 +184,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     let engine = Arc::new(crate::engine::open(&config, &data)?);
     let credentials = environment::credentials(&config)?;
     let directory = DataDir::open(&config.data, config.node_id)?;
+    refuse_interrupted(&directory)?;
     let doors = Listeners::bind(config.listen, &credentials, config.require).await?;
     if let Some(copy) = &copy {
         // A terminal that is closed must not leave real data behind.

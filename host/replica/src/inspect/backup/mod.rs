@@ -19,6 +19,9 @@ pub use self::{
     error::SnapshotError,
     format::{Checked, SnapshotFile, SnapshotHeader, Syncing, write as write_snapshot},
     point_in_time::{RestoredMoment, restore_moment},
-    restore::{OUTBOX_PAUSED, Restoration, Restored, finish_restore, restore},
+    restore::{
+        OUTBOX_PAUSED, Restoration, Restored, UNFINISHED_RESTORE_FILE, announce_restore,
+        finish_restore, has_unfinished_restore, restore,
+    },
     survivor::{Survivor, begin_from_survivor},
 };

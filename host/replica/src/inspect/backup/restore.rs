@@ -28,6 +28,8 @@ use crate::{
 const STAGING: &str = "restoring";
 /// Files that are complete, on their way to where they belong.
 const STAGED: &str = "restored";
+/// A file that a node's directory has from the start of a restore until one has succeeded.
+pub const UNFINISHED_RESTORE_FILE: &str = "unfinished-restore";
 
 /// How much the state's file grows at once.
 pub(super) const STATE_GROWTH_BYTES: u64 = 1 << 20;
@@ -112,7 +114,7 @@ impl Restoration {
 ///
 /// # Errors
 /// [`SnapshotError::Occupied`] where there is a node's data; [`SnapshotError::Damaged`] when the
-/// snapshot is not what was written. Nothing is changed then.
+/// snapshot is not what was written. No node is made then.
 pub fn restore(
     snapshot: SnapshotFile,
     directory: &Path,
@@ -131,12 +133,10 @@ pub(super) fn stage<T, E: From<SnapshotError>>(
 ) -> Result<T, E> {
     let io = |error: io::Error| SnapshotError::io("write", directory)(error);
     finish_restore(directory).map_err(io)?;
-    if [STATE_FILE, LOG_FILE, JOURNAL_FILE, MARK_FILE]
-        .iter()
-        .any(|name| directory.join(name).exists())
-    {
+    if is_occupied(directory) {
         return Err(SnapshotError::Occupied(directory.to_owned()).into());
     }
+    announce_restore(directory).map_err(io)?;
     let staging = directory.join(STAGING);
     remove(&staging).map_err(io)?;
     hostd_files::create_private(&staging).map_err(io)?;
@@ -160,6 +160,28 @@ pub(super) fn stage<T, E: From<SnapshotError>>(
     Ok(restored)
 }
 
+fn is_occupied(directory: &Path) -> bool {
+    [STATE_FILE, LOG_FILE, JOURNAL_FILE, MARK_FILE]
+        .iter()
+        .any(|name| directory.join(name).exists())
+}
+
+/// Makes [`has_unfinished_restore`] true until a restore has succeeded, unless the directory has a node's data.
+pub fn announce_restore(directory: &Path) -> io::Result<()> {
+    if is_occupied(directory) {
+        return Ok(());
+    }
+    hostd_files::create_private(directory)?;
+    hostd_files::replace_file(&directory.join(UNFINISHED_RESTORE_FILE), "", 0o600)
+}
+
+/// Whether a directory has no data because a restore has failed or was interrupted.
+pub fn has_unfinished_restore(directory: &Path) -> bool {
+    // A restore by hostd 0.4.0 leaves only the second.
+    let traces = [UNFINISHED_RESTORE_FILE, STAGING];
+    !is_occupied(directory) && traces.iter().any(|name| directory.join(name).exists())
+}
+
 /// Moves the files of a restoration that was complete when it was interrupted.
 pub fn finish_restore(directory: &Path) -> io::Result<()> {
     let staged = directory.join(STAGED);
@@ -173,6 +195,8 @@ pub fn finish_restore(directory: &Path) -> io::Result<()> {
         }
     }
     File::open(directory)?.sync_all()?;
+    // Beside the data, it has no meaning.
+    let _ = fs::remove_file(directory.join(UNFINISHED_RESTORE_FILE));
     remove(&staged)?;
     // A file that came back here would later take the place of a newer one.
     File::open(directory)?.sync_all()
