@@ -1,15 +1,19 @@
 //! Deliveries of webhooks, and who else can call handlers. Those of `beat` reply how many have taken effect.
 
+use hostd_machine::Engine;
 use hostd_protocol::{Command, Limits, Once, PolicyChange, RejectionCode, Reply, principal};
 
 use super::cluster::Cluster;
-use crate::common::{call, code, component, integer};
+use crate::common::{Log, Rig, call, code, component, integer};
 
 const DAY_NS: u64 = 24 * 3_600 * 1_000_000_000;
 const STRIPE: &str = r#"{"signature":"stripe"}"#;
 
 fn cluster(limits: Limits, components: Vec<Vec<u8>>) -> Cluster {
-    let mut cluster = Cluster::with_limits(Vec::new(), limits);
+    install(Cluster::with_limits(Vec::new(), limits), components)
+}
+
+fn install(mut cluster: Cluster, components: Vec<Vec<u8>>) -> Cluster {
     let mut data = Box::new(hostd_schema::bundled_zones());
     data.zones.retain(|zone| zone.0 == "Europe/Berlin");
     cluster
@@ -75,6 +79,44 @@ fn a_delivery_is_remembered_for_seven_days_also_at_the_limit() {
     cluster.checkpoint();
     assert_eq!(integer(&cluster.one(delivery("c"))), 4);
     assert_eq!(integer(&cluster.one(delivery("a"))), 3);
+    cluster.others_agree_after("set-broken hooks true");
+}
+
+#[test]
+fn a_redelivery_from_github_runs_once_across_the_upgrade_from_version_13() {
+    let log = Log::bootstrapped(Vec::new()).with_cluster_version(13);
+    let (mut rig, time) = (Rig::new(), 2_000_000);
+    rig.follow(&log);
+    let mut cluster = install(
+        Cluster { rig, log, time },
+        vec![component("tests/fixtures/web")],
+    );
+    let github = |line: &str| call_as("webhook:github", Some(r#"{"signature":"github"}"#), line);
+    assert_eq!(integer(&cluster.one(github("github old"))), 1);
+    let spelt = cluster.one(github(r#"by-body {"baseRef":"a"}"#));
+    assert_eq!(spelt, Ok(Reply::Text("2".into())));
+    let engine = Engine::identity();
+    cluster.one(Command::Engine { engine }).unwrap();
+    let spelt = cluster.one(github(r#"by-body {"baseRef":"b"}"#));
+    assert_eq!(spelt, Ok(Reply::Text("3b".into())));
+    // A key without an id comes from a node that has not seen the upgrade yet.
+    for (key, number) in [
+        ("old\ta", 1),
+        ("new\tb", 4),
+        ("new", 4),
+        ("new\tc", 5),
+        ("new\tb", 4),
+    ] {
+        assert_eq!(
+            integer(&cluster.one(github(&format!("github {key}")))),
+            number,
+            "{key}"
+        );
+        cluster.checkpoint();
+    }
+    cluster.time += 7 * DAY_NS;
+    assert_eq!(integer(&cluster.one(github("github old\ta"))), 6);
+    assert_eq!(integer(&cluster.one(github("github new"))), 7);
     cluster.others_agree_after("set-broken hooks true");
 }
 
