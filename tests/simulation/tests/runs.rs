@@ -414,6 +414,7 @@ fn webhooks_and_schedules_withstand_faults_and_their_planted_bugs_are_found() {
     assert_eq!(outcome["violation"], Value::Null);
     for what in [
         "duplicate deliveries",
+        "recurring events",
         "rejected deliveries",
         "scheduled runs",
         "updates of zones",
@@ -424,6 +425,7 @@ fn webhooks_and_schedules_withstand_faults_and_their_planted_bugs_are_found() {
     // `hostd-sim bugs` finds the others.
     for (bug, finding) in [
         ("upgrade-forgets-deliveries", "effect twice"),
+        ("recurring-event-is-duplicate", "but the row None"),
         ("zones-skip-run", "has no run"),
     ] {
         let violation = one(&[&run[..], &["--plant", bug]].concat())["violation"].to_string();

@@ -1,13 +1,15 @@
-//! Signed content takes effect once, however often and wherever it is sent, and every success has that effect's answer.
-//! Wrong signatures and direct calls have no effect.
+//! An event takes effect once, however often and wherever it is sent, and every success has that effect's answer.
+//! GitHub's events can have equal bodies. Wrong signatures and direct calls have no effect.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use hostd_client::PolicyChange;
+use hostd_client::{Client, PolicyChange};
+use hostd_machine::VERSION_DELIVERY_IDS;
 use ring::hmac;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -34,8 +36,18 @@ pub(super) fn write_secrets(directory: &Path) -> std::io::Result<PathBuf> {
 #[derive(Default)]
 pub(super) struct Deliveries {
     ports: Local,
-    /// The answers with status 200 for each content. Its position is its body.
-    answers: Mutex<Vec<Vec<String>>>,
+    /// Whether the cluster's version tells GitHub's events apart by their ids.
+    has_ids: AtomicBool,
+    /// An event's position is its id, and decides its style.
+    events: Mutex<Vec<Event>>,
+}
+
+struct Event {
+    /// Its own position, or that of the event that it repeats.
+    body: usize,
+    can_recur: bool,
+    /// Those with status 200.
+    answers: Vec<String>,
 }
 
 impl Deliveries {
@@ -46,16 +58,30 @@ impl Deliveries {
         }
     }
 
+    pub(super) async fn learn_version(&self, client: &Client) {
+        if !self.has_ids.load(Ordering::Relaxed) {
+            let nodes = client.status().await.unwrap_or_default();
+            let mut engines = nodes.iter().flat_map(|node| &node.engine);
+            let has_ids = engines.any(|engine| engine.rules >= VERSION_DELIVERY_IDS);
+            self.has_ids.store(has_ids, Ordering::Relaxed);
+        }
+    }
+
     pub(super) async fn step(&self, user: &mut User) {
         let number = self.choose(user);
+        let body = lock(&self.events)[number].body;
         let style = STYLES[number % STYLES.len()];
         if user.chance.percent(5) {
             user.call(&format!("beat.{style}"), &["direct"], None).await;
-            self.send(user, style, "another secret", "forged").await;
+            self.send(user, number, "another secret", "forged").await;
         }
-        match self.send(user, style, SECRET, &number.to_string()).await {
+        match self.send(user, number, SECRET, &body.to_string()).await {
             Some((200, answer)) => {
-                let answers = &mut lock(&self.answers)[number];
+                let answers = &mut lock(&self.events)[number].answers;
+                user.counters.add(
+                    "recurring events",
+                    u64::from(answers.is_empty() && body != number),
+                );
                 user.counters
                     .add("duplicate deliveries", u64::from(!answers.is_empty()));
                 answers.push(answer);
@@ -76,30 +102,40 @@ impl Deliveries {
         }
     }
 
-    /// New content, the newest, which may be under way, or any.
+    /// A new event, the newest, which may be under way, or any.
     fn choose(&self, user: &mut User) -> usize {
-        let mut answers = lock(&self.answers);
-        if answers.is_empty() || user.chance.percent(35) {
-            answers.push(Vec::new());
+        let mut events = lock(&self.events);
+        let next = events.len();
+        if next == 0 || user.chance.percent(35) {
+            let is_github = STYLES[next % STYLES.len()] == "github";
+            let earlier = events.iter().rfind(|it| it.can_recur);
+            let repeated = earlier.filter(|_| is_github && user.chance.percent(60));
+            let body = repeated.map_or(next, |it| it.body);
+            events.push(Event {
+                body,
+                can_recur: is_github && self.has_ids.load(Ordering::Relaxed),
+                answers: Vec::new(),
+            });
         } else if user.chance.percent(50) {
-            return user.chance.below(answers.len() as u64) as usize;
+            return user.chance.below(next as u64) as usize;
         }
-        answers.len() - 1
+        events.len() - 1
     }
 
     /// Sends a delivery to any node. Returns the status and the body of the answer.
     async fn send(
         &self,
         user: &mut User,
-        style: &str,
+        number: usize,
         secret: &str,
         body: &str,
     ) -> Option<(u16, String)> {
+        let style = STYLES[number % STYLES.len()];
         let (mut stream, clock) = self.ports.connect_with_clock(user.chance.any())?;
         let signed = headers(style, secret, clock.now_ns() / 1_000_000_000, body);
         let request = format!(
             "POST /app/beat/hooks/{style} HTTP/1.1\r\nhost: simulated\r\nconnection: close\r\n{signed}\r\n\
-             x-github-event: {}\r\ncontent-length: {}\r\n\r\n{body}",
+             x-github-delivery: {number}\r\nx-github-event: {number} {}\r\ncontent-length: {}\r\n\r\n{body}",
             user.done,
             body.len()
         );
@@ -123,11 +159,14 @@ impl Deliveries {
             let Ok(number) = body.parse::<usize>() else {
                 return Err(format!("a {body} call has taken effect"));
             };
+            // Only GitHub's handler keeps this header.
+            let event = row["event"].as_str().and_then(|it| it.split_once(' '));
+            let number = event.map_or(number, |(id, _)| id.parse().expect("a position"));
             if ids.insert(number, row["id"].to_string()).is_some() {
                 return Err(format!("delivery {number} has taken effect twice"));
             }
         }
-        for (number, answers) in lock(&self.answers).iter().enumerate() {
+        for (number, Event { answers, .. }) in lock(&self.events).iter().enumerate() {
             let id = ids.get(&number);
             if answers.iter().any(|answer| Some(answer) != id) {
                 return Err(format!(
