@@ -650,6 +650,13 @@ impl World {
         node.kill(&self.net, death);
         if let Exit::Refused(reason) | Exit::Fault(reason) = &exit {
             self.counters.add("processes ended by a fault", 1);
+            if reason.contains("internal error") {
+                self.fail(Violation::new(
+                    "faults",
+                    format!("node {id} has a bug: {reason}"),
+                ));
+                return;
+            }
             if reason.contains(LEFT_BEHIND) {
                 self.fail(Violation::new(
                     "rules",

@@ -40,6 +40,10 @@ impl StateFile for SimStateFile {
         Ok(self.disk.room().map_or(u64::MAX, |room| room.free_bytes))
     }
 
+    fn is_almost_full(&self) -> bool {
+        self.disk.room().is_some_and(|room| room.is_short(true))
+    }
+
     fn create_copy(&self, builder: &Builder) -> Result<Database, DatabaseError> {
         self.remove_copy()?;
         let file = self.disk.open(COPY, &self.process);
