@@ -3,6 +3,7 @@
 //! By their names, such segments only overlap, like those of two leaders. Their hashes show the difference.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use super::Timeline;
 use crate::hashes::Hashes;
@@ -56,14 +57,41 @@ impl Timeline {
         &self,
         mut fetch: impl FnMut(BTreeSet<Name>) -> Result<Read, E>,
     ) -> Result<Vec<Branch>, E> {
-        let at_junctions = self.junctions().into_values().flatten();
-        if disputed_ends(&fetch(at_junctions.map(Name::Log).collect())?).is_empty() {
+        let junctions = self.junctions();
+        let read = fetch(
+            junctions
+                .values()
+                .flatten()
+                .copied()
+                .map(Name::Log)
+                .collect(),
+        )?;
+        let agrees = |(end, segments): (&u64, &Vec<Segment>)| {
+            let hash = |it: &Segment| read.get(&Name::Log(*it))?.at(*end, it.last + 1);
+            segments
+                .iter()
+                .all(|it| hash(it).is_some() && hash(it) == hash(&segments[0]))
+        };
+        if junctions.iter().all(agrees) {
             return Ok(Vec::new());
         }
-        let mut read = fetch(self.overlapping())?;
-        let disputed = disputed_ends(&read);
+        let overlapping = self.overlapping();
+        let mut read = fetch(overlapping.clone())?;
+        let Some(mut disputed) = disputed_ends(&read) else {
+            return Ok(Vec::new());
+        };
+        // A segment that cannot be read may differ anywhere.
+        let unreadable = overlapping.iter().filter(|name| !read.contains_key(name));
+        for name in unreadable {
+            if let Name::Log(it) = name
+                && it.first <= *disputed.end()
+                && name.end() + 1 >= *disputed.start()
+            {
+                disputed = *disputed.start().min(&(it.first + 1))..=name.end().max(*disputed.end());
+            }
+        }
         let is_affected = |name: &Name| match name {
-            Name::Log(it) => disputed.range(it.first..=it.last + 1).next().is_some(),
+            Name::Log(it) => it.first <= *disputed.end() && name.end() >= *disputed.start(),
             _ => disputed.contains(&name.end()),
         };
         read.retain(|name, _| is_affected(name));
@@ -98,18 +126,21 @@ impl Timeline {
     }
 }
 
-/// The ends for which the objects have different hashes.
-fn disputed_ends(read: &Read) -> BTreeSet<u64> {
+/// From the first to the last end for which the objects have different hashes. Between them, a state that only one object
+/// has is no more certain: the other may be lost.
+fn disputed_ends(read: &Read) -> Option<RangeInclusive<u64>> {
     let mut first = History::new();
     let all = read.iter().flat_map(|(name, it)| it.up_to(name.end()));
     let different = all.filter(|(end, hash)| first.entry(*end).or_insert(*hash) != hash);
-    different.map(|(end, _)| end).collect()
+    let ends = different.map(|(end, _)| (end, end));
+    let (least, most) = ends.reduce(|one, other| (one.0.min(other.0), one.1.max(other.1)))?;
+    Some(least..=most)
 }
 
 /// The objects that have or continue a disputed state.
 struct Split {
     read: Read,
-    disputed: BTreeSet<u64>,
+    disputed: RangeInclusive<u64>,
 }
 
 impl Split {
@@ -122,29 +153,33 @@ impl Split {
 
     /// Follows the hashes back from each segment that no later one continues.
     fn histories(&self) -> Vec<History> {
-        let segments = self
-            .read
-            .iter()
-            .rev()
+        let all = self.read.iter().rev();
+        let segments: Vec<_> = all
             .filter_map(|(name, hashes)| match name {
                 Name::Log(segment) => Some((name, segment.first, hashes)),
                 _ => None,
-            });
+            })
+            .collect();
         let mut histories = Vec::<History>::new();
-        for (tip, _, hashes) in segments.clone() {
+        for (number, (tip, first, hashes)) in segments.iter().enumerate() {
             if histories.iter().any(|it| self.belongs_to(it, tip)) {
                 continue;
             }
             let mut history: History = hashes.up_to(tip.end()).collect();
-            let mut reaches_fork = false;
-            for (name, first, hashes) in segments.clone().skip_while(|it| it.0 != tip) {
-                if self.belongs_to(&history, name) {
+            let mut oldest = *first;
+            for (name, first, hashes) in &segments[number..] {
+                if name.end() < oldest {
+                    break;
+                } else if self.belongs_to(&history, name) {
                     history.extend(hashes.up_to(name.end()));
-                    reaches_fork |= !self.disputed.contains(&first);
+                    oldest = oldest.min(*first);
                 }
             }
             // Segments of format 1 do not say what they continue, and each would be a history that restores nothing.
-            if reaches_fork || histories.is_empty() {
+            let is_useful = hashes.at(*first, tip.end()).is_some()
+                || oldest < *self.disputed.start()
+                || histories.is_empty();
+            if is_useful && !history.is_empty() {
                 histories.push(history);
             }
         }
@@ -163,9 +198,14 @@ impl Split {
             };
             if tip.is_none_or(|tip| end <= *tip) && self.belongs_to(history, name) {
                 timeline.insert(name.clone(), bytes);
+            } else if matches!(name, Name::Log(_))
+                && !histories.iter().any(|it| self.belongs_to(it, name))
+            {
+                // It may be of this history, which then must not seem to end earlier.
+                timeline.end = timeline.end.max(end);
             }
         }
-        let first = self.disputed.first().copied().unwrap_or(0);
+        let first = *self.disputed.start();
         let own = history.range(first..).find(|(end, hash)| {
             let sharing = histories.iter().filter(|it| it.get(end) == Some(hash));
             sharing.count() == 1

@@ -505,3 +505,42 @@ fn each_copy_of_a_cluster_is_a_branch_and_two_uploaders_of_one_are_none() {
         );
     }
 }
+
+#[test]
+fn an_unreadable_segment_neither_hides_a_fork_nor_joins_its_branches() {
+    let segment = |(copy, first, end): (u64, u64, u64)| {
+        let hash = |end| 1 + end + if end > 0 { 1000 * copy } else { 0 };
+        (log(first..end), Hashes((first..=end).map(hash).collect()))
+    };
+    let objects = [
+        (1, 0, 10),
+        (1, 10, 20),
+        (1, 20, 40),
+        (2, 0, 15),
+        (2, 15, 26),
+    ]
+    .map(segment);
+    let all = timeline(&objects.clone().map(|it| it.0));
+    for (damaged, _) in &objects {
+        let fetch = |names: BTreeSet<Name>| {
+            let read = objects
+                .iter()
+                .filter(|it| names.contains(&it.0) && it.0 != *damaged);
+            Ok::<_, ()>(read.cloned().collect())
+        };
+        let branches = all.branches(fetch).unwrap();
+        assert!(branches.len() >= 2, "{damaged}");
+        for branch in branches {
+            let own = objects
+                .iter()
+                .filter(|it| it.0 != *damaged && branch.timeline.size_of(&it.0).is_some());
+            for (name, hashes) in own {
+                assert_eq!(
+                    hashes.0[1] / 1000,
+                    u64::from(branch.id) / 1000,
+                    "{name} without {damaged}"
+                );
+            }
+        }
+    }
+}

@@ -46,9 +46,8 @@ impl Uploader<'_> {
             || listed.end() > applied()
             || self.has_other_times(listed).await?
             || self.has_branches(listed).await?;
-        let was_forked = std::mem::replace(&mut self.known.lock().is_forked, is_forked);
+        self.known.lock().is_forked = is_forked;
         if is_forked
-            && !was_forked
             && !was_refused
             && let Some(newest) = listed.segments_from(0).last()
         {

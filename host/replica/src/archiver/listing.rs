@@ -14,7 +14,9 @@ impl Uploader<'_> {
         let mut timeline = self.archive.list(|| {}).await?;
         self.check_history(&timeline).await?;
         if let Some(start) = self.lost_start(&timeline) {
-            self.put(Name::Start(start), Bytes::new()).await?;
+            // A full store must still be pruned. The next listing tries again.
+            drop(self.put(Name::Start(start), Bytes::new()).await);
+            timeline.insert(Name::Start(start), 0);
         }
         if damaged.iter().any(|name| timeline.size_of(name).is_some()) {
             // Once they are obsolete, they have to be seen to be deleted.

@@ -34,7 +34,7 @@ impl Uploader<'_> {
             .await?;
         self.check_history(&tail).await?;
         for (name, bytes) in tail.objects() {
-            self.known.lock().timeline.insert(name.clone(), bytes);
+            self.known.lock().insert(name.clone(), bytes);
         }
         self.publish();
         Ok(())

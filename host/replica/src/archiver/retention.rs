@@ -68,11 +68,18 @@ impl Uploader<'_> {
                     None => members.contains_key(id),
                 })
         });
-        let statuses = reports.values().flatten().map(|it| &it.status);
-        let named = statuses
-            .filter(|it| it.location == location)
-            .map(|it| it.keep_ms);
-        let periods = named.chain(current.iter().map(|(_, ms)| *ms));
+        let statuses = reports
+            .iter()
+            .filter_map(|(id, it)| Some((*id, &it.as_ref()?.status)));
+        let here = statuses.filter(|(_, it)| it.location == location);
+        let named: Vec<_> = here.map(|(id, it)| (id, it.keep_ms)).collect();
+        // A member of an older hostd, or one that cannot reach the store, has recorded nothing.
+        for &(id, ms) in &named {
+            if !current.contains(&(id, ms)) {
+                drop(self.put(Name::Retention(id, ms), Bytes::new()).await);
+            }
+        }
+        let periods = named.iter().chain(&current).map(|(_, ms)| *ms);
         let keep = periods
             .map(Duration::from_millis)
             .fold(self.archiving.settings.keep, Duration::max);

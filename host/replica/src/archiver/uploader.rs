@@ -34,8 +34,17 @@ pub(super) struct Known {
     pub(super) compared: BTreeSet<Vec<Segment>>,
     /// Since when no checkpoint could be confirmed.
     pub(super) unconfirmed_since: Option<Instant>,
-    /// While the archive is listed: the uploads since that began.
+    /// While the archive is listed: the objects that became known since that began.
     pub(super) meanwhile: Option<Vec<(Name, u64)>>,
+}
+
+impl Known {
+    pub(super) fn insert(&mut self, name: Name, bytes: u64) {
+        if let Some(meanwhile) = &mut self.meanwhile {
+            meanwhile.push((name.clone(), bytes));
+        }
+        self.timeline.insert(name, bytes);
+    }
 }
 
 /// Index of the first entry after the checkpoint on this node's disk.
@@ -116,13 +125,7 @@ impl<'a> Uploader<'a> {
         let bytes = sealed.len() as u64;
         self.archive.put(&name, sealed).await?;
         self.archiving.state.lock().report.status.uploaded_bytes += bytes;
-        {
-            let mut known = self.known.lock();
-            if let Some(meanwhile) = &mut known.meanwhile {
-                meanwhile.push((name.clone(), bytes));
-            }
-            known.timeline.insert(name, bytes);
-        }
+        self.known.lock().insert(name, bytes);
         self.publish();
         Ok(())
     }
