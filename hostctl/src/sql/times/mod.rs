@@ -89,7 +89,7 @@ fn unite(columns: &mut Vec<Column>, further: Vec<Column>) {
         *columns = further;
     } else if columns.len() == further.len() {
         for (column, other) in columns.iter_mut().zip(further) {
-            column.meaning = column.meaning.max(other.meaning);
+            column.meaning = column.meaning.or(other.meaning);
         }
     }
 }
@@ -358,7 +358,7 @@ impl Walk<'_> {
                         .map(|it| &it.1)
                         .chain(else_expr.as_deref()),
                 )?;
-                Ok(results.iter().map(|it| it.1).max().unwrap_or_default())
+                Ok(rules::one_of(&results))
             }
             Expr::FunctionCall {
                 name,

@@ -5,11 +5,13 @@ use sqlite3_parser::ast::{Expr, Literal, Operator};
 
 use crate::sql::math;
 
-/// What a value means. Of several alternatives, as in `CASE`, the greatest counts.
+/// What a value means.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Meaning {
     #[default]
     Other,
+    /// Text in quotes that is no time.
+    Label,
     Number,
     /// A number from a column or a cast. SQLite converts text that is compared with it.
     Declared,
@@ -23,9 +25,25 @@ pub(super) enum Meaning {
     Formatted,
     /// A timestamp or a date, as text.
     Instant,
+    /// A time in some rows and a placeholder in others, as from `coalesce(paid, 'never')`.
+    Mixed,
 }
 
-use Meaning::{Declared, Digits, Duration, Epoch, Formatted, Instant, Number, Other};
+impl Meaning {
+    /// The meaning of a value that is one of two alternatives, as in `CASE`.
+    pub(super) fn or(self, other: Self) -> Self {
+        match (self.max(other), self.min(other)) {
+            (Instant, Label | Number) => Mixed,
+            (greatest, _) => greatest,
+        }
+    }
+}
+
+pub(super) fn one_of(alternatives: &[Operand<'_>]) -> Meaning {
+    alternatives.iter().fold(Other, |all, it| all.or(it.1))
+}
+
+use Meaning::{Declared, Digits, Duration, Epoch, Formatted, Instant, Label, Mixed, Number, Other};
 
 pub(super) type Operand<'a> = (&'a Expr, Meaning);
 
@@ -38,6 +56,7 @@ pub(super) fn literal(expr: &Expr) -> Meaning {
         Expr::Literal(Literal::CurrentDate | Literal::CurrentTimestamp) => Instant,
         Expr::Literal(Literal::CurrentTime) => Formatted,
         _ if text(expr).and_then(Cell::parse_instant).is_some() => Instant,
+        Expr::Literal(Literal::String(_)) => Label,
         _ => Other,
     }
 }
@@ -59,7 +78,7 @@ pub(super) fn integer(expr: &Expr) -> Option<u64> {
 /// Checks an operand that SQLite converts to a number.
 pub(super) fn number((expr, meaning): Operand<'_>) -> Checked {
     match meaning {
-        Instant => Err(format!(
+        Instant | Mixed => Err(format!(
             "{expr} is a time, and SQLite would compute with its year; write unixepoch({expr}) for seconds, julianday({expr}) for days, or datetime({expr}, '+7 days') to move it"
         )),
         Formatted => Err(format!(
@@ -81,7 +100,9 @@ fn same_unit(left: Operand<'_>, right: Operand<'_>) -> Checked<()> {
     for ((expr, meaning), other) in [(left, right), (right, left)] {
         let word = text(other.0).filter(|it| it.parse::<f64>().is_err());
         match (meaning, other.1, word) {
-            (Duration, Epoch | Digits | Formatted | Instant, _) => return Err(nanoseconds(expr)),
+            (Duration, Epoch | Digits | Formatted | Instant | Mixed, _) => {
+                return Err(nanoseconds(expr));
+            }
             (Duration, _, Some(_)) => {
                 return Err(format!(
                     "{expr} is a duration, and {} is text; write it as in duration('1h30m')",
@@ -104,6 +125,15 @@ fn lacks_year(text: &str) -> bool {
     !text.bytes().take(4).all(|it| it.is_ascii_digit())
 }
 
+fn is_placeholder(expr: &Expr) -> bool {
+    integer(expr) == Some(0) || text(expr).is_some_and(|it| !it.contains(char::is_numeric))
+}
+
+/// `strftime('%Y', …)`. A time begins with such text, so the two sort together.
+fn is_year(expr: &Expr) -> bool {
+    matches!(expr, Expr::FunctionCall { args: Some(args), .. } if args.first().and_then(text) == Some("%Y"))
+}
+
 /// `2026-01-31`, which is 1994.
 fn is_unquoted_date(expr: &Expr) -> bool {
     matches!(expr, Expr::Binary(left, Operator::Subtract, _)
@@ -113,13 +143,17 @@ fn is_unquoted_date(expr: &Expr) -> bool {
 pub(super) fn compare(left: Operand<'_>, right: Operand<'_>) -> Checked<()> {
     for ((expr, meaning), other) in [(left, right), (right, left)] {
         match (meaning, other.1) {
-            (Instant | Formatted, Number | Declared | Digits | Epoch) => {
+            (Mixed, _) if is_placeholder(other.0) => {}
+            (Instant | Formatted | Mixed, Digits) if is_year(other.0) => {}
+            (Instant | Formatted | Mixed, Number | Declared | Digits | Epoch) => {
                 return Err(format!(
                     "{expr} is a time, and {} is a number; compare it with a time in quotes, or write unixepoch({expr}) for seconds",
                     other.0
                 ));
             }
-            (Instant, Other) if text(expr).is_none() && text(other.0).is_some_and(lacks_year) => {
+            (Instant | Mixed, Label)
+                if text(expr).is_none() && text(other.0).is_some_and(lacks_year) =>
+            {
                 return Err(format!(
                     "{expr} is a time; compare it with a time in quotes, such as '2026-01-31', or with datetime('now')"
                 ));
@@ -170,6 +204,19 @@ pub(super) fn binary(left: Operand<'_>, operator: Operator, right: Operand<'_>) 
 pub(super) fn cast(operand: Operand<'_>, ty: &str) -> Checked {
     let has = |parts: &[&str]| parts.iter().any(|it| ty.contains(it));
     let function = match ty {
+        _ if matches!(operand.0, Expr::Literal(Literal::Null)) => return Ok(Other),
+        "string" | "uuid" | "json" | "jsonb" | "bytea"
+            if !matches!(operand.1, Number | Declared) =>
+        {
+            return Err(format!(
+                "SQLite has no type {ty}, and CAST would keep only the first digits; cast to TEXT or BLOB"
+            ));
+        }
+        "bool" | "boolean" if text(operand.0).is_some_and(|it| it.parse::<u8>().is_err()) => {
+            return Err(format!(
+                "SQLite has no type {ty}, and CAST would give 0; write true or false without quotes"
+            ));
+        }
         _ if has(&["char", "clob", "text", "blob"]) => {
             return Ok(if operand.1 >= Formatted {
                 operand.1
@@ -190,7 +237,6 @@ pub(super) fn cast(operand: Operand<'_>, ty: &str) -> Checked {
 }
 
 pub(super) fn function(name: &str, arguments: &[Operand<'_>]) -> Checked {
-    let greatest = |all: &[Operand<'_>]| all.iter().map(|it| it.1).max().unwrap_or_default();
     let numbers = || {
         arguments
             .iter()
@@ -214,11 +260,14 @@ pub(super) fn function(name: &str, arguments: &[Operand<'_>]) -> Checked {
         }),
         ("duration", _) => Ok(Duration),
         ("count" | "length", _) => Ok(Number),
-        ("substr" | "substring", [(_, Instant), _, (length, _)]) if integer(length) > Some(4) => {
+        // The seconds begin at character 18, and are a number with their decimals.
+        ("substr" | "substring", [(_, Instant | Mixed), (start, _), (length, _)])
+            if integer(start) < Some(18) && integer(length) > Some(4) =>
+        {
             Ok(Formatted)
         }
         ("min" | "max" | "coalesce" | "ifnull", all) | ("iif" | "if", [_, all @ ..]) => {
-            Ok(greatest(all))
+            Ok(one_of(all))
         }
         (
             "nullif" | "lag" | "lead" | "first_value" | "last_value" | "nth_value" | "trim",
