@@ -398,6 +398,12 @@ fn text_formats_of_databases_keep_their_values() {
     }
     for (file, field, values) in [
         ("id,photo\n1,\\x00ff\n2,\\x\n", "photo", json!(["AP8=", ""])),
+        ("id,nap\n1,\"1 day, 2:00:00\"\n", "nap", json!(["26h"])),
+        (
+            "id,at\n1,1890-01-01 00:53:28+00:53:28\n",
+            "at",
+            json!(["1890-01-01T00:00:00Z"]),
+        ),
         ("id,nap\n1,1 day 02:00:00\n", "nap", json!(["26h"])),
         (
             "[{\"id\":1,\"paid\":1},\n{\"id\":2,\"paid\":0}]\n",
@@ -418,6 +424,27 @@ fn text_formats_of_databases_keep_their_values() {
         table.assert_reads(file.as_bytes(), "", field, &values);
     }
     table.assert_refuses(b"[{\"id\":1},\n", "", "cut");
+}
+
+#[test]
+fn another_format_of_the_same_database_is_noticed() {
+    let (table, file) = (Table::new(), b"id,name\n1,\"a\"\n");
+    table.assert_refuses(file, "--dialect postgres", "--dialect csv");
+    table.assert_reads(
+        file,
+        "--dialect postgres --delimiter ,",
+        "name",
+        &json!(["\"a\""]),
+    );
+    let checked = table.check(b"id\tname\n1\tNULL\n", "--dialect mysql");
+    assert!(format!("{:?}", checked.unwrap().warnings).contains("mysql-batch"));
+}
+
+#[test]
+fn the_end_marker_of_pg_dump_is_no_row() {
+    let (table, options) = (Table::new(), "--dialect postgres --columns id,name");
+    table.assert_reads(b"1\ta\n\\.\n\n\n", options, "name", &json!(["a"]));
+    table.assert_refuses(b"1\ta\n\\.\n2\tb\n", options, "ends the data");
 }
 
 #[test]

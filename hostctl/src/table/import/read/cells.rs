@@ -78,8 +78,10 @@ impl<'a> Cells<'a> {
             Type::Date | Type::Timestamp | Type::Time => Some(self.moment(column, text)?),
             // With one colon, it could be hours or minutes.
             Type::Duration if text.matches(':').count() == 2 => {
-                // PostgreSQL writes `2 days 01:30:00`.
-                let split = text.split_once(" days ").or(text.split_once(" day "));
+                // PostgreSQL writes `2 days 01:30:00`, and Python `2 days, 1:30:00`.
+                let split = [" days ", " day ", " days, ", " day, "]
+                    .into_iter()
+                    .find_map(|unit| text.split_once(unit));
                 let (days, mut rest) = split.unwrap_or(("0", text));
                 let nanos = dates::clock(&mut rest).filter(|_| rest.is_empty());
                 let nanos = nanos

@@ -78,6 +78,15 @@ pub(crate) fn read(mut file: impl Read + Seek, rows: &mut Rows<'_>) -> Result<()
         .iter()
         .rposition(|it| !it.trim().is_empty())
         .map_or(0, |last| last + 1);
+    // Otherwise the quotes of a CSV file from that database would become part of its values.
+    if width > 1
+        && options.dialect.is_some_and(Dialect::has_tabs)
+        && delimiter != options.delimiter.unwrap_or(b'\t')
+    {
+        return Err(Stop::Refused(format!(
+            "line {start}: this --dialect has tabs between cells; use --dialect csv for CSV from any database, or give --delimiter"
+        )));
+    }
     rows.begin(start);
     let header = Header {
         delimiter,
@@ -104,8 +113,7 @@ pub(crate) fn read(mut file: impl Read + Seek, rows: &mut Rows<'_>) -> Result<()
 fn find_delimiter(mut file: impl Read + Seek, rows: &Rows<'_>) -> Result<u8, Stop> {
     let (options, mut fitting) = (rows.options, Vec::new());
     let dialect = options.dialect.unwrap_or_default();
-    let has_tabs = dialect.has_escapes() && dialect != Dialect::MysqlQuoted;
-    let given = options.delimiter.or(has_tabs.then_some(b'\t'));
+    let given = options.delimiter.or(dialect.has_tabs().then_some(b'\t'));
     for &delimiter in given.as_ref().map_or(DELIMITERS, std::slice::from_ref) {
         let mut record = Record::new(delimiter, dialect);
         // The reading proper reports what is wrong with the row.
@@ -288,6 +296,9 @@ impl<'a> Cell<'a> {
         }
         if !self.is_quoted || options.null.iter().any(|it| it == text) {
             Given::Absent
+        } else if text == "NULL" && options.dialect == Some(Dialect::Mysql) {
+            self.warn(rows, "NULL is kept as text; if the mysql client has written the file, use --dialect mysql-batch");
+            Given::Text(text)
         } else if options.remove_apostrophes {
             Given::Text(without_apostrophe(text))
         } else {

@@ -114,7 +114,7 @@ pub(super) fn clock(rest: &mut &str) -> Option<i128> {
     Some(i128::from(seconds) * SECOND_NS + nanos)
 }
 
-/// Reads `Z`, `UTC`, `+01`, `+0100` or `+01:00`.
+/// Reads `Z`, `UTC`, `+01`, `+0100` or `+01:00`; also `+00:53:28`, which PostgreSQL writes for local mean time.
 pub(super) fn offset_seconds(text: &str) -> Option<i64> {
     if ["z", "utc", "gmt"]
         .iter()
@@ -128,8 +128,14 @@ pub(super) fn offset_seconds(text: &str) -> Option<i64> {
         rest = rest.strip_prefix(':').unwrap_or(rest);
         minutes = two_digits(&mut rest)?;
     }
+    let mut seconds = 0;
+    if let Some(after) = rest.strip_prefix(':') {
+        rest = after;
+        seconds = two_digits(&mut rest).filter(|it| *it < 60)?;
+    }
     let sign = if text.starts_with('-') { -1 } else { 1 };
-    (rest.is_empty() && hours < 24 && minutes < 60).then_some(sign * (hours * 60 + minutes) * 60)
+    (rest.is_empty() && hours < 24 && minutes < 60)
+        .then_some(sign * (hours * 3_600 + minutes * 60 + seconds))
 }
 
 /// Days since 1970-01-01, if the Gregorian calendar has this day.

@@ -31,6 +31,11 @@ impl Dialect {
         !matches!(self, Self::Csv | Self::Plain)
     }
 
+    /// Whether its program writes tabs between cells by default.
+    pub(super) fn has_tabs(self) -> bool {
+        self.has_escapes() && self != Self::MysqlQuoted
+    }
+
     /// What a character means after a backslash.
     fn unescape(self, escaped: Option<char>) -> Result<char, &'static str> {
         Ok(match (escaped, self == Self::Postgres) {
@@ -127,6 +132,15 @@ impl Record {
             if escaped.len() > ROW_BYTES_MAX {
                 return Err(self.refusal("the row does not end"));
             }
+        }
+        // `pg_dump` ends a table's data with this line.
+        if self.dialect == Dialect::Postgres && escaped.trim_end_matches(['\r', '\n']) == "\\." {
+            while let Some(line) = lines.next()? {
+                if !line.trim().is_empty() {
+                    return Err(self.refusal("\\. ends the data; remove the lines after it"));
+                }
+            }
+            return Ok(false);
         }
         let has_crlf = *self.has_crlf.get_or_insert(escaped.ends_with("\r\n"));
         let end = match (self.has_line_end, has_crlf) {
