@@ -9,15 +9,19 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
-use hostd_archive::{Access, Archive, Location, Timeline};
+use hostd_archive::{Access, Identities, Location};
 use hostd_machine::Engine;
 use hostd_protocol::text::terminal;
 use hostd_protocol::{ALPN_PEER, DEFAULT_ADDRESS, NodeId};
 use hostd_quic::{Ended, Profile};
-use hostd_replica::{HistoryError, LOG_FILE, OUTBOX_PAUSED, Survivor, begin_from_survivor};
+use hostd_replica::{
+    ArchiveError, ArchiveReader, ArchiveSource, HistoryError, LOG_FILE, OUTBOX_PAUSED, Survivor,
+    begin_from_survivor,
+};
 use quinn::rustls;
 use thiserror::Error;
 use tokio::net::{TcpStream, lookup_host};
+use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use crate::data_dir::{DataDir, compiled, of_node};
@@ -224,7 +228,7 @@ fn date(date: u64) -> impl std::fmt::Display {
     humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_nanos(date))
 }
 
-/// Refuses unless the node has all that the archive has. That needs only the names of the objects, and no key.
+/// Refuses unless the node has all that the archive has. That needs no key.
 async fn compare_with_archive(
     survivor: &Survivor,
     node: NodeId,
@@ -240,20 +244,28 @@ async fn compare_with_archive(
     let location = place.parse::<Location>();
     let location =
         location.map_err(|why| RecoverClusterError::Usage(format!("--backup-to: {why}")))?;
-    let cluster = survivor.cluster.as_deref().unwrap_or_default();
+    let cluster = survivor.cluster.as_deref().unwrap_or("of this node");
     say(&format!("Comparing with the archive {location}.\n"))?;
-    let timeline = list(&location, cluster).await.map_err(|error| {
+    let timelines = list(&location, cluster).await.map_err(|error| {
         RecoverClusterError::Refused(format!(
             "the archive may have writes that this node lacks, and cannot be read: {error}. Name its place with \
              --backup-to, or go on without it with --ignore-archive"
         ))
     })?;
-    let Some(newest) = survivor.lacks(&timeline) else {
+    if timelines[0].is_forked() {
+        return Err(RecoverClusterError::Refused(format!(
+            "copies of this cluster have uploaded to the archive, so it may have writes that this node lacks. Compare its \
+             branches with `hostctl backup status '{location}'`. Then restore one, or go on with --ignore-archive"
+        )));
+    }
+    let Some(newest) = survivor.lacks(timelines[0].timeline()) else {
         return Ok(say("This node has every write that the archive has.\n")?);
     };
     say(&format!(
-        "\nThe archive reaches to entry {} of {}. To keep its writes, restore it instead:\n\n  mv {} {}\n  hostctl backup \
-         restore '{location}' --timeline {cluster} --data {} --node {node}\n\nThen start node {node}, and each other node with \
+        "\nThe archive reaches to entry {} of {}. To keep its writes, check what it can restore, and do that \
+         instead:\n\n  hostctl backup verify '{location}' --timeline {cluster}\n  mv {} {}\n  hostctl backup \
+         restore '{location}' --timeline {cluster} --data {} --node {node}\n\nAdd --backup-identity if it is encrypted. \
+         Then start node {node}, and each other node with \
          an empty directory and --join.\n\n",
         newest.index,
         date(newest.date),
@@ -267,12 +279,17 @@ async fn compare_with_archive(
     ))
 }
 
-async fn list(location: &Location, cluster: &str) -> io::Result<Timeline> {
-    let all = Archive::all_in(&location.open(Access::Read)?).await?;
-    match all.iter().find(|it| *it.cluster == *cluster) {
-        Some(archive) => archive.list(|| {}).await,
-        None => Err(io::Error::other(format!("it has no timeline {cluster}"))),
-    }
+/// The cluster's timeline, or its branches.
+async fn list(location: &Location, cluster: &str) -> Result<Vec<ArchiveReader>, ArchiveError> {
+    let source = ArchiveSource {
+        store: location.open(Access::Read)?,
+        identities: Identities::default(),
+        timeline: Some(cluster.into()),
+        progress: Arc::default(),
+    };
+    spawn_blocking(move || source.timelines())
+        .await
+        .map_err(io::Error::other)?
 }
 
 async fn refuse_if_reached(others: &[(NodeId, &String)]) -> Result<(), RecoverClusterError> {

@@ -45,6 +45,7 @@ pub(super) async fn run(global: &Global, restore: Restore) -> Result<(), Exit> {
     let progress = source::progress("restoring", &source);
     let restoring = node.restore(move |directory, engine, restoration| {
         let reader = source.open(target)?;
+        source::check_dates(&reader, target);
         restore_moment(reader, target, directory, &engine, restoration)
             .map_err(|error| Exit::of_archive(&error, advice(&error, target)))
     });

@@ -18,7 +18,7 @@ use hostd_replica::{
 };
 
 use crate::exit::Exit;
-use crate::output::size;
+use crate::output::{size, warn};
 use crate::progress::Progress;
 
 /// How much the temporary state's file grows at once.
@@ -129,6 +129,21 @@ impl TypedValueParser for LocationParser {
                 hostd_protocol::text::one_line(&why),
             )
         })
+    }
+}
+
+/// Warns if a time is looked up among dates that cannot be right, as after a start with a wrong clock.
+pub(crate) fn check_dates(reader: &ArchiveReader, target: Target) {
+    let limit = SystemTime::now() + Duration::from_mins(5);
+    if matches!(target, Target::Date(_))
+        && let Some(newest) = reader.timeline().coverage().restorable.last()
+        && SystemTime::UNIX_EPOCH + Duration::from_nanos(newest.last.date) > limit
+    {
+        warn(&format!(
+            "the archive's last entry is dated {}, so its clock or this machine's is wrong, and a time may name another moment \
+             than you mean. Find the revision with `hostctl log show`",
+            date(newest.last.date)
+        ));
     }
 }
 

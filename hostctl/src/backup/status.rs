@@ -149,7 +149,13 @@ fn differences(members: &[Member]) -> Vec<String> {
     let off = off.map(|(id, _)| {
         format!("node {id} runs without --backup-to, so it cannot take over the backup")
     });
-    let mut lines: Vec<_> = off.collect();
+    let silent = members
+        .iter()
+        .filter(|(_, it)| *it == MemberBackup::Unreachable);
+    let silent = silent.map(|(id, _)| {
+        format!("node {id} does not answer. Its --backup-keep counts too, which `hostctl backup status ARCHIVE` includes")
+    });
+    let mut lines: Vec<_> = off.chain(silent).collect();
     let keys = |it: &BackupStatus| it.recipients.iter().cloned().collect::<BTreeSet<_>>();
     for writers in archives(members) {
         let (first, expected) = writers[0];

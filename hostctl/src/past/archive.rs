@@ -96,6 +96,7 @@ impl Archive {
         let (scratch, listed) = (options.scratch.clone(), source.clone());
         let serve = move || {
             let reader = listed.open(target).map_err(Exit::from);
+            let reader = reader.inspect(|it| source::check_dates(it, target));
             match reader.and_then(|reader| scratch.recovery(reader)) {
                 Ok(recovery) => {
                     _ = report.send(Ok(()));

@@ -258,9 +258,7 @@ fn refusal(request: &HttpRequest, answer: &Response<Vec<u8>>) -> io::Error {
             "; set AWS_REGION to {}",
             region.unwrap_or("the bucket's region")
         ),
-        (400 | 501, _)
-            if message.contains("x-amz-checksum-sha256") && request.method() == Method::PUT =>
-        {
+        (400 | 501, _) if message.contains("-checksum-") && request.method() == Method::PUT => {
             "; if the server has no checksums, set AWS_REQUEST_CHECKSUM_CALCULATION=when_required"
         }
         (401 | 403, _) => "; check that the keys may list, get, put and delete objects there",

@@ -8,9 +8,10 @@ use std::{fmt, iter};
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use hyper::HeaderMap;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::prefix::PrefixStore;
-use object_store::{ObjectStore, ObjectStoreExt as _, RetryConfig};
+use object_store::{ClientOptions, ObjectStore, ObjectStoreExt as _, RetryConfig};
 use rustls::RootCertStore;
 
 use super::bucket::{Bucket, Endpoint, SET_KEYS, is_name};
@@ -22,6 +23,8 @@ pub(super) struct S3 {
     location: String,
     access: Access,
     objects: Arc<dyn ObjectStore>,
+    /// The same, with a header that only uploads may have.
+    uploads: Arc<dyn ObjectStore>,
     requests: Arc<Requests>,
 }
 
@@ -32,11 +35,27 @@ impl S3 {
     pub(super) fn open(bucket: &Bucket, access: Access, variables: Variables) -> io::Result<Self> {
         let settings = settings(bucket, variables)
             .map_err(|text| io::Error::new(ErrorKind::InvalidInput, text))?;
+        // Amazon documents this header as required with Object Lock, and `object_store` sends only the checksum itself.
+        let mut headers = HeaderMap::new();
+        if let Some(name) = settings.get_config_value(&AmazonS3ConfigKey::Checksum) {
+            let name = name
+                .to_ascii_uppercase()
+                .parse()
+                .map_err(io::Error::other)?;
+            headers.insert("x-amz-sdk-checksum-algorithm", name);
+        }
+        let options = ClientOptions::new().with_default_headers(headers);
+        let uploads = settings
+            .clone()
+            .with_client_options(options)
+            .build()
+            .map_err(cause)?;
         let objects = settings.build().map_err(cause)?;
         Ok(Self {
             location: bucket.to_string(),
             access,
             objects: Arc::new(PrefixStore::new(objects, bucket.prefix.clone())),
+            uploads: Arc::new(PrefixStore::new(uploads, bucket.prefix.clone())),
             requests: Requests::new()?,
         })
     }
@@ -141,7 +160,7 @@ impl fmt::Display for S3 {
 
 impl Store for S3 {
     fn put(&self, path: String, bytes: Bytes) -> Pending<()> {
-        let (objects, access) = (Arc::clone(&self.objects), self.access);
+        let (objects, access) = (Arc::clone(&self.uploads), self.access);
         self.requests.start(async move {
             access.check_write()?;
             let stored = objects.put(&path.into(), bytes.into()).await;

@@ -14,9 +14,16 @@ impl Uploader<'_> {
         let mut timeline = self.archive.list(|| {}).await?;
         self.check_history(&timeline).await?;
         if let Some(start) = self.lost_start(&timeline) {
-            // A full store must still be pruned. The next listing tries again.
-            drop(self.put(Name::Start(start), Bytes::new()).await);
-            timeline.insert(Name::Start(start), 0);
+            // A member that is down cannot record its period again.
+            let mut markers = vec![Name::Start(start)];
+            self.timeline(|it| {
+                markers.extend(it.retentions().map(|(id, ms)| Name::Retention(id, ms)))
+            });
+            for marker in markers {
+                // A full store must still be pruned. The next listing tries again.
+                drop(self.put(marker.clone(), Bytes::new()).await);
+                timeline.insert(marker, 0);
+            }
         }
         if damaged.iter().any(|name| timeline.size_of(name).is_some()) {
             // Once they are obsolete, they have to be seen to be deleted.

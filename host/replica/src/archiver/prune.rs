@@ -79,6 +79,9 @@ impl Uploader<'_> {
         for names in obsolete.chunks(DELETED_TOGETHER) {
             self.check_allowed()?;
             self.archive.delete(names).await?;
+            if names.iter().all(|name| name.last().is_none()) {
+                continue;
+            }
             tracing::info!(
                 objects = names.len(),
                 bytes = self.timeline(|it| names.iter().filter_map(|name| it.size_of(name)).sum::<u64>()),

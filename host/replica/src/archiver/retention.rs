@@ -65,7 +65,8 @@ impl Uploader<'_> {
                 .retentions()
                 .partition(|(id, ms)| match reports.get(id) {
                     Some(report) => report.as_ref().is_some_and(|it| it.status.keep_ms == *ms),
-                    None => members.contains_key(id),
+                    // A node that has just started or joined does not know the members yet.
+                    None => members.contains_key(id) || !members.contains_key(&self.replica.id()),
                 })
         });
         let statuses = reports

@@ -112,7 +112,7 @@ impl<'a> Uploader<'a> {
             "this node's state differs from the majority's"
         } else if self.known.lock().is_forked {
             "the archive has entries that this cluster lacks, so its data directories were copied or rolled back. Stop \
-             any copy, and start the nodes with a new --backup-to; or get the entries with `hostctl backup restore`"
+             any copy, and start the nodes with a new --backup-to. After a rollback, get the entries with `hostctl backup restore`"
         } else {
             return Ok(());
         };

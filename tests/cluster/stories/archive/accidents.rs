@@ -108,6 +108,11 @@ fn the_retention_of_a_member_counts_while_it_is_down_and_until_it_is_removed() {
             &["retention   7d"],
         );
 
+        ensure!(
+            !cluster
+                .nodes()
+                .any(|it| it.log_since_start().contains("no longer asks"))
+        );
         cluster.hostctl().ok(["member", "remove", "1"])?;
         let leader = cluster.wait_leader()?;
         wait_logged(

@@ -123,11 +123,13 @@ fn an_upload_has_the_signed_checksum_that_object_lock_needs() {
         let heads = server.script(vec![(200, String::new())]);
         put(&store.unwrap(), "c/1").unwrap();
         let head = &heads.join().unwrap()[0];
-        assert_eq!(
-            head.contains(";x-amz-checksum-sha256;"),
-            has_checksum,
-            "{head}"
-        );
+        for part in [
+            ";x-amz-checksum-sha256;",
+            ";x-amz-sdk-checksum-algorithm",
+            "algorithm: SHA256",
+        ] {
+            assert_eq!(head.contains(part), has_checksum, "{head}");
+        }
     }
 }
 

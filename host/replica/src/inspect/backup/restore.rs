@@ -172,7 +172,10 @@ pub fn announce_restore(directory: &Path) -> io::Result<()> {
         return Ok(());
     }
     hostd_files::create_private(directory)?;
-    hostd_files::replace_file(&directory.join(UNFINISHED_RESTORE_FILE), "", 0o600)
+    // Not by a rename, which would come only after a sync.
+    let file = directory.join(UNFINISHED_RESTORE_FILE);
+    hostd_files::open(&file, File::options().create(true).append(true))?;
+    File::open(directory)?.sync_all()
 }
 
 /// Whether a directory has no data because a restore has failed or was interrupted.
