@@ -128,7 +128,7 @@ pub(crate) fn leaves(
     match schema.resolve(ty) {
         _ if depth == DEPTH_MAX => {}
         Type::Option(inner) if !bytes.is_empty() => {
-            leaves((schema, inner), &bytes[1..], depth + 1, visit)?
+            leaves((schema, inner), &bytes[1..], depth + 1, visit)?;
         }
         ty @ Type::Enum(variants) => {
             let (variant, value) = value::variant(variants, bytes)?;

@@ -19,7 +19,7 @@ pub(crate) fn push_cell(out: &mut Vec<u8>, position: usize, cell: &Cell<'_>, apo
         Cell::Absent => {}
         Cell::Text(text) => push_text(out, text, apostrophes),
         Cell::Float(number) if !number.is_finite() => {
-            push_text(out, &cell.to_string(), apostrophes)
+            push_text(out, &cell.to_string(), apostrophes);
         }
         Cell::Bytes(_) | Cell::Json(_) => push_text(out, &cell.to_string(), apostrophes),
         // These need no quotes, and writing to memory cannot fail.

@@ -17,7 +17,7 @@ impl Uploader<'_> {
             // A member that is down cannot record its period again.
             let mut markers = vec![Name::Start(start)];
             self.timeline(|it| {
-                markers.extend(it.retentions().map(|(id, ms)| Name::Retention(id, ms)))
+                markers.extend(it.retentions().map(|(id, ms)| Name::Retention(id, ms)));
             });
             for marker in markers {
                 // A full store must still be pruned. The next listing tries again.

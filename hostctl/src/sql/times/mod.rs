@@ -164,7 +164,7 @@ impl Walk<'_> {
                     match column {
                         ResultColumn::Star => result.extend(all.cloned()),
                         ResultColumn::TableStar(table) => {
-                            result.extend(all.filter(|it| it.table == plain(&table.0)).cloned())
+                            result.extend(all.filter(|it| it.table == plain(&table.0)).cloned());
                         }
                         ResultColumn::Expr(expr, name) => result.push(Column {
                             name: name.as_ref().map_or_else(|| column_name(expr), alias),

@@ -174,8 +174,10 @@ pub fn announce_restore(directory: &Path) -> io::Result<()> {
     hostd_files::create_private(directory)?;
     // Not by a rename, which would come only after a sync.
     let file = directory.join(UNFINISHED_RESTORE_FILE);
-    hostd_files::open(&file, File::options().create(true).append(true))?;
-    File::open(directory)?.sync_all()
+    match hostd_files::open(&file, File::options().write(true).create_new(true)) {
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+        _ => File::open(directory)?.sync_all(),
+    }
 }
 
 /// Whether a directory has no data because a restore has failed or was interrupted.

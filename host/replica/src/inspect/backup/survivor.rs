@@ -88,7 +88,7 @@ impl Survivor {
             match &entry.payload {
                 EntryPayload::Membership(newer) => membership.clone_from(newer),
                 EntryPayload::Normal(_) if entry.log_id.index() > history.committed() => {
-                    unconfirmed.extend(time_of(entry))
+                    unconfirmed.extend(time_of(entry));
                 }
                 EntryPayload::Normal(_) => confirmed = confirmed.max(time_of(entry).unwrap_or(0)),
                 EntryPayload::Blank => {}
