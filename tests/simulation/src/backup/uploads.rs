@@ -50,6 +50,8 @@ pub(crate) struct Uploads {
     start: u64,
     /// By node: the entries that it has applied, and has had no reason to give up before they were archived.
     owed: BTreeMap<u64, Range<u64>>,
+    /// By node: the last entry that it has synced.
+    synced: BTreeMap<u64, u64>,
     /// The leader and its term, while it and the store are healthy.
     leader: Option<(u64, u64)>,
     /// The newest entry at the last disturbance. The limit on the lag holds again once this one is archived.
@@ -73,6 +75,7 @@ impl Uploads {
             archived: BTreeSet::new(),
             start: 0,
             owed: BTreeMap::new(),
+            synced: BTreeMap::new(),
             leader: None,
             disturbed: 0,
             due: VecDeque::new(),
@@ -125,12 +128,13 @@ impl Uploads {
                 }
                 owed.start = owed.start.max(index + 1);
             }
-            "purged" if index < owed.end => {
+            "durable" => _ = self.synced.insert(node, index),
+            "purged" if index < owed.end && self.synced.get(&node) >= Some(&index) => {
                 if let Some(lost) = (owed.start..=index).find(|it| self.is_awaited(*it)) {
                     bail!("node {node} purges entry {lost}, which is not archived");
                 }
             }
-            // A snapshot replaces the log.
+            // A snapshot replaces the log. So does a checkpoint that reached the disk before its entries did.
             "installed" | "purged" => owed = index + 1..index + 1,
             _ => {}
         }
