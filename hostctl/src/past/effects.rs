@@ -12,7 +12,7 @@ use super::{Past, join, reason, unexpected};
 use crate::exit::Exit;
 
 impl Past {
-    /// The undos from the first to the last of some commands, each with the command that it takes back. It asks a node also
+    /// The undos from the first of some commands on, each with the command that it takes back. It asks a node also
     /// with `--archive`, which lacks the newest.
     pub(crate) async fn undos(
         &mut self,
@@ -26,7 +26,7 @@ impl Past {
         let query = LogQuery {
             period: Period {
                 since: among.first().copied().map(Target::Before),
-                until: among.last().copied().map(Target::After),
+                until: None,
             },
             command: Some("table-undo".into()),
             count: u64::MAX,

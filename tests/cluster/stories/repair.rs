@@ -306,6 +306,24 @@ fn an_undo_does_not_pass_over_a_write_that_still_stands() {
 }
 
 #[test]
+fn an_undone_command_does_not_hold_a_row_that_it_wrote_with_the_same_values() {
+    story_with(&["bank"], 1, |cluster| {
+        write(cluster, &["open ada 100", "open bob 100", "open cy 100"])?;
+        let first = write(cluster, &["transfer ada bob 70"])?;
+        write(cluster, &["open dee 100"])?;
+        let through_bob = write(cluster, &["transfer cy bob 5", "transfer bob dee 5"])?;
+        undo(cluster, 4, &first)?;
+        // After the undo of its undo, the transaction stands again.
+        undo(cluster, 0, &undo(cluster, 0, &through_bob)?["revisions"][0])?;
+        undo(cluster, 4, &first)?;
+        undo(cluster, 0, &through_bob)?;
+        undo(cluster, 0, &first)?;
+        assert_eq!(balances(cluster)?, "100 100 100 100");
+        Ok(())
+    });
+}
+
+#[test]
 fn an_undo_that_needs_several_commands_is_refused() {
     story_with(&["posts"], 1, |cluster| {
         let mut node = Resp::to(cluster, 1)?;

@@ -2,8 +2,9 @@
 //!
 //! An undo is no such write. It gives a row back to the command that had written it before the undone one, so a row's writer
 //! is traced back through all undos. That lets an undo be repeated, and several calls be undone from the last to the first.
+//! An undo does not write a row that its command has left with the same values, so the trace also passes undone commands.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use hostd_client::Client;
@@ -21,6 +22,17 @@ use crate::source::Source;
 struct Trace<'a> {
     row: &'a mut Row,
     writer: Revision,
+}
+
+impl Trace<'_> {
+    /// The row's present value.
+    fn value(&self) -> Option<&[u8]> {
+        let value = match self.row.verdict {
+            Verdict::Already => &self.row.change.old,
+            _ => &self.row.change.new,
+        };
+        value.as_ref().map(|it| &it[..])
+    }
 }
 
 /// Leaves the rows with a write that came after the `undone` commands, and still stands.
@@ -42,34 +54,63 @@ pub(super) async fn leave(
         open.retain(|it| !undone.contains(&it.writer));
         let writers = open.iter().map(|it| it.writer).collect();
         let undos = past.undos(client, &writers).await;
+        let taken_back = taken_back(past, &undos, &writers).await;
         let mut by_command = BTreeMap::<Revision, Vec<Trace<'_>>>::new();
         for trace in open.drain(..) {
-            match undos.get(&trace.writer) {
+            match undos.get(&trace.writer).or(taken_back.get(&trace.writer)) {
                 Some(command) if undone.contains(command) => {}
-                Some(command) if (*undone.end()..trace.writer).contains(command) => {
+                Some(command) if (*undone.end()..=trace.writer).contains(command) => {
                     by_command.entry(*command).or_default().push(trace);
                 }
                 _ => trace.row.verdict = changed_again(trace.writer),
             }
         }
         for (command, mut traces) in by_command {
-            let why = match step_back(past, client, command, &mut traces).await {
-                Ok(()) => "the row did not exist".into(),
-                Err(why) => reason(&why),
-            };
+            let stepped = step_back(past, client, command, &mut traces).await;
+            let failure = stepped.err().map(|why| reason(&why));
             for trace in traces {
                 if trace.writer < command {
                     open.push(trace);
-                } else {
+                } else if let Some(why) = &failure {
                     trace.row.verdict =
                         Verdict::Left(format!("its last write before {command} is unknown: {why}"));
+                } else {
+                    trace.row.verdict = changed_again(trace.writer);
                 }
             }
         }
     }
 }
 
-/// Sets each writer to the row's revision just before a command.
+/// The writers that are undone at present, each with the command that its undo names: itself, or its transaction.
+async fn taken_back(
+    past: &mut Past,
+    undos: &BTreeMap<Revision, Revision>,
+    writers: &BTreeSet<Revision>,
+) -> BTreeMap<Revision, Revision> {
+    let mut undone = BTreeSet::new();
+    // Newest first, because an undo that is undone does not count.
+    for (undo, command) in undos.iter().rev() {
+        if !undone.contains(undo) {
+            undone.insert(*command);
+        }
+    }
+    let mut found = BTreeMap::new();
+    for &writer in writers {
+        let mut earlier = undone.range(Revision::start_of(writer.index)..writer);
+        if earlier.next().is_some()
+            && let Ok(Some(transaction)) = past.transaction(writer).await
+            && undone.contains(transaction.start())
+        {
+            found.insert(writer, *transaction.start());
+        } else if undone.contains(&writer) {
+            found.insert(writer, writer);
+        }
+    }
+    found
+}
+
+/// Sets each writer to the row's revision just before a command, if the row had its present value then.
 async fn step_back(
     past: &mut Past,
     client: &Client,
@@ -104,6 +145,7 @@ async fn read_writers(source: &Source, traces: &mut [Trace<'_>]) -> Result<(), E
         while let Some(batch) = batches.next().await? {
             for stored in batch.rows() {
                 if let Ok(at) = traces.binary_search_by(|it| it.row.change.key[..].cmp(stored.key))
+                    && traces[at].value() == Some(stored.value)
                 {
                     traces[at].writer = stored.revision;
                 }
