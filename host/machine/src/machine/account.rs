@@ -191,7 +191,7 @@ impl Machine {
         let language = moving.plugin.language();
         let rename = || {
             transition
-                .incomplete_rename(&ledger.report, language)
+                .incomplete_rename(&ledger, language)
                 .filter(|_| accounting.options.check_renames)
         };
         if !accounting.options.allow_data_loss

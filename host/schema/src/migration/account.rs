@@ -163,6 +163,11 @@ impl Transition<'_> {
             });
             if let Some(wipes) = wipes {
                 wipes.add_non_finite(row, |it| sign * Values(self.new, it).non_finite());
+                let name = &row.table.name;
+                for now in row.fields().filter(|it| !self.had(name, &it[0].path)) {
+                    let wipe = wipes.entry(name, &now[0].path);
+                    wipe.add(Values(self.old, &[]), Values(self.new, now), sign);
+                }
             }
         }
         report.other_keys.after += sign * (new.len() - rows.len()) as i64;
@@ -233,6 +238,9 @@ impl Transition<'_> {
                 let now = new.iter().map(|row| row.field(&values[0].path));
                 for now in now.filter(|it| !it.is_empty()) {
                     wipe.add(Values(self.old, values), Values(self.new, now), sign);
+                }
+                if fate.removed > 0 && !self.still_has(&old.table.name, &values[0].path) {
+                    wipe.add(Values(self.old, values), Values(self.new, &[]), sign);
                 }
                 let replaced = if fate.removed > 0 {
                     &mut fate.removed
@@ -391,25 +399,47 @@ impl Transition<'_> {
         }
     }
 
+    /// Whether the old version has this field.
+    fn had(self, table: &str, path: &str) -> bool {
+        let old = self.old.table(table);
+        old.is_some_and(|old| paths::has((self.old, &old.row), path))
+    }
+
     /// Why a complete report looks like that of a rename that does not copy its values, if it does.
-    pub fn incomplete_rename(self, report: &MigrationReport, language: Language) -> Option<String> {
+    pub fn incomplete_rename(
+        self,
+        Ledger { report, wipes }: &Ledger,
+        language: Language,
+    ) -> Option<String> {
         let mut converted = report
             .tables
             .iter()
             .filter(|(name, _)| self.is_converted(name));
         converted.find_map(|(name, table)| {
-            let (path, field) = table.fields.iter().find(|(path, field)| {
+            let mut removed = table.fields.iter().filter(|(path, field)| {
                 field.removed > 0 && field.nonzero_before > 0 && field.nonzero == 0 && !self.drops(name, path)
-            })?;
-            let empty = table.into.iter().find_map(|target| {
-                let row = &self.new.table(target)?.row;
-                let was_there = |path: &str| [name, target].into_iter().filter_map(|name| self.old.table(name)).any(|old| paths::has((self.old, &old.row), path));
-                let mut fields = report.tables.get(target)?.fields.iter();
-                let (path, _) = fields.find(|(path, field)| field.nonzero_after == 0 && paths::has((self.new, row), path) && !was_there(path))?;
-                Some(format!("{target}.{path}"))
-            })?;
+            });
+            let mut added = Vec::new();
+            for target in table.into.iter().filter_map(|it| self.new.table(it)) {
+                let fields = report.tables.get(&target.name).into_iter().flat_map(|it| &it.fields);
+                for (path, field) in fields {
+                    if paths::has((self.new, &target.row), path) && !self.had(name, path) && !self.had(&target.name, path) {
+                        // A field that only some rows have tells them apart too.
+                        let varies = Wipes::of(wipes.as_ref(), &target.name, path).varies() || field.after < table.rows.before;
+                        added.push((format!("{}.{path}", target.name), field.nonzero_after == 0, varies));
+                    }
+                }
+            }
+            let ((path, field), result) = if let Some((empty, ..)) = added.iter().find(|(_, is_empty, _)| *is_empty) {
+                (removed.next()?, format!("leave the new field {empty} empty"))
+            } else if added.iter().any(|(.., varies)| *varies) {
+                return None;
+            } else {
+                let varied = removed.find(|(path, _)| Wipes::of(wipes.as_ref(), name, path).varied())?;
+                (varied, format!("give the new field {} the same value in all rows", added.first()?.0))
+            };
             Some(format!(
-                "the migration would remove {} values of {name}.{path}, and leave the new field {empty} empty. If that is a \
+                "the migration would remove {} values of {name}.{path}, and {result}. If that is a \
                  rename, copy the value; otherwise declare the removal with {}, or upgrade with --allow-breaking",
                 field.removed,
                 language.drops(&[format!("{name}.{path}")])

@@ -266,7 +266,7 @@ fn a_rename_that_does_not_copy_its_values_is_named() {
     };
     let said = |mobile: &str| {
         let rows = json!([[{"id": 1, "phone": "555"}, {"id": 1, "mobile": mobile}]]);
-        transition.incomplete_rename(&report(transition, &rows).report, Language::Go)
+        transition.incomplete_rename(&report(transition, &rows), Language::Go)
     };
     assert_eq!([said("555"), said("+1 555")], [None, None]);
     assert!(
@@ -274,6 +274,31 @@ fn a_rename_that_does_not_copy_its_values_is_named() {
             .unwrap()
             .contains("t.phone, and leave the new field t.mobile empty")
     );
+}
+
+#[test]
+fn a_rename_that_makes_one_value_of_different_ones_is_named() {
+    let before = json!({"price": "text"});
+    let transition = Transition {
+        old: &schema(before.clone(), None),
+        new: &schema(json!({"cents": "i32", "currency": "text"}), Some(before)),
+        from: Some(1),
+    };
+    let ledger = |prices: [&str; 2], cents: [i32; 2]| {
+        let rows = (0..2).map(|id| json!([{"id": id, "price": prices[id]}, {"id": id, "cents": cents[id], "currency": "EUR"}]));
+        report(transition, &rows.collect())
+    };
+    let said = |ledger: &Ledger| transition.incomplete_rename(ledger, Language::Go);
+    assert_eq!(said(&ledger(["4,99", "5,10"], [499, 510])), None);
+    assert_eq!(said(&ledger(["4,99", "4,99"], [499, 499])), None);
+    let mut wiped = ledger(["4,99", "5,10"], [-1, -1]);
+    assert!(
+        said(&wiped)
+            .unwrap()
+            .contains("t.price, and give the new field t.cents the same value")
+    );
+    wiped.wipes = None;
+    assert_eq!(said(&wiped), None, "before cluster version 14");
 }
 
 #[test]

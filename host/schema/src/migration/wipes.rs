@@ -42,6 +42,16 @@ impl Wipe {
         new.leaves(&mut |_, bytes| self.after.add(bytes, sign));
     }
 
+    /// Whether the field had different values in the old version.
+    pub(super) fn varied(&self) -> bool {
+        self.before.varies()
+    }
+
+    /// Whether the field has different values in the new version.
+    pub(super) fn varies(&self) -> bool {
+        self.after.varies()
+    }
+
     /// Whether different values have all become the same one.
     pub(super) fn is_constant(&self) -> bool {
         self.after.count > 1 && !self.after.varies() && self.before.varies()
