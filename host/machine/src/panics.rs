@@ -2,6 +2,8 @@
 //!
 //! Only a panic hook learns where a panic comes from, so the first use puts one in front of the program's hook. If the
 //! program replaces that later, every panic counts as a bug, for which no data is set aside.
+//!
+//! It must not know: which file is read, and what becomes of a fault.
 
 use std::cell::Cell;
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};

@@ -1,4 +1,4 @@
-//! What an operator should do after each kind of fault in a node's files.
+//! What an operator should do after each kind of fault in a node's files. It must not know how the kinds are told apart.
 
 /// Bytes were read, and are not those that were written.
 pub const DAMAGE: &str = "Start this node again with --recover to copy the data from the other members. Without them, \

@@ -24,7 +24,7 @@
 //! clock                                         the cluster's time
 //! peers   refusal                               requests to other nodes, and errors for callers
 //! config   messages   observe                   settings, messages between nodes, trace events
-//! files   measure   pace   types   watch        use nothing of this crate
+//! advice  files  measure  pace  types  watch    use nothing of this crate
 //! ```
 //!
 //! No other shipped crate uses openraft; the fuzz targets do, to build messages of peers. This crate must not know how

@@ -343,7 +343,7 @@ fn rows_go_to_the_server_that_psql_chooses() {
             );
             match servers.iter().find(|(name, _)| *name == parts[2]) {
                 Some((_, server)) => {
-                    _ = server.sql("DROP TABLE seen, bank.accounts").context(url)?
+                    _ = server.sql("DROP TABLE seen, bank.accounts").context(url)?;
                 }
                 None => ensure!(
                     !ours.status.success() && said.contains(parts[2]) && !said.contains("hush"),
