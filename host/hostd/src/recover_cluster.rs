@@ -65,7 +65,7 @@ pub struct RecoverClusterOptions {
     /// The cluster's archive, to compare the log with [default: where the node last backed up to]
     #[arg(
         long,
-        value_name = "DIR|S3 URL",
+        value_name = "PLACE",
         env = "HOSTD_BACKUP_TO",
         hide_env_values = true
     )]

@@ -32,7 +32,7 @@ Examples:
   hostctl table import shop orders orders.csv --date-order dmy --timezone UTC
   hostctl table import shop orders orders.csv --resume
   hostctl table import shop orders prices.csv --existing update
-  hostctl table import shop orders copy.txt --dialect postgres --columns id,customer,total
+  hostctl table import shop orders copy.txt --dialect postgres --columns id,sum
   hostctl table import shop orders shop.sqlite --existing skip
 
 If the check finds a problem, nothing is written. No row is deleted, and a field that the file lacks keeps its stored value.";

@@ -8,11 +8,7 @@ use std::{fs, io};
 use crate::output;
 
 /// The directories that builds of `psql` have as their default for sockets. The host `localhost` stands for them.
-const LOCAL: &[&str] = if cfg!(target_os = "macos") {
-    &["/tmp"]
-} else {
-    &["/var/run/postgresql", "/run/postgresql"]
-};
+const LOCAL: &[&str] = &["/var/run/postgresql", "/run/postgresql", "/tmp"];
 
 /// The password for a host, port, database and user.
 pub(super) fn password(file: &Path, wanted: [&str; 4]) -> Option<Vec<u8>> {
