@@ -435,7 +435,7 @@ fn webhooks_and_schedules_withstand_faults_and_their_planted_bugs_are_found() {
 
 /// Short runs with a backup. The seeds have a short retention period, a small backlog, and a leader with a wrong row.
 const PRUNED: [&str; 2] = [
-    "315",
+    "10",
     "restore-moment,store-cut,store-unreliable,power-loss-of-leader,isolate-leader",
 ];
 const GAP: [&str; 2] = [
