@@ -9,6 +9,7 @@ use std::io::Read as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::process::{Command, Stdio};
 
+use rustix::fs::{Mode, OFlags};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
 use support::World;
@@ -63,7 +64,9 @@ impl Session {
         tcsetwinsize(&terminal, size).unwrap();
         let name = ptsname(&terminal, Vec::new()).unwrap();
         let name = OsStr::from_bytes(name.to_bytes());
-        let side = File::options().read(true).write(true).open(name).unwrap();
+        // A session leader would otherwise get it as its controlling terminal, and SIGHUP when it closes.
+        let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
+        let side = File::from(rustix::fs::open(name, flags, Mode::empty()).unwrap());
         let mut command = self.hostctl(arguments);
         command.stdout(side.try_clone().unwrap()).stderr(side);
         let mut child = command.spawn().unwrap();
