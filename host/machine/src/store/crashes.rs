@@ -435,6 +435,23 @@ fn deleted_rows_give_their_space_back_to_a_full_disk() {
 }
 
 #[test]
+fn a_merge_does_not_take_the_last_space_of_a_disk() {
+    let mut node = emptied();
+    fill_up(&node.disk);
+    node.disk.files().free_bytes = 0;
+    node.write(0..4, Some(9_000)).unwrap();
+    let garbage = |free_bytes| {
+        node.disk.files().free_bytes = free_bytes;
+        node.settle().unwrap();
+        node.store.base().metrics().garbage_bytes
+    };
+    let partitions = node.store.writer().tree().partitions;
+    let smallest = partitions.iter().map(|it| it.live_bytes).min().unwrap();
+    assert!(garbage(smallest + UNIT_BYTES) >= 40_000);
+    assert!(garbage(64 * UNIT_BYTES) < 20_000);
+}
+
+#[test]
 fn a_large_file_is_compacted_only_at_a_start() {
     let node = thinned_out(100);
     node.idle().unwrap();

@@ -14,6 +14,10 @@ use super::lsm::{
 use super::{Key, Row, StateDigest, Store};
 use crate::{Fault, catch_panic};
 
+/// What a merge leaves of an almost full disk, in units, beside an eighth for indexes and redb's own pages. Deleting the
+/// merged runs needs free space too.
+const SPARE_UNITS: u64 = 2;
+
 /// What is scrubbed before each pause, in units.
 const SCRUB_UNITS: u64 = 16;
 
@@ -137,15 +141,16 @@ impl Writer {
 
     fn merge(&self, urgency: Urgency) -> Result<Option<u64>, Fault> {
         let (mut tree, unit) = (self.tree(), self.options.unit_bytes);
+        let mut free_bytes = self.free_bytes();
+        if self.is_disk_almost_full() && !plan(&tree.partitions, unit, urgency, u64::MAX).is_empty()
+        {
+            // Older checkpoints would keep the merged runs, so that each merge takes space and none frees any.
+            self.retained.forget_before(u64::MAX);
+            free_bytes = free_bytes.saturating_sub(free_bytes / 8 + SPARE_UNITS * unit);
+        }
         // A merge that waits for space would hold up checkpoints.
-        let merges = plan(&tree.partitions, unit, urgency, self.free_bytes());
+        let merges = plan(&tree.partitions, unit, urgency, free_bytes);
         if merges.is_empty() {
-            if urgency == Urgency::LOW_DISK
-                && !plan(&tree.partitions, unit, urgency, u64::MAX).is_empty()
-            {
-                // Older checkpoints may have the space that the next merge lacks.
-                self.retained.forget_before(u64::MAX);
-            }
             return Ok(None);
         }
         let size = partition_bytes(&tree.partitions, unit);
