@@ -29,15 +29,32 @@ impl Client {
         plugin: &str,
         consistency: Consistency,
     ) -> Result<(Schema, Option<i64>), CallError> {
+        let answer = self.schema_answer(plugin, consistency).await?;
+        let correction = answer["time_correction_ns"].as_i64();
+        let schema = serde_json::from_value(answer).map_err(|_| failure::unexpected())?;
+        Ok((schema, correction))
+    }
+
+    /// Whether a call of a running plugin sees what earlier ones have left in its memory. Otherwise each starts from the same
+    /// memory.
+    pub async fn keeps_memory(&self, plugin: &str) -> Result<bool, CallError> {
+        let answer = self.schema_answer(plugin, Consistency::Stale).await?;
+        // Nodes that do not say it keep all memory.
+        Ok(answer["keeps_memory"] != false)
+    }
+
+    async fn schema_answer(
+        &self,
+        plugin: &str,
+        consistency: Consistency,
+    ) -> Result<serde_json::Value, CallError> {
         let request = Request::Schema {
             plugin: plugin.to_owned(),
             consistency,
         };
         match self.ask(request).await? {
             Response::Schema(json) => {
-                let schema = serde_json::from_str(&json).map_err(|_| failure::unexpected())?;
-                let answer: serde_json::Value = serde_json::from_str(&json).unwrap_or_default();
-                Ok((schema, answer["time_correction_ns"].as_i64()))
+                serde_json::from_str(&json).map_err(|_| failure::unexpected())
             }
             _ => Err(failure::unexpected()),
         }

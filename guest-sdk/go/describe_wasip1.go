@@ -13,6 +13,7 @@ import (
 //go:wasmexport describe
 func exportDescribe() unsafe.Pointer {
 	host.Check()
+	host.WarnOfEarlyUses()
 	p := &declared.plugin
 	if p.Name == "" {
 		codec.Mistake("the plugin has no name", "call hostd.Register in a function init; the function main never runs")
@@ -72,6 +73,12 @@ func exportWatched() unsafe.Pointer {
 		return record{}.text(prefix).text("").bool(false).with(noTails)
 	}).export()
 }
+
+//go:wasmexport resets-memory
+func exportResetsMemory() bool { return !declared.plugin.KeepsMemory }
+
+//go:wasmexport initialize
+func exportInitialize(spareBytes uint32) { host.Initialize(spareBytes) }
 
 //go:wasmexport database-count
 func exportDatabaseCount() uint32 { return max(declared.plugin.Databases, 1) }

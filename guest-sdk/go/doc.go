@@ -17,7 +17,7 @@
 //
 //	func main() {}
 //
-// Keep data in a [Table], a [Counter] or plain keys. Variables lose their values at each checkpoint.
+// Keep data in a [Table], a [Counter] or plain keys. Variables lose their values after each call.
 //
 // [NewWriteCall] and [NewReadCall] declare calls of other plugins, and an [Endpoint] makes HTTP requests.
 //

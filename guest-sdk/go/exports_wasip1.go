@@ -16,6 +16,11 @@ import (
 var outcome [6]uint32
 
 func begin() {
+	beginUnseeded()
+	host.Reseed()
+}
+
+func beginUnseeded() {
 	host.Begin()
 	declared.isComplete, current = true, Context{}
 }
@@ -97,7 +102,7 @@ func exportRespond(name, nameSize, context, contextSize uint32, isUndelivered bo
 	stored := host.Import(context, contextSize)
 	begin()
 	err = handler.run(stored, response, err)
-	if !isUndelivered && e > host.LargeSize {
+	if !isUndelivered && e > host.LargeSize && !host.IsReset() {
 		runtime.GC()
 	}
 	host.Settle()
@@ -133,8 +138,8 @@ func exportMigrate(from, address, size uint32) unsafe.Pointer {
 //go:wasmexport migrate-key
 func exportMigrateKey(from, key, keySize, value, valueSize uint32) unsafe.Pointer {
 	old := Pair{host.Import(key, keySize), host.Import(value, valueSize)}
-	host.SkipFirstSeed()
-	begin()
+	// Each conversion seeds the generators itself.
+	beginUnseeded()
 	pairs, err := migrateKey(from, old)
 	host.Settle()
 	if err != nil {

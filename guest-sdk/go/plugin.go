@@ -24,6 +24,9 @@ type Plugin struct {
 	Calls []string
 	// Limits has the limits of which it needs more than the default, such as "fuel_per_command". An admin can overrule them.
 	Limits map[string]uint64
+	// KeepsMemory lets variables live on after a call, until a node drops them. No result may depend on them. Without it, each
+	// call starts with the values that they have when the packages are initialized.
+	KeepsMemory bool
 }
 
 // declarations has all that a plugin declares.

@@ -62,7 +62,7 @@
 //!
 //! # State
 //!
-//! Do not keep data in variables: hostd can drop a plugin's memory after any command. Keep it in the state, through
+//! Do not keep data in variables: hostd resets a plugin's memory after each call. Keep it in the state, through
 //! the context. Most data belongs in [tables](table): hostd knows their types, so it can show their rows, fill new
 //! indexes, and refuse an upgrade that would misread them.
 //!

@@ -22,13 +22,16 @@ const KEPT_MAX: usize = 64;
 /// Before so much is allocated, the free lists are emptied: their blocks may lie in the way.
 const LARGE_BYTES: usize = 256 << 10;
 
+/// Size of the arena from which the first small blocks are cut.
+const ARENA_BYTES: usize = 32 << 10;
+
 /// Whether only one thread can use an allocator. WebAssembly has no others, and a test has its own allocator.
 const ONE_THREAD: bool = cfg!(any(test, target_arch = "wasm32"));
 
 /// An allocator that costs a command less fuel than the system's.
 ///
-/// It keeps some freed blocks of each size up to 1 KiB in free lists, and hands them out again. All else is left to the
-/// system's allocator.
+/// It cuts the first blocks of up to 1 KiB from an arena, which a call rarely uses up. It keeps some freed blocks of each
+/// size in free lists, and hands them out again. All else is left to the system's allocator.
 ///
 /// `hostctl plugin build` gives it to each plugin that has no allocator of its own. With another build, choose it like this:
 ///
@@ -41,6 +44,10 @@ const ONE_THREAD: bool = cfg!(any(test, target_arch = "wasm32"));
 #[derive(Debug)]
 pub struct CommandMemory {
     lists: [FreeList; SIZES],
+    /// Null until the first small block is needed.
+    arena: Cell<*mut u8>,
+    /// Bytes of the arena that are given out.
+    arena_used: Cell<usize>,
 }
 
 /// Free blocks of one size. Each begins with the address of the next.
@@ -99,6 +106,8 @@ impl CommandMemory {
                     length: Cell::new(0),
                 }
             }; SIZES],
+            arena: Cell::new(null_mut()),
+            arena_used: Cell::new(0),
         }
     }
 
@@ -110,8 +119,20 @@ impl CommandMemory {
         for (index, list) in self.lists.iter().enumerate() {
             while list.length.get() > 0 {
                 // SAFETY: the block was allocated with this layout.
-                unsafe { System.dealloc(list.pop(), block_layout(index)) };
+                unsafe { self.release(list.pop(), block_layout(index)) };
             }
+        }
+    }
+
+    /// Returns a block to the system's allocator. One of the arena is lost.
+    ///
+    /// # Safety
+    /// As for [`GlobalAlloc::dealloc`].
+    unsafe fn release(&self, block: *mut u8, layout: Layout) {
+        let arena = self.arena.get();
+        if arena.is_null() || block.addr().wrapping_sub(arena.addr()) >= ARENA_BYTES {
+            // SAFETY: the caller's promise.
+            unsafe { System.dealloc(block, layout) };
         }
     }
 
@@ -119,9 +140,24 @@ impl CommandMemory {
     /// As for [`GlobalAlloc::alloc`].
     #[inline(never)]
     unsafe fn alloc_new(&self, layout: Layout) -> *mut u8 {
-        self.make_room(layout.size());
-        // SAFETY: the caller's promise.
-        unsafe { System.alloc(index(layout).map_or(layout, block_layout)) }
+        let Some(layout) = index(layout).map(block_layout) else {
+            self.make_room(layout.size());
+            // SAFETY: the caller's promise.
+            return unsafe { System.alloc(layout) };
+        };
+        // SAFETY: no size is 0, and a block of the arena ends within it.
+        unsafe {
+            if self.arena.get().is_null() {
+                let whole = Layout::from_size_align_unchecked(ARENA_BYTES, STEP_BYTES);
+                self.arena.set(System.alloc(whole));
+            }
+            let (arena, used) = (self.arena.get(), self.arena_used.get());
+            if arena.is_null() || layout.size() > ARENA_BYTES - used {
+                return System.alloc(layout);
+            }
+            self.arena_used.set(used + layout.size());
+            arena.add(used)
+        }
     }
 }
 
@@ -131,13 +167,13 @@ impl Default for CommandMemory {
     }
 }
 
-// SAFETY: with several threads the free lists stay empty and are never written, and nothing else is shared.
+// SAFETY: with several threads the free lists and the arena are never written, and nothing else is shared.
 unsafe impl Sync for CommandMemory {}
 
 // SAFETY: the blocks belong to the allocator.
 unsafe impl Send for CommandMemory {}
 
-// SAFETY: every block is one of the system's allocator, which knows it by `block_layout` if its layout has a free list,
+// SAFETY: every block is a part of the arena that is given out once, or one of the system's allocator, which knows it by `block_layout` if its layout has a free list,
 // and otherwise by its own. A block is in a free list only between `dealloc` and the next `alloc` that returns it.
 unsafe impl GlobalAlloc for CommandMemory {
     #[inline]
@@ -157,7 +193,7 @@ unsafe impl GlobalAlloc for CommandMemory {
                 Some(index) if self.lists[index].length.get() < KEPT_MAX => {
                     self.lists[index].push(block);
                 }
-                index => System.dealloc(block, index.map_or(layout, block_layout)),
+                index => self.release(block, index.map_or(layout, block_layout)),
             }
         }
     }

@@ -36,6 +36,12 @@ pub trait Plugin {
     /// Its commands by their names.
     const SLOTS: &'static [Slot];
 
+    /// Whether it does without the reset of its memory after each call.
+    const KEEPS_MEMORY: bool = false;
+
+    /// Runs once in each instance, before anything else.
+    fn init() {}
+
     /// A timer is due.
     fn wake(ctx: &mut Context, id: Vec<u8>) -> Result<()> {
         let _ = ctx;
@@ -87,12 +93,12 @@ fn no_migration<P: Plugin + ?Sized>(from_version: u32) -> Rejection {
 
 impl<P: Plugin> Guest for P {
     fn describe() -> Description {
-        start();
+        start::<P>();
         P::INFO.describe()
     }
 
     fn schema() -> String {
-        start();
+        start::<P>();
         // A constant, so that other plugins do not refer to the import even without optimisation.
         let require: Option<fn()> = const {
             if cfg!(target_arch = "wasm32") && P::INFO.needs_host() {
@@ -113,8 +119,27 @@ impl<P: Plugin> Guest for P {
     }
 
     fn watched() -> Vec<WatchedPart> {
-        start();
+        start::<P>();
         P::INFO.watched.iter().map(Watched::describe).collect()
+    }
+
+    fn resets_memory() -> bool {
+        !P::KEEPS_MEMORY
+    }
+
+    fn initialize(spare_bytes: u32) {
+        /// Memory that a call can allocate without growing it.
+        const HEAP_BYTES: u32 = 1 << 20;
+        start::<P>();
+        // The small block makes the allocator prepare for others.
+        for bytes in [1, HEAP_BYTES.min(spare_bytes / 2)] {
+            drop(core::hint::black_box(Vec::<u8>::with_capacity(
+                bytes as usize,
+            )));
+        }
+        if const { !P::INFO.data.tables.is_empty() } {
+            crate::table::prepare_buffers();
+        }
     }
 
     fn database_count() -> u32 {
@@ -156,7 +181,7 @@ impl<P: Plugin> Guest for P {
     }
 
     fn wake(id: Vec<u8>) -> Result<()> {
-        start();
+        start::<P>();
         let ctx = &mut Context::new();
         P::step(ctx, &id).unwrap_or_else(|| P::wake(ctx, id))
     }
@@ -166,7 +191,7 @@ impl<P: Plugin> Guest for P {
         context: Vec<u8>,
         outcome: Result<Response, Undelivered>,
     ) -> Result<()> {
-        start();
+        start::<P>();
         let ended = Ended {
             handler,
             context,
@@ -176,12 +201,12 @@ impl<P: Plugin> Guest for P {
     }
 
     fn migrate(from_version: u32, cursor: Vec<u8>) -> Result<Option<Vec<u8>>> {
-        start();
+        start::<P>();
         P::migrate(&mut Context::new(), from_version, cursor)
     }
 
     fn migrate_key(from_version: u32, key: Vec<u8>, value: Vec<u8>) -> Result<Vec<Pair>> {
-        start();
+        start::<P>();
         P::migrate_key(from_version, key, value)
     }
 }
@@ -200,7 +225,7 @@ fn call_packed<P: Plugin>(writes: bool, mut packed: &[u8]) -> Result<Tokens> {
 /// Runs a write command or a read command.
 #[inline]
 fn call<P: Plugin>(writes: bool, command: &[u8], arguments: &mut Arguments) -> Result<Tokens> {
-    start();
+    start::<P>();
     match dispatch::find(P::SLOTS, command).map(|entry| entry.runner) {
         Some(Runner::Write(run)) if writes => run(&mut Context::new(), arguments),
         Some(Runner::Read(run)) if !writes => run(&View::new(), arguments),
@@ -216,20 +241,15 @@ fn unknown(command: &[u8]) -> Rejection {
 
 /// Prepares for a call by the host.
 #[inline]
-fn start() {
+fn start<P: Plugin>() {
+    static HAS_STARTED: AtomicBool = AtomicBool::new(false);
     read_cache::turn_off();
     // On other targets there is no host, and panics stay as they are.
-    if cfg!(target_arch = "wasm32") {
-        log_panics();
-    }
-}
-
-/// Writes the text of panics to the node's log: the trap that follows has none. Set once in each instance.
-#[inline]
-fn log_panics() {
-    static IS_SET: AtomicBool = AtomicBool::new(false);
-    if !IS_SET.swap(true, Ordering::Relaxed) {
+    if cfg!(target_arch = "wasm32") && !HAS_STARTED.load(Ordering::Relaxed) {
+        HAS_STARTED.store(true, Ordering::Relaxed);
+        // The trap that follows a panic has no text.
         std::panic::set_hook(Box::new(crate::log::write_panic));
+        P::init();
     }
 }
 

@@ -22,6 +22,7 @@ mod getrandom;
 mod go;
 mod inputs;
 mod language;
+mod source_lines;
 mod toolchain;
 mod typescript;
 pub mod wit;
@@ -102,9 +103,9 @@ pub fn build(manifest_dir: impl AsRef<Path>, options: &Options) -> Result<Plugin
         None => find(manifest_dir)?,
     };
     let package = cargo::locate(&toolchain, manifest_dir, options)?;
-    let module = cargo::compile(&toolchain, &package, options)
+    let (module, lines) = cargo::compile(&toolchain, &package, options)
         .map_err(|error| advice::add(error, Failure::Compiler, &toolchain, &package))?;
-    let component = componentize(&module)
+    let mut component = componentize(&module)
         .map_err(|error| {
             if error.is::<component::NeedsJavaScript>() {
                 advice::add(error, Failure::JavaScript, &toolchain, &package)
@@ -113,6 +114,7 @@ pub fn build(manifest_dir: impl AsRef<Path>, options: &Options) -> Result<Plugin
             }
         })
         .with_context(|| format!("package `{}` does not make a plugin", package.name))?;
+    lines.append_to(&mut component);
     Ok(Plugin {
         name: package.name,
         component,

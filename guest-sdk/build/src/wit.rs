@@ -25,7 +25,7 @@ pub const FILES: [(&str, &str); 19] = [
     ("zones.wit", include_str!("../../../wit/zones.wit")),
 ];
 
-/// The files, read, and one of their worlds: `plugin`, `extended`, `typed-plugin` or `application`.
+/// The files, read, and one of their worlds: `plugin`, `extended`, `typed-plugin`, `application` or `logic`.
 pub fn parsed(world: &str) -> (Resolve, WorldId) {
     let mut sources = SourceMap::new();
     for (path, text) in FILES {
@@ -42,10 +42,17 @@ pub fn parsed(world: &str) -> (Resolve, WorldId) {
     (resolve, world)
 }
 
-/// The world `application`, for an SDK that shares no buffer with the host.
-pub(crate) fn without_shared_buffer() -> (Resolve, WorldId) {
-    let (mut resolve, world) = parsed("application");
-    for name in ["shared-buffer", "call-in-buffer", "take-result"] {
+/// The world `logic`, without the optional exports that a module lacks. A project can have a copy of an older SDK.
+pub(crate) fn for_exports(present: &[&str]) -> (Resolve, WorldId) {
+    const OPTIONAL: [&str; 5] = [
+        "shared-buffer",
+        "call-in-buffer",
+        "take-result",
+        "resets-memory",
+        "initialize",
+    ];
+    let (mut resolve, world) = parsed("logic");
+    for name in OPTIONAL.into_iter().filter(|name| !present.contains(name)) {
         let exports = &mut resolve.worlds[world].exports;
         exports.shift_remove(&WorldKey::Name(name.into()));
     }

@@ -53,6 +53,8 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
         quote!((#name, #value))
     });
     let groups = &arguments.groups;
+    let keeps_memory = arguments.keeps_memory;
+    let init = arguments.init.iter();
     let data = schema::data(&arguments, &methods);
     let declarations = schema::declarations(&arguments, owner);
     let wake = methods.wake.as_ref().map(|handler| wake(owner, handler));
@@ -93,6 +95,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
                     ],
                 };
                 const ERRORS: Errors = #errors;
+                const KEEPS_MEMORY: bool = #keeps_memory;
                 const REDIS: &'static [&'static [__sdk::RedisInfo]] = &[
                     <#owner as Commands>::REDIS,
                     #(<#groups as Commands>::REDIS),*
@@ -104,6 +107,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
                     &[<#owner as Commands>::RUNNERS, #(<#groups as Commands>::RUNNERS),*],
                 );
 
+                #(fn init() { #init() })*
                 #wake
                 #step
                 #respond

@@ -73,6 +73,9 @@ use syn::Error;
 ///   one;
 /// - `databases = 16`: how many states it has for clients to choose from, 1 by default and 64 at most.
 /// - `limits = [fuel_per_command = 500_000_000, …]`: limits of which it needs more than the default. An admin can overrule them.
+/// - `init = prepare`: a function that runs before the first call, and sees no state, time or random numbers. Each call starts
+///   with the statics that it has filled;
+/// - `keeps_memory = true`: statics live on after a call, until a node drops them. No result may depend on them;
 /// - `errors = "redis"`: use Redis's wording for errors about arguments.
 ///
 /// Methods with [`macro@write`] and [`macro@read`] are commands; at most one each has [`macro@wake`]

@@ -6,8 +6,8 @@ use syn::meta::ParseNestedMeta;
 use syn::parse::{Parse, ParseStream, Parser as _};
 use syn::punctuated::Punctuated;
 use syn::{
-    Error, Expr, ExprArray, ExprLit, Ident, Lit, LitInt, LitStr, Path, Result, Token, Type,
-    bracketed,
+    Error, Expr, ExprArray, ExprLit, Ident, Lit, LitBool, LitInt, LitStr, Path, Result, Token,
+    Type, bracketed,
 };
 
 /// The arguments of `#[plugin]`, checked as far as their text goes.
@@ -24,6 +24,8 @@ pub(crate) struct Arguments {
     pub(crate) databases: Option<Expr>,
     pub(crate) limits: Vec<Limit>,
     pub(crate) redis_errors: bool,
+    pub(crate) init: Option<Path>,
+    pub(crate) keeps_memory: bool,
     pub(crate) tables: Vec<Type>,
     pub(crate) topics: Vec<Topic>,
     /// Literals or constants.
@@ -150,6 +152,10 @@ impl Arguments {
             self.databases = Some(meta.value()?.parse()?);
         } else if path.is_ident("limits") {
             self.limits = list(meta)?;
+        } else if path.is_ident("init") {
+            self.init = Some(meta.value()?.parse()?);
+        } else if path.is_ident("keeps_memory") {
+            self.keeps_memory = meta.value()?.parse::<LitBool>()?.value;
         } else if path.is_ident("errors") {
             let wording: LitStr = meta.value()?.parse()?;
             self.redis_errors = match wording.value().as_str() {
@@ -164,7 +170,7 @@ impl Arguments {
             };
         } else {
             return Err(meta.error(
-                "expected name, version, summary, groups, tables, topics, calls, state_version, reads, migrates, watched, databases, limits or errors",
+                "expected name, version, summary, groups, tables, topics, calls, state_version, reads, migrates, watched, databases, limits, init, keeps_memory or errors",
             ));
         }
         Ok(())

@@ -17,6 +17,26 @@ pub type Reply = hostd::plugin::types::Reply;
 pub type Rejection = hostd::plugin::types::Rejection;
 #[doc(hidden)]
 #[allow(non_snake_case, unused_unsafe)]
+pub unsafe fn _export_resets_memory_cabi<T_: Guest>() -> i32 {
+    unsafe {
+        #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
+        let result0 = { T_::resets_memory() };
+        match result0 {
+            true => 1,
+            false => 0,
+        }
+    }
+}
+#[doc(hidden)]
+#[allow(non_snake_case, unused_unsafe)]
+pub unsafe fn _export_initialize_cabi<T_: Guest>(arg0: i32) {
+    unsafe {
+        #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
+        { T_::initialize(arg0 as u32) };
+    }
+}
+#[doc(hidden)]
+#[allow(non_snake_case, unused_unsafe)]
 pub unsafe fn _export_call_in_buffer_cabi<T_: Guest>(arg0: i32, arg1: i32) -> i32 {
     unsafe {
         #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
@@ -2573,6 +2593,15 @@ pub unsafe fn __post_return_migrate_key<T_: Guest>(arg0: *mut u8) {
     }
 }
 pub trait Guest {
+    /// Returns whether the host is to put memory, globals and tables back after each call, to what they were after
+    /// `initialize`. Without this export, it keeps them until the next checkpoint.
+    #[allow(async_fn_in_trait)]
+    fn resets_memory() -> bool;
+    /// Prepares what all calls need. The host calls it once in each instance that it resets, and it sees no state, time or
+    /// caller. A call that grows the memory is followed by a new instance, so this should grow it for the usual calls. The
+    /// limit allows `spare-bytes` more.
+    #[allow(async_fn_in_trait)]
+    fn initialize(spare_bytes: u32) -> ();
     /// As `call-packed`, for the call in the first `bytes` of the shared buffer. Returns the size of the reply in the exchange
     /// area, or 2^32 - 1 if `take-result` has the result.
     ///
@@ -2662,14 +2691,19 @@ pub trait Guest {
 }
 #[doc(hidden)]
 #[macro_export]
-macro_rules! __export_world_application_cabi {
+macro_rules! __export_world_logic_cabi {
     ($ty:ident with_types_in $($path_to_types:tt)*) => {
-        const _ : () = { #[unsafe (export_name = "call-in-buffer")] unsafe extern "C" fn
-        export_call_in_buffer(arg0 : i32, arg1 : i32,) -> i32 { unsafe {
-        $($path_to_types)*:: _export_call_in_buffer_cabi::<$ty > (arg0, arg1) } }
-        #[unsafe (export_name = "take-result")] unsafe extern "C" fn export_take_result()
-        -> * mut u8 { unsafe { $($path_to_types)*:: _export_take_result_cabi::<$ty > () }
-        } #[unsafe (export_name = "cabi_post_take-result")] unsafe extern "C" fn
+        const _ : () = { #[unsafe (export_name = "resets-memory")] unsafe extern "C" fn
+        export_resets_memory() -> i32 { unsafe { $($path_to_types)*::
+        _export_resets_memory_cabi::<$ty > () } } #[unsafe (export_name = "initialize")]
+        unsafe extern "C" fn export_initialize(arg0 : i32,) { unsafe {
+        $($path_to_types)*:: _export_initialize_cabi::<$ty > (arg0) } } #[unsafe
+        (export_name = "call-in-buffer")] unsafe extern "C" fn export_call_in_buffer(arg0
+        : i32, arg1 : i32,) -> i32 { unsafe { $($path_to_types)*::
+        _export_call_in_buffer_cabi::<$ty > (arg0, arg1) } } #[unsafe (export_name =
+        "take-result")] unsafe extern "C" fn export_take_result() -> * mut u8 { unsafe {
+        $($path_to_types)*:: _export_take_result_cabi::<$ty > () } } #[unsafe
+        (export_name = "cabi_post_take-result")] unsafe extern "C" fn
         _post_return_take_result(arg0 : * mut u8,) { unsafe { $($path_to_types)*::
         __post_return_take_result::<$ty > (arg0) } } #[unsafe (export_name = "schema")]
         unsafe extern "C" fn export_schema() -> * mut u8 { unsafe { $($path_to_types)*::
@@ -2735,7 +2769,7 @@ macro_rules! __export_world_application_cabi {
     };
 }
 #[doc(hidden)]
-pub use __export_world_application_cabi;
+pub use __export_world_logic_cabi;
 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
 struct _RetArea(
@@ -5975,6 +6009,9 @@ pub mod hostd {
             }
             #[allow(unused_unsafe, clippy::all)]
             /// Writes a line. The log keeps the first 100 lines and 64 KiB of each command.
+            ///
+            /// A message of the level `trace` that begins with `hostd-stack:` is no line. Its rest has places in the source, one in each
+            /// line. If the command runs out of fuel, the log shows those of the last such message.
             #[allow(async_fn_in_trait)]
             pub fn write(level: Level, message: &str) -> () {
                 unsafe {
@@ -6161,20 +6198,20 @@ mod _rt {
 #[allow(unused_macros)]
 #[doc(hidden)]
 #[macro_export]
-macro_rules! __export_application_impl {
+macro_rules! __export_logic_impl {
     ($ty:ident) => {
         ::hostd_sdk::bindings::export_plugin!($ty with_types_in::hostd_sdk::bindings);
     };
     ($ty:ident with_types_in $($path_to_types_root:tt)*) => {
-        $($path_to_types_root)*:: __export_world_application_cabi!($ty with_types_in
+        $($path_to_types_root)*:: __export_world_logic_cabi!($ty with_types_in
         $($path_to_types_root)*); const _ : () = { #[rustfmt::skip] #[cfg(target_arch =
         "wasm32")] #[unsafe (link_section =
-        "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:application:imports and exports")]
+        "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:logic:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 4080] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 4126] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xee\x1e\x01A\x02\x01\
-Ac\x01B&\x01m\x03\x06insert\x03put\x07replace\x04\0\x0awrite-mode\x03\0\0\x01p}\x01\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xa2\x1f\x01A\x02\x01\
+Ag\x01B&\x01m\x03\x06insert\x03put\x07replace\x04\0\x0awrite-mode\x03\0\0\x01p}\x01\
 k\x02\x01@\x03\x05tabley\x03key\x02\x06fields\x02\0\x03\x04\0\x03get\x01\x04\x01\
 @\x03\x05tabley\x04keys\x02\x06fields\x02\0\x02\x04\0\x08get-many\x01\x05\x01@\x02\
 \x05tabley\x03key\x02\0\x7f\x04\0\x08contains\x01\x06\x01ks\x01@\x02\x05tabley\x03\
@@ -6252,35 +6289,36 @@ e\x01\x02\x03\0\x16hostd:plugin/log@0.1.0\x05\x14\x03\0\x0acall-reply\x03\0\x06\
 \x03\0\x05\x08response\x03\0\x08response\x03\0\x19\x02\x03\0\x05\x0bundelivered\x03\
 \0\x0bundelivered\x03\0\x1b\x03\0\x05error\x03\0\x07\x02\x03\0\x05\x0bdescriptio\
 n\x03\0\x0bdescription\x03\0\x1e\x02\x03\0\x05\x0cwatched-part\x03\0\x0cwatched-\
-part\x03\0\x20\x03\0\x05reply\x03\0\x06\x03\0\x09rejection\x03\0\x07\x01p}\x01@\0\
-\0$\x04\0\x0dshared-buffer\x01%\x01@\x02\x06writes\x7f\x05bytesy\0y\x04\0\x0ecal\
-l-in-buffer\x01&\x01j\x01\x15\x01\x16\x01@\0\0'\x04\0\x0btake-result\x01(\x01@\0\
-\0s\x04\0\x06schema\x01)\x01p\x18\x01j\x01*\x01\x1d\x01@\x02\x06writes\x7f\x04ca\
-ll$\0+\x04\0\x0bcall-packed\x01,\x01j\x01\x1a\x01\x1c\x01j\0\x01\x1d\x01@\x03\x07\
-handlers\x07context$\x07outcome-\0.\x04\0\x07respond\x01/\x01@\0\0y\x04\0\x0edat\
-abase-count\x010\x01ps\x01@\0\01\x04\0\x10waiting-commands\x012\x01@\0\0\x1f\x04\
-\0\x08describe\x013\x01p!\x01@\0\04\x04\0\x07watched\x015\x01p$\x01j\x01\"\x01#\x01\
-@\x02\x07commands\x09arguments6\07\x04\0\x05apply\x018\x04\0\x05query\x018\x01j\0\
-\x01#\x01@\x01\x02id$\09\x04\0\x04wake\x01:\x01k$\x01j\x01;\x01#\x01@\x02\x0cfro\
-m-versiony\x06cursor$\0<\x04\0\x07migrate\x01=\x01o\x02$$\x01p>\x01j\x01?\x01#\x01\
-@\x03\x0cfrom-versiony\x03key$\x05value$\0\xc0\0\x04\0\x0bmigrate-key\x01A\x04\0\
-\x1ehostd:plugin/application@0.1.0\x04\0\x0b\x11\x01\0\x0bapplication\x03\0\0\0G\
-\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen\
--rust\x060.60.0";
+part\x03\0\x20\x03\0\x05reply\x03\0\x06\x03\0\x09rejection\x03\0\x07\x01@\0\0\x7f\
+\x04\0\x0dresets-memory\x01$\x01@\x01\x0bspare-bytesy\x01\0\x04\0\x0ainitialize\x01\
+%\x01p}\x01@\0\0&\x04\0\x0dshared-buffer\x01'\x01@\x02\x06writes\x7f\x05bytesy\0\
+y\x04\0\x0ecall-in-buffer\x01(\x01j\x01\x15\x01\x16\x01@\0\0)\x04\0\x0btake-resu\
+lt\x01*\x01@\0\0s\x04\0\x06schema\x01+\x01p\x18\x01j\x01,\x01\x1d\x01@\x02\x06wr\
+ites\x7f\x04call&\0-\x04\0\x0bcall-packed\x01.\x01j\x01\x1a\x01\x1c\x01j\0\x01\x1d\
+\x01@\x03\x07handlers\x07context&\x07outcome/\00\x04\0\x07respond\x011\x01@\0\0y\
+\x04\0\x0edatabase-count\x012\x01ps\x01@\0\03\x04\0\x10waiting-commands\x014\x01\
+@\0\0\x1f\x04\0\x08describe\x015\x01p!\x01@\0\06\x04\0\x07watched\x017\x01p&\x01\
+j\x01\"\x01#\x01@\x02\x07commands\x09arguments8\09\x04\0\x05apply\x01:\x04\0\x05\
+query\x01:\x01j\0\x01#\x01@\x01\x02id&\0;\x04\0\x04wake\x01<\x01k&\x01j\x01=\x01\
+#\x01@\x02\x0cfrom-versiony\x06cursor&\0>\x04\0\x07migrate\x01?\x01o\x02&&\x01p\xc0\
+\0\x01j\x01\xc1\0\x01#\x01@\x03\x0cfrom-versiony\x03key&\x05value&\0\xc2\0\x04\0\
+\x0bmigrate-key\x01C\x04\0\x18hostd:plugin/logic@0.1.0\x04\0\x0b\x0b\x01\0\x05lo\
+gic\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10\
+wit-bindgen-rust\x060.60.0";
         };
     };
 }
 #[doc(inline)]
-pub use __export_application_impl as export_plugin;
+pub use __export_logic_impl as export_plugin;
 #[rustfmt::skip]
 #[cfg(target_arch = "wasm32")]
 #[unsafe(
-    link_section = "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:application-with-all-of-its-exports-removed:encoded world"
+    link_section = "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:logic-with-all-of-its-exports-removed:encoded world"
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3659] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xa9\x1b\x01A\x02\x01\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 3647] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xa3\x1b\x01A\x02\x01\
 A6\x01B&\x01m\x03\x06insert\x03put\x07replace\x04\0\x0awrite-mode\x03\0\0\x01p}\x01\
 k\x02\x01@\x03\x05tabley\x03key\x02\x06fields\x02\0\x03\x04\0\x03get\x01\x04\x01\
 @\x03\x05tabley\x04keys\x02\x06fields\x02\0\x02\x04\0\x08get-many\x01\x05\x01@\x02\
@@ -6359,10 +6397,10 @@ e\x01\x02\x03\0\x16hostd:plugin/log@0.1.0\x05\x14\x03\0\x0acall-reply\x03\0\x06\
 \x03\0\x05\x08response\x03\0\x08response\x03\0\x19\x02\x03\0\x05\x0bundelivered\x03\
 \0\x0bundelivered\x03\0\x1b\x03\0\x05error\x03\0\x07\x02\x03\0\x05\x0bdescriptio\
 n\x03\0\x0bdescription\x03\0\x1e\x02\x03\0\x05\x0cwatched-part\x03\0\x0cwatched-\
-part\x03\0\x20\x03\0\x05reply\x03\0\x06\x03\0\x09rejection\x03\0\x07\x04\0>hostd\
-:plugin/application-with-all-of-its-exports-removed@0.1.0\x04\0\x0b1\x01\0+appli\
-cation-with-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-\
-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
+part\x03\0\x20\x03\0\x05reply\x03\0\x06\x03\0\x09rejection\x03\0\x07\x04\08hostd\
+:plugin/logic-with-all-of-its-exports-removed@0.1.0\x04\0\x0b+\x01\0%logic-with-\
+all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwi\
+t-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {

@@ -18,8 +18,7 @@
 //! in a database (here in memory). The test controls the clock and the random numbers, so it does the same every
 //! time.
 //!
-//! The plugin's memory is dropped after every command, as a node may do at any time. So a value that a plugin keeps
-//! in a `static` is gone at the next command.
+//! As on a node, each call starts from the same memory: a value that a plugin puts into a `static` is gone at the next.
 //!
 //! [`Host::install`] adds the plugins that it calls. Its HTTP requests are never sent: the test finds them in
 //! [`Host::requests`], and [answers](Host::respond) them. [`Host::http`] sends a request to one of its routes.

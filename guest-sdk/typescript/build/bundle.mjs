@@ -4,8 +4,9 @@ import { SourceMap } from "node:module";
 import { join, resolve } from "node:path";
 
 import { localeData } from "./cldr.mjs";
+import { formatUses } from "./formats.mjs";
 import { MARKS, guardMissing, modulesFor } from "./globals.mjs";
-import { sourceLines } from "./lines.mjs";
+import { markLoops, sourceLines } from "./lines.mjs";
 import { builtins, isPackage, libraries } from "./modules.mjs";
 import { BuildError, SDK, requireInPlugin, tool } from "./tools.mjs";
 
@@ -36,7 +37,9 @@ export async function bundle(entry) {
   const contents = `
     import { load as loadWith } from ${source("runtime/load")};
     import { whileLoading } from ${source("runtime/unsupported")};
-    export { dispatch, track } from ${source("runtime/dispatch")};
+    export { whileLoading };
+    export { dispatch, sample, track } from ${source("runtime/dispatch")};
+    export { loadingPlace } from ${source("runtime/stack")};
     export const load = (input) => whileLoading(() => loadWith(input, () => {
       ${modules.map((module) => `require(${source(module)});`).join("")}
       return ${plugin};
@@ -50,6 +53,7 @@ export async function bundle(entry) {
   return {
     ...guardMissing(code, (line) => ownPlace(lines, line)),
     lines,
+    formats: formatUses(all),
     locales: await localeData(modules, all, own),
   };
 }
@@ -94,7 +98,9 @@ async function compile(contents, required, options) {
     throw new BundleError((await esbuild.formatMessages(errors, { kind: "error" })).join("").trim());
   }
   const [map = "", code = ""] = [".map", ".js"].map((end) => files.find((file) => file.path.endsWith(end))?.text);
-  return { code, lines: sourceLines(code, new SourceMap(JSON.parse(map))) };
+  const sourceMap = new SourceMap(JSON.parse(map));
+  const lines = sourceLines(code, sourceMap);
+  return { code: markLoops(code, sourceMap, lines), lines };
 }
 
 /**

@@ -9,7 +9,7 @@ const VALUES = ["integer", "double", "text", "bytes"];
  * @param {import("./engine.mjs").Engine} engine
  * @param {import("../src/runtime/describe").Described} described
  */
-export function storeDescription(engine, { description, schema, watched, waiting }) {
+export function storeDescription(engine, { description, schema, watched, waiting, resetsMemory }) {
   // Everything here is made of 32-bit words. A string or list is two: its address and its length.
   const words = (/** @type {number[]} */ values) => engine.store(new Uint8Array(Uint32Array.from(values).buffer));
   const list = (/** @type {number[][]} */ items) => [words(items.flat()), items.length];
@@ -48,5 +48,6 @@ export function storeDescription(engine, { description, schema, watched, waiting
       list(watched.map((prefix) => [...bytes(Uint8Array.from(prefix)), ...text(""), 0, ...list([])])),
     ),
     waitingResult: words(list(waiting.map(text))),
+    resetsMemory: Number(resetsMemory),
   });
 }

@@ -14,6 +14,13 @@ const STACK_BYTES = 160 << 10;
 /** The engine asks whether to go on after every 10 000 jumps and calls. A module that needs more is taken to be in an endless loop. */
 const POLLS_MAX = 20_000;
 
+const EARLY_USES = {
+  clock: "reads the clock at the top level of a module. The date is 1970 there; read it in a command",
+  random:
+    "draws a random number at the top level of a module. It is always the same there, and a generator that it seeds " +
+    "repeats its numbers in each call; draw it in a command",
+};
+
 const EXCEPTION = 6n << 32n;
 
 /**
@@ -33,6 +40,10 @@ export class Engine {
   #context;
   #runtime;
   #tracker = 0;
+  #isFinishing = false;
+  #isPreparing = false;
+  /** @type {(what: "clock" | "random") => void} */
+  #onUse = () => {};
 
   /**
    * @param {Uint8Array} engineBinary
@@ -41,9 +52,10 @@ export class Engine {
   constructor(engineBinary, glueBinary) {
     // The time is 0 and the seed of hashes is fixed, so that the same sources make the same plugin.
     /** @type {(clock: number, precision: bigint, at: number) => number} */
-    const clock = (_clock, _precision, at) => (this.memory.fill(0, at, at + 8), 0);
+    const clock = (_clock, _precision, at) => (this.#onUse("clock"), this.memory.fill(0, at, at + 8), 0);
     let polls = 0;
     const poll = () => {
+      if (this.#isFinishing) return 1;
       if (++polls < POLLS_MAX) return 0;
       throw new BuildError("the plugin does not finish loading; look for an endless loop at the top level of a module");
     };
@@ -55,7 +67,7 @@ export class Engine {
     this.#glue = instantiate(glueBinary, (module, name) =>
       module === "engine"
         ? /** @type {WebAssembly.Exports} */ (engine)[name]
-        : (host[`${module} ${name}`] ?? refuse(module)),
+        : this.#unlessPreparing(module, host[`${module} ${name}`] ?? refuse(module)),
     );
 
     engine._initialize();
@@ -135,9 +147,13 @@ export class Engine {
   /** The memory and the glue's globals, ready for the first command. */
   snapshot() {
     const address = (/** @type {string} */ code) => Number(BigInt.asUintN(32, this.evaluate(code)));
-    this.set({ dispatch: address("__sdk.dispatch") });
+    this.set({ dispatch: address("__sdk.dispatch"), sample: address("__sdk.sample") });
+    // This runs up to the next poll, so that each call begins with a whole interval.
+    this.#isFinishing = true;
+    const loop = "for (;;);";
+    this.#engine.JS_Eval(this.#context, this.store(Buffer.from(loop)), loop.length, this.store(Buffer.from("")), 0);
+    this.#engine.JS_FreeValue(this.#context, this.#engine.JS_GetException(this.#context));
     this.evaluate("__sdk = undefined; __native.collect(); delete globalThis.__native");
-    this.#engine.qjs_set_interrupt_handler(0);
     /** @type {Record<string, number>} */
     const globals = {};
     for (const [name, item] of Object.entries(this.#glue)) {
@@ -155,6 +171,46 @@ export class Engine {
     const count = this.memory.readUint32LE(usage + 9 * 8);
     this.#engine.free(usage);
     return count;
+  }
+
+  /**
+   * From now on, warns once of each line that reads the clock or draws a random number.
+   */
+  warnOfEarlyUses() {
+    const shown = new Set();
+    this.#onUse = (what) => {
+      const place = this.text(this.evaluate("__sdk.loadingPlace()"));
+      if (!place || shown.has(place) || (what === "random" && isHarmless(place))) return;
+      shown.add(place);
+      process.stdout.write(`warning: ${place} ${EARLY_USES[what]}\n`);
+    };
+  }
+
+  /**
+   * Runs statements for what they leave in the SDK's caches. Their errors and their output are dropped.
+   *
+   * @param {string[]} statements
+   */
+  prepare(statements) {
+    this.#onUse = () => {};
+    this.#isPreparing = true;
+    for (const statement of statements) this.evaluate(`__sdk.whileLoading(() => { try { ${statement} } catch {} })`);
+    this.#isPreparing = false;
+  }
+
+  /**
+   * While {@link prepare} runs, the log is silent and no time zone is found.
+   *
+   * @param {string} module
+   * @param {(...values: number[]) => unknown} provided
+   * @returns {(...values: number[]) => unknown}
+   */
+  #unlessPreparing(module, provided) {
+    return (...values) => {
+      if (!this.#isPreparing || !/\/(log|zones)@/.test(module)) return provided(...values);
+      // The last parameter is the address of an optional result.
+      return module.includes("/zones@") ? void this.memory.writeUint8(0, values.at(-1)) : undefined;
+    };
   }
 
   /** Has the engine tell the SDK of promises that are rejected without a handler. */
@@ -188,12 +244,24 @@ export class Engine {
     let seed = 0n;
     return {
       ...hashesWhileLoading(this),
-      "hostd:plugin/random@0.1.0 next": () =>
-        (seed = BigInt.asIntN(64, seed * 6364136223846793005n + 1442695040888963407n)),
+      "hostd:plugin/random@0.1.0 next": () => {
+        this.#onUse("random");
+        return (seed = BigInt.asIntN(64, seed * 6364136223846793005n + 1442695040888963407n));
+      },
       "hostd:plugin/log@0.1.0 write": (_level, at = 0, size = 0) =>
         process.stdout.write(`${this.memory.toString("utf8", at, at + size)}\n`),
     };
   }
+}
+
+/**
+ * Many packages draw a number for an internal name. Those that make ids or random data must not.
+ *
+ * @param {string} place
+ */
+function isHarmless(place) {
+  const name = /.*node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(place)?.[1];
+  return name !== undefined && !/id\b|random|seed|chance|faker/.test(name.replace("valid", ""));
 }
 
 /** @param {string} module */

@@ -24,7 +24,7 @@ async function snapshot(work) {
     throw new BundleError("this is a workspace; name the directory of one of its plugins");
   }
   const binary = await readFile(join(tool("quickjs-wasi"), "quickjs.wasm"));
-  const { code, lines, locales, warnings } = await bundle(manifest.main ?? "src/plugin.ts");
+  const { code, lines, locales, formats, warnings } = await bundle(manifest.main ?? "src/plugin.ts");
   adviseOnPackages(lines.files);
   const engine = new Engine(binary, await readFile(join(work, "glue.wasm")));
 
@@ -36,6 +36,7 @@ async function snapshot(work) {
   // The SDK's runtime loads first, so that it can name the author's lines if the author's module throws.
   engine.evaluate(code, "bundle.js");
   engine.trackRejections();
+  engine.warnOfEarlyUses();
   const { version, description } = manifest;
   // The package `@shop/votes` is the plugin `votes`.
   const name = manifest.name?.replace(/^@[^/]+\//, "");
@@ -45,6 +46,7 @@ async function snapshot(work) {
   );
   if ("error" in loaded) throw new BuildError(`the plugin failed while it loaded: ${loaded.error}`);
   storeDescription(engine, loaded);
+  engine.prepare(formats);
 
   const objects = engine.countObjects();
   if (objects > OBJECTS_MAX) {

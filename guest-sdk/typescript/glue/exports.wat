@@ -13,7 +13,33 @@
 (func (export "waiting-commands") (result i32) (global.get $waiting))
 (func (export "database-count") (result i32) (i32.const 1))
 
-;; The addresses of two JavaScript functions.
+(global $resets-memory (export "resetsMemory") (mut i32) (i32.const 0))
+(func (export "resets-memory") (result i32) (global.get $resets-memory))
+
+;; Garbage vanishes after each call from now on, so only a large call collects it.
+(func (export "initialize") (param $spare i32)
+  (local.set $spare (i32.shr_u (local.get $spare) (i32.const 1)))
+  (call $free (call $malloc
+    (select (local.get $spare) (global.get $THRESHOLD_SLACK) (i32.lt_u (local.get $spare) (global.get $THRESHOLD_SLACK)))))
+  (call $JS_SetGCThreshold (global.get $runtime) (global.get $threshold-max))
+  (global.set $threshold-max (i32.const -1)))
+
+;; The engine calls this after every 10 000 jumps and calls. hostd cannot see JavaScript's stack when the fuel runs out, so a
+;; long call reports it now and then: at polls 1, 2 and 4, and at each eighth.
+(global $polls (mut i32) (i32.const 0))
+(func (export "engine:host_interrupt") (result i32)
+  (local $value i64)
+  (global.set $polls (i32.add (global.get $polls) (i32.const 1)))
+  (if (i32.and (i32.and (global.get $polls) (i32.sub (global.get $polls) (i32.const 1))) (i32.const 7))
+    (then (return (i32.const 0))))
+  (local.set $value (call $JS_Call
+    (global.get $context) (call $object (global.get $sample)) (global.get $UNDEFINED) (i32.const 0) (i32.const 0)))
+  ;; The stack may be too deep for it.
+  (if (i64.eq (local.get $value) (global.get $EXCEPTION)) (then (call $release (call $JS_GetException (global.get $context)))))
+  (i32.const 0))
+
+;; The addresses of three JavaScript functions.
+(global $sample (export "sample") (mut i32) (i32.const 0))
 (global $dispatch (export "dispatch") (mut i32) (i32.const 0))
 (global $track (export "track") (mut i32) (i32.const 0))
 
@@ -87,6 +113,7 @@
 ;; Calls `dispatch`, and sets the case of the result. If it is an error, this lowers the rejection and returns null.
 (func $call (param $operation i32) (param $subject i64) (result i64)
   (local $value i64)
+  (global.set $polls (i32.const 0))
   (i64.store (global.get $result) (i64.extend_i32_u (local.get $operation)))
   (i64.store offset=8 (global.get $result) (local.get $subject))
   (local.set $value (call $JS_Call

@@ -77,7 +77,8 @@
 
 ;; The engine collects cycles when its heap reaches a threshold, and sets that to 1.5 times what is left. After a command
 ;; that has used much memory, later ones would pile up so much garbage that one of them runs out of memory, or out of fuel
-;; when it collects. So a command that leaves the threshold beyond this limit collects before it ends.
+;; when it collects. So if the plugin keeps its memory, a command that leaves the threshold beyond this limit collects
+;; before it ends.
 (global $threshold-max (export "thresholdMax") (mut i32) (i32.const 0))
 (global $THRESHOLD_SLACK i32 (i32.const 0x20_0000))
 

@@ -55,6 +55,11 @@ export interface PluginOptions {
   watched?: readonly Bytes[];
   /** Limits of which it needs more than the cluster's default. An admin can overrule them. */
   limits?: Limits;
+  /**
+   * Lets variables live on after a call, until a node drops them. No result may depend on them. Without this, each call
+   * starts with the values that they have when the modules are loaded.
+   */
+  keepsMemory?: boolean;
 
   /** The version of its stored data; 1 by default. Raise it if the code cannot read the old data. */
   stateVersion?: number;
@@ -88,6 +93,7 @@ const OPTIONS = {
   wake: true,
   watched: true,
   limits: true,
+  keepsMemory: true,
   stateVersion: true,
   reads: true,
   migrates: true,

@@ -571,6 +571,11 @@ impl Catalogue {
             .map(|installed| (installed.plugin.description(), installed.plugin.digest()))
     }
 
+    /// The running version of a plugin.
+    pub fn plugin(&self, name: &str) -> Option<&Plugin> {
+        Some(&self.get(name)?.plugin)
+    }
+
     /// The schema of a plugin that runs. Its name may have a database, and any case.
     pub fn schema(&self, plugin: &str) -> Option<&Arc<Schema>> {
         let name = database::split(plugin).0.to_ascii_lowercase();

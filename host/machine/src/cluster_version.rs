@@ -131,6 +131,9 @@ pub const VERSION_RESUMED_SNAPSHOTS: u32 = 13;
 /// From this version on, plugins can import `tables`, and operators can write rows.
 pub(crate) const VERSION_TABLES: u32 = 13;
 
+/// From this version on, the memory of a plugin that asks for it is reset after each call.
+pub(crate) const VERSION_RESET: u32 = 14;
+
 /// From this version on, calls go through a plugin's shared buffer, if it has one.
 pub(crate) const VERSION_SHARED_BUFFER: u32 = 13;
 

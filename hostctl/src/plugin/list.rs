@@ -11,11 +11,22 @@ use crate::{connect, output};
 pub(super) async fn run(global: &Global) -> Result<(), Exit> {
     let client = connect::one_shot(global).await?;
     let plugins = client.plugins().await;
+    let mut keeps = Vec::new();
+    for plugin in plugins.iter().flat_map(|(plugins, _)| plugins) {
+        // A removed plugin has no answer, nor has a node of hostd 0.2.
+        keeps.push(client.keeps_memory(&plugin.name).await.ok());
+    }
     client.close().await;
     let (plugins, _) = plugins?;
+    let plugins = plugins.iter().zip(keeps);
     match global.output {
         Format::Json => {
-            output::json(&plugins.iter().map(of_plugin).collect::<Vec<_>>())?;
+            let plugins = plugins.map(|(plugin, keeps_memory)| {
+                let mut shown = of_plugin(plugin);
+                shown["keeps_memory"] = keeps_memory.into();
+                shown
+            });
+            output::json(&plugins.collect::<Vec<_>>())?;
         }
         Format::Text => output::table(
             &[
@@ -28,13 +39,13 @@ pub(super) async fn run(global: &Global) -> Result<(), Exit> {
                 ">KEPT",
                 "CONDITION",
             ],
-            plugins.iter().map(row).collect(),
+            plugins.map(row).collect(),
         )?,
     }
     Ok(())
 }
 
-fn row(plugin: &PluginInfo) -> Vec<String> {
+fn row((plugin, keeps_memory): (&PluginInfo, Option<bool>)) -> Vec<String> {
     let version = plugin
         .description
         .as_ref()
@@ -47,7 +58,10 @@ fn row(plugin: &PluginInfo) -> Vec<String> {
         plugin.keys.to_string(),
         output::size(plugin.data_bytes),
         plugin.versions.len().to_string(),
-        condition(plugin),
+        match keeps_memory {
+            Some(true) => format!("{}; keeps its memory", condition(plugin)),
+            _ => condition(plugin),
+        },
     ]
 }
 

@@ -69,11 +69,14 @@ pub(super) fn run(global: &Global, arguments: Test) -> Result<(), Exit> {
     };
     // Kept, so that it is compiled only once, for the report and all scripts. The report says what is wrong with it.
     let engine = hostd_testing::engine();
-    let _compiled = engine.compile(&component);
+    let compiled = engine.compile(&component);
     let report = Report::by(&engine, &component)?;
     if report.verdict(&file).is_err() {
         report.print(global.output, &file)?;
         return report.verdict(&file);
+    }
+    for warning in compiled.iter().flat_map(|it| it.start_warnings()) {
+        output::warn(warning);
     }
     show_plugins_log();
 

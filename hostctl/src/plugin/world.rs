@@ -36,7 +36,7 @@ pub(super) fn run(global: &Global, arguments: World) -> Result<(), Exit> {
     for (name, text) in wit::FILES {
         write(format!("wit/{name}"), text.as_bytes())?;
     }
-    for world in ["plugin", "extended", "typed-plugin", "application"] {
+    for world in ["plugin", "extended", "typed-plugin", "application", "logic"] {
         for (name, content) in for_c(world)?.iter() {
             write(format!("c/{name}"), content)?;
         }

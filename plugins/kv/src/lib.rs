@@ -55,6 +55,8 @@ struct Kv;
 
 #[plugin(
     errors = "redis",
+    // For the heap of Lua with the compiled scripts, which each script would otherwise build anew.
+    keeps_memory = true,
     // 1 knew no media types, 2 only strings, 3 no ends, piles and order of fields, 4 no pieces of strings and long
     // members, no labels of the latter, and no nodes of lists.
     state_version = 5,

@@ -94,9 +94,9 @@ fn an_author_sees_each_call_and_a_changed_file_takes_over() -> Result<()> {
     let line = terminal.wait_for("count cats 3")?;
     ensure!(line.contains("=>") && line.contains("fuel"), "{line}");
     terminal.wait_for("cats")?;
-    // Memory of the plugin is dropped after each call.
+    // This plugin keeps its memory, as it does on any node.
     ensure!(hostctl.call(&["calls"])? == "1");
-    ensure!(hostctl.call(&["calls"])? == "1");
+    ensure!(hostctl.call(&["calls"])? == "2");
     hostctl.call(&["total", "cats"])?;
     terminal.wait_for("a read")?;
 

@@ -309,6 +309,57 @@ fn the_grpc_example_serves_a_log_over_a_failover() -> Result<()> {
     run(&mut tests, "see examples/grpc")
 }
 
+/// The comment at the end of a line of `mistakes` names the command that stops there, or what the build warns of.
+#[test]
+fn endless_loops_traps_and_early_clocks_are_shown_with_their_lines() -> Result<()> {
+    if !has(&[Tool::GO, Tool::NODE]) {
+        return Ok(());
+    }
+    let place = TempDir::new()?;
+    for (language, file) in [
+        ("rust", "src/lib.rs"),
+        ("go", GO.source),
+        ("typescript", TYPESCRIPT.source),
+    ] {
+        let sdk = ["--sdk", workspace_root().to_str().unwrap_or_default()];
+        let directory = template(
+            &place,
+            language,
+            if language == "rust" { &sdk } else { &[] },
+        )?;
+        let mistakes = workspace_root().join("tests/conformance/mistakes");
+        let code = std::fs::read_to_string(mistakes.join(file.trim_start_matches("src/")))?;
+        std::fs::write(directory.join(file), &code)?;
+        let run = |words: &[&str]| -> Result<String> {
+            let mut hostctl = Command::new(Artifacts::locate()?.hostctl);
+            hostctl.arg("plugin").args(words).current_dir(&directory);
+            let output = hostctl
+                .env("CARGO_TARGET_DIR", target_directory())
+                .output()?;
+            Ok(String::from_utf8([output.stdout, output.stderr].concat())?)
+        };
+        let built = run(&["build", "--out", "votes.wasm"])?;
+        for (number, line) in (1..).zip(code.lines()) {
+            let Some((_, name)) = line.rsplit_once(" // ") else {
+                continue;
+            };
+            let said = if ["clock", "random"].contains(&name) {
+                built.clone()
+            } else {
+                let call = if name == "spin" { "spin 10" } else { name };
+                let script = directory.join("tests/scripts/mistake.script");
+                std::fs::write(script, format!("> {call}\n---\n"))?;
+                run(&["test", "--component", "votes.wasm", ".", "mistake"])?
+            };
+            let first = said
+                .lines()
+                .find(|it| it.contains(&format!("{file}:{number}")));
+            ensure!(first.is_some(), "{name} is not at {file}:{number}:\n{said}");
+        }
+    }
+    Ok(())
+}
+
 #[test]
 fn the_fixture_work_has_the_limits_of_the_typescript_template() {
     let [template, fixture] = [

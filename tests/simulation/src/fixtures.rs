@@ -37,6 +37,8 @@ pub(crate) struct Orders {
 pub(crate) struct Fixtures {
     /// Compiles and runs plugins.
     pub(crate) engine: Arc<Engine>,
+    /// In runs that compare with it, the engine of nodes with an even number: each call has a new instance.
+    pub(crate) without_reuse: Option<Arc<Engine>>,
     /// The engines of the two previous versions of hostd.
     pub(crate) older: [Arc<Engine>; 2],
     /// The plugins with which the cluster begins.
@@ -130,6 +132,7 @@ impl Fixtures {
             nodes,
             client,
             guest,
+            without_reuse: None,
             jwt: None,
             beats: Vec::new(),
             webhook_secrets: None,

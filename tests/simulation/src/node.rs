@@ -437,6 +437,10 @@ impl Begin {
         let state = WriteBuffer::new(state, self.buffer_bytes);
         let engine = if let Some(release) = self.older {
             &self.fixtures.older[release]
+        } else if let Some(engine) = &self.fixtures.without_reuse
+            && self.id.is_multiple_of(2)
+        {
+            engine
         } else {
             &self.fixtures.engine
         };

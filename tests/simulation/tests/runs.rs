@@ -315,6 +315,18 @@ fn planted_bugs_of_handovers_and_declared_limits_are_found() {
     }
 }
 
+#[test]
+fn memory_is_reset_under_faults_and_its_planted_bugs_are_found() {
+    let flags = ["--seed", "2", "--load", "resets", "--only", "kill,transfer"];
+    let outcome = one(&flags);
+    assert_eq!(outcome["violation"], Value::Null);
+    assert!(outcome["counts"]["calls that left traces in memory"].as_u64() > Some(50));
+    for bug in ["keep-memory", "keep-grown-memory"] {
+        let outcome = one(&[&flags[..], &["--plant", bug]].concat());
+        assert_eq!(outcome["check"], "equal digests", "{bug}");
+    }
+}
+
 /// End users, while nodes are killed and suspended, and their clocks are set.
 const END_USERS: [&str; 6] = [
     "--seed",

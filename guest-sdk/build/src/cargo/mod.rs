@@ -2,6 +2,7 @@
 
 pub(crate) mod advice;
 mod defaults;
+mod dwarf;
 mod flags;
 pub(crate) mod inputs;
 mod turn;
@@ -12,6 +13,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, anyhow, bail};
 use serde_json::Value;
 
+use crate::source_lines::SourceLines;
 use crate::{Options, TARGET, Toolchain};
 
 /// A package that can be built.
@@ -33,8 +35,8 @@ pub(crate) struct Package {
 }
 
 /// How plugins are compiled. The crate's workspace cannot change this. Plugins are small, because every node compiles
-/// the component and keeps it in the log. They have no debug information, because it would put paths of this machine
-/// into the cluster's state.
+/// the component and keeps it in the log. They have no debug information but the author's lines, because it would put paths
+/// of this machine into the cluster's state.
 const PROFILE: [(&str, &str); 8] = [
     ("OPT_LEVEL", "3"),
     ("LTO", "fat"),
@@ -131,17 +133,20 @@ pub(crate) fn locate(
     })
 }
 
-/// Compiles the package and returns the module.
+/// Compiles the package. Returns the module, and the lines of its code.
 pub(crate) fn compile(
     toolchain: &Toolchain,
     package: &Package,
     options: &Options,
-) -> Result<Vec<u8>> {
+) -> Result<(Vec<u8>, SourceLines)> {
     toolchain.fetch(&package.manifest);
     // Held until the module is read, because another build may write a module to the same path.
     let _turn = turn::take(toolchain, package, options)?;
-    let module = rustc(toolchain, package, options)?;
-    std::fs::read(&module).with_context(|| format!("cannot read {}", module.display()))
+    let file = rustc(toolchain, package, options)?;
+    let directory = package.manifest.parent().unwrap_or(&package.workspace);
+    let keeps_names = options.keep_names || !options.release;
+    let read = || dwarf::split(&std::fs::read(&file)?, directory, keeps_names);
+    read().with_context(|| format!("cannot read {}", file.display()))
 }
 
 /// Runs `cargo rustc` and returns the module's file.
@@ -150,7 +155,8 @@ fn rustc(toolchain: &Toolchain, package: &Package, options: &Options) -> Result<
     defaults::compile(&sources, options.verbose, |flags, verbose| {
         let mut command = rustc_command(toolchain, package, options)?;
         // These flags are for the plugin's crate alone, so plugins still share their dependencies.
-        command.arg("--").args(flags);
+        command.args(["--", "-Cdebuginfo=line-tables-only", "-Cstrip=none"]);
+        command.args(flags);
         run(command, package, verbose)
     })
 }
@@ -178,12 +184,6 @@ fn rustc_command(toolchain: &Toolchain, package: &Package, options: &Options) ->
         // an override share what is compiled in one target directory.
         let strip = r#"profile.release.package."*".strip="debuginfo""#;
         command.args(["--release", "--config", strip]);
-        if options.keep_names {
-            // Only for this package, so that its dependencies are not compiled again.
-            let name = &package.name;
-            let strip = format!(r#"profile.release.package."{name}".strip="debuginfo""#);
-            command.args(["--config", &strip]);
-        }
         "RELEASE"
     } else {
         "DEV"
@@ -219,9 +219,19 @@ fn run(mut command: Command, package: &Package, verbose: bool) -> Result<PathBuf
         );
     }
     let manifest = package.manifest.to_string_lossy();
-    String::from_utf8_lossy(&output.stdout)
+    let messages: Vec<Value> = String::from_utf8_lossy(&output.stdout)
         .lines()
-        .filter_map(|line| serde_json::from_str::<Value>(line).ok())
+        .filter_map(|line| serde_json::from_str(line).ok())
+        .collect();
+    let is_in_plugin = |message: &Value| message["filenames"].to_string().contains(TARGET);
+    if (messages.iter()).any(|it| it["target"]["name"] == "fastrand" && is_in_plugin(it)) {
+        eprintln!(
+            "warning: the crate fastrand has a fixed seed here, so it gives the same numbers in each call; begin a command \
+             that uses it with `fastrand::seed(ctx.random().next())`"
+        );
+    }
+    messages
+        .into_iter()
         .filter(|message| {
             message["reason"] == "compiler-artifact" && message["manifest_path"] == *manifest
         })

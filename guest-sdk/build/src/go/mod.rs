@@ -2,6 +2,7 @@
 
 mod component;
 pub(crate) mod inputs;
+mod lines;
 mod toolchain;
 
 use std::path::Path;
@@ -58,7 +59,10 @@ pub(crate) fn build(directory: &Path, options: &Options) -> Result<Vec<u8>> {
         .arg("-o")
         .arg(&module);
     Go::output(&mut compiler).context("the plugin does not compile")?;
-    component::make(&std::fs::read(&module)?)
+    let (module, lines) = lines::find(&std::fs::read(&module)?, &package.module)?;
+    let mut component = component::make(&module)?;
+    lines.append_to(&mut component);
+    Ok(component)
 }
 
 /// The plugin's package `main`.

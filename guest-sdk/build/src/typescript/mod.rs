@@ -65,7 +65,7 @@ fn glue(directory: &Path) -> Result<Vec<u8>> {
 }
 
 fn componentize(mut module: Vec<u8>) -> Result<Vec<u8>> {
-    let (mut resolve, plugin) = wit::without_shared_buffer();
+    let (mut resolve, plugin) = wit::for_exports(&link::exports(&module)?);
     let package = resolve.push_str("wasi.wit", include_str!("wasi.wit"))?;
     let wasi = resolve.select_world(&[package], None)?;
     for world in [plugin, wasi] {

@@ -10,35 +10,73 @@ import (
 // This file has all that depends on private parts of Go's runtime. It links only with -checklinkname=0, which
 // `hostctl plugin build` passes together with the tag `hostd`.
 
-// globalRand has the first fields of the generator from which the runtime seeds those of its threads (runtime/rand.go).
-//
-//go:linkname globalRand runtime.globalRand
-var globalRand struct {
-	_           uintptr
-	_           [32]byte
-	buffer      [32]uint64
-	_           [4]uint64
-	next, count uint32
+// chaCha8 is the state of a thread's generator (internal/chacha8rand). It computes a new buffer from the seed when next
+// reaches count.
+type chaCha8 struct {
+	buffer               [32]uint64
+	seed                 [4]uint64
+	next, count, counter uint32
 }
+
+// generator is that of the only thread, once [canReseed] has found it.
+var generator *chaCha8
 
 // mathRand is the generator of math/rand, which the package makes when it is nil. It buffers bytes for rand.Read.
 //
 //go:linkname mathRand math/rand.globalRandGenerator
 var mathRand unsafe.Pointer
 
+// source is the Source of math/rand, and source2 that of math/rand/v2.
+type (
+	source interface {
+		Int63() int64
+		Seed(int64)
+	}
+	source2 interface{ Uint64() uint64 }
+)
+
+// mathRand2 is the generator of math/rand/v2, or nil if the plugin lacks that package.
+//
+//go:linkname mathRand2 math/rand/v2.globalRand
+var mathRand2 *struct{ source source2 }
+
+// notingSource has the runtime's numbers, and notes who draws them while packages are initialized.
+type notingSource struct{}
+
+func (s notingSource) Int63() int64 { return int64(s.Uint64() >> 1) }
+func (notingSource) Seed(int64)     {}
+
+func (notingSource) Uint64() uint64 {
+	noteIfEarly(false)
+	return runtimeRand()
+}
+
+func init() {
+	// The fields of a rand.Rand.
+	mathRand = unsafe.Pointer(&struct {
+		source source
+		_      [4]uint64
+	}{source: notingSource{}})
+	if mathRand2 != nil {
+		mathRand2.source = notingSource{}
+	}
+}
+
 // mainThread stands for the only thread. Only its address is used.
 //
 //go:linkname mainThread runtime.m0
 var mainThread byte
 
+// runtimeStartTime is 0 until the runtime can run Go code, and initializes the packages.
+//
+//go:linkname runtimeStartTime runtime.runtimeInitTime
+var runtimeStartTime int64
+
 //go:linkname tracebackMode runtime.traceback_cache
 var tracebackMode uint32
 
-//go:linkname bootstrapRand runtime.bootstrapRand
-func bootstrapRand() uint64
-
-//go:linkname seedThread runtime.mrandinit
-func seedThread(thread unsafe.Pointer)
+//go:linkname runtimeRand runtime.rand
+func runtimeRand() uint64
 
 //go:linkname canPreempt runtime.canPreemptM
 func canPreempt(thread unsafe.Pointer) bool
@@ -48,20 +86,41 @@ func canPreempt(thread unsafe.Pointer) bool
 //go:nosplit
 func isInRuntime() bool { return !canPreempt(unsafe.Pointer(&mainThread)) }
 
-// canReseed checks that globalRand has the layout that is declared here.
+// canReseed looks for the generator among the fields of the thread: it has the number that it has returned last.
 func canReseed() bool {
-	return bootstrapRand() == globalRand.buffer[(globalRand.next-1)%32]
+	const threadBytesMax = 2 << 10
+	if generator != nil {
+		return true
+	}
+	last := runtimeRand()
+	for offset := uint32(0); offset < threadBytesMax && generator == nil; offset += 8 {
+		found := (*chaCha8)(Pointer(uint32(uintptr(unsafe.Pointer(&mainThread))) + offset))
+		if found.next-1 < found.count && found.count <= 32 && found.buffer[found.next-1] == last {
+			generator = found
+		}
+	}
+	return generator != nil
 }
 
-// Reseed seeds the generator of math/rand and of maps from the command's generator. The runtime has seeded it before
-// the first command, where every instance gets the same numbers.
+// Reseed seeds the generator of math/rand and of maps, and those of libraries for ids, from the command's generator.
 func Reseed() {
-	mathRand = nil
-	for i := range 4 {
-		globalRand.buffer[i] = Random()
+	if generator == nil && !canReseed() {
+		return
 	}
-	globalRand.next, globalRand.count = 0, 4
-	seedThread(unsafe.Pointer(&mainThread))
+	mathRand = nil
+	a, b, c, d := Random(), Random(), Random(), Random()
+	generator.seed = [4]uint64{a, b, c, d}
+	// A whole buffer costs more fuel than a small command, and each new map takes a number. So the first few are mixed from
+	// the seed, with the finalizer of SplitMix64.
+	const firstCount = 6
+	for i := range firstCount {
+		a += 0x9e3779b97f4a7c15
+		b = (a^a>>30)*0xbf58476d1ce4e5b9 + b
+		c = (b^b>>27)*0x94d049bb133111eb + c
+		generator.buffer[i] = c ^ c>>31 ^ d
+	}
+	generator.next, generator.count, generator.counter = 0, firstCount, 0
+	seedIDs()
 }
 
 // exitAfterCrash makes the runtime exit after a crash, as in a program. In a library it would trap without a reason.

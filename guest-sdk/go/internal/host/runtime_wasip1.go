@@ -27,15 +27,8 @@ func init() { crash.isEnabled = exitAfterCrash() }
 func Begin() {
 	Release()
 	polls, sources, isMidLine, crash.isOpen = 0, 0, [3]bool{}, false
-	if !isStarted {
-		isStarted = true
-		Reseed()
-	}
+	isStarted = true
 }
-
-// SkipFirstSeed keeps [Begin] from drawing random numbers. A conversion must get the same numbers for a row whether or not
-// it is its instance's first call, so it calls [Reseed] itself.
-func SkipFirstSeed() { isStarted = true }
 
 // Settle lets the command's goroutines end. If one does not, the command traps, so that it cannot act in another one.
 // It also traps if it leaves a timer of Go behind.

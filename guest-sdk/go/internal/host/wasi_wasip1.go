@@ -36,6 +36,7 @@ func clockTimeGet(clock uint32, _ uint64, time *uint64) uint32 {
 		*time = 0
 	default:
 		*time = Date()
+		noteIfEarly(true)
 	}
 	return success
 }
@@ -51,7 +52,17 @@ func randomGet(start, size uint32) uint32 {
 		*(*byte)(Pointer(start + i)) = byte(bits)
 		bits >>= 8
 	}
+	noteIfEarly(false)
 	return success
+}
+
+//go:nosplit
+func noteIfEarly(isClock bool) {
+	if !isStarted && runtimeStartTime != 0 && !isInRuntime() {
+		procPin()
+		noteEarlyUse(isClock)
+		procUnpin()
+	}
 }
 
 //go:wasmexport hostd_args_sizes_get
@@ -172,6 +183,11 @@ var streams [3]struct {
 
 //go:nosplit
 func write(descriptor uint32, text string) {
+	writeAndFlush(openStream(descriptor), text, unsafe.Pointer(&result))
+}
+
+//go:nosplit
+func openStream(descriptor uint32) uint32 {
 	stream := &streams[descriptor]
 	switch {
 	case stream.isOpen:
@@ -180,7 +196,7 @@ func write(descriptor uint32, text string) {
 	default:
 		stream.handle, stream.isOpen = getStderr(), true
 	}
-	writeAndFlush(stream.handle, text, unsafe.Pointer(&result))
+	return stream.handle
 }
 
 //go:wasmimport wasi:cli/stdout@0.2.0 get-stdout

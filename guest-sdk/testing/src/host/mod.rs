@@ -41,6 +41,7 @@ const START: TimeNs = 1_735_689_600_000_000_000;
 pub struct Host {
     /// `None` only while the host restarts.
     machine: Option<Machine>,
+    engine: Arc<Engine>,
     disk: Disk,
     index: u64,
     clock: TimeNs,
@@ -90,11 +91,16 @@ impl Host {
     /// # Panics
     /// If the bytes are not a plugin. The message says why.
     pub fn with_limits(component: &[u8], limits: Limits) -> Self {
+        Self::on(engine(), component, limits)
+    }
+
+    pub(crate) fn on(engine: Arc<Engine>, component: &[u8], limits: Limits) -> Self {
         show_logs();
         let plugin = compile(component).unwrap_or_else(|error| panic!("{error}"));
         let (disk, records) = (Disk::default(), Records::default());
         let mut host = Self {
-            machine: Some(open(&disk, &records)),
+            machine: Some(open(&engine, &disk, &records)),
+            engine,
             disk,
             index: 0,
             clock: START,
@@ -123,8 +129,7 @@ impl Host {
         host
     }
 
-    /// Calls a command, as a client would: a write goes through the log, a read does not. The
-    /// instance is dropped after a write.
+    /// Calls a command, as a client would: a write goes through the log, a read does not.
     ///
     /// If several plugins have the command, it is that of the plugin under test. `plugin.command` names another.
     pub fn call(&mut self, command: &str, arguments: &[&str]) -> Outcome {
@@ -297,7 +302,7 @@ impl Host {
     pub fn restart(&mut self) {
         // The database is closed before it is opened again.
         self.machine = None;
-        self.machine = Some(open(&self.disk, &self.records));
+        self.machine = Some(open(&self.engine, &self.disk, &self.records));
     }
 
     /// Runs a command through the log, then a checkpoint, which drops all instances.
@@ -408,16 +413,16 @@ fn makes_calls(view: &View, query: Query<'_>) -> bool {
     schema.is_some_and(|schema| !schema.calls.is_empty())
 }
 
-fn open(disk: &Disk, records: &Records) -> Machine {
-    let mut machine =
-        Machine::open(engine(), disk.clone()).expect("the disk holds what was written to it");
+fn open(engine: &Arc<Engine>, disk: &Disk, records: &Records) -> Machine {
+    let mut machine = Machine::open(Arc::clone(engine), disk.clone())
+        .expect("the disk holds what was written to it");
     let records = Arc::clone(records);
     machine.record(Box::new(move |record| records.lock().push(record)));
     machine
 }
 
 /// Compiles a component. The error has the full reason, which a replicated outcome does not have.
-fn compile(component: &[u8]) -> Result<Arc<Plugin>, String> {
+pub(crate) fn compile(component: &[u8]) -> Result<Arc<Plugin>, String> {
     // For the next test, because the engine drops compiled code without references.
     static KEPT: Mutex<Vec<Arc<Plugin>>> = Mutex::new(Vec::new());
     let plugin = engine().compile(component);

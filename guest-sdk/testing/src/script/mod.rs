@@ -12,6 +12,12 @@ use std::io;
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 
+use hostd_machine::Engine;
+use similar::TextDiff;
+use tracing::subscriber::NoSubscriber;
+
+use crate::engine::engine;
+use crate::host::compile;
 use story::Story;
 pub use transcript::Transcript;
 
@@ -87,13 +93,33 @@ pub fn run_scripts(component: &[u8], directory: impl AsRef<Path>) {
 /// the format.
 ///
 /// # Errors
-/// When it cannot be read, has no calls, or a line of it cannot be run.
+/// When it cannot be read, has no calls, or a line of it cannot be run. If the plugin keeps its memory, the script runs twice:
+/// with a new instance for each call, and with instances that last. It is an error if the outcomes differ.
 ///
 /// # Panics
 /// When the bytes are no plugin, or the plugin's timers never stop.
 pub fn run_script(component: &[u8], script: impl AsRef<Path>) -> io::Result<Transcript> {
     let script = script.as_ref();
-    Transcript::of(&mut Story::new(component, script), script)
+    let run = |engine| Transcript::of(&mut Story::new(engine, component, script), script);
+    if !compile(component).is_ok_and(|plugin| plugin.keeps_memory(u32::MAX)) {
+        return run(Engine::clone(&engine()));
+    }
+    let transcript = run(engine().with_new_instances())?;
+    // The plugin's log has been shown.
+    let lasting = || run(engine().with_lasting_instances());
+    let lasting = tracing::subscriber::with_default(NoSubscriber::new(), lasting)?;
+    if lasting.now == transcript.now {
+        return Ok(transcript);
+    }
+    let [new, kept] = [transcript.now, lasting.now].map(|text| text.replace("\r\n", "\n"));
+    Err(io::Error::other(format!(
+        "the outcomes depend on what earlier calls have left in the plugin's memory, which a node drops at any time. Keep \
+         that in the state, or let hostd reset the memory after each call: that needs a current SDK (`hostctl plugin sdk`), \
+         and no declaration that the plugin keeps its memory\n{}",
+        TextDiff::from_lines(&new, &kept)
+            .unified_diff()
+            .header("with new memory for each call", "with kept memory")
+    )))
 }
 
 /// The golden scripts (`*.script`) in a directory, in order. Notepad saves one as `*.script.txt`, which counts too.

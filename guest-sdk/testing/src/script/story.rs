@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use goldenscript::{ArgumentConsumer, Command, Context, Runner};
-use hostd_protocol::{Outcome, Reply, show, show_bytes};
+use hostd_machine::Engine;
+use hostd_protocol::{Limits, Outcome, Reply, show, show_bytes};
 
 use super::{Line, http, outbox, words};
 use crate::{Call, Host, lookup};
@@ -47,7 +48,7 @@ impl Runner for Story {
 }
 
 impl Story {
-    pub(super) fn new(component: &[u8], script: &Path) -> Self {
+    pub(super) fn new(engine: Engine, component: &[u8], script: &Path) -> Self {
         let directory = script.parent().unwrap_or(script);
         let above = if directory.ends_with("tests/scripts") {
             2
@@ -55,7 +56,7 @@ impl Story {
             0
         };
         Self {
-            host: Host::new(component),
+            host: Host::on(engine.into(), component, Limits::default()),
             base: Path::new(".").join(directory.ancestors().nth(above).unwrap_or(directory)),
         }
     }

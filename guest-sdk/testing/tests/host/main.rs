@@ -34,6 +34,31 @@ fn a_static_is_lost_after_every_command_and_the_state_stays() {
     }
 }
 
+/// Runs a script with these calls and outcomes.
+fn script(plugin: &str, text: &str) -> std::io::Result<hostd_testing::Transcript> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, text).unwrap();
+    hostd_testing::run_script(&fixture(plugin), &file)
+}
+
+#[test]
+fn a_script_fails_if_its_outcomes_depend_on_kept_memory() {
+    let stale = "> put k 1\n> read-cached k\n> put k 2\n> read-cached k\n---\n";
+    for (calls, difference) in [
+        ("> count\n> count\n---\n", "+1) (integer) 2"),
+        (stale, "-\"2\""),
+    ] {
+        let error = script("hostile", calls).unwrap_err().to_string();
+        assert!(
+            error.contains("with kept memory") && error.contains(difference),
+            "{error}"
+        );
+    }
+    script("hostile", "> count\n> draw\n> draw\n---\n").unwrap();
+    let reset = script("caller", "> run count\n> run count\n---\n").unwrap();
+    assert_eq!(reset.now.matches("(integer) 1").count(), 2, "{}", reset.now);
+}
+
 #[test]
 fn a_restart_keeps_the_state() {
     let mut host = hostile();

@@ -107,18 +107,21 @@ function fieldOf(id: string, token: string, zone: Zone): Field {
     case "y":
       return ["year", (local) => pad(length === 2 ? year(local) % 100 : year(local))];
     case "M":
-    case "L":
-      return [
-        "month",
-        (local) => (length > 2 ? names("months")[local.getUTCMonth() + 1]! : pad(local.getUTCMonth() + 1)),
-      ];
+    case "L": {
+      const months = length > 2 && names("months");
+      return ["month", (local) => (months ? months[local.getUTCMonth() + 1]! : pad(local.getUTCMonth() + 1))];
+    }
     case "E":
-    case "c":
-      return ["weekday", (local) => Object.values(names("days"))[local.getUTCDay()]!];
+    case "c": {
+      const days = Object.values(names("days"));
+      return ["weekday", (local) => days[local.getUTCDay()]!];
+    }
     case "d":
       return ["day", (local) => pad(local.getUTCDate())];
-    case "a":
-      return ["dayPeriod", (local) => names("dayPeriods")[local.getUTCHours() < 12 ? "am" : "pm"]!];
+    case "a": {
+      const periods = names("dayPeriods");
+      return ["dayPeriod", (local) => periods[local.getUTCHours() < 12 ? "am" : "pm"]!];
+    }
     case "h":
     case "K":
       return ["hour", (local) => pad(local.getUTCHours() % 12 || (letter === "h" ? 12 : 0))];

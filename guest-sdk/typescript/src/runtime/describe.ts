@@ -50,6 +50,7 @@ export function describe(plugin: PluginOptions, commands: Installed[], manifest:
     schema: schema(plugin, commands),
     watched: (plugin.watched ?? []).map((prefix) => Array.from(toBytes(prefix, "watched"))),
     waiting: commands.filter(({ command }) => command.waits).map(({ name }) => name),
+    resetsMemory: !plugin.keepsMemory,
     unused: [
       ...(listed.size > 0 ? [] : ["hostd:plugin/tables@0.1.0"]),
       ...(commands.some(({ command }) => command.route || command.schedule) ? [] : ["hostd:plugin/triggers@0.1.0"]),

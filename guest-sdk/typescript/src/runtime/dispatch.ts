@@ -16,8 +16,8 @@ import { type Lowered, Rejection, lower } from "../rejection";
 import { type Reply, replier } from "../replies";
 import { Rows } from "../table/rows";
 import { t } from "../types";
-import { ERROR, log } from "./console";
-import { explain } from "./stack";
+import { ERROR, TRACE, log } from "./console";
+import { explain, runningPlaces } from "./stack";
 
 const { parseWords, runJobs, word } = native;
 
@@ -37,6 +37,7 @@ let plugin: PluginOptions;
 /** The reads and the writes, by name. */
 const commands: Record<string, (() => Reply) | undefined>[] = [Object.create(null), Object.create(null)];
 const declarations = new Map<unknown, string>();
+let running: unknown;
 
 /** Makes the plugin the one that `dispatch` runs. */
 export function install(options: PluginOptions): Installed[] {
@@ -67,6 +68,7 @@ export function install(options: PluginOptions): Installed[] {
  * If the author's code rejects, this throws the rejection as `Lowered`.
  */
 export function dispatch(operation: number, subject: string | number | Ended): unknown {
+  running = subject;
   try {
     if (operation < WAKE) return (commands[operation]![subject as string] ?? unknown(subject as string))();
     if (operation === WAKE) return wake(word(0));
@@ -75,6 +77,11 @@ export function dispatch(operation: number, subject: string | number | Ended): u
   } catch (error) {
     throw refusal(error, declarations.get(subject));
   }
+}
+
+/** Tells hostd where the call is, in case it runs out of fuel; see wit/log.wit. */
+export function sample(): void {
+  log(TRACE, `hostd-stack:${runningPlaces(declarations.get(running) ?? "").join("\n")}`);
 }
 
 function unknown(name: string): never {

@@ -26,8 +26,19 @@ function refused(name: string, reason: string): () => never {
   return () => refuse(new Error(`a plugin has no ${name}: ${reason}`), false);
 }
 
+/** The engine makes a built-in function when it is first used, which would be in each call. */
+function makeBuiltIns(): void {
+  const iterators = [[].values(), new Map().values(), new Set().values(), ""[Symbol.iterator](), "".matchAll(/a/g)];
+  const found = new Set<object>([globalThis, ...iterators, (function* () {})()]);
+  for (const object of found) {
+    const values = Reflect.ownKeys(object).map((key) => Object.getOwnPropertyDescriptor(object, key)?.value);
+    for (const value of [Object.getPrototypeOf(object), ...values]) if (Object(value) === value) found.add(value);
+  }
+}
+
 export function installGlobals(): void {
-  // The engine's own generator would start from the same seed after each checkpoint.
+  makeBuiltIns();
+  // The engine's own generator would start from the same seed in each call.
   Math.random = native.randomFloat;
   // The author's line must be in the trace, below the SDK's calls.
   Object.assign(Error, { stackTraceLimit: 32 });
@@ -40,6 +51,8 @@ export function installGlobals(): void {
   });
   // build/globals.mjs puts calls of this in the place of missing globals.
   define(globalThis, { __missing: (text: string, isFatal: boolean) => refuse(new ReferenceError(text), isFatal) });
+  // build/lines.mjs puts a call of this before each loop.
+  define(globalThis, { __loop: Boolean });
   // The engine has these methods, but ignores the locale.
   defineUnsupported(String.prototype, "String", ["localeCompare", "toLocaleLowerCase", "toLocaleUpperCase"], MENTION);
   defineUnsupported(Date.prototype, "Date", ["toLocaleString", "toLocaleDateString", "toLocaleTimeString"], MENTION);

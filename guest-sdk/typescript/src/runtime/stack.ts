@@ -59,6 +59,19 @@ export function sourcePrefix(called: unknown): string {
   return place && !place.includes("node_modules/") ? `${place}: ` : prefixOf(placesIn(String(new Error().stack)));
 }
 
+/** The places of the running calls, without those in packages. If there are none, that of the trace `fallback`. */
+export function runningPlaces(fallback: string): string[] {
+  const own = placesIn(String(new Error().stack)).filter((place) => !place.includes("node_modules/"));
+  return own.length > 0 ? [...new Set(own)] : placesIn(fallback).slice(0, 1);
+}
+
+/** While modules load: the line that runs in the innermost one, or the author's line that this has called. */
+export function loadingPlace(): string {
+  // The bundler wraps each module in one of these functions.
+  const [inModule = ""] = String(new Error().stack).split(/at __(?:init|require)/);
+  return prefixOf(placesIn(inModule)).slice(0, -2);
+}
+
 /** One line about an exception for the client, and its stack trace for the log. `fallback` is a trace to use if it has none. */
 export function explain(error: unknown, fallback = ""): { prefix: string; summary: string; trace: string } {
   const isError = error instanceof Error;

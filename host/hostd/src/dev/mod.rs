@@ -61,8 +61,8 @@ Examples:
   hostd dev --clock 10m                  move the clock of that copy forward
   hostctl call vote cats                 in another terminal, with the HOSTCTL_PKI that is printed
 
-Prints each call with its outcome, its changes, its calls of other plugins, its requests and the fuel that it used. The plugin's memory is dropped after \
-each call, as a real node may do at any time: keep data in the state. The state stays when hostd dev is \
+Prints each call with its outcome, its changes, its calls of other plugins, its requests and the fuel that it used. As on any node, each call \
+starts from the same memory: keep data in the state. The state stays when hostd dev is \
 started again, in target/hostd-dev of the plugin; --fresh deletes it.
 
 A copy sends nothing, archives nothing, holds its clock, prints calls without their data, and is removed at the end.")]
@@ -261,7 +261,6 @@ async fn start(
         ..Extras::default()
     };
     if is_copy {
-        // Plugins keep their memory, as in the real cluster.
         let sink = move |record| outline::call(&record, &views.latest());
         environment.machine.record(Box::new(sink));
         environment.uptime = environment.uptime.for_manual_clock();
@@ -269,7 +268,7 @@ async fn start(
         extras.transport = Some(Arc::new(Offline));
     } else {
         let sink = move |record| print::call(&record, &views.latest());
-        environment.machine.develop(Box::new(sink));
+        environment.machine.record(Box::new(sink));
         extras.reads = Some(Arc::new(print::read));
     }
     Node::start_with(config, Vec::new(), environment, extras).await
@@ -350,12 +349,16 @@ async fn take_up(node: &Node, source: &Source, is_copy: bool) -> Option<Activate
     upgraded.ok()
 }
 
-/// Names the declared calls that would fail, such as those of a plugin that is not among the options, and the
-/// tables that store a time.
+/// Names the declared calls that would fail, such as those of a plugin that is not among the options, what is wrong
+/// with an initialisation, and the tables that store a time.
 fn warn_of_plugins(view: &View) {
     for plugin in view.plugins() {
         let warnings = view.call_warnings(&plugin.name);
         warnings.findings.iter().for_each(print::unmet_call);
+        let running = view.catalogue().plugin(&plugin.name);
+        for warning in running.iter().flat_map(|it| it.start_warnings()) {
+            print::warning(plugin.name.as_ref(), warning);
+        }
         let schema = view.catalogue().schema(&plugin.name);
         for warning in schema.iter().flat_map(|schema| schema.warnings()) {
             print::warning(plugin.name.as_ref(), &warning);

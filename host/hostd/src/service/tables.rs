@@ -32,9 +32,12 @@ impl Service {
             #[serde(flatten)]
             schema: &'a hostd_schema::Schema,
             time_correction_ns: i64,
+            keeps_memory: bool,
         }
         let view = self.views.latest();
+        let running = view.catalogue().plugin(plugin);
         json(&Answer {
+            keeps_memory: running.is_none_or(|it| it.keeps_memory(view.cluster_version())),
             schema: view.schema_named(plugin)?,
             time_correction_ns: view.schema_dates().0,
         })

@@ -71,7 +71,9 @@ impl Machine {
                     kept.agree(previous);
                 }
                 applied.diverged = self.differs(previous.as_ref());
-                self.instances.clear();
+                if self.engine.drops_instances {
+                    self.instances.clear();
+                }
                 applied.flush = Some(self.freeze(position)?);
             }
         }

@@ -335,6 +335,7 @@ impl<'a> Converter<'a> {
         if has_drawn
             && moving.row.accounting.is_some()
             && moving.plugin.language() == Language::Rust
+            && moving.plugin.keeps_memory(self.machine.cluster_version())
         {
             self.machine.instances.remove(&moving.row.space);
         }

@@ -185,7 +185,7 @@ impl Machine {
         checkpoint: &Checkpoint,
     ) -> Self {
         Self {
-            views: Views::new(View::new(&engine, &state, false)),
+            views: Views::new(View::new(&engine, &state)),
             durable: Durable::new(checkpoint, state.system.membership.clone()),
             engine,
             store,
@@ -279,9 +279,7 @@ impl Machine {
 
     /// The state as it is now. In the middle of a batch, its position is still that of the entry before.
     fn view(&self) -> View {
-        let recorder = self.recorder.as_ref();
-        let recycle = recorder.is_some_and(|recorder| recorder.recycle);
-        let mut view = View::new(&self.engine, &self.state, recycle);
+        let mut view = View::new(&self.engine, &self.state);
         view.logs.clone_from(&self.logs);
         view
     }

@@ -127,8 +127,6 @@ pub type Sink = Box<dyn FnMut(CallRecord) + Send>;
 
 pub(super) struct Recorder {
     sink: Sink,
-    /// Instances are used for one call only, so that an author notices at once that memory is lost.
-    pub(super) recycle: bool,
     /// What the call that runs has written.
     pub(super) changes: Vec<Change>,
     requests: Vec<RequestRecord>,
@@ -137,10 +135,9 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    fn new(sink: Sink, recycle: bool) -> Self {
+    fn new(sink: Sink) -> Self {
         Self {
             sink,
-            recycle,
             changes: Vec::new(),
             requests: Vec::new(),
             trace: Vec::new(),
@@ -155,14 +152,9 @@ impl Recorder {
 }
 
 impl Machine {
-    /// Records each call from now on, and drops a plugin's instance after each. Only `hostd dev` uses this.
-    pub fn develop(&mut self, sink: Sink) {
-        self.recorder = Some(Recorder::new(sink, true));
-    }
-
     /// Records each call from now on.
     pub fn record(&mut self, sink: Sink) {
-        self.recorder = Some(Recorder::new(sink, false));
+        self.recorder = Some(Recorder::new(sink));
     }
 
     /// Passes a finished call to the recorder's sink.
@@ -177,9 +169,6 @@ impl Machine {
         let Some(recorder) = &mut self.recorder else {
             return;
         };
-        if recorder.recycle {
-            self.instances.clear();
-        }
         (recorder.sink)(CallRecord {
             index: moment.revision.index,
             offset: moment.revision.position,

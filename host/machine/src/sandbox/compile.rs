@@ -5,14 +5,19 @@ use std::sync::Arc;
 use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::{PluginDescription, codec};
 use hostd_schema::{CommandSpec, Language, Layouts, Schema, Secrets};
+use wasmparser::{Parser, Payload};
 use wasmtime::component::{Component, InstancePre, Lift};
 use wit_component::ComponentEncoder;
 
+use super::engine::PARTS_MAX;
 use super::errors::{own_failure, sorted};
 use super::host::HostState;
 use super::instance::{ask, describe};
+use super::source_lines::{self, SourceLines};
 use super::types::WatchedPart;
-use super::{CompileError, Engine, Parts, Plugin, PluginError, Shape, compile_cost, imports, wasi};
+use super::{
+    CompileError, Engine, Parts, Plugin, PluginError, Shape, compile_cost, imports, reset, wasi,
+};
 use crate::Fault;
 use crate::cluster_version::{
     VERSION_DATABASES, VERSION_SCHEMA, VERSION_TABLES, VERSION_TIMESTAMPS,
@@ -54,7 +59,7 @@ impl Plugin {
         if !file.starts_with(b"\0asm") {
             return Err(PluginError::NotWebAssembly);
         }
-        if wasmparser::Parser::is_core_wasm(file) {
+        if Parser::is_core_wasm(file) {
             wasmparser::validate(file).map_err(|error| PluginError::Invalid(error.to_string()))?;
             let encode = || {
                 ComponentEncoder::default()
@@ -86,15 +91,19 @@ impl Engine {
     fn compile_anew(&self, component: &[u8], digest: [u8; 32]) -> Result<Plugin, CompileError> {
         let component = Plugin::component_bytes(component)?;
         compile_cost::check(&component)?;
+        let (may_reset, source_lines) = outline(&component);
+        let instrumented = may_reset
+            .then(|| reset::instrument(&component, PARTS_MAX))
+            .flatten();
         let component = self
-            .component(&component)
+            .component(instrumented.as_ref().unwrap_or(&component))
             .map_err(|error| blamed(&error, PluginError::Resources))?;
         first(name_problems(self, &component))?;
         let code = wasi::linker(self, &component)
             .and_then(|linker| linker.instantiate_pre(&component))
             .map_err(|error| blamed(&error, PluginError::WrongTypes))?;
         let described = describe(self, &code, DESCRIBE_MEMORY_BYTES, DESCRIBE_FUEL);
-        let mut description = sorted(described)?
+        let (mut description, start_warnings) = sorted(described)?
             .map_err(|rejection| PluginError::Description(rejection.to_string()))?;
         first(description_problems(&description))?;
         let component_type = component.component_type();
@@ -140,6 +149,11 @@ impl Engine {
                 Ok(names)
             })?;
         let secrets = self.declared(&code, name, "schema", |text: String| Secrets::new(&text))?;
+        let memory = match self.declared(&code, name, reset::RESETS_MEMORY, Ok)? {
+            true if instrumented.is_some() => reset::Policy::Reset,
+            true => reset::Policy::Replace,
+            false => reset::Policy::Keep,
+        };
         schema.declare_blocking(&blocking);
         let schema = Arc::new(schema);
         let asks_caller = has(imports::caller::INTERFACE);
@@ -183,6 +197,9 @@ impl Engine {
             asks_caller,
             asks_claims,
             cluster_version_min,
+            memory,
+            source_lines: Arc::new(source_lines),
+            start_warnings,
             code,
         })
     }
@@ -232,6 +249,24 @@ impl Engine {
             U::default()
         }))
     }
+}
+
+/// Whether a valid component has the export by which it can ask for resets, and its source lines.
+fn outline(component: &[u8]) -> (bool, SourceLines) {
+    let (mut may_reset, mut lines) = (false, SourceLines::default());
+    for payload in Parser::new(0).parse_all(component).flatten() {
+        match payload {
+            Payload::ComponentExportSection(exports) => {
+                let mut exports = exports.into_iter().flatten();
+                may_reset |= exports.any(|export| export.name.name == reset::RESETS_MEMORY);
+            }
+            Payload::CustomSection(section) if section.name() == source_lines::SECTION => {
+                lines = SourceLines::parse(section.data());
+            }
+            _ => {}
+        }
+    }
+    (may_reset, lines)
 }
 
 /// A schema without `route` and `schedule`, if it has any. A plugin that does not import `triggers` may be older than

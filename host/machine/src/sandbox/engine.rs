@@ -1,5 +1,6 @@
 //! The node's wasmtime engine, configured so that every node computes the same.
 
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +39,10 @@ const DESCRIBE_INSTANCES: u32 = 4;
 const INSTANCES_MAX: u32 = LOG_INSTANCES_MAX + QUERY_INSTANCES_MAX + DESCRIBE_INSTANCES;
 
 /// Core instances, and tables, that one plugin may consist of.
-const PARTS_MAX: u32 = 16;
+pub(super) const PARTS_MAX: u32 = 16;
+
+/// Frames of a plugin's stack that are searched for the author's lines.
+const FRAMES_MAX: Option<NonZeroUsize> = NonZeroUsize::new(128);
 
 /// A node's WebAssembly engine and the plugins it has compiled. Clones share them.
 ///
@@ -51,6 +55,10 @@ pub struct Engine {
     supported: Arc<[EngineIdentity]>,
     /// Whether plugins are accepted under a cluster version that lacks their imports.
     accepts_all_imports: bool,
+    /// Whether an instance serves more than one call.
+    pub(super) reuses_instances: bool,
+    /// Whether instances are dropped at checkpoints.
+    pub(crate) drops_instances: bool,
     /// Whether it only loads a snapshot for a restore, which can be of any target.
     restores: bool,
     pub(super) compiled: Arc<Compiled>,
@@ -82,6 +90,8 @@ impl Engine {
             linker,
             supported: supported(TARGET).collect(),
             accepts_all_imports: false,
+            reuses_instances: true,
+            drops_instances: true,
             restores: false,
             compiled: Arc::default(),
             code_cache: None,
@@ -149,6 +159,24 @@ impl Engine {
         Self {
             accepts_all_imports: true,
             ..self
+        }
+    }
+
+    /// The same engine, but each call has a new instance. Tests compare with it: no plugin should notice.
+    #[must_use]
+    pub fn with_new_instances(&self) -> Self {
+        Self {
+            reuses_instances: false,
+            ..self.clone()
+        }
+    }
+
+    /// The same engine, but instances outlive checkpoints. Tests compare with it too.
+    #[must_use]
+    pub fn with_lasting_instances(&self) -> Self {
+        Self {
+            drops_instances: false,
+            ..self.clone()
         }
     }
 
@@ -302,7 +330,9 @@ pub(super) fn config() -> wasmtime::Result<Config> {
         .concurrency_support(false)
         .wasm_relaxed_simd(false)
         .wasm_memory64(false)
-        .wasm_backtrace_max_frames(None);
+        // With Mach ports, the first write to a protected page would be a trap: see `reset`.
+        .macos_use_mach_ports(false)
+        .wasm_backtrace_max_frames(FRAMES_MAX);
     Ok(config)
 }
 

@@ -73,6 +73,8 @@ pub(crate) struct Scope {
     pub(super) output: Output,
     /// Whether the command has asked who calls.
     pub(super) asked_caller: bool,
+    /// Whether the plugin has got a handle of a resource. Its instance keeps that outside of its memory.
+    pub(super) has_new_handle: bool,
     /// Reused for building keys.
     pub(super) buffer: Vec<u8>,
     /// The first keys that the command has read or written, if they are asked for.
@@ -235,6 +237,7 @@ impl Scope {
             callees_fuel: 0,
             rows_read: Cell::new(0),
             asked_caller: false,
+            has_new_handle: false,
             output: Output::default(),
             buffer: Vec::new(),
             used_keys: None,
@@ -352,6 +355,8 @@ pub(super) fn metered<T>(
 /// identically on every node. Growing past the maximum that the guest itself declares fails as WebAssembly defines
 /// it: the guest gets an error and continues.
 pub(super) struct MemoryLimiter {
+    /// The present size of the memory.
+    pub(super) bytes: usize,
     pub(super) bytes_max: usize,
     pub(super) table_elements_max: usize,
 }
@@ -366,7 +371,11 @@ impl ResourceLimiter for MemoryLimiter {
         if desired > self.bytes_max {
             return Err(out_of_memory().into());
         }
-        Ok(maximum.is_none_or(|maximum| desired <= maximum))
+        let is_allowed = maximum.is_none_or(|maximum| desired <= maximum);
+        if is_allowed {
+            self.bytes = desired;
+        }
+        Ok(is_allowed)
     }
 
     fn memory_grow_failed(&mut self, error: wasmtime::Error) -> wasmtime::Result<()> {

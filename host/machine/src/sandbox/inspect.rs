@@ -23,6 +23,10 @@ pub struct Inspection {
     pub description: Option<PluginDescription>,
     /// Its schema, if nothing is wrong.
     pub schema: Option<Schema>,
+    /// Whether it keeps its memory between calls, if nothing is wrong.
+    pub keeps_memory: bool,
+    /// See [`Plugin::start_warnings`].
+    pub warnings: Vec<String>,
 }
 
 impl Engine {
@@ -38,6 +42,8 @@ impl Engine {
                     problems: problem.cloned().into_iter().collect(),
                     schema: problem.is_none().then(|| Schema::clone(plugin.schema())),
                     description: Some(plugin.description().clone()),
+                    keeps_memory: plugin.keeps_memory(u32::MAX),
+                    warnings: plugin.start_warnings.clone(),
                 });
             }
             Err(CompileError::Fault(fault)) => return Err(fault),

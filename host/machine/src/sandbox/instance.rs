@@ -18,12 +18,16 @@ use super::host::{
 use super::imports::outbox::{Response, Undelivered};
 use super::imports::typed;
 use super::output::Message;
+use super::reset::{self, Image, Policy};
 use super::shared_buffer::{ABSENT, PACKED_BYTES_MAX, SharedBuffer};
 use super::slots::{Purpose, Slot};
+use super::source_lines::SourceLines;
 use super::types::{Description, Refused, Token, pack};
 use super::{Engine, Plugin, reply};
 use crate::Fault;
-use crate::cluster_version::{VERSION_PACKED_CALLS, VERSION_SHARED_BUFFER, VERSION_TRAP_FUEL};
+use crate::cluster_version::{
+    VERSION_PACKED_CALLS, VERSION_RESET, VERSION_SHARED_BUFFER, VERSION_TRAP_FUEL,
+};
 use crate::databases::Selection;
 use crate::prefetch::KeyPatterns;
 use crate::store::{Layers, Writes};
@@ -32,6 +36,13 @@ use crate::tables::Scratch;
 /// Bytes that may be copied out of a guest for one call, so that a list whose items all point at
 /// the same memory cannot become gigabytes here. Fixed by the cluster version.
 const LIFTED_BYTES_MAX: usize = 64 << 20;
+
+/// Fuel of the export `initialize`, if a command has less: a low limit must not keep a plugin from starting. Fixed by the
+/// cluster version.
+const INITIALIZE_FUEL_MIN: u64 = 100_000_000;
+
+/// Fuel for making an instance, besides what the plugin's code uses for it. Fixed by the cluster version.
+const RESTART_FUEL: u64 = 100_000;
 
 /// One of so many calls shows which keys its command uses. A prime, so that each command of a repeated sequence has
 /// its turn.
@@ -80,9 +91,24 @@ type PairResults = (Result<Vec<GuestPair>, Refused>,);
 /// A key and its value, from a plugin.
 pub(crate) type GuestPair = (Vec<u8>, Vec<u8>);
 
-/// A plugin's instance: it keeps its memory between calls until it is dropped.
+/// What becomes of an instance after a call.
+enum Reuse {
+    /// The first call decides, by its cluster version.
+    Undecided(Policy),
+    /// It keeps its memory.
+    Keep,
+    /// It is put back to its image, as long as its memory has this size.
+    Reset { memory_bytes: usize },
+    /// It serves one call.
+    Once,
+}
+
+/// A plugin's instance.
 pub(crate) struct Instance {
+    /// Declared first: it must not outlive the store.
+    image: Option<Image>,
     store: Store<HostState>,
+    exports: component::Instance,
     apply: TypedFunc<CallParameters<'static>, CallResults>,
     query: TypedFunc<CallParameters<'static>, CallResults>,
     call_packed: Option<TypedFunc<PackedParameters<'static>, CallResults>>,
@@ -98,9 +124,13 @@ pub(crate) struct Instance {
     packed: Vec<u8>,
     calls: u32,
     /// The fuel that its code used while it was made.
-    pub(super) start_fuel: u64,
-    /// Set after a trap: the plugin's memory is then undefined, and the instance must be dropped.
-    pub(crate) poisoned: bool,
+    start_fuel: u64,
+    reuse: Reuse,
+    source_lines: Arc<SourceLines>,
+    /// Set after a trap: the plugin's memory is then undefined.
+    pub(super) poisoned: bool,
+    /// False once it was not put back. Nodes can differ in that, so no result may depend on it.
+    is_usable: bool,
     /// Declared last: free once the store is gone.
     pub(super) slot: Slot,
 }
@@ -131,7 +161,12 @@ impl Instance {
                 migrate: instance.get_typed_func(&mut store, "migrate")?,
                 migrate_key: instance.get_typed_func(&mut store, "migrate-key")?,
                 start_fuel: fuel - store.get_fuel()?,
+                image: None,
                 store,
+                exports: instance,
+                reuse: Reuse::Undecided(plugin.memory),
+                source_lines: Arc::clone(&plugin.source_lines),
+                is_usable: engine.reuses_instances,
                 packed: Vec::new(),
                 calls: 0,
                 poisoned: false,
@@ -143,8 +178,14 @@ impl Instance {
 
     /// Drops the instance, and keeps its slot for another one.
     pub(super) fn into_slot(self) -> Slot {
+        drop(self.image);
         drop(self.store);
         self.slot
+    }
+
+    /// Whether it can serve another call.
+    pub(crate) fn is_reusable(&self) -> bool {
+        !self.poisoned && self.is_usable
     }
 
     /// Runs a command. Now and then, `patterns` learns which keys it uses.
@@ -286,6 +327,65 @@ impl Instance {
         Ok(())
     }
 
+    /// Prepares for the first call. If calls start from the same memory, this runs the plugin's initialisation, with fuel of
+    /// its own, and takes the image.
+    #[cold]
+    fn start(&mut self, policy: Policy, task: &Task) -> wasmtime::Result<()> {
+        if policy == Policy::Keep || task.cluster_version < VERSION_RESET {
+            self.reuse = Reuse::Keep;
+            return Ok(());
+        }
+        self.reuse = Reuse::Once;
+        let fuel = task.limits.fuel_per_command.max(INITIALIZE_FUEL_MIN);
+        self.store.set_fuel(fuel)?;
+        let MemoryLimiter {
+            bytes, bytes_max, ..
+        } = self.store.data().memory;
+        let initialize = self.exports.get_func(&mut self.store, reset::INITIALIZE);
+        if let Some(initialize) = initialize {
+            let spare_bytes = bytes_max.saturating_sub(bytes) as u32;
+            let initialize = initialize.typed::<(u32,), ()>(&self.store)?;
+            initialize.call(&mut self.store, (spare_bytes,))?;
+        }
+        self.attach_buffer(task.cluster_version)?;
+        self.start_fuel += fuel - self.store.get_fuel()?;
+        // An unfinished line would become part of what the first call writes.
+        self.store.data_mut().scope.output.end_lines(None);
+        if policy == Policy::Reset {
+            self.image = Some(Image::take(&mut self.store, self.exports)?);
+            let HostState { scope, memory, .. } = self.store.data_mut();
+            scope.has_new_handle = false;
+            self.reuse = Reuse::Reset {
+                memory_bytes: memory.bytes,
+            };
+        }
+        Ok(())
+    }
+
+    /// Makes the instance ready for the next call, after one that has not trapped. Returns false if no node can do that.
+    #[inline]
+    #[hostd_planted::site("keep-grown-memory")]
+    fn finish(&mut self) -> bool {
+        let state = self.store.data_mut();
+        match (&self.reuse, &mut self.image) {
+            (Reuse::Keep, _) => true,
+            // Memory cannot shrink, and handles are not part of the image.
+            (Reuse::Reset { memory_bytes }, Some(image))
+                if state.memory.bytes == *memory_bytes && !state.scope.has_new_handle =>
+            {
+                state.shared.overflow.clear();
+                self.is_usable &= image.restore(&mut self.store);
+                true
+            }
+            _ => false,
+        }
+    }
+
+    /// The fuel that is charged for replacing it.
+    pub(super) fn restart_fuel(&self) -> u64 {
+        RESTART_FUEL + self.start_fuel
+    }
+
     /// Makes a call. `handed` is the size of what the plugin is given.
     #[hostd_planted::site("keep-trapped-writes", "keep-rejected-call")]
     fn run(
@@ -295,6 +395,10 @@ impl Instance {
         call: impl FnOnce(&mut Self) -> wasmtime::Result<Outcome>,
     ) -> Finished {
         let (fuel_max, cluster_version) = (task.fuel_max, task.cluster_version);
+        let started = match self.reuse {
+            Reuse::Undecided(policy) => self.start(policy, &task),
+            _ => Ok(()),
+        };
         let scope = &mut self.store.data_mut().scope;
         scope.output.begin(std::mem::take(&mut task.messages));
         scope.writes = task.layers.empty_writes();
@@ -303,14 +407,22 @@ impl Instance {
         self.store
             .set_fuel(fuel_max.saturating_sub(handed as u64))
             .expect("the engine consumes fuel");
-        let result = self
-            .attach_buffer(cluster_version)
-            .and_then(|()| call(self));
+        let has_started = started.is_ok();
+        let result = started.and_then(|()| {
+            let Some(mut image) = self.image.take() else {
+                self.attach_buffer(cluster_version)?;
+                return call(self);
+            };
+            let result = image.tracker.track(|| call(self));
+            self.image = Some(image);
+            result
+        });
         let left = match &result {
+            _ if !has_started => 0,
             Err(error) if cluster_version >= VERSION_TRAP_FUEL && loses_fuel(error) => 0,
             _ => self.store.get_fuel().expect("the engine consumes fuel"),
         };
-        let fuel = fuel_max - left;
+        let mut fuel = fuel_max - left;
 
         let HostState { scope, scratch, .. } = self.store.data_mut();
         let rows_read = scope.rows_read.take() + std::mem::take(&mut scratch.rows_read);
@@ -318,7 +430,6 @@ impl Instance {
             .task
             .take()
             .expect("only this function takes the task");
-        let messages = scope.output.end(&task.plugin_name);
         let mut writes = std::mem::take(&mut scope.writes);
         let mut events = std::mem::take(&mut scope.events);
         let callees_fuel = std::mem::take(&mut scope.callees_fuel);
@@ -326,8 +437,18 @@ impl Instance {
         let is_fatal = result.as_ref().is_err_and(|error| !is_recoverable(error));
         let outcome = result.or_else(|error| {
             self.poisoned = true;
-            sort(error).map(Err)
+            let backtrace = error.downcast_ref();
+            let places = backtrace.map(|it| self.source_lines.places(it));
+            let rejection = sort(error)?;
+            let output = &mut scope.output;
+            output.explain(&task.plugin_name, &rejection, places.unwrap_or_default());
+            Ok(Err(rejection))
         });
+        let messages = scope.output.end(&task.plugin_name);
+        if !self.poisoned && !self.finish() {
+            self.is_usable = false;
+            fuel = fuel_max.min(fuel + self.restart_fuel());
+        }
         if !matches!(outcome, Ok(Ok(_))) {
             writes.clear();
             events.clear();
@@ -352,19 +473,20 @@ impl Instance {
     }
 }
 
-/// Asks a plugin for its description, in an instance of its own.
+/// Asks a plugin for its description, in an instance of its own. Also returns its warnings.
 pub(super) fn describe(
     engine: &Engine,
     code: &InstancePre<HostState>,
     memory_bytes: u64,
     fuel: u64,
-) -> wasmtime::Result<PluginDescription> {
+) -> wasmtime::Result<(PluginDescription, Vec<String>)> {
     let _slot = engine.slots.take(Purpose::Describe)?;
     let (mut store, instance) = instantiate(engine, code, memory_bytes, fuel)?;
-    match mistyped_exports(&mut store, &instance).into_iter().next() {
-        Some((_, error)) => Err(error),
-        None => ask_description(&mut store, &instance),
+    if let Some((_, error)) = mistyped_exports(&mut store, &instance).into_iter().next() {
+        return Err(error);
     }
+    let description = ask_description(&mut store, &instance)?;
+    Ok((description, store.into_data().scope.output.warnings))
 }
 
 /// The exports that have other types than the world's, or are missing, each with how it differs.
@@ -465,6 +587,7 @@ fn new_store(
         .get_import(&engine.wasmtime, typed::INTERFACE)
         .is_some();
     let memory = MemoryLimiter {
+        bytes: 0,
         bytes_max: memory_bytes as usize,
         table_elements_max: if is_typed {
             TYPED_TABLE_ELEMENTS_MAX

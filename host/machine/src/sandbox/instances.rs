@@ -44,8 +44,6 @@ pub(crate) struct QueryInstances {
     pub(super) engine: Arc<Engine>,
     /// See [`InstancePool::take`].
     checkpoint: Option<u64>,
-    /// Whether an instance serves one call only.
-    recycle: bool,
     /// Instances whose calls have returned.
     idle: Vec<(Arc<InstancePool>, Box<Instance>)>,
     /// Slots without an instance.
@@ -68,9 +66,9 @@ impl Blueprint<'_> {
         }
     }
 
-    /// Keeps an instance for the next command of the log, unless it has trapped.
+    /// Keeps an instance for the next command of the log, if it can serve one.
     pub(crate) fn keep(self, instance: Box<Instance>, instances: &mut LogInstances) {
-        if !instance.poisoned {
+        if instance.is_reusable() {
             instances.insert(self.space, Some(instance));
         }
     }
@@ -126,7 +124,7 @@ impl Instances {
     pub(crate) fn put(&mut self, blueprint: Blueprint<'_>, instance: Box<Instance>) {
         match self {
             Self::Log { instances, .. } => blueprint.keep(instance, instances),
-            Self::Query(query) if instance.poisoned || query.recycle => {
+            Self::Query(query) if !instance.is_reusable() => {
                 query.spare.push(instance.into_slot());
             }
             Self::Query(query) => query.idle.push((Arc::clone(blueprint.pool), instance)),
@@ -136,11 +134,10 @@ impl Instances {
 
 impl QueryInstances {
     /// Without instances and slots.
-    pub(crate) fn new(engine: Arc<Engine>, checkpoint: Option<u64>, recycle: bool) -> Self {
+    pub(crate) fn new(engine: Arc<Engine>, checkpoint: Option<u64>) -> Self {
         Self {
             engine,
             checkpoint,
-            recycle,
             idle: Vec::new(),
             spare: Vec::new(),
             slots_needed: None,

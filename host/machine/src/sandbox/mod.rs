@@ -9,12 +9,13 @@
 //! | `parts`, `shapes` | what follows from its declarations: what watchers see, and how it stores rows |
 //! | `engine`, `instruction_costs`, `compiled`, `code_cache` | wasmtime with the settings that all nodes share, and compiled code |
 //! | `instance`, `shared_buffer` | call a plugin, and pass small data through its memory |
+//! | `reset` | puts an instance back after each call |
 //! | `nested`, `target` | runs a command of another plugin inside the running one |
 //! | `instances`, `instance_pool` | where commands and queries get instances; idle ones for the next query |
 //! | `slots`, `address_space` | how many instances there can be, and which of them get a slot first |
 //! | `host` | what one command works on, and its fuel |
 //! | `imports`, `wasi` | the functions that a plugin can call |
-//! | `errors` | tells rejections from faults |
+//! | `errors`, `source_lines` | tells rejections from faults; where in its source a plugin has stopped |
 //!
 //! It must not know: the log, sessions, access rules, which plugins a cluster has.
 
@@ -38,9 +39,11 @@ mod parts;
 mod plugin;
 mod random;
 mod reply;
+mod reset;
 mod shapes;
 mod shared_buffer;
 mod slots;
+mod source_lines;
 mod target;
 mod types;
 mod unsupported;

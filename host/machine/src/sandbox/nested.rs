@@ -28,10 +28,6 @@ use crate::store::Writes;
 /// How many calls can be inside each other, below the command itself. Fixed by the cluster version.
 pub const CALL_DEPTH_MAX: usize = 4;
 
-/// Fuel for replacing the instance of a callee that has panicked, besides what its code uses to start. Without it, a loop
-/// of such calls would take far more time than fuel. Fixed by the cluster version.
-const RESTART_FUEL: u64 = 100_000;
-
 /// Stack that a callee has at least: all that a plugin may use, and as much again for host functions. wasmtime counts a
 /// plugin's stack from where it is entered, so it overflows at the same place on any thread and at any depth.
 const STACK_BYTES_MIN: usize = 2 * WASM_STACK_BYTES;
@@ -240,7 +236,7 @@ fn run(
 
     let nesting = nesting_in(&mut caller.nesting);
     let restart_fuel = if instance.poisoned {
-        RESTART_FUEL + instance.start_fuel
+        instance.restart_fuel()
     } else {
         0
     };
@@ -251,12 +247,12 @@ fn run(
     }
     meter.take(finished.fuel)?;
     let outcome = outcome?;
-    if let Err(rejection) = &outcome {
-        if finished.is_fatal || nesting.is_aborted {
-            return Err(rejection.clone().into());
-        }
-        meter.take(restart_fuel)?;
+    if let Err(rejection) = &outcome
+        && (finished.is_fatal || nesting.is_aborted)
+    {
+        return Err(rejection.clone().into());
     }
+    meter.take(restart_fuel)?;
     if outcome.is_err() {
         if let Some(writers) = writers_before {
             nesting.writers = writers;

@@ -17,6 +17,10 @@ const MESSAGE_BYTES_MAX: usize = 4 << 10;
 const FIRST_ERRORS_MAX: usize = 3;
 const ERROR_BYTES_MAX: usize = 1 << 10;
 
+/// The beginning of a line of standard error that is for the plugin's author, outside of a command, and how many are kept.
+const WARNING: &str = "warning: ";
+const WARNINGS_MAX: usize = 20;
+
 /// What one command may write, so that no plugin fills the node's disk with its log.
 const LINES_MAX: u32 = 100;
 const BYTES_MAX: usize = 64 << 10;
@@ -175,6 +179,10 @@ pub(super) struct Output {
     is_cut: [bool; 2],
     /// The first lines of standard error outside of a command.
     first_errors: Vec<String>,
+    /// The warnings outside of a command, without their prefix.
+    pub(super) warnings: Vec<String>,
+    /// The places that the command has last named as its stack, one in each line.
+    sample: String,
     /// The command's latest line of standard error, whether or not it was logged.
     last_error: String,
     messages: Messages,
@@ -190,6 +198,46 @@ impl Output {
     pub(super) fn begin(&mut self, messages: Messages) {
         self.messages = messages;
         self.last_error.clear();
+        self.sample.clear();
+    }
+
+    /// Replaces the places that [`Self::explain`] shows if it gets none.
+    pub(super) fn note_sample(&mut self, places: &str) {
+        places[..places.floor_char_boundary(MESSAGE_BYTES_MAX)].clone_into(&mut self.sample);
+    }
+
+    /// Says where a command has stopped, unless it has said so itself. The limits do not apply: a loop may have used them up.
+    #[cold]
+    pub(super) fn explain(&mut self, plugin: &Arc<str>, why: &Rejection, mut places: Vec<String>) {
+        use RejectionCode::{FuelExhausted, MemoryExceeded};
+        if places.is_empty() && matches!(why.code, FuelExhausted | MemoryExceeded) {
+            places = self.sample.lines().map(String::from).collect();
+        }
+        let Some(first) = places
+            .first()
+            .filter(|_| self.messages != Messages::Dropped)
+        else {
+            return;
+        };
+        let last = self
+            .kept
+            .last()
+            .filter(|it| matches!(it.level, Level::Error));
+        if why.message.contains(first) || last.is_some_and(|it| it.text.contains(first)) {
+            return;
+        }
+        let mut text = format!(
+            "{first}: {}",
+            why.message.split(';').next().unwrap_or_default()
+        );
+        for caller in &places[1..] {
+            text.extend([", called at ", caller]);
+        }
+        let message = Message::new(Some(plugin), Level::Error, &text, false);
+        if self.messages == Messages::Logged {
+            message.log();
+        }
+        self.kept.push(message);
     }
 
     /// What happens with the messages of a callee: [`Self::adopt`] gets them.
@@ -211,6 +259,14 @@ impl Output {
     pub(super) fn first_errors(&mut self) -> &[String] {
         self.end_line(None, STDERR);
         &self.first_errors
+    }
+
+    /// Adds a line to [`Self::first_errors`].
+    pub(super) fn note_first_error(&mut self, line: &str) {
+        if self.first_errors.len() < FIRST_ERRORS_MAX {
+            let line = line[..line.floor_char_boundary(ERROR_BYTES_MAX)].replace('\n', " ");
+            self.first_errors.push(one_line(&line).to_string());
+        }
     }
 
     /// The command's last line of standard error, which may be unfinished. Empty if there is none.
@@ -310,6 +366,12 @@ impl Output {
         if line.trim().is_empty() {
             return;
         }
+        if let (None, STDERR, Some(warning)) = (plugin, stream, line.strip_prefix(WARNING)) {
+            if self.warnings.len() < WARNINGS_MAX {
+                self.warnings.push(one_line(warning.trim()).to_string());
+            }
+            return;
+        }
         self.emit(Message::new(plugin, level, line.trim_end(), is_cut));
         if stream == STDERR {
             let line = one_line(line.trim());
@@ -320,14 +382,19 @@ impl Output {
         }
     }
 
-    /// Ends the command: writes its unfinished lines, and counts from 0 again. Returns the messages that were kept.
-    pub(super) fn end(&mut self, plugin: &Arc<str>) -> Vec<Message> {
+    /// Writes the unfinished lines, and counts from 0 again.
+    pub(super) fn end_lines(&mut self, plugin: Option<&Arc<str>>) {
         for stream in [STDOUT, STDERR] {
             if !self.open[stream as usize].is_empty() {
-                self.end_line(Some(plugin), stream);
+                self.end_line(plugin, stream);
             }
         }
         (self.lines, self.bytes) = (0, 0);
+    }
+
+    /// Ends the command. Returns the messages that were kept.
+    pub(super) fn end(&mut self, plugin: &Arc<str>) -> Vec<Message> {
+        self.end_lines(Some(plugin));
         if self.last_over_limit.is_some() {
             self.end_over_limit();
         }

@@ -8,8 +8,10 @@ use thiserror::Error;
 use wasmtime::component::InstancePre;
 
 use super::host::HostState;
-use super::{Parts, Shape, unsupported};
+use super::source_lines::SourceLines;
+use super::{Parts, Shape, reset, unsupported};
 use crate::Fault;
+use crate::cluster_version::VERSION_RESET;
 
 /// A validated and compiled component.
 #[derive(Clone)]
@@ -38,6 +40,10 @@ pub struct Plugin {
     /// Whether it imports `claims`.
     pub(super) asks_claims: bool,
     pub(super) cluster_version_min: u32,
+    pub(super) memory: reset::Policy,
+    pub(super) source_lines: Arc<SourceLines>,
+    /// What it has said about its own initialisation.
+    pub(super) start_warnings: Vec<String>,
     pub(super) code: InstancePre<HostState>,
 }
 
@@ -189,6 +195,16 @@ impl Plugin {
     #[must_use]
     pub fn rules_min(&self) -> u32 {
         self.cluster_version_min
+    }
+
+    /// Whether a call sees what earlier ones have left in its memory, under this cluster version.
+    pub fn keeps_memory(&self, cluster_version: u32) -> bool {
+        self.memory == reset::Policy::Keep || cluster_version < VERSION_RESET
+    }
+
+    /// What its SDK has found wrong with its initialisation, such as a reading of the clock.
+    pub fn start_warnings(&self) -> &[String] {
+        &self.start_warnings
     }
 
     /// The plugin's description of itself.

@@ -86,8 +86,6 @@ pub struct View {
     bootstrapped: Option<TimeNs>,
     /// The engine in force.
     runs: Option<Arc<EngineIdentity>>,
-    /// Instances live for one query only.
-    recycle: bool,
     /// How many queries have begun: each draws other random numbers.
     queries: AtomicU64,
     /// Gets the output of queries.
@@ -159,9 +157,9 @@ impl fmt::Debug for View {
 }
 
 impl View {
-    /// The state as it is now. With `recycle`, instances live for one query only.
+    /// The state as it is now.
     #[hostd_planted::site("queries-ahead")]
-    pub(crate) fn new(engine: &Arc<Engine>, state: &State, recycle: bool) -> Self {
+    pub(crate) fn new(engine: &Arc<Engine>, state: &State) -> Self {
         let System {
             bootstrap,
             running,
@@ -190,7 +188,6 @@ impl View {
                 .map(|bootstrap| bootstrap.cluster.clone()),
             bootstrapped: bootstrap.as_ref().map(|bootstrap| bootstrap.time),
             runs: state.system.engine().cloned(),
-            recycle,
             queries: AtomicU64::new(0),
             logs: None,
         }

@@ -329,11 +329,12 @@ impl View {
         } = run;
         let (blueprint, limits) = (target.installed.blueprint(), &target.installed.limits);
         let makes_calls = !blueprint.plugin.schema().calls.is_empty();
-        let mut instances = makes_calls
-            .then(|| QueryInstances::new(Arc::clone(&self.engine), self.checkpoint, self.recycle));
+        let checkpoint = self.checkpoint.filter(|_| self.engine.drops_instances);
+        let mut instances =
+            makes_calls.then(|| QueryInstances::new(Arc::clone(&self.engine), checkpoint));
         let taken = match (&mut instances, reserved) {
             (Some(instances), Some(slots)) => instances.reserve(slots, blueprint),
-            _ => blueprint.for_query(&self.engine, self.checkpoint, budget == Budget::Full),
+            _ => blueprint.for_query(&self.engine, checkpoint, budget == Budget::Full),
         };
         let mut instance = match taken? {
             Ok(instance) => instance,
@@ -381,8 +382,8 @@ impl View {
         );
         counters.add_run(&finished);
         counters.end_sample(sample);
-        if !instance.poisoned && !self.recycle {
-            blueprint.pool.put(instance, self.checkpoint);
+        if instance.is_reusable() {
+            blueprint.pool.put(instance, checkpoint);
         }
         let outcome = finished.outcome?;
         let failure = outcome.as_ref().err().filter(|rejection| {

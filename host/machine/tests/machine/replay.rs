@@ -169,11 +169,11 @@ fn another_version_takes_over_only_in_the_replay() {
 }
 
 #[test]
-fn development_mode_records_each_call_and_drops_memory() {
+fn a_machine_that_records_calls_keeps_memory_as_a_node_does() {
     let log = log();
     let mut machine = Machine::open(engine(), Disk::default()).unwrap();
     let (sender, calls) = std::sync::mpsc::channel();
-    machine.develop(Box::new(move |call| drop(sender.send(call))));
+    machine.record(Box::new(move |call| drop(sender.send(call))));
     for (index, entry) in log.0.iter().enumerate() {
         let applied = machine
             .apply(position(index), Input::Entry(entry.clone()))
@@ -188,7 +188,7 @@ fn development_mode_records_each_call_and_drops_memory() {
         .find(|call| matches!(&call.called, Called::Command { name, .. } if name == "calls"))
         .unwrap();
     // The command counts in memory, and ran earlier in the same entry.
-    assert_eq!(last.outcome, Ok(Reply::Integer(1)));
+    assert_eq!(last.outcome, Ok(Reply::Integer(2)));
 }
 
 #[test]

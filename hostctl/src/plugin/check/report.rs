@@ -36,6 +36,7 @@ struct Facts {
     description: PluginDescription,
     digest: String,
     bytes: u64,
+    keeps_memory: bool,
 }
 
 impl Report {
@@ -71,11 +72,13 @@ impl Report {
         report
             .warnings
             .extend(found.schema.iter().flat_map(Schema::warnings));
+        report.warnings.extend(found.warnings);
         report.schema = found.schema;
         report.plugin = found.description.map(|description| Facts {
             description,
             digest: blake3::hash(&component).to_string(),
             bytes: component.len() as u64,
+            keeps_memory: found.keeps_memory,
         });
         Ok(report)
     }
@@ -202,6 +205,13 @@ impl Facts {
             others => format!(", also reads {}", others.join(", ")),
         };
         page.line(&format!("state version  {}{others}", about.state_version));
+        if self.keeps_memory {
+            let text = "kept between calls, so no result may depend on a variable. The plugin declares this, or it \
+                        needs a newer SDK: `hostctl plugin sdk`";
+            page.wrapped("memory         ", text);
+        } else {
+            page.line("memory         reset after each call");
+        }
         for (label, text) in relations.lines() {
             page.wrapped(&format!("{label:<15}"), &text);
         }
@@ -217,6 +227,7 @@ impl Facts {
             "summary": about.summary,
             "digest": self.digest,
             "bytes": self.bytes,
+            "keeps_memory": self.keeps_memory,
             "state_version": about.state_version,
             "reads_state_versions": about.reads_state_versions,
             "commands": about.commands.iter().map(of_command).collect::<Vec<_>>(),

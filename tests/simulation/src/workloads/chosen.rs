@@ -9,8 +9,8 @@ use anyhow::Result;
 use clap::ValueEnum;
 
 use super::{
-    Workload, calls, declared_limits, end_users, floods, handovers, live, outbox, tables, timers,
-    transactions, triggers,
+    Workload, calls, declared_limits, end_users, floods, handovers, live, outbox, resets, tables,
+    timers, transactions, triggers,
 };
 use crate::world::{CLIENTS, World};
 
@@ -21,6 +21,8 @@ pub(crate) enum Chosen {
     Floods,
     /// Calls between plugins
     Calls,
+    /// Calls that leave traces in a plugin's memory, beside nodes with a new instance for each
+    Resets,
     /// HTTP requests of a plugin to an unreliable service
     Outbox,
     /// Live queries of kv
@@ -66,6 +68,7 @@ impl Chosen {
         match self {
             Self::Floods => "floods",
             Self::Calls => "calls",
+            Self::Resets => "resets",
             Self::Outbox => "outbox",
             Self::Live => "live",
             Self::Handovers => "handovers",
@@ -81,7 +84,7 @@ impl Chosen {
     /// The files of its plugins. Those that are not in `plugins` are made in `directory`.
     pub(crate) fn plugins(self, plugins: &Path, directory: &Path) -> Result<Vec<PathBuf>> {
         match self {
-            Self::Calls => calls::plugins(plugins, directory),
+            Self::Calls | Self::Resets => calls::plugins(plugins, directory),
             Self::Outbox => Ok(vec![plugins.join("sender.wasm")]),
             Self::Tables => Ok(vec![plugins.join("purses.wasm")]),
             Self::Floods
@@ -105,6 +108,10 @@ impl Chosen {
             Self::Calls => (
                 Arc::new(calls::Calls::default()),
                 CLIENTS + 31..=CLIENTS + 32,
+            ),
+            Self::Resets => (
+                Arc::new(resets::Resets::default()),
+                CLIENTS + 90..=CLIENTS + 91,
             ),
             Self::Outbox => (
                 Arc::new(outbox::Outbox::default()),

@@ -18,6 +18,7 @@ mod mirrors;
 mod outbox;
 mod pipelines;
 mod registers;
+mod resets;
 pub(crate) mod resp;
 mod sets;
 pub(crate) mod shares;

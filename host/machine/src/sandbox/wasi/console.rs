@@ -82,6 +82,7 @@ fn add(
 ) -> wasmtime::Result<()> {
     linker.func_wrap(name, move |mut store: Store<'_>, (): ()| {
         charge(&mut store, 0)?;
+        store.data_mut().scope.has_new_handle = true;
         Ok((Resource::<Handle>::new_own(stream),))
     })
 }

@@ -5,6 +5,7 @@ mod end_users;
 mod limits;
 mod queries;
 mod read_sets;
+mod resets;
 mod subtransactions;
 
 use std::sync::{Arc, OnceLock};

@@ -137,7 +137,7 @@ fn callees_make_requests_and_handlers_make_calls() {
     cluster.one(add).unwrap();
     let (sink, records) = mpsc::channel();
     let sink = Box::new(move |record| sink.send(record).unwrap());
-    cluster.rig.machine.develop(sink);
+    cluster.rig.machine.record(sink);
     let script = "send [ call relay-a.run [ put first 1 ] ] try relay-a.run [ send [ put lost 1 ] reject ] \
         call relay-a.run [ send [ put second 1 ] ] send [ call relay-a.run [ put third 1 ] ]";
     assert_eq!(run(&mut cluster, script), "[!as_asked []]");
@@ -167,7 +167,7 @@ fn the_record_of_a_command_has_its_calls_and_says_which_took_effect() {
     let mut cluster = cluster("xab");
     let (sink, records) = mpsc::channel();
     let sink = Box::new(move |record| sink.send(record).unwrap());
-    cluster.rig.machine.develop(sink);
+    cluster.rig.machine.record(sink);
     let script = "put x 1 try relay-a.run [ call relay-b.run [ put lost 1 ] reject ] \
         call Relay-A.run [ put a 1 call relay-b.run [ put b 1 ] ] try kv.del [ k ]";
     run(&mut cluster, script);

@@ -1,0 +1,228 @@
+//! Finds the author's lines in the table that Go's runtime has for its own stack traces (runtime/symtab.go).
+//!
+//! Go's program counter in WebAssembly is a function's number and a position in it. The code has these as constants: it
+//! stores one before each call, and sets local 0 to one before each jump.
+
+use std::collections::BTreeSet;
+
+use anyhow::Result;
+use wasm_encoder::{CodeSection, Module, RawSection};
+use wasmparser::{BinaryReader, DataKind, FunctionBody, Operator, Parser, Payload, TypeRef};
+
+use crate::source_lines::{Place, SourceLines};
+
+/// How the table begins since Go 1.20, with pointers of 8 bytes. A module with another format gets no lines.
+const HEADER: &[u8] = b"\xf1\xff\xff\xff\0\0\x01\x08";
+
+/// Go's number for the first function that a module defines.
+const FIRST_FUNCTION: i64 = 0x1000;
+
+/// `loop end`, which costs no fuel, but has hostd check it.
+const FUEL_CHECK: [u8; 3] = [0x03, 0x40, 0x0b];
+
+/// Returns the module, with checks of fuel where its lines need them, and the lines of the files of the Go module `own`.
+pub(super) fn find(module: &[u8], own: &str) -> Result<(Vec<u8>, SourceLines)> {
+    let memory = initial_memory(module)?;
+    let table = memory.windows(HEADER.len()).position(|it| it == HEADER);
+    let functions = table.and_then(|at| Table(&memory[at..]).functions(&format!("{own}/")));
+    let functions = functions.unwrap_or_default();
+
+    let (mut out, mut lines) = (Module::new(), SourceLines::default());
+    let (mut code, mut imported, mut defined) = (CodeSection::new(), 0, 0);
+    for payload in Parser::new(0).parse_all(module) {
+        let payload = payload?;
+        match &payload {
+            Payload::ImportSection(section) => {
+                for import in section.clone().into_imports() {
+                    imported += u32::from(matches!(import?.ty, TypeRef::Func(_)));
+                }
+            }
+            Payload::CodeSectionStart { count, .. } => {
+                defined = *count;
+                continue;
+            }
+            Payload::CodeSectionEntry(body) => {
+                let number = code.len();
+                match functions.iter().find(|function| function.number == number) {
+                    Some(function) => code.raw(&function.add(body, imported, &mut lines)?),
+                    None => code.raw(body.as_bytes()),
+                };
+                if code.len() == defined {
+                    out.section(&code);
+                }
+            }
+            _ => {}
+        }
+        if let Some((id, range)) = payload.as_section() {
+            let data = &module[range];
+            out.section(&RawSection { id, data });
+        }
+    }
+    Ok((out.finish(), lines))
+}
+
+fn initial_memory(module: &[u8]) -> Result<Vec<u8>> {
+    let mut memory = Vec::new();
+    for payload in Parser::new(0).parse_all(module) {
+        let Payload::DataSection(section) = payload? else {
+            continue;
+        };
+        for segment in section {
+            let segment = segment?;
+            if let DataKind::Active { offset_expr, .. } = segment.kind
+                && let Operator::I32Const { value } = offset_expr.get_operators_reader().read()?
+            {
+                let range = value as usize..value as usize + segment.data.len();
+                memory.resize(memory.len().max(range.end), 0);
+                memory[range].copy_from_slice(segment.data);
+            }
+        }
+    }
+    Ok(memory)
+}
+
+/// A function with code of the author.
+struct Function {
+    /// Among those that the module defines.
+    number: u32,
+    /// The line of each position. Inlined code of others has the author's last line before it.
+    places: Vec<Option<Place>>,
+}
+
+impl Function {
+    /// Adds the function's lines, and returns its new body.
+    ///
+    /// Each jump goes to one loop around the whole function, which branches to the target. Fuel is checked there. So if the
+    /// source has several loops, each jump gets a check of its own, which tells them apart.
+    fn add(
+        &self,
+        body: &FunctionBody<'_>,
+        imported: u32,
+        lines: &mut SourceLines,
+    ) -> Result<Vec<u8>> {
+        let start = body.range().start;
+        let place = |position: i64| self.places.get(position as usize)?.as_ref();
+        let operators = body.get_operators_reader()?.into_iter_with_offsets();
+        let operators = operators.collect::<Result<Vec<_>, _>>()?;
+        // The offset of each call and jump, its line, and whether it is a jump.
+        let (mut found, mut loops) = (Vec::new(), BTreeSet::new());
+        // The block of each position, and how many of these blocks have ended.
+        let (mut blocks, mut ended, mut nested) = (Vec::new(), 0, 0);
+        for window in operators.windows(3) {
+            match [&window[0].0, &window[1].0, &window[2].0] {
+                [Operator::BrTable { targets }, ..] if blocks.is_empty() => {
+                    blocks = targets.targets().collect::<Result<_, _>>()?;
+                    blocks.push(targets.default());
+                    (ended, nested) = (0, 0);
+                }
+                [
+                    Operator::Block { .. } | Operator::Loop { .. } | Operator::If { .. },
+                    ..,
+                ] => nested += 1,
+                [Operator::End, ..] if nested > 0 => nested -= 1,
+                [Operator::End, ..] => ended += 1,
+                [Operator::I64Const { value }, Operator::I64Store { .. }, _]
+                    if value >> 16 == FIRST_FUNCTION + i64::from(self.number) =>
+                {
+                    found.push((window[0].1 - start, place((value & 0xffff) - 1), false));
+                }
+                [
+                    Operator::I32Const { value },
+                    Operator::LocalSet { local_index: 0 },
+                    Operator::Br { .. },
+                ] => {
+                    let target = place((*value).into());
+                    // A function whose stack has grown jumps back to its start.
+                    if *value > 0 && blocks.get(*value as usize).is_some_and(|it| *it < ended) {
+                        loops.insert(target);
+                    }
+                    found.push((window[2].1 - start, target, true));
+                }
+                _ => {}
+            }
+        }
+        let only_loop = loops.first().filter(|_| loops.len() == 1);
+        let function = imported + self.number;
+        lines.add(function, 0, only_loop.copied().unwrap_or(place(0)));
+        let (old, mut new, mut copied) = (body.as_bytes(), Vec::new(), 0);
+        for (offset, place, is_jump) in found {
+            new.extend(&old[copied..offset]);
+            copied = offset;
+            lines.add(function, new.len(), place);
+            if is_jump && loops.len() > 1 {
+                new.extend(FUEL_CHECK);
+            }
+        }
+        new.extend(&old[copied..]);
+        Ok(new)
+    }
+}
+
+/// The memory from the table's header on.
+struct Table<'a>(&'a [u8]);
+
+impl Table<'_> {
+    /// The functions that have code from files with this prefix.
+    fn functions(&self, prefix: &str) -> Option<Vec<Function>> {
+        let field = |number: usize| self.word(8 + 8 * number);
+        let (units, files, values, functions) = (field(4)?, field(5)?, field(6)?, field(7)?);
+        let count = field(0)?;
+        let mut own = Vec::new();
+        for (number, entry) in (0..).zip((functions..).step_by(8).take(count)) {
+            let function = functions + self.word(entry + 4)?;
+            let (of_files, of_lines) = (self.word(function + 20)?, self.word(function + 24)?);
+            if of_files == 0 || of_lines == 0 {
+                continue;
+            }
+            let unit = self.word(function + 32)?;
+            let file = |number: i64| {
+                let name = self.word(units + 4 * (unit + usize::try_from(number).ok()?))?;
+                let name = self
+                    .0
+                    .get(files + name..)?
+                    .strip_prefix(prefix.as_bytes())?;
+                str::from_utf8(name.split(|byte| *byte == 0).next()?).ok()
+            };
+            let names: Vec<_> = self
+                .values(values + of_files)?
+                .into_iter()
+                .map(file)
+                .collect();
+            if names.iter().all(Option::is_none) {
+                continue;
+            }
+            let mut last = None;
+            let places = names.into_iter().zip(self.values(values + of_lines)?);
+            let places = places.map(|(name, line)| {
+                last = name
+                    .map(|name| (name.to_owned(), line as u32))
+                    .or(last.take());
+                last.clone()
+            });
+            own.push(Function {
+                number,
+                places: places.collect(),
+            });
+        }
+        Some(own)
+    }
+
+    /// A value for each position of a function. They are stored as differences, each with the number of its positions.
+    fn values(&self, at: usize) -> Option<Vec<i64>> {
+        let mut reader = BinaryReader::new(self.0.get(at..)?, 0);
+        let (mut values, mut value) = (Vec::new(), -1);
+        loop {
+            let zigzag = i64::from(reader.read_var_u32().ok()?);
+            if zigzag == 0 && reader.current_position() > 1 {
+                return Some(values);
+            }
+            value += (zigzag >> 1) ^ -(zigzag & 1);
+            let positions = u16::try_from(reader.read_var_u32().ok()?).ok()?;
+            values.extend(std::iter::repeat_n(value, positions.into()));
+        }
+    }
+
+    fn word(&self, at: usize) -> Option<usize> {
+        Some(u32::from_le_bytes(*self.0.get(at..)?.first_chunk()?) as usize)
+    }
+}
