@@ -78,6 +78,10 @@ pub(crate) struct Options {
     #[arg(long)]
     pub(crate) languages: bool,
 
+    /// transfer: in each transfer, the twins also parse JSON, validate it with a usual library, and format a date
+    #[arg(long, requires = "languages")]
+    pub(crate) json: bool,
+
     /// transfer: run Redis's Lua script in the plugin kv too, on one node
     #[arg(long)]
     pub(crate) script: bool,

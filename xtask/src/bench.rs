@@ -21,7 +21,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     build::release()?;
     plugins::build_for_bench()?;
     // Only then, because they need Go and Node.js.
-    if options.arguments.iter().any(|it| it == "--languages") {
+    let has = |flag| options.arguments.iter().any(|it| it == flag);
+    if has("--json") {
+        plugins::build_named(&["bank-json-go", "bank-json-typescript"])?;
+    } else if has("--languages") {
         plugins::build_named(&["bank-go", "bank-typescript"])?;
     }
     let mut command = Command::new(target_directory().join("release/hostd-bench"));

@@ -44,11 +44,13 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     build(&chosen)
 }
 
-/// The language and the directory of an example such as `bank-go`.
+/// The language and the directory of an example such as `bank-go`, or of such a plugin of the benchmark.
 fn twin(name: &str) -> Option<(Language, PathBuf)> {
-    let (name, language) = name.rsplit_once('-')?;
-    let directory = workspace_root().join(format!("guest-sdk/{language}/examples/{name}"));
-    Some((Language::of(&directory).ok()?, directory))
+    let (stem, language) = name.rsplit_once('-')?;
+    let example = format!("guest-sdk/{language}/examples/{stem}");
+    let directories =
+        [example, format!("bench/{stem}/{language}")].map(|it| workspace_root().join(it));
+    (directories.into_iter()).find_map(|it| Some((Language::of(&it).ok()?, it)))
 }
 
 /// Builds some plugins of plugins/ by name, and prints nothing unless that fails.

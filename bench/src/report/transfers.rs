@@ -126,7 +126,8 @@ impl<'a> Grid<'a> {
     }
 
     /// hostd is compared with its baseline, with the systems that are replicated as it is or is not, and with itself on the
-    /// usual number of accounts. A twin of the plugin is compared only with the Rust one, and the script only with Redis.
+    /// usual number of accounts. A twin of the plugin is compared only with its baseline and the Rust one,
+    /// and the script only with Redis.
     fn compares(&self, (own, own_count): Row, (other, other_count): Row) -> bool {
         let Contender::Plugin(cluster, protocol) = own else {
             return false;
@@ -141,13 +142,16 @@ impl<'a> Grid<'a> {
         if own.runs_script() {
             return other == Contender::Redis;
         }
-        if cluster.language != Language::Rust {
-            return other == Contender::Plugin(Cluster::of(cluster.nodes), protocol);
-        }
         let baseline = Cluster {
             baseline: true,
             ..cluster
         };
+        if cluster.language != Language::Rust {
+            let others = [Cluster::of(cluster.nodes), baseline];
+            return others
+                .map(|it| Contender::Plugin(it, protocol))
+                .contains(&other);
+        }
         match other {
             Contender::Plugin(..) => other == Contender::Plugin(baseline, protocol),
             _ => other.is_replicated() == own.is_replicated(),

@@ -231,7 +231,11 @@ fn contenders(options: &Options) -> Vec<(Contender, u64)> {
             all.extend(options.accounts.iter().map(|count| (own, *count)));
             all.extend(options.baseline.iter().map(|_| (baseline, accounts)));
             if options.languages {
-                all.extend(TWINS.map(|(language, _)| (hostd(false, language), accounts)));
+                for (language, _) in TWINS {
+                    all.push((hostd(false, language), accounts));
+                    let baseline = options.baseline.iter();
+                    all.extend(baseline.map(|_| (hostd(true, language), accounts)));
+                }
             }
         }
     }
@@ -276,7 +280,7 @@ async fn start_hostd(
     dir: &Path,
 ) -> Result<()> {
     let own = binaries.with_only(PLUGIN)?;
-    let baseline = own.baseline(options)?;
+    let json = if options.json { "json-" } else { "" };
     for (number, (contender, accounts)) in banks(cases.iter().copied()).into_iter().enumerate() {
         let Contender::Plugin(cluster, _) = contender else {
             continue;
@@ -286,12 +290,14 @@ async fn start_hostd(
             "starting {name} with {} accounts",
             count(accounts as f64)
         ));
-        let binaries = match (&baseline, cluster.language) {
-            (Some(baseline), _) if cluster.baseline => baseline.clone(),
-            (_, Language::Rust) => own.clone(),
-            (_, Language::Lua) => own.with_only("kv")?,
-            (_, twin) => own.with_only(&format!("{PLUGIN}-{}", twin.id()))?,
+        let mut binaries = match cluster.language {
+            Language::Rust => own.clone(),
+            Language::Lua => own.with_only("kv")?,
+            twin => own.with_only(&format!("{PLUGIN}-{json}{}", twin.id()))?,
         };
+        if cluster.baseline {
+            binaries = binaries.baseline(options)?.unwrap_or(binaries);
+        }
         let dir = sub(dir, &format!("hostd-{number}"))?;
         let hostd = Hostd::start(&binaries, &dir, cluster.nodes).await?;
         let (leader, _) = hostd.leader_first().await?;

@@ -101,7 +101,7 @@ pub(crate) fn of_twins(transfers: &Transfers) -> Vec<Check> {
         };
         let (_, target) = transfer::TWINS
             .into_iter()
-            .find(|(twin, _)| *twin == cluster.language)?;
+            .find(|(twin, _)| *twin == cluster.language && !cluster.baseline)?;
         let rust = Contender::Plugin(Cluster::of(cluster.nodes), protocol);
         let ratio = series.ratio(transfers.find(rust, accounts, case.shape)?);
         (case.shape == transfer::SHAPES[2]).then(|| Check {

@@ -41,6 +41,9 @@ impl Counter for Callgrind {
             TUNABLES,
             &self.valgrind.display().to_string(),
             "--tool=callgrind",
+            // A write to a protected page of a plugin is repeated after its fault, which needs all registers.
+            "--px-default=allregs-at-mem-access",
+            "--px-file-backed=allregs-at-mem-access",
             "--instr-atstart=no",
             "--separate-threads=yes",
             "--separate-callers=16",
