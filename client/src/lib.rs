@@ -74,6 +74,7 @@ pub mod read;
 mod request;
 mod schema;
 mod session;
+mod settings;
 mod snapshots;
 mod subscriptions;
 mod timers;
@@ -93,6 +94,7 @@ pub use hostd_protocol::outbox::{
     Endpoint, EndpointOptions, EndpointStatus, OutboxPage, OutboxQuery, Pause, RequestId,
     RequestInfo, RequestState,
 };
+pub use hostd_protocol::settings::{SettingInfo, SettingValue};
 pub use hostd_protocol::timers::{PendingSchedule, PendingTimer, PendingTimerPage};
 pub use hostd_protocol::zones::ZoneData;
 pub use hostd_protocol::{

@@ -37,6 +37,7 @@ type declarations struct {
 	byName      [64][]*command
 	tables      []*table
 	topics      []*topic
+	settings    []*setting
 	jobs        []*job
 	timer       *timerHandler
 	calls       []string

@@ -28,7 +28,7 @@ func (t *table) project(part reflect.Type) shape {
 		codec.Mistake(place, "%v must be a struct with some fields of %v", part, t.row.Go)
 	}
 	for _, f := range s.row.Fields {
-		if stored := t.row.Field(f.Name); stored == nil || stored.Type != f.Type {
+		if stored := t.row.Field(f.Name); stored == nil || stored.Type.Go != f.Type.Go {
 			codec.Mistake(place, "%v has no field %q of the type %v", t.row.Go, f.Name, f.Type.Go)
 		} else if stored.Options.Has("secret") && !f.Options.Has("secret") {
 			codec.Mistake(place, "the field %s is secret in the table; give it the tag `hostd:\"secret\"`", f.GoName)

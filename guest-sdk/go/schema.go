@@ -29,8 +29,10 @@ func schema() string {
 		return codec.Object("name", codec.Quote(h.name), "context", types.Describe(h.context))
 	})
 	conversions := conversionsSchema(types)
+	settings := codec.Array(declared.settings, func(s *setting) string { return s.schema(types) })
 	return codec.Object("commands", commands, "tables", tables, "topics", topics, "jobs", jobs, "timer", timer,
 		"secret_calls", codec.If(len(declared.secretCalls) > 0, codec.Array(declared.secretCalls, codec.Quote)), "limits", limitsSchema(),
+		"settings", codec.If(len(declared.settings) > 0, settings),
 		"calls", codec.Array(declared.calls, codec.Quote), "handlers", handlers, "conversions", conversions, "types", types.Named())
 }
 

@@ -88,7 +88,7 @@ func (t *table) declareLookup(key *codec.Type, place string) {
 	if t.lookup = key.Fields; key.IsScalar() {
 		t.lookup = []codec.Field{{Type: key, GoName: t.key[0].GoName}}
 	}
-	if slices.EqualFunc(t.key, t.lookup, func(a, b codec.Field) bool { return a.Type == b.Type && a.GoName == b.GoName }) {
+	if slices.EqualFunc(t.key, t.lookup, func(a, b codec.Field) bool { return a.Type.Go == b.Type.Go && a.GoName == b.GoName }) {
 		return
 	}
 	wanted := t.key[0].Type.Go.String()

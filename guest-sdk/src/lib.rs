@@ -116,6 +116,11 @@
 //! events to subscribers. `#[plugin(watched = [Watched::map("users")])]` lets clients watch a part of the state. The macros [`error!`],
 //! [`warn!`], [`info!`], [`debug!`] and [`trace!`] write to the node's log.
 //!
+//! # Settings
+//!
+//! `#[plugin(settings = [fee: u32 = 250])]` declares a [`Setting`], which [`View::setting`] reads. An operator changes it with
+//! `hostctl plugin settings`, without a build. This needs cluster version 14.
+//!
 //! # Routes and schedules
 //!
 //! `#[read(route = "GET /files/{id}")]` serves a command over HTTP, where it can answer with an [`HttpResponse`].
@@ -168,6 +173,7 @@ mod rejection;
 mod replies;
 mod routes;
 pub mod schema;
+mod settings;
 mod shared_buffer;
 pub mod state;
 mod system_time;
@@ -199,6 +205,7 @@ pub use routes::HttpResponse;
 /// For `serde_json::json!` and `serde_json::Value` in requests and responses.
 #[cfg(feature = "serde")]
 pub use serde_json;
+pub use settings::Setting;
 pub use timer::Timer;
 pub use value::Value;
 pub use watched::{Pieces, Tail, Watched};

@@ -4,14 +4,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::arguments::{Argument, Arguments, Errors, take_word};
 use crate::bindings::hostd::plugin::types::{Description, WatchedPart};
-use crate::bindings::hostd::plugin::{triggers, typed};
+use crate::bindings::hostd::plugin::{settings, triggers, typed};
 use crate::bindings::{Guest, Response, Undelivered};
 use crate::describe::{CommandInfo, PluginInfo};
 use crate::dispatch::{self, Runner, Slot, Tokens};
 use crate::outbox::Ended;
 use crate::redis::RedisInfo;
 use crate::replies::ReplyBuffer;
-use crate::schema::Types;
+use crate::schema::{SettingInfo, Types};
 use crate::state::read_cache;
 use crate::{Context, IntoReply, Rejection, Result, View, Watched, shared_buffer};
 
@@ -35,6 +35,8 @@ pub trait Plugin {
     const REDIS: &'static [&'static [RedisInfo]];
     /// Its commands by their names.
     const SLOTS: &'static [Slot];
+    /// Its settings.
+    const SETTINGS: &'static [SettingInfo] = &[];
 
     /// Whether it does without the reset of its memory after each call.
     const KEEPS_MEMORY: bool = false;
@@ -115,7 +117,12 @@ impl<P: Plugin> Guest for P {
             core::hint::black_box::<fn()>(triggers::require);
             types = crate::routes::reserved_types(P::INFO.commands);
         }
-        crate::schema::document(&P::INFO, P::ERRORS, &mut types)
+        if const { !P::SETTINGS.is_empty() } {
+            // Without the import hostd ignores the declarations, so it is there even if no code reads a setting.
+            core::hint::black_box::<fn(&str) -> Vec<u8>>(settings::get);
+            import_typed();
+        }
+        crate::schema::document(&P::INFO, P::SETTINGS, P::ERRORS, &mut types)
     }
 
     fn watched() -> Vec<WatchedPart> {

@@ -3,7 +3,7 @@
 use wit_parser::{Resolve, SourceMap, WorldId, WorldKey};
 
 /// Each file's name and its text.
-pub const FILES: [(&str, &str); 19] = [
+pub const FILES: [(&str, &str); 20] = [
     ("caller.wit", include_str!("../../../wit/caller.wit")),
     ("calls.wit", include_str!("../../../wit/calls.wit")),
     ("claims.wit", include_str!("../../../wit/claims.wit")),
@@ -15,6 +15,7 @@ pub const FILES: [(&str, &str); 19] = [
     ("log.wit", include_str!("../../../wit/log.wit")),
     ("outbox.wit", include_str!("../../../wit/outbox.wit")),
     ("random.wit", include_str!("../../../wit/random.wit")),
+    ("settings.wit", include_str!("../../../wit/settings.wit")),
     ("state.wit", include_str!("../../../wit/state.wit")),
     ("tables.wit", include_str!("../../../wit/tables.wit")),
     ("timer.wit", include_str!("../../../wit/timer.wit")),

@@ -11,6 +11,7 @@ use crate::parameter::Parameter;
 use crate::plugin::Arguments;
 use crate::response;
 use crate::schema;
+use crate::setting;
 use crate::step;
 
 /// Expands `#[plugin]`.
@@ -57,6 +58,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
     let init = arguments.init.iter();
     let data = schema::data(&arguments, &methods);
     let declarations = schema::declarations(&arguments, owner);
+    let settings = setting::describe(&arguments.settings);
     let wake = methods.wake.as_ref().map(|handler| wake(owner, handler));
     let (job_kinds, step) = (step::constants(&methods), step::step(&methods));
     let (handlers, respond) = (response::constants(&methods), response::respond(&methods));
@@ -108,6 +110,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
                 );
 
                 #(fn init() { #init() })*
+                #settings
                 #wake
                 #step
                 #respond

@@ -19,6 +19,7 @@ mod rejections;
 mod reply;
 mod response;
 mod schema;
+mod setting;
 mod step;
 mod trigger;
 mod value;
@@ -63,6 +64,9 @@ use syn::Error;
 ///   does not compile;
 /// - `topics = [sold: Sale, …]`: topics whose events have a type. Each becomes a constant, here `Self::SOLD`, for
 ///   `Context::topic`;
+/// - `settings = [fee: u32 = 250, …]`: values that an operator can change, each with a type that a [`derive@Record`] can
+///   hold, and a default. Each can have a doc comment and `#[secret]`, and becomes a constant, here `Self::FEE`, for
+///   `View::setting`;
 /// - `calls = ["ticket.ticket", …]`: the commands of other plugins that it may run with `Context::call`;
 /// - `groups = [path::Type, …]`: further commands, each type with [`macro@commands`] on an `impl`
 ///   block;

@@ -10,6 +10,8 @@ use syn::{
     Type, bracketed,
 };
 
+use crate::setting::Setting;
+
 /// The arguments of `#[plugin]`, checked as far as their text goes.
 #[derive(Default)]
 pub(crate) struct Arguments {
@@ -28,6 +30,7 @@ pub(crate) struct Arguments {
     pub(crate) keeps_memory: bool,
     pub(crate) tables: Vec<Type>,
     pub(crate) topics: Vec<Topic>,
+    pub(crate) settings: Vec<Setting>,
     /// Literals or constants.
     pub(crate) calls: Vec<Expr>,
 }
@@ -134,6 +137,8 @@ impl Arguments {
             self.tables = list(meta)?;
         } else if path.is_ident("topics") {
             self.topics = list(meta)?;
+        } else if path.is_ident("settings") {
+            self.settings = list(meta)?;
         } else if path.is_ident("calls") {
             self.calls = list(meta)?;
             check_calls(&self.calls)?;
@@ -170,7 +175,7 @@ impl Arguments {
             };
         } else {
             return Err(meta.error(
-                "expected name, version, summary, groups, tables, topics, calls, state_version, reads, migrates, watched, databases, limits, init, keeps_memory or errors",
+                "expected name, version, summary, groups, tables, topics, settings, calls, state_version, reads, migrates, watched, databases, limits, init, keeps_memory or errors",
             ));
         }
         Ok(())

@@ -9,7 +9,7 @@ use syn::{Fields, Ident, Member};
 use crate::methods::{Command, Methods};
 use crate::parameter::Parameter;
 use crate::plugin::{Arguments, Topic};
-use crate::{conversion, help, response, step};
+use crate::{conversion, help, response, setting, step};
 
 /// The plugin's `DataInfo`.
 pub(crate) fn data(arguments: &Arguments, methods: &Methods) -> TokenStream {
@@ -54,7 +54,7 @@ pub(crate) fn data(arguments: &Arguments, methods: &Methods) -> TokenStream {
     }
 }
 
-/// What lets commands use the listed tables and topics.
+/// What lets commands use the listed tables, topics and settings.
 pub(crate) fn declarations(arguments: &Arguments, owner: &Ident) -> TokenStream {
     let tables = &arguments.tables;
     let topics = arguments.topics.iter().map(|Topic { name, payload }| {
@@ -71,10 +71,12 @@ pub(crate) fn declarations(arguments: &Arguments, owner: &Ident) -> TokenStream 
         }
     });
     let import = (!tables.is_empty()).then(|| quote!(::hostd_sdk::__import_tables!();));
+    let settings = setting::constants(&arguments.settings, owner);
     quote! {
         #import
         #(impl ::hostd_sdk::table::Declared for #tables {})*
         #(#topics)*
+        #settings
     }
 }
 

@@ -1,7 +1,7 @@
 //! Writes the schema that a plugin exports. It leaves out what `describe` says.
 
 use super::json::Json;
-use super::{JobInfo, Type, Types, stored};
+use super::{JobInfo, SettingInfo, Type, Types, stored};
 use crate::Watched;
 use crate::arguments::{ArgumentType, Errors};
 use crate::describe::{ArgumentInfo, CommandInfo, Kind, PluginInfo};
@@ -14,7 +14,12 @@ use crate::table::TableInfo;
     reason = "the plugin is a constant of the caller, so the code for parts that it does not have is dropped"
 )]
 #[inline(always)]
-pub(crate) fn document(plugin: &PluginInfo, errors: Errors, types: &mut Types) -> String {
+pub(crate) fn document(
+    plugin: &PluginInfo,
+    settings: &[SettingInfo],
+    errors: Errors,
+    types: &mut Types,
+) -> String {
     let mut json = Json::default();
     let data = &plugin.data;
     json.raw("{").key("commands").raw("[");
@@ -53,6 +58,10 @@ pub(crate) fn document(plugin: &PluginInfo, errors: Errors, types: &mut Types) -
             json.named(handler.name).key("context");
             json.ty(&(handler.context)(types)).append("}");
         });
+    }
+    if !settings.is_empty() {
+        json.key("settings")
+            .array(settings, |json, info| setting(json, types, info));
     }
     if !plugin.migrates.is_empty() {
         conversions(&mut json, types, plugin);
@@ -135,6 +144,19 @@ fn table(json: &mut Json, types: &mut Types, table: &TableInfo) {
         json.flag("unique", index.unique).append("}");
     });
     json.flag("watchable", table.watchable).append("}");
+}
+
+fn setting(json: &mut Json, types: &mut Types, info: &SettingInfo) {
+    let digits = (info.default)()
+        .into_iter()
+        .flat_map(|byte| [byte >> 4, byte & 15]);
+    let hex: String = digits
+        .filter_map(|digit| char::from_digit(digit.into(), 16))
+        .collect();
+    json.named(info.name).key("type").ty(&(info.ty)(types));
+    json.key("default").text(&hex);
+    json.key("summary").text(info.summary);
+    json.flag("secret", info.secret).append("}");
 }
 
 fn pieces(json: &mut Json, part: &Watched) {

@@ -37,6 +37,21 @@ pub struct TopicInfo {
     pub payload: fn(&mut Types) -> Type,
 }
 
+/// A setting.
+#[derive(Debug)]
+pub struct SettingInfo {
+    /// Its name.
+    pub name: &'static str,
+    /// What it is for; may be empty.
+    pub summary: &'static str,
+    /// Whether tools leave its values out.
+    pub secret: bool,
+    /// Its type.
+    pub ty: fn(&mut Types) -> Type,
+    /// Its default, in the value encoding.
+    pub default: fn() -> Vec<u8>,
+}
+
 /// A kind of jobs.
 #[derive(Debug)]
 pub struct JobInfo {

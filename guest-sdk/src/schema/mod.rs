@@ -12,7 +12,7 @@ mod types;
 pub(crate) use document::document;
 #[doc(hidden)]
 pub use info::{
-    DataInfo, HandlerInfo, JobInfo, TopicInfo, any_argument, reply_type_of, timer_type,
+    DataInfo, HandlerInfo, JobInfo, SettingInfo, TopicInfo, any_argument, reply_type_of, timer_type,
 };
 #[doc(hidden)]
 pub use stored::StoredType;

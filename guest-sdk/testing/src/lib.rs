@@ -38,6 +38,7 @@ pub use component::component;
 pub use engine::{engine, new_engine};
 pub use host::{Call, Event, Host, HttpAnswer, Request, Reruns};
 pub use hostd_protocol::outbox::{HttpResponse, RequestInfo, RequestState};
+pub use hostd_protocol::settings::{SettingInfo, SettingValue};
 pub use hostd_protocol::{FailedTimer, Limits, Outcome, Rejection, RejectionCode, Reply, show};
 pub use lookup::plugin;
 pub use script::{Transcript, run_script, run_scripts, scripts_in};

@@ -120,6 +120,10 @@
   (call $claims.claim (call $bytes (i64.load (local.get $arguments))) (global.get $returned))
   (call $returned-optional-string))
 
+(func (export "native:setting") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $settings.get (call $bytes (i64.load (local.get $arguments))) (global.get $returned))
+  (call $new-bytes (call $returned-list (i32.const 0))))
+
 (func (export "native:hashDigest") (param i32 i64 i32) (param $arguments i32) (result i64)
   (call $hashes.digest (i32.load (local.get $arguments)) (call $bytes (i64.load offset=8 (local.get $arguments))) (global.get $returned))
   (call $new-bytes (call $returned-list (i32.const 0))))

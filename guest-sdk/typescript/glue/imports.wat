@@ -61,6 +61,7 @@
   (func $outbox.send (param i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32)))
 (import "hostd:plugin/random@0.1.0" "bytes" (func $random.bytes (param i32 i32)))
 (import "hostd:plugin/random@0.1.0" "next" (func $random.next (result i64)))
+(import "hostd:plugin/settings@0.1.0" "get" (func $settings.get (param i32 i32 i32)))
 (import "hostd:plugin/state@0.1.0" "delete" (func $state.delete (param i32 i32)))
 (import "hostd:plugin/state@0.1.0" "delete-range" (func $state.delete-range (param i32 i32 i32 i32 i32 i32 i32 i32) (result i64)))
 (import "hostd:plugin/state@0.1.0" "get" (func $state.get (param i32 i32 i32)))

@@ -11,6 +11,7 @@ import { native } from "./native";
 import { Endpoint } from "./outbox/endpoint";
 import { type Random, random } from "./random";
 import { Rejection } from "./rejection";
+import { type Setting, readSetting } from "./setting";
 import { type Counter, type ReadCounter, type ReadState, type State, StoredCounter, state } from "./state";
 import type { ReadTable, Table, TableDefinition } from "./table";
 import { unlisted } from "./table/layout";
@@ -29,6 +30,8 @@ export interface View<Code extends string = never> {
   counter(name: string): ReadCounter;
   /** Plain keys and values. */
   readonly state: ReadState;
+  /** The value that an operator has given to a setting, or else its default. */
+  setting<T>(setting: Setting<T>): T;
   /** The timer with this id. */
   timer(id: TimerId): ReadTimer;
   /** The job of this kind and key. */
@@ -100,6 +103,7 @@ export const context: Context = Object.freeze<Context>({
     (table.rows ?? unlisted(table.layout)) as unknown as Table<Row, Key, I>,
   counter: (name) => new StoredCounter(collectionKey(COUNTER, name)),
   state,
+  setting: readSetting,
   timer: (id) => new StoredTimer(id),
   job: <K, S>(kind: JobKind<K, S>, ...key: unknown[]) => StoredJob.of(kind, key[0]) as Job<S>,
   jobs: <K, S>(kind: JobKind<K, S>) => jobKeys(kind) as Iterable<K>,

@@ -26,6 +26,7 @@ export { type Limits, type Plugin, type PluginOptions, plugin } from "./plugin";
 export type { Random } from "./random";
 export { Rejection } from "./rejection";
 export { HttpResponse, type ResponseOptions } from "./response";
+export { type Setting, setting } from "./setting";
 export type { Counter, KeyRange, ReadCounter, ReadState, State } from "./state";
 export { type ReadTable, type Table, type TableDefinition, type TableOptions, table } from "./table";
 export type { Bounds, Query } from "./table/query";

@@ -104,6 +104,7 @@ export interface Native {
   log(this: void, level: number, message: Uint8Array): void;
   caller(this: void): string;
   claim(this: void, name: Uint8Array): string | undefined;
+  setting(this: void, name: Uint8Array): Uint8Array;
   /** Returns the reply. A rejection begins with its first text instead; then come its case and any second text. */
   call(this: void, target: Uint8Array, args: Tokens): Tokens;
   /** Endpoint, method, path, body, ordering key, handler and context, and then the headers' names and values in turn. */

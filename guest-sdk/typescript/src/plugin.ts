@@ -8,6 +8,7 @@ import type { JobKind } from "./job";
 import { type Conversion, type Pair, checkConversions } from "./migration";
 import { checkSpelling } from "./options";
 import type { Handler } from "./outbox/handler";
+import type { Setting } from "./setting";
 import type { TableDefinition } from "./table";
 import type { Wake } from "./timer";
 import type { TopicKind } from "./topic";
@@ -43,6 +44,8 @@ export interface PluginOptions {
   tables?: readonly TableDefinition[];
   /** All declared topics that it uses. */
   topics?: readonly TopicKind[];
+  /** All settings that it reads. With any, it needs cluster version 14. */
+  settings?: readonly Setting[];
   /** All kinds of jobs that it uses. */
   jobs?: readonly JobKind[];
   /** All commands of other plugins that it calls: callees, or names such as `kv.get`. */
@@ -87,6 +90,7 @@ const OPTIONS = {
   commands: true,
   tables: true,
   topics: true,
+  settings: true,
   jobs: true,
   calls: true,
   handlers: true,

@@ -12,10 +12,10 @@ const I64_MAX = 2n ** 63n - 1n;
 export type Reply = Tokens | number | bigint | undefined;
 
 /** Makes the function that checks and converts the replies of one type. */
-export function replier(shape: Shape): (value: unknown) => Reply {
+export function replier(shape: Shape, isSecret?: boolean): (value: unknown) => Reply {
   const general = (value: unknown) => {
     const tokens: Tokens = [];
-    addAt("reply", shape, value, tokens);
+    addAt("reply", shape, value, tokens, isSecret);
     return tokens;
   };
   if (shape.kind === "unit") return () => undefined;
@@ -31,11 +31,11 @@ export function replier(shape: Shape): (value: unknown) => Reply {
 }
 
 /** `step` leads to the value from the one that contains it: a field's name, or an index. */
-export function addAt(step: string | number, shape: Shape, value: unknown, out: Tokens): void {
+export function addAt(step: string | number, shape: Shape, value: unknown, out: Tokens, isSecret?: boolean): void {
   try {
     add(shape, value, out);
   } catch (error) {
-    throw within(error, typeof step === "number" ? `[${step}]` : step);
+    throw within(error, typeof step === "number" ? `[${step}]` : step, isSecret);
   }
 }
 
@@ -56,9 +56,9 @@ function add(shape: Shape, value: unknown, out: Tokens): unknown {
     case "record": {
       const record = shapes.checkObject(value);
       out.push(MAP, shape.fields.length);
-      for (const { name, shape: field } of shape.fields) {
+      for (const { name, shape: field, secret } of shape.fields) {
         out.push(TEXT, name);
-        addAt(`.${name}`, field, record[name], out);
+        addAt(`.${name}`, field, record[name], out, secret);
       }
       return;
     }

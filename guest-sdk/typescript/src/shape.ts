@@ -92,7 +92,7 @@ export function checkInteger(shape: IntegerShape, value: unknown): bigint {
     const integer = BigInt(value as number | bigint);
     if (integer >= shape.min && integer <= shape.max) return integer;
   }
-  throw new Misfit(`${isBig ? "a bigint" : "a number that is an integer"} from ${shape.min} to ${shape.max}`, value);
+  throw Misfit.ofInteger(`${isBig ? "a bigint" : "a number that is an integer"} from ${shape.min} to ${shape.max}`, value);
 }
 
 /** The JavaScript value of an integer, or `undefined` if it is out of range. */

@@ -68,7 +68,11 @@ test("a declaration that cannot work is refused", () => {
 });
 
 test("a plugin without tables does not import them, and takes cursors for its callees", () => {
-  assert.deepEqual(describe({ commands: {} }, [], { name: "a" }).unused, ["hostd:plugin/tables@0.1.0", "hostd:plugin/triggers@0.1.0"]);
+  assert.deepEqual(describe({ commands: {} }, [], { name: "a" }).unused, [
+    "hostd:plugin/tables@0.1.0",
+    "hostd:plugin/triggers@0.1.0",
+    "hostd:plugin/settings@0.1.0",
+  ]);
   for (const after of ["cFQMJ35G2", ".cFQMJ35G2", "cFQIAwqCfSg.cFQMJ35G2"]) {
     assert.deepEqual(parse({ after: t.cursor }, after), { after });
   }

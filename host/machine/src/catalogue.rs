@@ -436,6 +436,15 @@ impl Catalogue {
         installed.or_else(|| self.removed.get(name))
     }
 
+    /// Refuses a name that no plugin has, whether it runs or not.
+    pub(crate) fn require(&self, name: &str) -> Result<(), Rejection> {
+        self.record(name).map(drop).ok_or_else(|| {
+            let name = hostd_protocol::text::shortened(name, 64);
+            let message = format!("no plugin is named '{name}'; see `hostctl plugin list`");
+            Rejection::new(RejectionCode::NotFound, message)
+        })
+    }
+
     /// Every plugin's record by name, sorted, with those that were removed.
     pub(crate) fn records(&self) -> impl Iterator<Item = (&str, &Record)> {
         let running = self
@@ -585,6 +594,13 @@ impl Catalogue {
     /// The replies and calls that a running plugin declares secret.
     pub fn secrets(&self, plugin: &str) -> Option<&hostd_schema::Secrets> {
         Some(&self.get(plugin)?.plugin.secrets)
+    }
+
+    /// Whether a running plugin declares this setting, and tools may show its values.
+    pub fn shows_setting(&self, plugin: &str, name: &str) -> bool {
+        self.get(plugin).is_some_and(|it| {
+            it.plugin.settings.get(name).is_some() && !it.plugin.secrets.has_setting(name)
+        })
     }
 
     /// The command that a caller means, for a frontend: `command` of `plugin`, `plugin.command`, or a command's name alone

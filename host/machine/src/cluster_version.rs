@@ -146,6 +146,9 @@ pub const VERSION_DELIVERY_IDS: u32 = 14;
 /// From this version on, a field in the body of a delivery fills one that its type spells in another way.
 pub(crate) const VERSION_FIELD_SPELLINGS: u32 = 14;
 
+/// From this version on, plugins can import `settings`, and operators can change them.
+pub(crate) const VERSION_SETTINGS: u32 = hostd_protocol::settings::CLUSTER_VERSION;
+
 /// From this version on, a request id is valid only for its own call, and in the history in which it was made.
 pub const VERSION_REQUEST_SCOPE: u32 = 13;
 

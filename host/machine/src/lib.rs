@@ -15,7 +15,7 @@
 //! |---|---|
 //! | `fault`, `position`, `moment`, `dates`, `cluster_version` | plain types |
 //! | `store` | the rows of the state, in memory and on disk |
-//! | `failed_timers`, `timers`, `zones`, `schedules`, `tables`, `indexes`, `outbox`, `sessions`, `deliveries`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
+//! | `failed_timers`, `timers`, `zones`, `settings`, `schedules`, `tables`, `indexes`, `outbox`, `sessions`, `deliveries`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
 //! | `sandbox` | compiles plugins and runs their code |
 //! | `callees`, `catalogue`, `edits`, `migrations`, `plugin_logs`, `removals`, `system`, `watched`, `writers` | parts of the state that know plugins |
 //! | `state`, `view` | all parts together; the same for readers |
@@ -51,6 +51,7 @@ mod revoked;
 mod sandbox;
 mod schedules;
 mod sessions;
+mod settings;
 mod state;
 mod store;
 mod system;

@@ -234,7 +234,10 @@ pub(crate) fn check(
         has_requests: has_requests(layers, name)?,
         has_other_rows: has_other_rows && !migrates,
     };
-    Ok(upgrade.check())
+    let mut report = upgrade.check();
+    let versions = (running.map(|it| &*it.settings), &*next.settings);
+    crate::settings::check_upgrade(layers, name, versions, &mut report)?;
+    Ok(report)
 }
 
 /// Whether a plugin has requests in the outbox. Failed ones count, because a retry runs their handlers.

@@ -188,6 +188,13 @@ pub enum Command {
         /// The rules.
         data: Box<ZoneData>,
     },
+    /// An admin sets and resets settings of a plugin. Logged from cluster version 14 on.
+    Settings {
+        /// Who asked.
+        principal: String,
+        /// What is changed.
+        change: Box<crate::settings::SettingsChange>,
+    },
 }
 
 impl Command {

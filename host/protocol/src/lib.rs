@@ -37,6 +37,7 @@ pub mod request;
 pub mod revision;
 pub mod rows;
 pub mod schema;
+pub mod settings;
 mod shared;
 pub mod show;
 pub mod snapshot;

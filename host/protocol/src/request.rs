@@ -233,6 +233,14 @@ pub enum Request {
     /// What the commands of plugins have used on all members. Answered by [`Response::Profile`]. Nodes with cluster
     /// version 13 or later know it.
     Profile,
+    /// The settings of a plugin. Answered by [`Response::Settings`]. Nodes with cluster version 14 or later know it, and
+    /// the next one.
+    Settings {
+        /// The plugin's name.
+        plugin: String,
+    },
+    /// Sets and resets settings of a plugin. Answered by [`Response::Done`].
+    ChangeSettings(Box<crate::settings::SettingsChange>),
 }
 
 /// Work that reads the whole state.
@@ -384,4 +392,6 @@ pub enum Response {
     PendingTimers(PendingTimerPage),
     /// What the commands of plugins have used.
     Profile(Profiles),
+    /// The settings of a plugin: those that it declares in their order, and then values that are only kept.
+    Settings(Vec<crate::settings::SettingInfo>),
 }

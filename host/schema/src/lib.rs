@@ -36,6 +36,7 @@ pub mod route;
 mod scalar;
 mod schedule;
 mod secrets;
+mod settings;
 mod signature;
 mod stored_row;
 mod table;
@@ -71,6 +72,7 @@ pub use redis::{
 };
 pub use schedule::Recurrence;
 pub use secrets::Secrets;
+pub use settings::{Setting, SettingType, Settings};
 pub use signature::{DeliveryKey, GITHUB_DELIVERY};
 pub use stored_row::{StoredRow, changed_fields};
 pub use table::{COUNTER_TAG, INDEX_TAG, JOB_TAG, ROW_TAG, SEQUENCE_TAG, table_prefix};

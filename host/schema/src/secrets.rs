@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 use hostd_protocol::past::SecretNames;
 use serde::Deserialize;
 
-use crate::{Field, Schema, Type};
+use crate::{Field, Schema, Settings, Type};
+
+/// The owner of secret settings in [`SecretNames::fields`].
+const SETTINGS: &str = "settings";
 
 /// The marks of an exported schema that belong to no argument or field.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -13,6 +16,8 @@ use crate::{Field, Schema, Type};
 pub struct Secrets {
     commands: Vec<CommandMarks>,
     secret_calls: BTreeSet<String>,
+    #[serde(skip)]
+    settings: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -34,6 +39,19 @@ impl Secrets {
         Ok(secrets)
     }
 
+    /// Adds the plugin's secret settings.
+    #[must_use]
+    pub fn with_settings(mut self, settings: &Settings) -> Self {
+        let secret = settings.all().iter().filter(|it| it.secret);
+        self.settings.extend(secret.map(|it| it.name.clone()));
+        self
+    }
+
+    /// Whether a setting is secret.
+    pub fn has_setting(&self, name: &str) -> bool {
+        self.settings.contains(name)
+    }
+
     /// Whether the whole reply of one of its commands is secret.
     pub fn has_reply(&self, command: &str) -> bool {
         self.commands.iter().any(|marks| marks.name == command)
@@ -50,7 +68,7 @@ impl Secrets {
         let mut arguments = schema.commands.iter().flat_map(|it| &it.arguments);
         let replies = schema.commands.iter().map(|it| &it.reply);
         let mut types = replies.chain(schema.tables.iter().map(|it| &it.row));
-        !(self.commands.is_empty() && self.secret_calls.is_empty())
+        !(self.commands.is_empty() && self.secret_calls.is_empty() && self.settings.is_empty())
             || arguments.any(|it| it.secret)
             || schema.has_secret(&Type::Any)
             || types.any(|ty| schema.has_secret(ty))
@@ -70,6 +88,10 @@ impl Secrets {
         }
         names.replies = self.commands.iter().map(|it| it.name.clone()).collect();
         names.calls.clone_from(&self.secret_calls);
+        if !self.settings.is_empty() {
+            let fields = names.fields.entry(SETTINGS.into()).or_default();
+            fields.extend(self.settings.iter().cloned());
+        }
         names
     }
 
@@ -102,6 +124,8 @@ impl Secrets {
         }
         schema.commands = commands;
         self.secret_calls.extend(other.calls.iter().cloned());
+        let settings = other.fields.get(SETTINGS).into_iter().flatten();
+        self.settings.extend(settings.cloned());
         self.commands
             .extend(other.replies.iter().map(|name| CommandMarks {
                 name: name.clone(),

@@ -19,6 +19,8 @@ const KEY_PARTS_MAX: usize = 64;
 const CALLS_MAX: usize = 256;
 /// The most declarations of pieces. They are searched for each watched write.
 const PIECES_MAX: usize = 64;
+/// The most settings. They are searched each time that the plugin reads one.
+const SETTINGS_MAX: usize = 256;
 
 type Checked = Result<(), String>;
 
@@ -123,6 +125,23 @@ impl Schema {
                 "bytes in the types of all tables and jobs",
                 bytes,
             )?;
+        }
+        Ok(())
+    }
+
+    /// Checks the names and types of settings, which may refer to its named types.
+    pub(crate) fn validate_settings(&self, settings: &[(&String, &Type)]) -> Checked {
+        let mut validator = Validator {
+            schema: self,
+            visited: BTreeSet::new(),
+            prefixes: BTreeMap::new(),
+        };
+        at_most(SETTINGS_MAX, "settings", settings.len())?;
+        distinct("settings", settings.iter().map(|it| it.0))?;
+        for (name, ty) in settings {
+            lowercase_name(name, "_-")
+                .and_then(|()| validator.ty(ty, Usage::Value))
+                .map_err(at("setting", name))?;
         }
         Ok(())
     }

@@ -20,6 +20,7 @@ mod report;
 mod rollback;
 mod schema;
 mod sdk;
+mod settings;
 mod show;
 mod test;
 mod world;
@@ -78,6 +79,8 @@ pub(crate) enum Command {
     Remove(remove::Remove),
     /// Show and change how much plugins may use
     Limits(limits::Limits),
+    /// Show and change the settings of a plugin
+    Settings(settings::Settings),
     /// Make a new plugin in Rust, Go or TypeScript, with code and tests to start from
     New(new::New),
     /// Update the SDK in a plugin's directory to the one of this hostctl
@@ -107,6 +110,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
         Command::Forget(forget) => run_here(forget::run(global, forget)),
         Command::Remove(remove) => run_here(remove::run(global, remove)),
         Command::Limits(limits) => run_here(limits::run(global, limits)),
+        Command::Settings(settings) => run_here(settings::run(global, settings)),
         Command::New(new) => new::run(global, new),
         Command::Sdk(sdk) => sdk::run(global, sdk),
         Command::Build(build) => build::run(global, build),

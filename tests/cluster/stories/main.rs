@@ -77,6 +77,7 @@ mod restarts;
 mod retries;
 mod runbook;
 mod schema_upgrades;
+mod settings;
 mod shares;
 mod signals;
 mod slow_compilation;

@@ -283,6 +283,30 @@ fn timers_are_on_time_during_slow_checkpoints_and_the_planted_bugs_are_found() {
     }
 }
 
+#[test]
+fn calls_see_whole_changes_of_settings_and_the_planted_bug_is_found() {
+    let run = [
+        "--seed",
+        "2",
+        "--load",
+        "settings",
+        "--only",
+        "kill,transfer",
+    ];
+    let outcome = one(&run);
+    assert_eq!(outcome["violation"], Value::Null);
+    for what in [
+        "settings changed",
+        "changes of settings refused",
+        "settings read",
+    ] {
+        assert!(outcome["counts"][what].as_u64() > Some(10), "few {what}");
+    }
+    assert_eq!(outcome["counts"]["settings shown by a live query"], 1);
+    let outcome = one(&[&run[..], &["--plant", "half-settings"]].concat());
+    assert_eq!(outcome["check"], "settings");
+}
+
 /// Blocked clients and large scripts of kv, while nodes are killed and leaders change.
 const KV: [&str; 6] = [
     "--seed",

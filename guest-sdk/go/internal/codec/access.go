@@ -37,9 +37,17 @@ func (t *Type) integer(p unsafe.Pointer) (bits uint64, isNegative bool) {
 		return bits, false
 	}
 	if t.Kind == Duration {
-		panic("a negative time.Duration cannot be stored or replied")
+		t.refuseNegative()
 	}
 	return uint64(signed), true
+}
+
+//go:noinline
+func (t *Type) refuseNegative() {
+	if t.field == "" {
+		panic("a negative time.Duration cannot be stored or replied")
+	}
+	panic(t.field + " is a negative time.Duration, which cannot be stored or replied")
 }
 
 // SetInteger writes an Int, Uint, Time or Duration, and says whether it is in the type's range.

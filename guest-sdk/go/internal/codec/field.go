@@ -78,7 +78,7 @@ func (t *Type) addFields() {
 		if !ok {
 			continue
 		}
-		f.Type = Of(field.Type, place)
+		f.Type = Of(field.Type, place).inField(place)
 		if t.Kind == OneOf && f.Type.Kind != Option && f.Type.Kind != Bool {
 			Mistake(place, "a variant is a pointer to its value, or a bool if it has none")
 		}
@@ -87,6 +87,20 @@ func (t *Type) addFields() {
 		}
 		t.add(f, place)
 	}
+}
+
+// inField gives a field with durations a plan of its own that knows the field's name. So encoding need not track where it is.
+func (t *Type) inField(place string) *Type {
+	own := *t
+	switch {
+	case t.Kind == Duration:
+		own.field = place
+	case t.Elem != nil && t.Elem.Kind == Duration:
+		own.Elem = t.Elem.inField(place)
+	default:
+		return t
+	}
+	return &own
 }
 
 // RecordOf returns the plan for some required fields of a struct.

@@ -52,6 +52,8 @@ type Type struct {
 	Fields []Field
 	// required is the number of a Record's fields that are not optional.
 	required int
+	// field names the struct field that has this Duration, for the message if it is negative.
+	field string
 }
 
 // sdk is the import path of the package whose types have a special meaning. It imports this one.

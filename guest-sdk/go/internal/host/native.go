@@ -35,6 +35,8 @@ func Settle()                      {}
 
 func Call(string, []Token) ([]Token, *Rejection) { panic(absent) }
 
+func Setting(string) []byte { panic(absent) }
+
 func ZoneName(string) (string, bool)            { panic(absent) }
 func ZoneOffset(string, int64) (int, bool)      { panic(absent) }
 func ZoneLocalOffset(string, int64) (int, bool) { panic(absent) }

@@ -5,6 +5,7 @@ mod calls;
 mod live;
 mod outbox;
 mod routes;
+mod settings;
 mod time;
 mod upgrade;
 

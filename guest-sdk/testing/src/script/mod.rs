@@ -3,6 +3,7 @@
 mod http;
 mod outbox;
 mod paths;
+mod settings;
 mod story;
 mod transcript;
 mod words;
@@ -36,6 +37,7 @@ type Line<T = String> = Result<T, Box<dyn Error>>;
 /// - `upgrade ../next`: upgrades to another version, which is found as for `install`;
 /// - `caller ada`, `end-user ada email=ada@example.com`: who the next calls come from, and with which claims;
 /// - `live seats 1`: shows when this read would run again as a live query;
+/// - `settings fee=250 hold=15m`, `settings reset fee`, `settings`: set, reset and list the settings of the plugin;
 /// - `failed`: shows the timers, jobs and requests that have failed;
 /// - `retry`: makes these timers and jobs due again, for the next `advance`, and retries the requests;
 /// - `install ticket`, `install ../other`: adds another [plugin](crate::plugin). A path is relative to the directory that

@@ -7,10 +7,10 @@ use goldenscript::{ArgumentConsumer, Command, Context, Runner};
 use hostd_machine::Engine;
 use hostd_protocol::{Limits, Outcome, Reply, show, show_bytes};
 
-use super::{Line, http, outbox, words};
+use super::{Line, http, outbox, settings, words};
 use crate::{Call, Host, lookup};
 
-const LINES: &str = "advance, outage, schedules, http, caller, end-user, live, restart, events, failed, retry, install, upgrade, calls, endpoint, requests, respond, fail, timeout, or `> call`";
+const LINES: &str = "advance, outage, schedules, http, caller, end-user, live, settings, restart, events, failed, retry, install, upgrade, calls, endpoint, requests, respond, fail, timeout, or `> call`";
 
 pub(super) struct Story {
     host: Host,
@@ -27,7 +27,7 @@ impl Runner for Story {
             _ if !command.args.is_empty() => true,
             "restart" | "events" => true,
             // So it does not tell `retry` from `> retry`, and plugins may have commands of these names.
-            name @ ("failed" | "retry" | "requests" | "calls" | "schedules") => {
+            name @ ("failed" | "retry" | "requests" | "calls" | "schedules" | "settings") => {
                 !self.host.has_command(name)
             }
             _ => false,
@@ -103,6 +103,7 @@ impl Story {
                     Err(rejection) => show(&Err(rejection)),
                 }
             }
+            "settings" => settings::run(host, arguments)?,
             "restart" => {
                 host.restart();
                 String::new()

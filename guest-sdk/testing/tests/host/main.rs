@@ -4,6 +4,7 @@
 mod jobs;
 mod migration;
 mod others;
+mod settings;
 mod triggers;
 
 use std::sync::Arc;

@@ -64,7 +64,10 @@ export function declaredName(call: Callee | string): string {
 function byPosition(types: readonly Type[]): Callee["encode"] {
   return (values) => {
     const tokens: Tokens = [ARRAY, types.length];
-    for (let index = 0; index < types.length; index++) addAt(index, types[index]!.shape, values[index], tokens);
+    for (let index = 0; index < types.length; index++) {
+      const { shape, marks } = types[index]!;
+      addAt(index, shape, values[index], tokens, marks.secret);
+    }
     return tokens;
   };
 }
@@ -77,12 +80,14 @@ function byName(fields: Fields): Callee["encode"] {
           name: dashed(part),
           step: `.${property}.${part}`,
           shape: type.repeated().shape,
+          isSecret: marks.secret || type.marks.secret,
           of: (args: Record<string, unknown>): unknown => column(args, property, part),
         }))
       : {
           name: dashed(property),
           step: `.${property}`,
           shape: marks.flag ? t.bool.optional().shape : shape,
+          isSecret: marks.secret,
           of: (args: Record<string, unknown>) => args[property],
         },
   );
@@ -90,11 +95,11 @@ function byName(fields: Fields): Callee["encode"] {
     const args = checkObject(values[0] ?? {});
     const tokens: Tokens = [MAP, 0];
     for (let index = 0; index < parts.length; index++) {
-      const { name, step, shape, of } = parts[index]!;
+      const { name, step, shape, isSecret, of } = parts[index]!;
       const value = of(args);
       if (shape.kind === "option" && isAbsent(value)) continue;
       tokens.push(TEXT, name);
-      addAt(step, shape, value, tokens);
+      addAt(step, shape, value, tokens, isSecret);
       (tokens[1] as number)++;
     }
     return tokens;

@@ -21,7 +21,14 @@ export function packKey(shape: Shape, value: unknown): Uint8Array {
     return littleEndian(shapes.checkInteger(shape, value) + bias(shape), shape.bytes).reverse();
   if (shape.kind === "tuple") {
     const items = shapes.checkArray(shape.items.length, value);
-    return concat(...shape.items.map((item, index) => packKey(item, items[index])));
+    const parts = shape.items.map((item, index) => {
+      try {
+        return packKey(item, items[index]);
+      } catch (error) {
+        throw within(error, `[${index}]`);
+      }
+    });
+    return concat(...parts);
   }
   const bytes = encodeValue(shape, value);
   return isString(shape) ? concat(escapeZeros(bytes), [0, 0]) : bytes;

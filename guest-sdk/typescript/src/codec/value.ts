@@ -31,12 +31,12 @@ export class Writer {
   }
 
   /** Adds a value after its length. `step` leads to it from the value that contains it. */
-  part(shape: Shape, value: unknown, step: string): this {
+  part(shape: Shape, value: unknown, step: string, isSecret?: boolean): this {
     try {
       const bytes = encodeValue(shape, value);
       return this.add(encodeLength(bytes.length)).add(bytes);
     } catch (error) {
-      throw within(error, step);
+      throw within(error, step, isSecret);
     }
   }
 
@@ -86,10 +86,10 @@ function encode(shape: Shape, value: unknown): Uint8Array {
       return out.finish();
     case "record": {
       const record = shapes.checkObject(value);
-      for (const { name, tag, shape: field } of shape.fields) {
+      for (const { name, tag, shape: field, secret } of shape.fields) {
         const item = record[name];
-        if (field.kind !== "option") out.tag(tag).part(field, item, `.${name}`);
-        else if (!shapes.isAbsent(item)) out.tag(tag).part(field.item, item, `.${name}`);
+        if (field.kind !== "option") out.tag(tag).part(field, item, `.${name}`, secret);
+        else if (!shapes.isAbsent(item)) out.tag(tag).part(field.item, item, `.${name}`, secret);
       }
       return out.finish();
     }

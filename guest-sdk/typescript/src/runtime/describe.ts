@@ -54,6 +54,7 @@ export function describe(plugin: PluginOptions, commands: Installed[], manifest:
     unused: [
       ...(listed.size > 0 ? [] : ["hostd:plugin/tables@0.1.0"]),
       ...(commands.some(({ command }) => command.route || command.schedule) ? [] : ["hostd:plugin/triggers@0.1.0"]),
+      ...(plugin.settings?.length ? [] : ["hostd:plugin/settings@0.1.0"]),
     ],
   };
 }
@@ -109,6 +110,13 @@ function schema(plugin: PluginOptions, commands: Installed[]): object {
       ...convertedAsBytes(plugin),
       ...(plugin.drops?.length ? [{ drops: plugin.drops }] : []),
     ],
+    settings: plugin.settings?.map(({ name, shape, byDefault, summary, secret }) => ({
+      name,
+      type: types.of(shape),
+      default: Array.from(byDefault, (byte) => byte.toString(16).padStart(2, "0")).join(""),
+      summary,
+      secret,
+    })),
     limits: plugin.limits,
     types: Object.fromEntries(types.definitions),
   };

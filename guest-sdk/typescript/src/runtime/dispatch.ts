@@ -43,8 +43,8 @@ let running: unknown;
 export function install(options: PluginOptions): Installed[] {
   plugin = options;
   for (const table of options.tables ?? []) table.rows = new Rows(table.layout);
-  const { topics = [], jobs = [], handlers = [] } = options;
-  for (const kind of [...topics, ...jobs, ...handlers]) kind.isListed = true;
+  const { topics = [], jobs = [], handlers = [], settings = [] } = options;
+  for (const kind of [...topics, ...jobs, ...handlers, ...settings]) kind.isListed = true;
   return Object.entries(options.commands).map(([property, command]) => {
     const name = dashed(property);
     checkSpelling(`the command '${name}'`, command, COMMAND_OPTIONS);
@@ -56,7 +56,7 @@ export function install(options: PluginOptions): Installed[] {
     const args = new Arguments(name, fields, command.route !== undefined);
     const { plan } = args;
     const { run } = command;
-    const reply = replier((command.reply ?? t.unit).shape);
+    const reply = replier((command.reply ?? t.unit).shape, command.reply?.marks.secret);
     commands[Number(command.writes)]![name] = () =>
       reply(settle(run(context, (plan && parseWords(plan)) || args.parse())));
     return { name, command, args };

@@ -97,9 +97,9 @@ export class Layout {
     return native.join(tags);
   }
 
-  encodePart({ name, shape, isOptional }: Part, value: unknown): Uint8Array {
+  encodePart({ name, shape, isOptional, secret }: Part, value: unknown): Uint8Array {
     if (isOptional && isAbsent(value)) return Uint8Array.of(ABSENT);
-    return new Writer().add([BY_VALUE]).part(shape, value, `${this.name}.${name}`).finish();
+    return new Writer().add([BY_VALUE]).part(shape, value, `${this.name}.${name}`, secret).finish();
   }
 
   encodeKey(key: unknown): Uint8Array {

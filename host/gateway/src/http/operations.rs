@@ -1,4 +1,4 @@
-//! What operators look at and repair: rows of tables, their history, the log, the backup, plugins' logs, timers and the outbox.
+//! What operators look at and repair: rows of tables, their history, the log, the backup, plugins' logs and settings, timers and the outbox.
 //! Each answer has the JSON that `hostctl -o json` prints.
 
 mod backup;
@@ -8,6 +8,7 @@ mod parameters;
 mod past;
 mod plugin_logs;
 mod rows;
+mod settings;
 mod timers;
 
 use super::route::Route;
@@ -26,6 +27,7 @@ pub(super) fn routes<S: Service>() -> impl Iterator<Item = Route<S>> {
         policy::routes(),
         rows::routes(),
         schemas::routes(),
+        settings::routes(),
         timers::routes(),
         whoami::routes(),
     ]

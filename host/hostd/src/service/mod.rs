@@ -16,6 +16,7 @@ mod read_snapshots;
 mod requests;
 mod scan;
 mod sessions;
+mod settings;
 mod sizes;
 mod submit;
 mod tables;

@@ -276,6 +276,8 @@ impl Service {
             Request::Feed(query) => Ok(Response::Feed(Box::new(
                 self.feed_page(caller, *query).await?,
             ))),
+            Request::Settings { plugin } => self.plugin_settings(plugin).await,
+            Request::ChangeSettings(change) => self.change_settings(principal, change).await,
             Request::ZonesVersion => self.zones_version().await,
             Request::UpdateZones(data) => self.update_zones(principal, data).await,
             Request::TableSizes { plugin } => self

@@ -229,6 +229,9 @@ impl Machine {
             }
             Command::Rows { principal, write } => self.write_rows(moment, principal, write),
             Command::Zones { principal, data } => self.set_zones(moment, data, principal.is_some()),
+            Command::Settings { principal, change } => {
+                self.change_settings(moment, principal, change)
+            }
             Command::Work => self.work(moment),
             Command::Policy { principal, change } => {
                 Ok(self.change_policy(moment, principal, change.clone()))

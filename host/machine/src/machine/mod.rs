@@ -13,7 +13,8 @@
 //! `convert` for each row and `account` for the report. `checkpoint` hands the state to the disk and takes it from there.
 //!
 //! `respond` ends requests of the outbox and runs their handlers, and `outbox` has the operators' commands for it.
-//! `rows` has their writes to tables, which also end in `commit`. `logs` keeps the output and the failures of plugins. `deliver` runs the call of a webhook once.
+//! `rows` has their writes to tables, which also end in `commit`, and `settings` their changes of settings.
+//! `logs` keeps the output and the failures of plugins. `deliver` runs the call of a webhook once.
 //!
 //! It must not know: consensus, clients, what reads the state.
 
@@ -34,6 +35,7 @@ mod retry;
 mod rows;
 mod schedules;
 mod schemas;
+mod settings;
 mod transaction;
 mod wake;
 

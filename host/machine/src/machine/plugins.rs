@@ -15,7 +15,7 @@ use crate::moment::Moment;
 use crate::sandbox::{CompileError, Engine, Plugin, PluginError};
 use crate::store::{Table, Writes};
 use crate::system::Dropping;
-use crate::{Fault, uploads};
+use crate::{Fault, settings, uploads};
 
 /// How the reason of a migration that an operator has ended begins.
 const CANCELLED: &str = "cancelled by";
@@ -451,6 +451,7 @@ impl Machine {
             for kept in &record.kept {
                 writes.insert(Table::Component.key(&[&kept.digest]), None);
             }
+            settings::forget(&self.state.layers, name, &mut writes)?;
             let dropping = &mut self.state.system.running.dropping;
             dropping.extend(record.spaces().map(Dropping::new));
             writes.insert(key, None);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::{PluginDescription, codec};
-use hostd_schema::{CommandSpec, Language, Layouts, Schema, Secrets};
+use hostd_schema::{CommandSpec, Language, Layouts, Schema, Secrets, Settings};
 use wasmparser::{Parser, Payload};
 use wasmtime::component::{Component, InstancePre, Lift};
 use wit_component::ComponentEncoder;
@@ -20,7 +20,7 @@ use super::{
 };
 use crate::Fault;
 use crate::cluster_version::{
-    VERSION_DATABASES, VERSION_SCHEMA, VERSION_TABLES, VERSION_TIMESTAMPS,
+    VERSION_DATABASES, VERSION_SCHEMA, VERSION_SETTINGS, VERSION_TABLES, VERSION_TIMESTAMPS,
 };
 
 /// Limits for the code that runs while a plugin is checked, before it is part of a cluster.
@@ -129,8 +129,14 @@ impl Engine {
             return Err(PluginError::Schema(problem.into()).into());
         }
         let needs_zones = has(imports::zones::INTERFACE) || schedules.any(|it| it.zone.is_some());
-        let is_application =
-            has_host_tables || has_triggers || needs_zones || has(imports::hashes::INTERFACE);
+        let has_settings = has(imports::settings::INTERFACE);
+        let settings = has_settings.then(|| self.settings(&code, &schema));
+        let settings = settings.transpose()?.unwrap_or_default();
+        let is_application = has_host_tables
+            || has_triggers
+            || has_settings
+            || needs_zones
+            || has(imports::hashes::INTERFACE);
         mark_secrets(&mut description, &schema);
         let name = &description.name;
         let watched: Parts = self.declared(&code, name, "watched", |parts: Vec<WatchedPart>| {
@@ -148,7 +154,8 @@ impl Engine {
                 names.truncate(COMMANDS_MAX);
                 Ok(names)
             })?;
-        let secrets = self.declared(&code, name, "schema", |text: String| Secrets::new(&text))?;
+        let secrets: Secrets =
+            self.declared(&code, name, "schema", |text: String| Secrets::new(&text))?;
         let memory = match self.declared(&code, name, reset::RESETS_MEMORY, Ok)? {
             true if instrumented.is_some() => reset::Policy::Reset,
             true => reset::Policy::Replace,
@@ -162,6 +169,7 @@ impl Engine {
         let asks_claims = has(imports::claims::INTERFACE);
         let asks_more = asks_claims || has(imports::deadlines::INTERFACE);
         let cluster_version_min = match (is_typed || reaches_out || asks_more, is_extended) {
+            _ if has_settings => VERSION_SETTINGS,
             _ if is_application => VERSION_TABLES,
             _ if schema.needs_version_13() => VERSION_TIMESTAMPS,
             (true, _) => VERSION_SCHEMA,
@@ -192,7 +200,8 @@ impl Engine {
             shapes: Shape::all_of(&schema),
             schema,
             schema_problem,
-            secrets,
+            secrets: secrets.with_settings(&settings),
+            settings: Arc::new(settings),
             database_count: database_count.max(1),
             asks_caller,
             asks_claims,
@@ -231,6 +240,22 @@ impl Engine {
             Ok(schema)
         });
         Ok(schema.map_err(PluginError::Schema))
+    }
+
+    /// The settings of a plugin that imports `settings`. Another one may be older than this property of the schema, and must
+    /// stay what it was.
+    fn settings(
+        &self,
+        code: &InstancePre<HostState>,
+        schema: &Schema,
+    ) -> Result<Settings, CompileError> {
+        if !schema.declared {
+            return Ok(Settings::default());
+        }
+        let exported = ask::<String>(self, code, "schema", (DESCRIBE_MEMORY_BYTES, DESCRIBE_FUEL));
+        let exported = sorted(exported)?.map_err(|rejection| rejection.to_string());
+        let settings = exported.and_then(|text| Settings::new(&text, schema));
+        Ok(settings.map_err(PluginError::Schema)?)
     }
 
     /// What a plugin declares in an optional export. A declaration that cannot be used counts as none, and is no reason

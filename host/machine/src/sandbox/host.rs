@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use hostd_protocol::{Access, Limits, Outcome, Rejection, RejectionCode, Reply, Revision, TimeNs};
-use hostd_schema::Layouts;
+use hostd_schema::{Layouts, Settings};
 use wasmtime::{ResourceLimiter, StoreContextMut};
 
 use super::errors::{out_of_fuel, out_of_memory, trapped};
@@ -39,6 +39,7 @@ pub(super) struct HostState {
     /// Whether the plugin imports `hostd:plugin/typed`.
     pub(super) is_typed: bool,
     pub(super) layouts: Arc<Layouts>,
+    pub(super) settings: Arc<Settings>,
     pub(super) scratch: Scratch,
     pub(super) shared: SharedBuffer,
 }

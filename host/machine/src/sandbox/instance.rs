@@ -148,6 +148,7 @@ impl Instance {
             // Not `instantiate`: this error can be a replicated outcome, whose text is fixed.
             let mut store = new_store(engine, &plugin.code, memory_bytes, fuel);
             store.data_mut().layouts = Arc::clone(&plugin.layouts);
+            store.data_mut().settings = Arc::clone(&plugin.settings);
             let instance = plugin.code.instantiate(&mut store)?;
             Ok(Self {
                 apply: instance.get_typed_func(&mut store, "apply")?,
@@ -602,6 +603,7 @@ fn new_store(
             memory,
             is_typed,
             layouts: Arc::default(),
+            settings: Arc::default(),
             scratch: Scratch::default(),
             shared: SharedBuffer::default(),
         },

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hostd_protocol::PluginDescription;
-use hostd_schema::{CommandSpec, Language, Layouts, Schema, Secrets};
+use hostd_schema::{CommandSpec, Language, Layouts, Schema, Secrets, Settings};
 use thiserror::Error;
 use wasmtime::component::InstancePre;
 
@@ -23,10 +23,11 @@ pub struct Plugin {
     pub(super) schema_problem: Option<PluginError>,
     pub(super) language: Language,
     pub(crate) secrets: Secrets,
+    pub(crate) settings: Arc<Settings>,
     pub(super) layouts: Arc<Layouts>,
     /// Whether it imports `tables`.
     pub(crate) has_host_tables: bool,
-    /// Whether it imports something that only the world `application` has.
+    /// Whether it imports something of the world `application`, or of a later one.
     pub(crate) is_application: bool,
     /// Whether it imports `zones`, or has a schedule in one.
     pub(crate) needs_zones: bool,

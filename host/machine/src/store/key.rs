@@ -169,6 +169,8 @@ pub(crate) enum Table {
     Schedule = 27,
     /// Deliveries of webhooks that have taken effect. The module `deliveries` describes the rows.
     Delivery = 28,
+    /// The values that operators have given to settings, by the names of the plugin and the setting.
+    Setting = 29,
 }
 
 impl Table {

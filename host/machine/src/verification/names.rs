@@ -135,6 +135,7 @@ impl Names {
             table if table == Table::KeptIndexes as u8 => {
                 place("indexes", owner(&self.plugins, own).0, b"")
             }
+            table if table == Table::Setting as u8 => place("setting", None, own),
             table if table == Table::Zone as u8 => place("time zone", None, own),
             table if table == Table::Schedule as u8 => {
                 let (plugin, command) = owner(&self.plugins, own);

@@ -12,6 +12,7 @@
 //! | `past` | what admins read of an earlier state |
 //! | `timers` | pending and failed timers |
 //! | `outbox` | endpoints and their requests |
+//! | `settings` | the settings of a plugin |
 //!
 //! It must not know: the machine, and where entries come from.
 
@@ -24,6 +25,7 @@ mod plugins;
 mod query;
 mod read;
 mod rows;
+mod settings;
 mod sizes;
 mod table;
 mod timers;

@@ -11,6 +11,7 @@ use crate::outbox::{Delivery, OutboxChange};
 use crate::past::Question;
 use crate::rows::read::ReadRequest;
 use crate::rows::write::{Action, Purpose, Write, WriteRequest};
+use crate::settings::SettingsChange;
 use crate::text::shortened;
 use crate::{
     Command, MemberChange, PluginChange, PolicyChange, Request, Rule, SnapshotRequest, TimerAction,
@@ -98,6 +99,11 @@ const ZONES: Feature = Feature {
     lack: "has no time zones",
 };
 
+const SETTINGS: Feature = Feature {
+    version: crate::settings::CLUSTER_VERSION,
+    lack: "has no settings for plugins",
+};
+
 impl Request {
     /// Its declaration.
     pub fn operation(&self) -> Operation {
@@ -172,6 +178,11 @@ impl Request {
             Self::ChangePolicy { change, .. } => policy(change),
             Self::ZonesVersion => declare(Observe, Read, "zones show").sent_since(ZONES),
             Self::UpdateZones(data) => zones(&data.version),
+            Self::Settings { plugin } => {
+                let words = format!("plugin settings {}", shortened(plugin, 64));
+                declare(Administer, Read, words).since(SETTINGS)
+            }
+            Self::ChangeSettings(change) => settings(change),
             Self::ChangeTimers(change) => timers(change),
             Self::ChangeOutbox(change) => outbox(change),
             Self::Migration { request, .. } => match &**request {
@@ -196,6 +207,7 @@ impl Command {
             Self::Outbox { principal, change } => (principal, outbox(change)),
             Self::Migration { principal, change } => (principal, migration(change)),
             Self::Rows { principal, write } => (principal, rows(write)),
+            Self::Settings { principal, change } => (principal, settings(change)),
             Self::Zones { principal, data } => match principal {
                 Some(principal) => (principal, zones(&data.version)),
                 None => ("", by_node("zones", data.version.clone()).since(ZONES)),
@@ -252,6 +264,14 @@ impl Command {
 fn zones(version: &str) -> Operation {
     let words = format!("zones update {}", shortened(version, 64));
     declare(Administer, Idempotent, words).since(ZONES)
+}
+
+/// Without values: only the plugin's schema tells which are secret. A second attempt could undo a later change.
+fn settings(change: &SettingsChange) -> Operation {
+    let details = change.describe(|_| false);
+    declare(Administer, ChangeOnce, format!("plugin settings {details}"))
+        .shown_as("settings", details)
+        .since(SETTINGS)
 }
 
 fn past(question: &Question) -> Operation {

@@ -9,8 +9,8 @@ use anyhow::Result;
 use clap::ValueEnum;
 
 use super::{
-    Workload, calls, declared_limits, end_users, floods, handovers, live, outbox, resets, tables,
-    timers, transactions, triggers,
+    Workload, calls, declared_limits, end_users, floods, handovers, live, outbox, resets, settings,
+    tables, timers, transactions, triggers,
 };
 use crate::world::{CLIENTS, World};
 
@@ -41,6 +41,8 @@ pub(crate) enum Chosen {
     Tables,
     /// Signed webhooks and schedules, over upgrades and updates of time zones
     Triggers,
+    /// An operator's changes of settings, beside calls that read them
+    Settings,
 }
 
 impl Chosen {
@@ -78,6 +80,7 @@ impl Chosen {
             Self::Transactions => "transactions",
             Self::Tables => "tables",
             Self::Triggers => "triggers",
+            Self::Settings => "settings",
         }
     }
 
@@ -87,6 +90,7 @@ impl Chosen {
             Self::Calls | Self::Resets => calls::plugins(plugins, directory),
             Self::Outbox => Ok(vec![plugins.join("sender.wasm")]),
             Self::Tables => Ok(vec![plugins.join("purses.wasm")]),
+            Self::Settings => Ok(vec![plugins.join("tariff.wasm")]),
             Self::Floods
             | Self::Live
             | Self::Handovers
@@ -122,6 +126,7 @@ impl Chosen {
                 end_users::NUMBERS,
             ),
             Self::Timers => (Arc::new(timers::Timers::default()), timers::NUMBERS),
+            Self::Settings => (Arc::new(settings::Settings::default()), settings::NUMBERS),
             Self::Tables => (Arc::new(tables::Tables::new(world)), tables::NUMBERS),
             Self::Triggers => (Arc::new(triggers::Triggers::new(world)), triggers::NUMBERS),
             Self::Transactions => (

@@ -21,6 +21,7 @@ mod registers;
 mod resets;
 pub(crate) mod resp;
 mod sets;
+mod settings;
 pub(crate) mod shares;
 mod sockets;
 mod streams;

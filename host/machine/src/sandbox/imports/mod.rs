@@ -11,6 +11,7 @@ pub(super) mod hashes;
 mod log;
 pub(super) mod outbox;
 pub(super) mod random;
+pub(super) mod settings;
 mod state;
 pub(super) mod tables;
 mod timer;
@@ -23,7 +24,7 @@ use wasmtime::component::Linker;
 use super::host::HostState;
 
 /// Every interface that a component may import.
-pub(super) const INTERFACES: [&str; 18] = [
+pub(super) const INTERFACES: [&str; 19] = [
     caller::INTERFACE,
     calls::INTERFACE,
     claims::INTERFACE,
@@ -35,6 +36,7 @@ pub(super) const INTERFACES: [&str; 18] = [
     log::INTERFACE,
     outbox::INTERFACE,
     random::INTERFACE,
+    settings::INTERFACE,
     state::INTERFACE,
     tables::INTERFACE,
     timer::INTERFACE,
@@ -56,6 +58,7 @@ pub(super) fn add_all(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
     log::add(linker)?;
     outbox::add(linker)?;
     random::add(linker)?;
+    settings::add(linker)?;
     state::add(linker)?;
     tables::add(linker)?;
     timer::add(linker)?;

@@ -15,6 +15,7 @@ use crate::common::{Disk, Rig, call, call_once, component, integer};
 use crate::plugins_live::accounting::plugin::{Rule, Version};
 use crate::plugins_live::accounting::{self, cancel, migration, options, table, with_field};
 use crate::plugins_live::cluster::{activate, change, digest, upload};
+use crate::plugins_live::settings::set;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -52,6 +53,7 @@ pub(super) fn record() -> Vec<Step> {
         bad_status,
         schedules,
         webhooks,
+        settings,
         access_rules,
     ] {
         part(&mut log);
@@ -474,6 +476,22 @@ fn schedules(log: &mut Recorder) {
     log.install("web");
     log.wake_after(3 * 86_400);
     log.calls("local Europe/Berlin 2027-03-28T01:30:00Z; start-of Europe/Berlin 2027-03-28; start-of Mars 2027-03-28");
+}
+
+fn settings(log: &mut Recorder) {
+    log.install("tariff");
+    for change in ["fee=300 hold=5 api_key=k", "hold=6 fee=19.99", "fees=1"] {
+        log.one(set(change));
+        log.calls("tariff.charge");
+    }
+    // It is refused while `hold` has a value, and its migration refuses a new one.
+    log.install("tariff-next");
+    log.one(set("hold mode=closed"));
+    log.install("tariff-next");
+    log.one(set("hold=5"));
+    log.work();
+    log.calls("tariff.migrated");
+    log.remove("tariff", true);
 }
 
 fn webhooks(log: &mut Recorder) {

@@ -67,10 +67,21 @@ pub(super) fn command_lines(
                         } => without_secrets(plugins, plugin.as_deref(), command, outcome),
                         _ => outcome,
                     });
+                    let logged = match command {
+                        // Only a replay has the version that ran then, which tells what is secret. A refused change may
+                        // have a secret under the wrong name.
+                        Command::Settings { principal, change }
+                            if matches!(outcome, Some(Ok(_))) =>
+                        {
+                            let is_shown = |name: &str| plugins.shows_setting(&change.plugin, name);
+                            own(&principal, "settings", change.describe(is_shown))
+                        }
+                        command => logged(plugins, command),
+                    };
                     LogLine {
                         outcome: outcome.map(|outcome| shown_outcome(outcome, secret)),
                         fuel: fuel.next(),
-                        ..line(offset as u32, Some(time), logged(plugins, command))
+                        ..line(offset as u32, Some(time), logged)
                     }
                 })
                 .collect()
