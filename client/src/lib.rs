@@ -95,7 +95,10 @@ pub use hostd_protocol::outbox::{
     RequestInfo, RequestState,
 };
 pub use hostd_protocol::settings::{SettingInfo, SettingValue};
-pub use hostd_protocol::timers::{PendingSchedule, PendingTimer, PendingTimerPage};
+pub use hostd_protocol::timers::{
+    Backoff, Job, ListedTimer, PendingSchedule, PendingTimer, PendingTimerPage, TimerPage,
+    TimerQuery, TimerStatus,
+};
 pub use hostd_protocol::zones::ZoneData;
 pub use hostd_protocol::{
     Access, Activated, CallError, Consistency, Failure, FailureCode, Limits, Member, MemberChange,

@@ -1,10 +1,14 @@
 //! Timers and jobs that are pending or have failed. In a cluster before version 12, every method here
-//! fails with [`FailureCode::Unsupported`](hostd_protocol::FailureCode::Unsupported).
+//! fails with [`FailureCode::Unsupported`].
 
 use std::collections::BTreeMap;
 
-use hostd_protocol::timers::PendingTimerPage;
-use hostd_protocol::{CallError, FailedTimerPage, Reply, Request, Response, TimerChange};
+use hostd_protocol::timers::{
+    Backoff, ListedTimer, PendingTimerPage, TimerPage, TimerQuery, TimerStatus, is_named,
+};
+use hostd_protocol::{
+    CallError, FailedTimerPage, FailureCode, Reply, Request, Response, TimerChange,
+};
 use serde_bytes::ByteBuf;
 
 use crate::client::Client;
@@ -58,7 +62,60 @@ impl Client {
         }
     }
 
-    /// Retries or drops failed timers, and returns their number. It does not wait for their handlers.
+    /// A page of the pending or the failed timers. Before cluster version 14 they come without their jobs.
+    pub async fn timers(&self, query: &TimerQuery) -> Result<TimerPage, CallError> {
+        match self.ask(Request::Timers(Box::new(query.clone()))).await {
+            Ok(Response::Timers(page)) => Ok(page),
+            Ok(_) => Err(failure::unexpected()),
+            Err(CallError::Failed(failure)) if failure.code == FailureCode::Unsupported => {
+                self.timers_without_jobs(query).await
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn timers_without_jobs(&self, query: &TimerQuery) -> Result<TimerPage, CallError> {
+        let (plugin, from) = (query.plugin.as_deref(), Some(query.from.clone()));
+        let listed = |name, id, status| ListedTimer {
+            name,
+            id,
+            status,
+            job: None,
+            backoff_until: None,
+        };
+        let (mut timers, next): (Vec<_>, _) = if query.failed {
+            let page = self.failed_timers(plugin, from, query.count).await?;
+            let timers = page.timers.into_iter();
+            let timers = timers.map(|it| listed(it.name(), it.id.clone(), TimerStatus::Failed(it)));
+            (timers.collect(), page.next)
+        } else {
+            let page = self.pending_timers(plugin, from, query.count).await?;
+            let timers = page.timers.into_iter();
+            let timers =
+                timers.map(|it| listed(it.name.clone(), ByteBuf::new(), TimerStatus::Pending(it)));
+            (timers.collect(), page.next)
+        };
+        if !query.names.is_empty() {
+            timers.retain(|it| {
+                query
+                    .names
+                    .iter()
+                    .any(|name| is_named(name, &it.name, &it.id))
+            });
+        }
+        Ok(TimerPage { timers, next })
+    }
+
+    /// The steps that are delayed because they keep failing, as the node that answers knows them. It needs no leader, but
+    /// cluster version 14.
+    pub async fn backoffs(&self) -> Result<Vec<Backoff>, CallError> {
+        match self.ask(Request::Backoffs).await? {
+            Response::Backoffs(backoffs) => Ok(backoffs),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    /// Retries or drops failed timers, or cancels jobs, and returns their number. It does not wait for their handlers.
     pub async fn change_timers(&self, change: TimerChange) -> Result<u64, CallError> {
         let request = Request::ChangeTimers(change);
         match self.ask(request).await? {

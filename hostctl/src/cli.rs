@@ -104,7 +104,7 @@ Examples:
     /// Write man pages and shell completion, for a package
     #[command(hide = true)]
     InstallFiles(InstallFiles),
-    /// List timers, jobs and schedules; retry and drop failed ones
+    /// List timers, jobs and schedules; retry, drop or cancel them
     #[command(subcommand)]
     Timer(timer::Command),
     /// Show and update the rules of time zones

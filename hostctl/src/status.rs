@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hostd_machine::{VERSION_BACKUP, VERSION_CERTIFICATES, VERSION_DATES, VERSION_FAILED_TIMERS};
+use hostd_protocol::operation::JOBS;
 use hostd_protocol::outbox::CLUSTER_VERSION as VERSION_OUTBOX;
 use hostd_protocol::{
     CertificateWarning, ClockComparison, EngineIdentity, Failure, FailureCode, Health, NodeId,
@@ -107,6 +108,10 @@ pub(crate) async fn run(global: &Global, status: Status) -> Result<(), Exit> {
         BTreeMap::new()
     };
     let mut warnings: Vec<_> = timer::warnings(&failed_timers).collect();
+    if cluster_version >= JOBS.version {
+        let backoffs = client.backoffs().await.unwrap_or_default();
+        warnings.extend(backoffs.iter().map(timer::backoff_warning));
+    }
     if cluster_version >= VERSION_OUTBOX
         && global.output == Format::Text
         && rows.iter().flatten().any(|row| row.leader)

@@ -122,6 +122,10 @@ pub(crate) const VERSION_RUNS: u32 = 13;
 /// From this version on, a due timer that nothing handles is kept.
 pub const VERSION_UNHANDLED_TIMERS: u32 = 13;
 
+/// From this version on, fuel bounds the background work of an entry, steps that keep failing are delayed, and those of
+/// jobs are counted.
+pub(crate) const VERSION_TURNS: u32 = hostd_protocol::operation::JOBS.version;
+
 /// From this version on, a follower tells the leader the address of a visitor that writes.
 pub const VERSION_VISITOR_WRITES: u32 = 13;
 

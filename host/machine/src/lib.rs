@@ -15,7 +15,7 @@
 //! |---|---|
 //! | `fault`, `position`, `moment`, `dates`, `cluster_version` | plain types |
 //! | `store` | the rows of the state, in memory and on disk |
-//! | `failed_timers`, `timers`, `zones`, `settings`, `schedules`, `tables`, `indexes`, `outbox`, `sessions`, `deliveries`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
+//! | `backoffs`, `failed_timers`, `timers`, `jobs`, `zones`, `settings`, `schedules`, `tables`, `indexes`, `outbox`, `sessions`, `deliveries`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
 //! | `sandbox` | compiles plugins and runs their code |
 //! | `callees`, `catalogue`, `edits`, `migrations`, `plugin_logs`, `removals`, `system`, `watched`, `writers` | parts of the state that know plugins |
 //! | `state`, `view` | all parts together; the same for readers |
@@ -24,6 +24,7 @@
 
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
+mod backoffs;
 mod callees;
 mod catalogue;
 mod cluster_version;
@@ -34,6 +35,7 @@ mod edits;
 mod failed_timers;
 mod fault;
 mod indexes;
+mod jobs;
 mod machine;
 mod migrations;
 mod moment;
@@ -76,7 +78,7 @@ pub use cluster_version::{
 };
 pub use dates::{CORRECTION_NS, Dates};
 pub use fault::{Fault, OpenError};
-pub use machine::{Applied, Durable, Input, Machine};
+pub use machine::{Applied, Durable, Input, Machine, turn_is_over};
 pub use machine::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 pub use outbox::{OutboxVersion, RequestRecord};
 pub use panics::{catch_panic, is_panic_of_redb};

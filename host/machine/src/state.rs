@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 
 use hostd_protocol::{Limits, Policy, TimeNs};
 
+use crate::backoffs::{Backoffs, Kind};
 use crate::catalogue::Catalogue;
 use crate::databases::Database;
 use crate::failed_timers::Groups;
@@ -19,7 +20,7 @@ use crate::store::{
     Base, Checkpoint, Layers, Old, REUSED_WRITES_MAX, Revision, Sizes, Table, Writes,
 };
 use crate::system::System;
-use crate::timers::Front;
+use crate::timers::{Front, Timer};
 use crate::writers::NotedShapes;
 use crate::{Fault, Position, indexes};
 
@@ -46,7 +47,11 @@ pub(crate) struct State {
     pub(crate) timers: Front,
     /// How many timers have failed.
     pub(crate) failed: Groups,
+    pub(crate) backoffs: Backoffs,
+    undelayed: Undelayed,
     /// When the first timer is due.
+    pub(crate) first_timer: Option<TimeNs>,
+    /// When the first timer can fire. A backoff makes that later.
     pub(crate) next_timer: Option<TimeNs>,
     /// A copy of its row.
     pub(crate) outbox: OutboxVersion,
@@ -57,6 +62,15 @@ pub(crate) struct State {
     pub(crate) noted_shapes: NotedShapes,
     /// Memory that one commit leaves for the next.
     spare: Option<Box<Counted>>,
+}
+
+/// Where the search for a timer that no backoff delays goes on. It is this node's own, and changes no result.
+#[derive(Default)]
+struct Undelayed {
+    front: Front,
+    /// The timers before `front` are due, and were delayed by these backoffs under this catalogue.
+    backoffs: Vec<(u32, String)>,
+    catalogue: Weak<Catalogue>,
 }
 
 /// The rows. A plugin that runs for a command has them, and nobody else may ask for them meanwhile.
@@ -149,6 +163,9 @@ impl State {
             has_sweeps: indexes::has_sweeps(&layers)?,
             timers: Front::default(),
             failed: Groups::load(&layers)?,
+            backoffs: Backoffs::load(&layers)?,
+            undelayed: Undelayed::default(),
+            first_timer: None,
             next_timer: None,
             outbox: OutboxVersion::load(&layers)?,
             sizes: Sizes::default(),
@@ -270,6 +287,7 @@ impl State {
         usages.extend(counted.usage.iter().copied());
         self.sizes.note(writes, &counted.old);
         self.timers.note(writes);
+        self.undelayed.front.note(writes);
         self.outbox.note(writes)?;
         if self.failed.note(writes, &counted.old) {
             self.failed.save(&mut self.layers, revision);
@@ -301,9 +319,47 @@ impl State {
         self.sizes.track(prefixes);
     }
 
+    /// The first timer, apart from those that are due and wait for the end of a backoff.
+    #[hostd_planted::site("backoff-delays-all")]
+    pub(crate) fn timer_to_fire(&mut self) -> Result<Option<Timer>, Fault> {
+        let (catalogue, backoffs, now) =
+            (&self.catalogue, &self.backoffs, self.system.running.time);
+        let first = self.timers.first(&self.layers)?;
+        let is_delayed = |timer: &Timer| {
+            let owner = (timer.due <= now).then(|| catalogue.by_timers(timer.plugin));
+            owner.flatten().is_some_and(|(installed, _)| {
+                let kind = Kind::of_timer(installed.plugin.schema(), &timer.id);
+                backoffs.until(installed.id, kind, now).is_some()
+            })
+        };
+        if backoffs.in_force(now).next().is_none() || !first.as_ref().is_some_and(is_delayed) {
+            return Ok(first);
+        }
+        let in_force = backoffs.in_force(now).map(|(id, it)| (id, it.steps()));
+        let in_force: Vec<_> = in_force.collect();
+        let undelayed = &mut self.undelayed;
+        let is_valid = std::ptr::eq(undelayed.catalogue.as_ptr(), Arc::as_ptr(catalogue))
+            && undelayed.backoffs.iter().all(|it| in_force.contains(it));
+        if !is_valid {
+            undelayed.front = self.timers.clone();
+            undelayed.catalogue = Arc::downgrade(catalogue);
+        }
+        undelayed.backoffs = in_force;
+        undelayed.front.first_except(&self.layers, is_delayed)
+    }
+
     /// Finds the first timer again, if an entry has changed it.
     pub(crate) fn settle_timers(&mut self) -> Result<(), Fault> {
-        self.next_timer = self.timers.first(&self.layers)?.map(|timer| timer.due);
+        self.first_timer = self.timers.first(&self.layers)?.map(|timer| timer.due);
+        self.next_timer = self.first_timer;
+        let now = self.system.running.time;
+        let end = self.backoffs.in_force(now).map(|(_, it)| it.until).min();
+        if let Some(end) = end {
+            let due = self.timer_to_fire()?.map(|timer| timer.due);
+            if due != self.first_timer {
+                self.next_timer = Some(due.map_or(end, |due| due.min(end)));
+            }
+        }
         Ok(())
     }
 }

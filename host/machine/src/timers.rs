@@ -23,15 +23,35 @@ fn by_id(plugin: u32, id: &[u8]) -> Key {
     Table::TimerById.key(&[&plugin.to_be_bytes(), id])
 }
 
-/// The row by id of a timer that has failed. That of any other has its time, and then its attempts if there were any.
-const FAILED: &[u8] = &[0xFF];
+/// How often the handler of a timer has run since the plugin set it from elsewhere.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Runs {
+    /// Failures since the last success.
+    pub(crate) attempts: u32,
+    /// Steps of a job that have succeeded.
+    pub(crate) steps: u32,
+}
+
+/// How the row by id of a failed timer begins; its steps follow. That of any other has its time, its attempts and its
+/// steps. Counts of zero at the end are left out.
+const FAILED: u8 = 0xFF;
 
 fn time_in(row: &[u8]) -> Result<Option<TimeNs>, Fault> {
     match row.first_chunk() {
         Some(bytes) => Ok(Some(TimeNs::from_be_bytes(*bytes))),
-        None if row == FAILED => Ok(None),
+        None if row.first() == Some(&FAILED) => Ok(None),
         None => Err(Fault::Corrupt("timer row".into())),
     }
+}
+
+fn row_by_id(start: &[u8], counts: &[u32]) -> Value {
+    let kept = counts.iter().rposition(|count| *count > 0);
+    let Some(last) = kept else {
+        return start.into();
+    };
+    let counts = counts[..=last].iter().flat_map(|count| count.to_be_bytes());
+    let row: Vec<u8> = start.iter().copied().chain(counts).collect();
+    row.into()
 }
 
 /// When a timer is due, if it is set and has not failed.
@@ -45,11 +65,30 @@ pub(crate) fn due(
     row.map_or(Ok(None), |row| time_in(&row))
 }
 
-/// How often the handler of a timer has failed since the plugin set it.
-pub(crate) fn attempts(layers: &Layers, timer: &Timer) -> Result<u32, Fault> {
-    let row = layers.get(&by_id(timer.plugin, &timer.id))?;
-    let bytes = row.and_then(|row| row.value.get(size_of::<TimeNs>()..)?.try_into().ok());
-    Ok(bytes.map_or(0, u32::from_be_bytes))
+/// The runs of a timer. The attempts of a failed one are in its [`Failure`] instead.
+pub(crate) fn runs(layers: &Layers, plugin: u32, id: &[u8]) -> Result<Runs, Fault> {
+    let Some(row) = layers.get(&by_id(plugin, id))? else {
+        return Ok(Runs::default());
+    };
+    let count_at = |at: usize| {
+        let bytes = row.value.get(at..).and_then(<[u8]>::first_chunk);
+        bytes.map_or(0, |bytes| u32::from_be_bytes(*bytes))
+    };
+    let (attempts, steps) = match time_in(&row.value)? {
+        Some(_) => (count_at(8), count_at(12)),
+        None => (0, count_at(1)),
+    };
+    Ok(Runs { attempts, steps })
+}
+
+/// The write that gives a timer its number of steps; none unless it is set.
+pub(crate) fn with_steps(layers: &Layers, timer: &Timer, steps: u32) -> Result<Writes, Fault> {
+    let mut writes = Writes::new();
+    if let Some(at) = due(layers, &writes, timer.plugin, &timer.id)? {
+        let row = row_by_id(&at.to_be_bytes(), &[0, steps]);
+        writes.insert(by_id(timer.plugin, &timer.id), Some(row));
+    }
+    Ok(writes)
 }
 
 /// Sets or moves a timer.
@@ -62,26 +101,23 @@ pub(crate) fn set(
     at: TimeNs,
 ) -> Result<(), Fault> {
     cancel(layers, writes, plugin, id)?;
-    insert(writes, plugin, id, at, 0);
+    insert(writes, plugin, id, at, Runs::default());
     Ok(())
 }
 
 /// Sets a timer that is not set.
-pub(crate) fn insert(writes: &mut Writes, plugin: u32, id: &[u8], at: TimeNs, attempts: u32) {
-    let time = at.to_be_bytes();
-    let row = match attempts {
-        0 => time[..].into(),
-        _ => [&time[..], &attempts.to_be_bytes()].concat().into(),
-    };
+pub(crate) fn insert(writes: &mut Writes, plugin: u32, id: &[u8], at: TimeNs, runs: Runs) {
+    let row = row_by_id(&at.to_be_bytes(), &[runs.attempts, runs.steps]);
     writes.insert(by_time(at, plugin, id), Some(Value::default()));
     writes.insert(by_id(plugin, id), Some(row));
 }
 
 /// Keeps a timer that is not set as one that has failed.
-pub(crate) fn insert_failed(writes: &mut Writes, timer: &Timer, failure: &Failure) {
+pub(crate) fn insert_failed(writes: &mut Writes, timer: &Timer, failure: &Failure, steps: u32) {
     let details = failed_timers::key(timer.plugin, &timer.id);
     writes.insert(details, Some(encode(failure).into()));
-    writes.insert(by_id(timer.plugin, &timer.id), Some(FAILED.into()));
+    let row = row_by_id(&[FAILED], &[steps]);
+    writes.insert(by_id(timer.plugin, &timer.id), Some(row));
 }
 
 /// Removes a timer, if it is set or has failed.
@@ -142,19 +178,41 @@ impl Front {
 
     /// The timer that is due first.
     pub(crate) fn first(&mut self, layers: &Layers) -> Result<Option<Timer>, Fault> {
-        if let Self::From(start) = self {
-            let (_, end) = Table::TimerByTime.bounds();
-            let span = Span {
-                keys_only: true,
-                ..Span::new(start, &end)
-            };
-            let item = layers.rows(span)?.next().transpose()?;
-            *self = Self::At(item.map(|(key, _)| key));
-        }
-        let Self::At(first) = self else {
-            unreachable!("it was looked up above")
+        self.first_except(layers, |_| false)
+    }
+
+    /// The first timer that is not passed over. What one call passes over, later ones do not look at again.
+    pub(crate) fn first_except(
+        &mut self,
+        layers: &Layers,
+        is_passed: impl Fn(&Timer) -> bool,
+    ) -> Result<Option<Timer>, Fault> {
+        let start = match &*self {
+            Self::At(None) => return Ok(None),
+            Self::At(Some(key)) => {
+                let timer = decode(key)?;
+                if !is_passed(&timer) {
+                    return Ok(Some(timer));
+                }
+                key.clone()
+            }
+            Self::From(start) => start.clone(),
         };
-        first.as_ref().map(decode).transpose()
+        let (_, end) = Table::TimerByTime.bounds();
+        let span = Span {
+            keys_only: true,
+            ..Span::new(&start, &end)
+        };
+        for item in layers.rows(span)? {
+            let (key, _) = item?;
+            let timer = decode(&key)?;
+            if !is_passed(&timer) {
+                *self = Self::At(Some(key));
+                return Ok(Some(timer));
+            }
+        }
+        *self = Self::At(None);
+        Ok(None)
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use hostd_machine::turn_is_over;
 use hostd_protocol::Command;
 use hostd_protocol::outbox::Delivery;
 use tokio::time::Instant;
@@ -49,6 +50,8 @@ pub(crate) struct Responses {
     paused_at: Instant,
     paused_until: Instant,
     proposal: Option<BoxFuture<'static, Proposed>>,
+    /// Responses in the next proposal, at most. With expensive handlers, an entry takes only a few of them.
+    batch_max: usize,
     count: usize,
     bytes: usize,
 }
@@ -63,6 +66,7 @@ impl Responses {
             paused_at: Instant::now(),
             paused_until: Instant::now(),
             proposal: None,
+            batch_max: BATCH_MAX,
             count: 0,
             bytes: 0,
         }
@@ -111,7 +115,7 @@ impl Responses {
             return (!self.refused.is_empty()).then_some(self.paused_until);
         }
         let (mut labels, mut commands, mut bytes) = (Vec::new(), Vec::new(), 0);
-        while labels.len() < BATCH_MAX
+        while labels.len() < self.batch_max
             && bytes < BATCH_BYTES
             && let Some((label, command)) = self.waiting.pop_front()
         {
@@ -136,17 +140,28 @@ impl Responses {
         let (labels, commands, results) = proposal.await;
         self.proposal = None;
         let (mut ended, mut begins_pause, mut ends_pause) = (Vec::new(), false, false);
+        let mut overflow = Vec::new();
         for ((mut label, command), result) in labels.into_iter().zip(commands).zip(results) {
             if matches!(result, Ok(Ok(_))) {
                 ends_pause |= label.was_refused;
                 self.count -= 1;
                 self.bytes -= label.bytes;
                 ended.push(label.position);
+            } else if matches!(&result, Ok(Err(rejection)) if *rejection == turn_is_over()) {
+                overflow.push((label, command));
             } else {
                 begins_pause |= label.was_refused || self.refused.is_empty();
                 label.was_refused = true;
                 self.refused.push_back((label, command));
             }
+        }
+        self.batch_max = if overflow.is_empty() {
+            (self.batch_max * 2).min(BATCH_MAX)
+        } else {
+            ended.len().max(1)
+        };
+        for response in overflow.into_iter().rev() {
+            self.waiting.push_front(response);
         }
         if ends_pause {
             self.pauses = 0;

@@ -150,7 +150,7 @@ pub enum Command {
         /// Keys that must not have changed, each after its database.
         seen: Vec<(u32, SeenKey)>,
     },
-    /// Retries or drops failed timers. Its outcome is their number. Logged from cluster version 12 on.
+    /// Retries or drops failed timers, or cancels jobs. Its outcome is their number. Logged from cluster version 12 on.
     Timers {
         /// Who asked.
         principal: String,

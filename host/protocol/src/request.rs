@@ -21,7 +21,9 @@ use crate::rows::feed::{FeedPage, FeedQuery};
 use crate::rows::read::{ReadRequest, ReadResponse};
 use crate::rows::sizes::TableSize;
 use crate::rows::write::{WriteRequest, WriteResponse};
-use crate::timers::{FailedTimerPage, PendingTimerPage, TimerChange};
+use crate::timers::{
+    Backoff, FailedTimerPage, PendingTimerPage, TimerChange, TimerPage, TimerQuery,
+};
 use crate::{
     Candidate, CertificateWarning, ClockComparison, ClockInfo, DryRun, Limits, LogPage, Member,
     NodeId, NodeStatus, PluginChange, PluginDescription, PluginInfo, Policy, PolicyChange,
@@ -241,6 +243,11 @@ pub enum Request {
     },
     /// Sets and resets settings of a plugin. Answered by [`Response::Done`].
     ChangeSettings(Box<crate::settings::SettingsChange>),
+    /// Lists pending or failed timers with their jobs. Answered by [`Response::Timers`]. Nodes with cluster version 14 or
+    /// later know it, and the next one.
+    Timers(Box<TimerQuery>),
+    /// The steps that the answering node knows to be delayed. Answered by [`Response::Backoffs`].
+    Backoffs,
 }
 
 /// Work that reads the whole state.
@@ -394,4 +401,8 @@ pub enum Response {
     Profile(Profiles),
     /// The settings of a plugin: those that it declares in their order, and then values that are only kept.
     Settings(Vec<crate::settings::SettingInfo>),
+    /// Some timers with their jobs.
+    Timers(TimerPage),
+    /// Steps that are delayed, because they keep failing.
+    Backoffs(Vec<Backoff>),
 }

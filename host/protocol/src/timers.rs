@@ -98,7 +98,108 @@ pub struct PendingTimerPage {
     pub next: Option<ByteBuf>,
 }
 
-/// Retries or drops failed timers.
+/// Asks for a page of timers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TimerQuery {
+    /// Only those of this plugin, or of one [database](crate::database).
+    pub plugin: Option<String>,
+    /// The failed ones, by database and id. Otherwise the pending ones, by their due times.
+    pub failed: bool,
+    /// Only those that [have](is_named) one of these names, unless there are none. At most [`TIMERS_MAX`].
+    pub names: Vec<String>,
+    /// Empty, or [`TimerPage::next`] of the page before.
+    pub from: ByteBuf,
+    /// How many at most.
+    pub count: u32,
+}
+
+impl TimerQuery {
+    /// Asks for the first page, with as many timers as a page can have.
+    pub fn new(plugin: Option<&str>, failed: bool) -> Self {
+        Self {
+            plugin: plugin.map(str::to_owned),
+            failed,
+            names: Vec::new(),
+            from: ByteBuf::new(),
+            count: TIMERS_MAX as u32,
+        }
+    }
+}
+
+/// The answer to a [`TimerQuery`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimerPage {
+    /// The timers. Among many others, a page can be empty without being the last.
+    pub timers: Vec<ListedTimer>,
+    /// Where the next page begins; `None` on the last one.
+    pub next: Option<ByteBuf>,
+}
+
+/// A timer with all that is known of it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListedTimer {
+    /// Its name for people. Unlike [`name`], it has a job's key by its declared type.
+    pub name: String,
+    /// What names it in a [`TimerChange`]. Before cluster version 14, it is empty for a pending timer.
+    pub id: ByteBuf,
+    /// Whether it is pending or has failed.
+    pub status: TimerStatus,
+    /// `None` for other timers, and before cluster version 14.
+    pub job: Option<Job>,
+    /// The date before which it does not run because of a [`Backoff`].
+    pub backoff_until: Option<TimeNs>,
+}
+
+impl ListedTimer {
+    /// The plugin's name, perhaps with a [database](crate::database).
+    pub fn plugin(&self) -> &str {
+        match &self.status {
+            TimerStatus::Pending(timer) => &timer.plugin,
+            TimerStatus::Failed(timer) => &timer.plugin,
+        }
+    }
+}
+
+/// Whether a timer is pending or has failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TimerStatus {
+    /// It has not fired yet.
+    Pending(PendingTimer),
+    /// Its handler has failed.
+    Failed(FailedTimer),
+}
+
+/// How far a job is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Job {
+    /// The name of its kind.
+    pub name: String,
+    /// Its key as typed JSON; `None` if the schema does not declare the type.
+    pub key: Option<String>,
+    /// Steps that have succeeded since it was last started, other than by one of its own steps.
+    pub steps: u32,
+    /// What its next step gets, as typed JSON without secret fields. `None` if the schema does not declare the type, or if
+    /// it is larger than 64 KiB.
+    pub state: Option<String>,
+    /// The size of the stored state.
+    pub state_bytes: u64,
+}
+
+/// Steps of a plugin that are delayed, because they keep failing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Backoff {
+    /// The plugin's name.
+    pub plugin: String,
+    /// `job:NAME`, `schedule:NAME`, `response:NAME`, or `timer:*` for all other timers.
+    pub steps: String,
+    /// How many have failed since the last success.
+    pub failures: u32,
+    /// The date on which the next one may run.
+    pub until: TimeNs,
+}
+
+/// Retries or drops failed timers, or cancels jobs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimerChange {
     /// What happens to them.
@@ -111,13 +212,16 @@ pub struct TimerChange {
     pub ids: Option<Vec<ByteBuf>>,
 }
 
-/// What happens to a failed timer.
+/// What happens to a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TimerAction {
     /// It fires again.
     Retry,
     /// It is removed, and its handler never runs.
     Drop,
+    /// A job, pending or failed, ends as if its plugin had cancelled it. It needs ids, passes over jobs that have ended
+    /// meanwhile, and needs cluster version 14.
+    Cancel,
 }
 
 impl TimerChange {
@@ -126,6 +230,7 @@ impl TimerChange {
         match self.action {
             TimerAction::Retry => "retry",
             TimerAction::Drop => "drop",
+            TimerAction::Cancel => "cancel",
         }
     }
 
@@ -147,7 +252,27 @@ impl FailedTimer {
 
 /// A timer's name for people: `job:NAME:KEY` for a job, else as [`show_id`].
 pub fn name(id: &[u8]) -> String {
-    job_name(id).unwrap_or_else(|| show_id(id))
+    guessed_job_name(id).unwrap_or_else(|| show_id(id))
+}
+
+/// The name of a job whose key has these parts.
+pub fn job_name(kind: &[u8], key: &[Vec<u8>]) -> String {
+    let parts: Vec<_> = key
+        .iter()
+        .map(|it| escaped(it).replace(',', "%2C"))
+        .collect();
+    let colon = if parts.is_empty() { "" } else { ":" };
+    format!("{JOB_PREFIX}{}{colon}{}", escaped(kind), parts.join(","))
+}
+
+/// Whether an operator means the timer that is `listed` under a name: by that name, by its [`name`] without a schema, or
+/// by the start of its name and `*`, which no name contains.
+pub fn is_named(wanted: &str, listed: &str, id: &[u8]) -> bool {
+    match wanted.strip_suffix('*') {
+        Some(start) => listed.starts_with(start),
+        // Only a name with escapes can differ. A guessed number could be the key of another job.
+        None => wanted == listed || (wanted.contains('%') && wanted == name(id)),
+    }
 }
 
 /// An id as a word that needs no quotes in a shell: special bytes are percent-encoded, and the empty id is `%`.
@@ -225,16 +350,20 @@ fn named_run(name: &str) -> Option<Vec<u8>> {
     Some(run_id(command, due.parse().ok()?))
 }
 
+/// The key of a job's row in its plugin's state, and the token with which that row begins, if this is the id of a job's timer.
+pub fn job_row(id: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (row, token) = id.split_last_chunk::<JOB_TOKEN_BYTES>()?;
+    (row.first() == Some(&JOB_TAG)).then_some((row, &token[..]))
+}
+
 /// The name and the encoded key of a job, if this is the id of a job's timer.
 pub fn job_of(id: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (row, _) = id
-        .strip_prefix(&[JOB_TAG])?
-        .split_last_chunk::<JOB_TOKEN_BYTES>()?;
+    let row = &job_row(id)?.0[1..];
     let end = row.windows(2).position(|pair| pair == [0, 0])?;
     Some((&row[..end], &row[end + 2..]))
 }
 
-fn job_name(id: &[u8]) -> Option<String> {
+fn guessed_job_name(id: &[u8]) -> Option<String> {
     let (name, key) = job_of(id)?;
     let name = escaped(name);
     Some(match key {
@@ -284,12 +413,13 @@ mod tests {
 
     #[test]
     fn a_job_is_shown_by_its_name_and_key() {
-        let name = |key: &[u8]| job_name(&[b"\x05expire\0\0", key, &[9; 16]].concat()).unwrap();
+        let name =
+            |key: &[u8]| guessed_job_name(&[b"\x05expire\0\0", key, &[9; 16]].concat()).unwrap();
         assert_eq!(name(b""), "job:expire");
         assert_eq!(name(b"row a\0\0"), "job:expire:row%20a");
         assert_eq!(name(b"a\0\0b,c\0\0"), "job:expire:a,b%2Cc");
         assert_eq!(name(&65_536_u64.to_be_bytes()), "job:expire:65536");
         assert_eq!(name(&[1, 2]), "job:expire:%01%02");
-        assert_eq!(job_name(b"\x05short"), None);
+        assert_eq!(guessed_job_name(b"\x05short"), None);
     }
 }

@@ -361,7 +361,7 @@ pub enum Type {
     Record(Vec<Field>),
     /// Its variants are stored by name.
     Enum(Vec<Variant>),
-    /// Its fields are stored by position, and numbers in a fixed width. It occurs only in jobs, and hostd does not decode it.
+    /// Its fields are stored by position, and numbers in a fixed width. It occurs only in jobs, and hostd decodes it only to show it.
     PackedRecord(Vec<Field>),
     /// Its variants are stored by position: see [`Type::PackedRecord`].
     PackedEnum(Vec<Variant>),

@@ -19,6 +19,7 @@ mod document;
 mod encode;
 mod id_field;
 mod invalid;
+mod job;
 mod keep;
 mod key;
 mod layout;

@@ -307,6 +307,23 @@ fn calls_see_whole_changes_of_settings_and_the_planted_bug_is_found() {
     assert_eq!(outcome["check"], "settings");
 }
 
+#[test]
+fn endless_timers_hold_up_nobody_and_the_planted_bugs_are_found() {
+    let run = ["--seed", "1", "--load", "runaways", "--only", "transfer"];
+    let outcome = one(&run);
+    assert_eq!(outcome["violation"], Value::Null);
+    assert_eq!(outcome["counts"]["endless loops of timers"], 7);
+    for (bug, finding) in [
+        ("endless-turn", "several endless loops"),
+        ("never-back-off", "were not delayed"),
+        ("backoff-delays-all", "waits behind"),
+    ] {
+        let outcome = one(&[&run[..], &["--plant", bug]].concat());
+        let violation = outcome["violation"].as_str().unwrap_or_default();
+        assert!(violation.contains(finding), "{bug}: {violation:?}");
+    }
+}
+
 /// Blocked clients and large scripts of kv, while nodes are killed and leaders change.
 const KV: [&str; 6] = [
     "--seed",

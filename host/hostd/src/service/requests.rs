@@ -34,6 +34,7 @@ impl Service {
             Request::PluginLogs(_) | Request::PendingTimers { .. } | Request::Profile => {
                 Some(operation.audit.to_string())
             }
+            Request::Timers(query) if !query.failed => Some(operation.audit.to_string()),
             _ => None,
         };
         let answer = async {
@@ -224,6 +225,10 @@ impl Service {
                 from,
                 count,
             } => self.pending_timers(plugin, from.into_vec(), count).await,
+            Request::Timers(query) => self.timers(*query).await,
+            Request::Backoffs => Ok(Response::Backoffs(
+                self.views.latest().backoffs(self.replica.now()),
+            )),
             Request::PluginLogs(query) => self.plugin_logs(*query).await,
             Request::Profile => Ok(Response::Profile(self.replica.profiles().await)),
             Request::ChangeTimers(change) => self.change_timers(principal, change).await,

@@ -1,6 +1,6 @@
 //! Requests about pending and failed timers.
 
-use hostd_protocol::timers::TIMERS_MAX;
+use hostd_protocol::timers::{TIMERS_MAX, TimerQuery};
 use hostd_protocol::{CallError, Command, FailureCode, Response, TimerChange};
 use tokio::time::Instant;
 
@@ -8,6 +8,17 @@ use super::query::off_thread;
 use super::{Service, TIMEOUT, failure, unreadable};
 
 impl Service {
+    pub(super) async fn timers(&self, query: TimerQuery) -> Result<Response, CallError> {
+        check_named(query.names.len())?;
+        let (view, now) = (self.current_view().await?, self.replica.now());
+        off_thread(move || {
+            let page = view.timers(&query, now);
+            let page = page.map_err(|fault| unreadable(fault, "the timers cannot be read"))?;
+            Ok(Response::Timers(page?))
+        })
+        .await
+    }
+
     pub(super) async fn pending_timers(
         &self,
         plugin: Option<String>,
@@ -41,17 +52,18 @@ impl Service {
         change: TimerChange,
     ) -> Result<Response, CallError> {
         let deadline = Instant::now() + TIMEOUT;
-        if change
-            .ids
-            .as_ref()
-            .is_some_and(|ids| ids.len() > TIMERS_MAX)
-        {
-            let message = format!("at most {TIMERS_MAX} timers can be named at once");
-            return Err(failure(FailureCode::InvalidArgument, &message));
-        }
+        check_named(change.ids.as_ref().map_or(0, Vec::len))?;
         let principal = principal.to_owned();
         let command = Command::Timers { principal, change };
         let reply = self.replica.write(command, deadline).await??;
         Ok(Response::Reply(reply))
     }
+}
+
+fn check_named(count: usize) -> Result<(), CallError> {
+    if count > TIMERS_MAX {
+        let message = format!("at most {TIMERS_MAX} timers can be named at once");
+        return Err(failure(FailureCode::InvalidArgument, &message));
+    }
+    Ok(())
 }

@@ -92,6 +92,7 @@ impl Machine {
         applied: &mut Applied,
     ) -> Result<(), Fault> {
         self.batch_reply_bytes = 0;
+        self.turns.clear();
         applied.outcomes.reserve(batch.commands.len());
         applied.fuel.reserve(batch.commands.len());
         let mut commands = batch.commands.iter();

@@ -8,7 +8,9 @@ use hostd_schema::{Language, Ledger, Table, Transition};
 
 use super::Machine;
 use crate::Fault;
+use crate::backoffs::TURN_FUEL;
 use crate::catalogue::Installed;
+use crate::cluster_version::VERSION_TURNS;
 use crate::indexes::{self, Indexes};
 use crate::migrations::{self, Accounting, Moving, Phase};
 use crate::moment::Moment;
@@ -71,11 +73,15 @@ impl<'a> Converter<'a> {
         })
     }
 
-    /// Converts the next rows of the old key space, as far as the fuel of a command goes. Returns how many, and the writes.
+    /// Converts the next rows of the old key space, as far as the fuel of a command or of a turn goes. Returns how many, and the writes.
     pub(super) fn pass(mut self, rows: &[Pair]) -> Result<(usize, Writes), Halt> {
         let database = self.moving.row.others.database;
         let old_space = self.installed.databases[database].space;
         let maintained = Indexes::of(self.transition.old).prefixes();
+        let mut fuel_max = self.installed.limits.fuel_per_command;
+        if self.machine.cluster_version() >= VERSION_TURNS {
+            fuel_max = fuel_max.min(TURN_FUEL);
+        }
         let (mut passed, mut probed) = (0, None);
         for old in rows {
             passed += 1;
@@ -93,7 +99,7 @@ impl<'a> Converter<'a> {
                 }
             }
             self.add(new)?;
-            if self.fuel >= self.installed.limits.fuel_per_command {
+            if self.fuel >= fuel_max {
                 break;
             }
         }

@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use hostd_protocol::plugin_logs::Place;
 use hostd_protocol::text::shortened;
-use hostd_protocol::{Rejection, TimeNs, timers};
+use hostd_protocol::{Rejection, TimeNs};
+use hostd_schema::{Dates, Schema};
 
 use super::Machine;
+use crate::jobs::name_and_key;
 use crate::moment::Moment;
 use crate::plugin_logs::PluginLogs;
 use crate::sandbox::{Message, end_run, is_failure};
@@ -29,10 +31,13 @@ pub(super) enum Cause<'a> {
 }
 
 impl Cause<'_> {
-    fn name(self) -> String {
+    fn name(self, schema: Option<&Schema>, dates: Dates) -> String {
         match self {
             Self::Command(name) | Self::Delivery(name) => name.to_owned(),
-            Self::Timer(id) => format!("timer {}", shortened(&timers::name(id), NAME_CHARS_MAX)),
+            Self::Timer(id) => {
+                let (name, _) = name_and_key(schema, id, dates);
+                format!("timer {}", shortened(&name, NAME_CHARS_MAX))
+            }
             Self::Schedule(name) => format!("schedule {name}"),
             Self::Response(name) => format!("response {name}"),
             Self::Migration => "migration".into(),
@@ -76,7 +81,13 @@ impl Machine {
         if let Some(logs) = &self.logs
             && (failure.is_some() || !messages.is_empty())
         {
-            end_run(&mut messages, (plugin, &cause.name(), caller), failure);
+            let schema = self
+                .state
+                .catalogue
+                .get(plugin)
+                .map(|it| &**it.plugin.schema());
+            let name = cause.name(schema, self.schema_dates(moment));
+            end_run(&mut messages, (plugin, &name, caller), failure);
             let at = (Place::Write(moment.revision), self.date_of(moment.now));
             logs.add(&self.state.catalogue, at, messages);
         }

@@ -12,7 +12,10 @@ use super::call::{Code, Origin};
 use super::commit::Ran;
 use super::convert::{Converter, Halt, Pair};
 use super::logs::Cause;
+use super::turns::Work;
+use crate::backoffs::TURN_FUEL;
 use crate::catalogue::{Installed, Record};
+use crate::cluster_version::VERSION_TURNS;
 use crate::migrations::{Accounting, Migration, Moving, Others, Phase, row_key};
 use crate::moment::Moment;
 use crate::sandbox::{Finished, Instance, Plugin, Task};
@@ -23,6 +26,10 @@ use crate::{Fault, indexes};
 /// Rows and bytes of one step. Steps are small, so that other commands are not delayed. Fixed by the cluster version.
 const STEP_ROWS: usize = 1_000;
 const STEP_BYTES: usize = 1 << 20;
+
+/// What a step takes of its turn beside the plugin's fuel: hostd copies rows and fills indexes without any. Fixed by the
+/// cluster version.
+const STEP_FUEL: u64 = TURN_FUEL / 10;
 
 /// Rows that one step deletes of a removed state. Fixed by the cluster version.
 const DROP_ROWS: usize = 2_000;
@@ -126,11 +133,21 @@ impl Machine {
 
     /// Does a bounded piece of the background work.
     pub(crate) fn work(&mut self, moment: &Moment<'_>) -> Result<Outcome, Fault> {
-        let ids: Vec<u32> = self.state.migrations.keys().copied().collect();
+        let mut ids: Vec<u32> = self.state.migrations.keys().copied().collect();
+        if self.cluster_version() >= VERSION_TURNS {
+            // The first may use the whole turn, so it must not always be the same.
+            let first = usize::from(moment.seed[0]).checked_rem(ids.len());
+            ids.rotate_left(first.unwrap_or(0));
+        }
         for id in ids {
             // What a step writes is in memory until the next checkpoint.
-            if self.state.layers.overlay_bytes() <= self.state.limits.overlay_bytes_max / 2 {
+            if self.state.layers.overlay_bytes() <= self.state.limits.overlay_bytes_max / 2
+                && self.has_turn(Work::Migrations)
+            {
+                let fuel_before = self.state.system.running.fuel;
                 self.migrate_some(moment, id)?;
+                let fuel = self.state.system.running.fuel - fuel_before;
+                self.charge_turn(Work::Migrations, fuel + STEP_FUEL);
             }
         }
         if self.state.layers.overlay_bytes() <= self.state.limits.overlay_bytes_max / 2 {

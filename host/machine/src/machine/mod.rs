@@ -8,7 +8,8 @@
 //! | `call` | a call is checked, and the plugin's code runs, with that of the plugins that it calls |
 //! | `commit` | its write set becomes part of the state, unless it exceeds a limit |
 //!
-//! `wake` runs the handlers of due timers through `call`, and `retry` lets failed ones run again. `transaction`
+//! `wake` runs the handlers of due timers through `call`, `retry` lets failed ones run again, and `cancel` ends jobs.
+//! `turns` bounds what timers, handlers and migrations take of one entry. `transaction`
 //! decides whether a group of calls runs. `plugins`, `schemas` and `migrate` change plugins and their states, with
 //! `convert` for each row and `account` for the report. `checkpoint` hands the state to the disk and takes it from there.
 //!
@@ -21,6 +22,7 @@
 mod account;
 mod apply;
 mod call;
+mod cancel;
 mod checkpoint;
 mod commit;
 mod convert;
@@ -37,6 +39,7 @@ mod schedules;
 mod schemas;
 mod settings;
 mod transaction;
+mod turns;
 mod wake;
 
 use std::sync::Arc;
@@ -45,6 +48,7 @@ use hostd_protocol::{Batch, Entry, Outcome, Policy, Revision, TimeNs};
 use redb::StorageBackend;
 
 pub use record::{CallRecord, Called, Change, NestedCall, Sink, Subject};
+pub use turns::turn_is_over;
 
 use crate::moment::Moment;
 use crate::plugin_logs::PluginLogs;
@@ -115,6 +119,7 @@ pub struct Machine {
     batch_reply_bytes: usize,
     /// Fuel that the remaining calls of the running transaction can use together.
     transaction_fuel: Option<u64>,
+    turns: turns::Turns,
     durable: Durable,
     /// Members at the checkpoint that is being written.
     frozen_membership: Option<Vec<u8>>,
@@ -195,6 +200,7 @@ impl Machine {
             instances: LogInstances::new(),
             batch_reply_bytes: 0,
             transaction_fuel: None,
+            turns: turns::Turns::new(),
             frozen_membership: None,
             recorder: None,
             logs: None,

@@ -13,8 +13,10 @@ use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply};
 use super::call::Origin;
 use super::commit::overlay_is_full;
 use super::logs::Cause;
+use super::turns::{Work, turn_is_over};
 use super::{Called, Machine};
 use crate::Fault;
+use crate::backoffs::Kind;
 use crate::cluster_version::VERSION_BAD_STATUS;
 use crate::moment::Moment;
 use crate::outbox::Queue;
@@ -68,6 +70,9 @@ impl Machine {
         if self.is_overlay_full() {
             return Ok(Err(overlay_is_full()));
         }
+        if let Some(later) = self.handler_waits(moment, &request) {
+            return Ok(Err(later));
+        }
         self.change_queue(moment, &endpoint, |queue| queue.count_pending(&request, -1))?;
         let handled = self.handle(moment, (&endpoint, id), &request, &outcome, events)?;
         self.change_queue(moment, &endpoint, |queue| match handled {
@@ -91,6 +96,23 @@ impl Machine {
                 Ok(Err(rejection))
             }
         })
+    }
+
+    /// Why the handler of a request may not run now, if it may not. An operator's retry does not ask.
+    fn handler_waits(&self, moment: &Moment<'_>, request: &Request) -> Option<Rejection> {
+        let installed = self.state.catalogue.get(&request.plugin);
+        let installed = installed.filter(|_| !request.handler.is_empty())?;
+        let kind = Kind::of_response(installed.plugin.schema(), &request.handler);
+        if self
+            .state
+            .backoffs
+            .until(installed.id, kind, moment.now)
+            .is_some()
+        {
+            let message = "this handler keeps failing, so it runs again only after a delay";
+            return Some(Rejection::new(RejectionCode::Busy, message));
+        }
+        (!self.has_turn(Work::Handlers(installed.id))).then(turn_is_over)
     }
 
     /// Decides what the end of a request means, with its handler if it has one.
@@ -192,6 +214,10 @@ impl Machine {
             events,
             |instance, task| instance.respond(task, handler, outcome.clone()),
         )?;
+        let fuel = self.state.system.running.fuel - fuel_before;
+        let kind = Kind::of_response(installed.plugin.schema(), &request.handler);
+        let whose = (Work::Handlers(installed.id), installed.id, kind);
+        self.count_run(moment, whose, &result, fuel);
         if self.recorder.is_some() {
             let called = Called::Handler {
                 name: request.handler.clone(),
@@ -199,7 +225,6 @@ impl Machine {
                 id,
                 status: outcome.as_ref().ok().map(|response| response.status),
             };
-            let fuel = self.state.system.running.fuel - fuel_before;
             self.record_call(moment, "", Some(&installed), called, (&result, fuel));
         }
         Ok(result)

@@ -1,5 +1,6 @@
 //! Retries and drops failed timers: for an operator, for a new version of their plugin, and when their database is gone.
 
+use hostd_protocol::operation::JOBS;
 use hostd_protocol::timers::{TIMERS_MAX, show_id};
 use hostd_protocol::{
     Outcome, Rejection, RejectionCode, Reply, TimerAction, TimerChange, database,
@@ -8,13 +9,14 @@ use serde_bytes::ByteBuf;
 
 use super::Machine;
 use super::commit::overlay_is_full;
+use crate::Fault;
 use crate::catalogue::Record;
 use crate::cluster_version::VERSION_FAILED_TIMERS;
 use crate::failed_timers::{self, Failure, Sweep};
 use crate::moment::Moment;
 use crate::policy::Action;
 use crate::store::{Layers, Writes, writes_bytes};
-use crate::{Fault, timers};
+use crate::timers::{self, Runs};
 
 /// Timers, and bytes of their ids, after which one step of a sweep ends. Fixed by the cluster version.
 const STEP_TIMERS: usize = 256;
@@ -32,13 +34,24 @@ impl Machine {
             Ok(numbers) => numbers,
             Err(rejection) => return Ok(Err(rejection)),
         };
-        if let Some(ids) = &change.ids {
-            return self.change_named(moment, change, numbers[0], ids);
+        if change.action == TimerAction::Cancel {
+            return self.cancel_jobs(moment, change, numbers[0]);
         }
-        let counts = numbers.iter().map(|one| self.state.failed.count(*one));
-        let count: u64 = counts.sum();
-        self.begin_sweeps(moment, &numbers, change.action)?;
-        Ok(Ok(Reply::Integer(count as i64)))
+        let outcome = if let Some(ids) = &change.ids {
+            self.change_named(moment, change, numbers[0], ids)?
+        } else {
+            let counts = numbers.iter().map(|one| self.state.failed.count(*one));
+            let count: u64 = counts.sum();
+            self.begin_sweeps(moment, &numbers, change.action)?;
+            Ok(Reply::Integer(count as i64))
+        };
+        let plugin = self.state.catalogue.by_timers(numbers[0]).map(|it| it.0.id);
+        if let Some(plugin) =
+            plugin.filter(|_| change.action == TimerAction::Retry && outcome.is_ok())
+        {
+            self.end_backoffs(moment, plugin);
+        }
+        Ok(outcome)
     }
 
     /// Lets the failed timers of a plugin run again, because another version takes over.
@@ -47,6 +60,7 @@ impl Machine {
         moment: &Moment<'_>,
         record: &Record,
     ) -> Result<(), Fault> {
+        self.end_backoffs(moment, record.id);
         let numbers: Vec<u32> = record.databases().iter().map(|one| one.timers).collect();
         self.begin_sweeps(moment, &numbers, TimerAction::Retry)
     }
@@ -71,6 +85,9 @@ impl Machine {
         let invalid = |message| Err(Rejection::new(RejectionCode::InvalidArgument, message));
         if self.cluster_version() < VERSION_FAILED_TIMERS {
             return invalid("this cluster does not keep failed timers yet".to_owned());
+        }
+        if change.action == TimerAction::Cancel {
+            self.require(JOBS)?;
         }
         if change
             .ids
@@ -185,8 +202,12 @@ fn act(
 ) -> Result<(), Fault> {
     timers::cancel(layers, writes, number, id)?;
     if action == TimerAction::Retry {
+        let runs = Runs {
+            attempts: failure.attempts,
+            ..timers::runs(layers, number, id)?
+        };
         // At its old time, so that timers that are retried together keep their order.
-        timers::insert(writes, number, id, failure.due, failure.attempts);
+        timers::insert(writes, number, id, failure.due, runs);
     }
     Ok(())
 }

@@ -6,15 +6,19 @@ use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply, TimeNs};
 
 use super::call::Origin;
 use super::logs::Cause;
+use super::turns::Work;
 use super::{Called, Machine};
 use crate::Fault;
+use crate::backoffs::Kind;
 use crate::catalogue::Installed;
-use crate::cluster_version::{VERSION_FAILED_TIMERS, VERSION_TRIGGERS, VERSION_UNHANDLED_TIMERS};
+use crate::cluster_version::{
+    VERSION_FAILED_TIMERS, VERSION_TRIGGERS, VERSION_TURNS, VERSION_UNHANDLED_TIMERS,
+};
 use crate::failed_timers::Failure;
 use crate::moment::Moment;
 use crate::sandbox::{Counters, Event, Finished};
 use crate::store::Writes;
-use crate::timers::{self, Timer};
+use crate::timers::{self, Runs, Timer};
 
 /// Delay of a timer that becomes due while the writes of its plugin wait, or those of a plugin that it calls.
 const TIMER_WAIT_NS: TimeNs = 100_000_000;
@@ -39,7 +43,7 @@ impl<'a> Origin<'a> {
 
 impl Machine {
     /// Fires due timers, each as a command of its own: atomic, with a time and a generator of its
-    /// own. The reply is how many fired.
+    /// own. It passes over those that a backoff delays, and ends with its turn. The reply is how many fired.
     pub(super) fn wake(
         &mut self,
         moment: &Moment<'_>,
@@ -48,8 +52,9 @@ impl Machine {
         let mut fired = 0;
         while u64::from(fired) < self.state.limits.timers_per_wake
             && self.state.layers.overlay_bytes() <= self.state.limits.overlay_bytes_max
+            && self.has_turn(Work::Timers)
         {
-            let first = self.state.timers.first(&self.state.layers)?;
+            let first = self.state.timer_to_fire()?;
             let Some(mut timer) = first.filter(|timer| timer.due <= moment.now) else {
                 break;
             };
@@ -59,10 +64,10 @@ impl Machine {
             let waits = owner
                 .as_ref()
                 .is_some_and(|(installed, _)| self.state.writes_wait(installed.id));
-            let attempts = timers::attempts(&self.state.layers, &timer)?;
-            self.remove_timer(moment, &timer, attempts, waits)?;
+            let mut runs = timers::runs(&self.state.layers, timer.plugin, &timer.id)?;
+            self.remove_timer(moment, &timer, runs, waits)?;
             if owner.is_none() {
-                self.keep_for_removed(moment, &timer, attempts)?;
+                self.keep_for_removed(moment, &timer, runs)?;
             }
             let Some((installed, database)) = owner.filter(|_| !waits) else {
                 continue;
@@ -73,6 +78,7 @@ impl Machine {
                 self.state.advance(moment.now)
             };
             let firing = Moment { now, ..*moment };
+            let fuel_before = self.state.system.running.fuel;
             let run = self.run_of(&timer);
             let outcome = if let Some((command, due)) = run {
                 let command = command.to_owned();
@@ -91,10 +97,13 @@ impl Machine {
                 let origin = Origin::of_timer(Cause::Timer(&timer.id), counters, fired, database);
                 self.fire(&firing, origin, &installed, &timer.id, events)?
             };
+            let fuel = self.state.system.running.fuel - fuel_before;
+            let kind = Kind::of_timer(installed.plugin.schema(), &timer.id);
+            self.count_run(&firing, (Work::Timers, installed.id, kind), &outcome, fuel);
             match outcome {
-                Ok(_) => {}
+                Ok(_) => self.count_job_step(moment, &timer, runs)?,
                 Err(rejection) if rejection.code == RejectionCode::Migrating => {
-                    self.remove_timer(moment, &timer, attempts, true)?;
+                    self.remove_timer(moment, &timer, runs, true)?;
                 }
                 Err(rejection) => {
                     if !self.is_replay {
@@ -102,13 +111,27 @@ impl Machine {
                         let (plugin, rejection) = (&*installed.name, rejection.to_string());
                         tracing::warn!(plugin, rejection, "a timer's handler was rejected");
                     }
-                    let attempts = attempts.saturating_add(1);
+                    runs.attempts = runs.attempts.saturating_add(1);
                     let version = &installed.plugin.description().version;
-                    self.keep_failed(&firing, version, &timer, attempts, &rejection)?;
+                    self.keep_failed(&firing, version, &timer, runs, &rejection)?;
                 }
             }
         }
         Ok(Ok(Reply::Integer(i64::from(fired))))
+    }
+
+    /// Counts a step that has succeeded, if it is a job's and the job goes on.
+    fn count_job_step(
+        &mut self,
+        moment: &Moment<'_>,
+        timer: &Timer,
+        before: Runs,
+    ) -> Result<(), Fault> {
+        if job_of(&timer.id).is_none() || self.cluster_version() < VERSION_TURNS {
+            return Ok(());
+        }
+        let writes = timers::with_steps(&self.state.layers, timer, before.steps.saturating_add(1))?;
+        self.state.write(writes, moment.revision)
     }
 
     /// The command and the due time, if a timer is a schedule's.
@@ -121,7 +144,7 @@ impl Machine {
         &mut self,
         moment: &Moment<'_>,
         timer: &Timer,
-        attempts: u32,
+        runs: Runs,
         waits: bool,
     ) -> Result<(), Fault> {
         let layers = &self.state.layers;
@@ -129,7 +152,7 @@ impl Machine {
         timers::cancel(layers, &mut removal, timer.plugin, &timer.id)?;
         if waits {
             let later = moment.now + TIMER_WAIT_NS;
-            timers::insert(&mut removal, timer.plugin, &timer.id, later, attempts);
+            timers::insert(&mut removal, timer.plugin, &timer.id, later, runs);
         }
         self.state.write(removal, moment.revision)
     }
@@ -140,7 +163,7 @@ impl Machine {
         &mut self,
         moment: &Moment<'_>,
         timer: &Timer,
-        attempts: u32,
+        runs: Runs,
     ) -> Result<(), Fault> {
         let catalogue = &self.state.catalogue;
         let Some(record) = catalogue.timer_owner(timer.plugin, self.cluster_version()) else {
@@ -152,7 +175,7 @@ impl Machine {
             moment,
             &version.unwrap_or_default(),
             timer,
-            attempts,
+            runs,
             &rejection,
         )
     }
@@ -164,21 +187,21 @@ impl Machine {
         moment: &Moment<'_>,
         version: &str,
         timer: &Timer,
-        attempts: u32,
+        runs: Runs,
         rejection: &Rejection,
     ) -> Result<(), Fault> {
         if self.cluster_version() < VERSION_FAILED_TIMERS {
             return Ok(());
         }
-        let mut writes = Writes::new();
+        let (mut writes, attempts) = (Writes::new(), runs.attempts);
         // The next run of a schedule could replace one that waits, and then none would ever show as failed.
         let may_wait = attempts < NO_SPACE_ATTEMPTS && self.run_of(timer).is_none();
         if rejection.code == RejectionCode::NoSpace && may_wait {
             let later = moment.now + (NO_SPACE_WAIT_NS << (attempts - 1));
-            timers::insert(&mut writes, timer.plugin, &timer.id, later, attempts);
+            timers::insert(&mut writes, timer.plugin, &timer.id, later, runs);
         } else {
             let failure = Failure::new((timer.due, moment.now), attempts, version, rejection);
-            timers::insert_failed(&mut writes, timer, &failure);
+            timers::insert_failed(&mut writes, timer, &failure, runs.steps);
         }
         self.state.write(writes, moment.revision)
     }

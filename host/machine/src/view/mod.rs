@@ -49,6 +49,7 @@ pub use initial_snapshot::{InitialSnapshotCursor, InitialSnapshotPage};
 pub use outbox::{PluginBacklog, ReadyRequest};
 pub use query::{Budget, Dependencies, Query, QueryTime};
 
+use crate::backoffs::Backoffs;
 use crate::catalogue::Catalogue;
 use crate::dates::Dates;
 use crate::failed_timers::Groups;
@@ -72,7 +73,9 @@ pub struct View {
     checkpoint: Option<u64>,
     time: TimeNs,
     dates: Dates,
+    first_timer: Option<TimeNs>,
     next_timer: Option<TimeNs>,
+    backoffs: Backoffs,
     failed: Groups,
     outbox: OutboxVersion,
     layers: Layers,
@@ -174,7 +177,9 @@ impl View {
             checkpoint: state.checkpoint,
             time: running.time,
             dates: *dates,
+            first_timer: state.first_timer,
             next_timer: state.next_timer,
+            backoffs: state.backoffs.clone(),
             failed: state.failed.clone(),
             outbox: state.outbox,
             layers: state.layers.snapshot(),
@@ -373,7 +378,7 @@ impl View {
         uploads::component(&self.layers, digest)
     }
 
-    /// When the first timer is due.
+    /// When the first timer can fire: when it is due, or when its backoff ends.
     pub fn next_timer(&self) -> Option<TimeNs> {
         self.next_timer
     }

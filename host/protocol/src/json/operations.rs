@@ -9,7 +9,7 @@ use super::{of_bytes, of_reply};
 use crate::history::Tree;
 use crate::outbox::{Endpoint, EndpointOptions, EndpointStatus, Header, Pause, RequestInfo};
 use crate::plugin_logs::{Line, Place};
-use crate::timers::{PendingTimer, show_id};
+use crate::timers::{ListedTimer, PendingTimer, TimerStatus, show_id};
 use crate::{FailedTimer, LogLine, Logged, Outcome, TimeNs};
 
 pub(super) fn date<D: Display>(time: TimeNs, format: fn(SystemTime) -> D) -> String {
@@ -111,6 +111,37 @@ pub fn of_pending_timer<D: Display>(timer: &PendingTimer, format: fn(SystemTime)
         "rule": timer.schedule.as_ref().map(|schedule| &schedule.rule),
         "local": timer.schedule.as_ref().map(|schedule| &schedule.local),
     })
+}
+
+/// A pending or a failed timer, with its job. `id` is what names it in a change.
+pub fn of_timer<D: Display>(timer: &ListedTimer, format: fn(SystemTime) -> D) -> Value {
+    let mut object = match &timer.status {
+        TimerStatus::Pending(pending) => {
+            let mut object = of_pending_timer(pending, format);
+            // Before cluster version 14, its id is not known.
+            let is_known = !timer.id.is_empty() || timer.name == show_id(&[]);
+            object["id"] = is_known.then(|| show_id(&timer.id)).into();
+            object["backoff_until"] = timer.backoff_until.map(|it| date(it, format)).into();
+            object
+        }
+        TimerStatus::Failed(failed) => {
+            let mut object = of_failed_timer(failed, format);
+            object["timer"] = timer.name.as_str().into();
+            object
+        }
+    };
+    let parsed = |text: Option<&str>| serde_json::from_str::<Value>(text?).ok();
+    let job = timer.job.as_ref().map(|job| {
+        json!({
+            "name": job.name,
+            "key": parsed(job.key.as_deref()),
+            "steps": job.steps,
+            "state": parsed(job.state.as_deref()),
+            "state_bytes": job.state_bytes,
+        })
+    });
+    object["job"] = job.into();
+    object
 }
 
 /// A line of a plugin's log.

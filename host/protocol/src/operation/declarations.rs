@@ -83,6 +83,12 @@ const PLUGIN_LOGS: Feature = Feature {
     lack: "does not gather the logs of plugins",
 };
 
+/// Operators see and cancel jobs, and see backoffs.
+pub const JOBS: Feature = Feature {
+    version: 14,
+    lack: "cannot show or cancel jobs",
+};
+
 const PENDING_TIMERS: Feature = Feature {
     version: 13,
     lack: "cannot list pending timers",
@@ -163,6 +169,15 @@ impl Request {
             Self::PendingTimers { .. } => {
                 declare(Administer, Read, "timer list --pending").sent_since(PENDING_TIMERS)
             }
+            Self::Timers(query) => {
+                let words = if query.failed {
+                    "timer list"
+                } else {
+                    "timer list --pending"
+                };
+                declare(Administer, Read, words).sent_since(JOBS)
+            }
+            Self::Backoffs => status().sent_since(JOBS),
             Self::PluginLogs(query) => {
                 let words = format!("plugin logs {}", shortened(&query.plugin, 64));
                 declare(Administer, Read, words).since(PLUGIN_LOGS)
@@ -493,6 +508,7 @@ fn timers(change: &TimerChange) -> Operation {
     match change.action {
         TimerAction::Retry => operation,
         TimerAction::Drop => operation.on_low_disk(),
+        TimerAction::Cancel => operation.since(JOBS).on_low_disk(),
     }
 }
 

@@ -9,8 +9,8 @@ use anyhow::Result;
 use clap::ValueEnum;
 
 use super::{
-    Workload, calls, declared_limits, end_users, floods, handovers, live, outbox, resets, settings,
-    tables, timers, transactions, triggers,
+    Workload, calls, declared_limits, end_users, floods, handovers, live, outbox, resets, runaways,
+    settings, tables, timers, transactions, triggers,
 };
 use crate::world::{CLIENTS, World};
 
@@ -43,6 +43,8 @@ pub(crate) enum Chosen {
     Triggers,
     /// An operator's changes of settings, beside calls that read them
     Settings,
+    /// Timers with endless loops, beside one of another plugin
+    Runaways,
 }
 
 impl Chosen {
@@ -81,6 +83,7 @@ impl Chosen {
             Self::Tables => "tables",
             Self::Triggers => "triggers",
             Self::Settings => "settings",
+            Self::Runaways => "runaways",
         }
     }
 
@@ -98,6 +101,7 @@ impl Chosen {
             | Self::EndUsers
             | Self::Timers
             | Self::Triggers
+            | Self::Runaways
             | Self::Transactions => Ok(Vec::new()),
         }
     }
@@ -127,6 +131,10 @@ impl Chosen {
             ),
             Self::Timers => (Arc::new(timers::Timers::default()), timers::NUMBERS),
             Self::Settings => (Arc::new(settings::Settings::default()), settings::NUMBERS),
+            Self::Runaways => (
+                Arc::new(runaways::Runaways::default()),
+                runaways::NUMBER..=runaways::NUMBER,
+            ),
             Self::Tables => (Arc::new(tables::Tables::new(world)), tables::NUMBERS),
             Self::Triggers => (Arc::new(triggers::Triggers::new(world)), triggers::NUMBERS),
             Self::Transactions => (

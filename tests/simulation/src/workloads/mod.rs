@@ -20,6 +20,7 @@ mod pipelines;
 mod registers;
 mod resets;
 pub(crate) mod resp;
+mod runaways;
 mod sets;
 mod settings;
 pub(crate) mod shares;

@@ -1,4 +1,4 @@
-// Retries or drops failed timers and requests, after the viewer has confirmed it.
+// Retries or drops failed timers and requests, or ends jobs, after the viewer has confirmed it.
 
 import { button, fill, make } from "./dom.js";
 import { whenChanged } from "./monitor.js";
@@ -6,6 +6,9 @@ import { notice } from "./panel.js";
 
 /** The least time between two requests for a list whose items keep failing. */
 const RELOAD_MS = 10_000;
+
+/** The action and the past tense of each verb. In a dialog, "Cancel" means to do nothing. */
+const VERBS = { Retry: ["retry", "Retried"], Drop: ["drop", "Dropped"], End: ["cancel", "Ended"] };
 
 /** @type {(question: string, consequence: string, verb: string) => Promise<boolean>} */
 export function confirmed(question, consequence, verb) {
@@ -25,7 +28,7 @@ export class Repair {
   #consequences;
   #reload = () => {};
 
-  /** @param {{Retry: string, Drop: string}} consequences */
+  /** @param {Record<string, string>} consequences */
   constructor(consequences) {
     this.#consequences = consequences;
   }
@@ -47,17 +50,19 @@ export class Repair {
   }
 
   /**
-   * The two buttons.
+   * A button for each verb.
    * @param {string} what such as "the timer hold/7"
    * @param {(action: string) => Promise<string>} change returns what it has changed, such as "3 timers"
    * @param {string} suffix of their texts
+   * @param {string[]} verbs
    */
-  buttons(what, change, suffix = "") {
-    const buttons = [["Retry", "Retried"], ["Drop", "Dropped"]].map(([verb, done]) => {
+  buttons(what, change, suffix = "", verbs = ["Retry", "Drop"]) {
+    const buttons = verbs.map((verb) => {
+      const [action, done] = VERBS[verb];
       const onclick = async () => {
         if (!(await confirmed(`${verb} ${what}?`, this.#consequences[verb], verb))) return;
         try {
-          fill(this.element, make("p.notice.good", {}, `${done} ${await change(verb.toLowerCase())}.`));
+          fill(this.element, make("p.notice.good", {}, `${done} ${await change(action)}.`));
         } catch (error) {
           fill(this.element, notice(error));
         }

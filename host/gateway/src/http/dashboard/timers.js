@@ -12,21 +12,33 @@ import { poll } from "./tasks.js";
 const LISTED_MAX = 200;
 const PAGE_TIMERS = 50;
 const PENDING_MS = 5000;
+const STATE_CHARS_MAX = 120;
 
 const CONSEQUENCES = {
   Retry: "The handler runs again. If it fails again, the timer returns to this list.",
   Drop: "The handler will never run. This cannot be undone.",
+  End: "The job is cancelled, and its state is deleted. What its steps have done stays.",
 };
+
+/** @type {(plugin: string, selection: object) => (action: string) => Promise<string>} */
+const change = (plugin, selection) => async (action) => counted(
+  (await post(path`/v1/timers/${plugin}/${action}`, JSON.stringify(selection))).timers, action === "cancel" ? "job" : "timer");
+
+/** A timer's name, and how far its job is. @type {(timer: any) => HTMLElement} */
+function named({ timer, job }) {
+  if (!job) return code(timer);
+  const state = job.state === null ? counted(job.state_bytes, "byte") : JSON.stringify(job.state);
+  const shown = state.length > STATE_CHARS_MAX ? `${state.slice(0, STATE_CHARS_MAX)}…` : state;
+  return make("span", { title: state }, code(timer), " ", quiet(`after ${counted(job.steps, "step")}: ${shown}`));
+}
 
 /** @type {(plugin: string, timers: any[], repair: Repair) => HTMLElement} */
 function ofPlugin(plugin, timers, repair) {
-  const change = (name, selection) => async (action) =>
-    counted((await post(path`/v1/timers/${name}/${action}`, JSON.stringify(selection))).timers, "timer");
   const rows = timers.map((timer) => [
-    make("span", {}, timer.plugin !== plugin && quiet(`${timer.plugin} `), code(timer.timer)),
+    make("span", {}, timer.plugin !== plugin && quiet(`${timer.plugin} `), named(timer)),
     date(timer.due), date(timer.failed), count(timer.attempts), timer.version,
     make("span", {}, pill(timer.code, "bad"), " ", timer.message),
-    repair.buttons(`the timer ${timer.timer}`, change(timer.plugin, { ids: [timer.id] })),
+    repair.buttons(`the timer ${timer.timer}`, change(timer.plugin, { ids: [timer.id] }), "", timer.job ? ["Retry", "End"] : undefined),
   ]);
   return make("section", {},
     make("div.heading", {}, make("h3", {}, plugin), repair.buttons(`all failed timers of ${plugin}`, change(plugin, { all: true }), " all")),
@@ -36,9 +48,19 @@ function ofPlugin(plugin, timers, repair) {
 /** @type {(parameters: URLSearchParams, signal: AbortSignal) => Promise<HTMLElement>} */
 async function pendingTimers(parameters, signal) {
   const [plugin, from] = ["plugin", "from"].map((name) => parameters.get(name) ?? "");
-  const cells = (timer) => [date(timer.due), timer.plugin, pill(timer.kind), code(timer.timer), timer.rule && code(timer.rule), timer.local];
+  const repair = new Repair(CONSEQUENCES);
+  const end = (timer) => async (action) => {
+    const ended = await change(timer.plugin, { ids: [timer.id] })(action);
+    panel.refresh();
+    return ended;
+  };
+  const cells = (timer) => [
+    make("span", {}, date(timer.due), timer.backoff_until && make("div", {}, pill("backoff", "bad"), " until ", date(timer.backoff_until))),
+    timer.plugin, pill(timer.kind), named(timer), timer.rule && code(timer.rule), timer.local,
+    timer.job && repair.buttons(timer.timer, end(timer), "", ["End"]),
+  ];
   const panel = new Panel(() => get(`/v1/timers/pending${query({ plugin, from, limit: PAGE_TIMERS })}`), ({ timers, next }) => make("div", {},
-    timers.length === 0 ? empty("No timer is pending.") : table(["Due", "Plugin", "Kind", "Timer|wide", "Rule", "Due in its zone"], timers.map(cells)),
+    timers.length === 0 ? empty("No timer is pending.") : table(["Due", "Plugin", "Kind", "Timer|wide", "Rule", "Due in its zone", ""], timers.map(cells)),
     make("div.line.pager", {},
       from && make("a.button", { href: link(["timers"], { plugin }) }, "First"),
       next && make("a.button", { href: link(["timers"], { plugin, from: next }) }, "Next"))));
@@ -48,7 +70,7 @@ async function pendingTimers(parameters, signal) {
   const choice = select([["", "all plugins"], ...names.map((name) => [name, name])], plugin,
     { id: "plugin", "aria-label": "Plugin", onchange: () => go({ plugin: choice.value }) });
   const tools = make("div.line.tools", {}, choice, button("Refresh", () => panel.refresh()));
-  return make("section", { id: "pending" }, heading("Pending timers", tools), panel.element);
+  return make("section", { id: "pending" }, heading("Pending timers", tools), repair.element, panel.element);
 }
 
 /** @type {import("./main.js").Page} */

@@ -1,25 +1,27 @@
-//! `/v1/timers`: lists timers, jobs and schedules, and retries and drops those whose handlers have failed.
+//! `/v1/timers`: lists timers, jobs and schedules, retries and drops those whose handlers have failed, and cancels jobs.
 
 use axum::Json;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use hostd_protocol::json::{of_failed_timer, of_pending_timer};
-use hostd_protocol::timers::{TIMERS_MAX, parse_id};
+use hostd_protocol::json::of_timer;
+use hostd_protocol::timers::{TIMERS_MAX, TimerQuery, parse_id};
 use hostd_protocol::{
     Reply, Request as NodeRequest, Response as NodeResponse, TimerAction, TimerChange,
 };
 use humantime::format_rfc3339_seconds;
 use serde::Deserialize;
 use serde_bytes::ByteBuf;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::parameters::{Parameters, name, selection};
 use crate::Service;
 use crate::http::answer;
 use crate::http::client::HttpClient;
-use crate::http::route::{Parameter, Route, array, integer, object, only, text, text_or_null};
+use crate::http::route::{
+    Parameter, Route, array, integer, nullable, object, only, text, text_or_null,
+};
 use crate::refused::Refused;
 
 #[derive(Deserialize)]
@@ -42,7 +44,15 @@ const PENDING_QUERY: [Parameter; 3] = [
 
 pub(super) fn routes<S: Service>() -> Vec<Route<S>> {
     let ids = json!({ "type": "array", "items": text(), "maxItems": TIMERS_MAX });
-    let body = json!({ "oneOf": [only("ids", ids), only("all", json!({ "const": true }))] });
+    let named = only("ids", ids);
+    let body = json!({ "oneOf": [named, only("all", json!({ "const": true }))] });
+    let job = nullable(object(&[
+        ("name", text()),
+        ("key", json!({})),
+        ("steps", integer()),
+        ("state", json!({})),
+        ("state_bytes", integer()),
+    ]));
     let timers = array(&object(&[
         ("plugin", text()),
         ("timer", text()),
@@ -53,6 +63,7 @@ pub(super) fn routes<S: Service>() -> Vec<Route<S>> {
         ("version", text()),
         ("code", text()),
         ("message", text()),
+        ("job", job.clone()),
     ]));
     let count = object(&[("plugin", text()), ("timers", integer())]);
     let timer = object(&[
@@ -62,6 +73,9 @@ pub(super) fn routes<S: Service>() -> Vec<Route<S>> {
         ("due", text()),
         ("rule", text_or_null()),
         ("local", text_or_null()),
+        ("id", text()),
+        ("backoff_until", text_or_null()),
+        ("job", job),
     ]);
     let page = object(&[("timers", array(&timer)), ("next", text_or_null())]);
     vec![
@@ -90,26 +104,17 @@ pub(super) fn routes<S: Service>() -> Vec<Route<S>> {
             )
             .body(&body)
             .answer("Their number", &count),
+        Route::post("/v1/timers/{plugin}/cancel", cancel::<S>)
+            .named("cancelJobs", "End pending or failed jobs")
+            .body(&named)
+            .answer("Their number", &count),
     ]
 }
 
 async fn list<S: Service>(client: HttpClient<S>, request: Request) -> Result<Response, Refused> {
     let parameters = Parameters::of(&request, &QUERY)?;
-    let limit = parameters.limit()?;
-    let (mut timers, mut next) = (Vec::new(), Some(ByteBuf::new()));
-    while let Some(from) = next.filter(|_| timers.len() < limit as usize) {
-        let asked = NodeRequest::FailedTimers {
-            plugin: parameters.text("plugin"),
-            from,
-            count: limit - timers.len() as u32,
-        };
-        let NodeResponse::FailedTimers(page) = client.ask(asked).await? else {
-            return Err(Refused::misunderstood());
-        };
-        let found = page.timers.iter();
-        timers.extend(found.map(|timer| of_failed_timer(timer, format_rfc3339_seconds)));
-        next = page.next;
-    }
+    let query = TimerQuery::new(parameters.text("plugin").as_deref(), true);
+    let (timers, _) = collect(&client, query, parameters.limit()?).await?;
     Ok(answer::document(&timers))
 }
 
@@ -118,22 +123,33 @@ async fn pending<S: Service>(client: HttpClient<S>, request: Request) -> Result<
     let limit = parameters.limit()?;
     let from = URL_SAFE_NO_PAD.decode(parameters.text("from").unwrap_or_default());
     let from = from.map_err(|_| Refused::invalid("from must be `next` of the page before"))?;
-    let (mut timers, mut next) = (Vec::new(), Some(ByteBuf::from(from)));
-    while let Some(from) = next.take_if(|_| timers.len() < limit as usize) {
-        let asked = NodeRequest::PendingTimers {
-            plugin: parameters.text("plugin"),
-            from,
-            count: limit - timers.len() as u32,
-        };
-        let NodeResponse::PendingTimers(page) = client.ask(asked).await? else {
+    let mut query = TimerQuery::new(parameters.text("plugin").as_deref(), false);
+    query.from = from.into();
+    let (timers, next) = collect(&client, query, limit).await?;
+    let next = next.map(|next| URL_SAFE_NO_PAD.encode(next));
+    Ok(answer::document(&json!({ "timers": timers, "next": next })))
+}
+
+/// Reads pages until it has `limit` timers. Returns them, and where the rest begins.
+async fn collect<S: Service>(
+    client: &HttpClient<S>,
+    mut query: TimerQuery,
+    limit: u32,
+) -> Result<(Vec<Value>, Option<ByteBuf>), Refused> {
+    let mut timers = Vec::new();
+    loop {
+        query.count = limit - timers.len() as u32;
+        let asked = NodeRequest::Timers(Box::new(query.clone()));
+        let NodeResponse::Timers(page) = client.ask(asked).await? else {
             return Err(Refused::misunderstood());
         };
         let found = page.timers.iter();
-        timers.extend(found.map(|timer| of_pending_timer(timer, format_rfc3339_seconds)));
-        next = page.next;
+        timers.extend(found.map(|timer| of_timer(timer, format_rfc3339_seconds)));
+        match page.next {
+            Some(next) if timers.len() < limit as usize => query.from = next,
+            next => return Ok((timers, next)),
+        }
     }
-    let next = next.map(|next| URL_SAFE_NO_PAD.encode(next));
-    Ok(answer::document(&json!({ "timers": timers, "next": next })))
 }
 
 async fn retry<S: Service>(client: HttpClient<S>, request: Request) -> Result<Response, Refused> {
@@ -142,6 +158,10 @@ async fn retry<S: Service>(client: HttpClient<S>, request: Request) -> Result<Re
 
 async fn drop<S: Service>(client: HttpClient<S>, request: Request) -> Result<Response, Refused> {
     change(&client, request, TimerAction::Drop).await
+}
+
+async fn cancel<S: Service>(client: HttpClient<S>, request: Request) -> Result<Response, Refused> {
+    change(&client, request, TimerAction::Cancel).await
 }
 
 async fn change<S: Service>(

@@ -183,6 +183,16 @@ async fn a_refused_response_is_proposed_again_and_not_sent_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn responses_beyond_a_turn_go_into_the_next_entry_without_a_pause() {
+    let rig = Rig::start(endpoint(), |_| Status(200));
+    rig.world().turn = 1;
+    rig.add(50, "/");
+    pass(500).await;
+    assert_eq!(rig.counts(), (50, 50));
+    assert_eq!(rig.world().proposals, 50);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_pause_aborts_attempts_and_new_settings_lose_nothing() {
     let rig = Rig::start(endpoint(), |_| Hang);
     rig.add(3, "/");

@@ -38,6 +38,8 @@ pub(super) struct World {
     pub(super) token_requests: Vec<Attempt>,
     /// The machine refuses the responses to these paths for now.
     pub(super) is_migrating: fn(&str) -> bool,
+    /// Responses that one entry takes.
+    pub(super) turn: usize,
     pub(super) is_only_sender: bool,
     pub(super) proposals: usize,
     pub(super) logged: Vec<Delivery>,
@@ -82,12 +84,16 @@ impl Queue for Fake {
             tokio::time::sleep(TRIP).await;
             let mut world = self.0.lock();
             world.proposals += 1;
+            let end = world.logged.len().saturating_add(world.turn);
             let apply = |command: &Command| {
                 let Command::Respond(delivery) = command else {
                     panic!("only responses are logged");
                 };
                 if (world.is_migrating)(&world.ready[&delivery.id]) {
                     return Ok(Err(Rejection::new(RejectionCode::Migrating, "wait")));
+                }
+                if world.logged.len() == end {
+                    return Ok(Err(hostd_machine::turn_is_over()));
                 }
                 world.ready.remove(&delivery.id);
                 world.logged.push((**delivery).clone());
@@ -159,6 +165,7 @@ impl Rig {
             token: Answer::Refuse,
             token_requests: Vec::new(),
             is_migrating: |_| false,
+            turn: usize::MAX,
             is_only_sender: true,
             proposals: 0,
             logged: Vec::new(),

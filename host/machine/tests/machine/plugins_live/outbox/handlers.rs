@@ -131,6 +131,30 @@ fn a_retry_ends_when_its_handlers_have_used_the_fuel_of_one_command() {
 }
 
 #[test]
+fn handlers_that_loop_run_one_in_each_entry_and_then_wait() {
+    let mut cluster = cluster();
+    cluster.batch(vec![call("post api - forever"); 3]);
+    cluster.batch(vec![call("post api - a"), call("post api - -")]);
+    for id in 1..=2 {
+        let outcomes = cluster.batch(vec![respond(id, 200), respond(id + 1, 200)]);
+        assert_eq!(integer(&outcomes[0]), 1);
+        assert_eq!(outcomes[1], Err(hostd_machine::turn_is_over()));
+    }
+    assert_eq!(integer(&cluster.one(respond(3, 200))), 1);
+    assert_refused(cluster.one(respond(4, 200)), "overloaded", "keeps failing");
+    assert_eq!(
+        integer(&cluster.one(respond(5, 200))),
+        1,
+        "it has no handler"
+    );
+    let backoff = view(&cluster.rig).backoffs(cluster.time).remove(0);
+    assert_eq!(backoff.steps, "response:answered");
+    cluster.time = backoff.until;
+    assert_eq!(integer(&cluster.one(respond(4, 200))), 1);
+    assert_eq!(answers(&cluster.rig, "mails"), "a=200");
+}
+
+#[test]
 fn a_removed_plugin_gets_its_responses_back_unless_it_was_purged() {
     for purge in [false, true] {
         let mut cluster = cluster();
