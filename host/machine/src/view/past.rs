@@ -21,6 +21,7 @@ impl View {
             time: time.max(self.time),
             engine: Arc::clone(&self.engine),
             failed: self.failed.clone(),
+            backoffs: self.backoffs.clone(),
             layers: self.layers.snapshot(),
             limits: Arc::clone(&self.limits),
             policy: Arc::clone(&self.policy),
