@@ -212,7 +212,11 @@ fn print_table(columns: &[&'static str], timers: &[ListedTimer]) -> std::io::Res
 
 fn job_cells(job: &Job) -> [String; 2] {
     let state = match &job.state {
-        Some(json) => shortened(json, STATE_CHARS_MAX).into_owned(),
+        Some(json) => {
+            // A table quotes text by itself, where that is necessary.
+            let text = serde_json::from_str::<String>(json);
+            shortened(text.as_ref().unwrap_or(json), STATE_CHARS_MAX).into_owned()
+        }
         None => format!("({} bytes)", job.state_bytes),
     };
     [job.steps.to_string(), state]

@@ -96,7 +96,7 @@ fn jobs_are_shown_by_their_keys_and_cancelled() {
         let name = "job:free:2101-01-01T09:00:00Z";
         let table = hostctl.ok(["timer", "list", "--pending"])?;
         ensure!(
-            table.contains(name) && table.contains("\"2101-01-01\""),
+            table.contains(name) && table.contains(" 0  2101-01-01 "),
             "{table}"
         );
         let pending = hostctl.json(&["timer", "list", "--pending"])?;

@@ -124,6 +124,7 @@ fn a_retry_or_an_upgrade_ends_a_backoff() {
 fn after_a_success_timers_run_at_once_and_delays_begin_anew() {
     let mut cluster = backing_off(4);
     cluster.call("hostile.storm 10").unwrap();
+    assert_eq!(wake(&mut cluster), 0);
     wait(&mut cluster);
     assert_eq!([(); 2].map(|()| wake(&mut cluster)), [1, 0]);
     wait(&mut cluster);
