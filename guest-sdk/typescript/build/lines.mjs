@@ -1,5 +1,6 @@
 // Makes the `SourceLines` of src/runtime/stack.ts from the bundle's source map, and sees to it that loops have lines.
 
+import { readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 
 import { SDK } from "./tools.mjs";
@@ -45,19 +46,18 @@ const MARK = "if (__loop()); else ";
  * @param {ReturnType<typeof sourceLines>} lines Its columns are corrected.
  */
 export function markLoops(code, map, { files, places, joined }) {
-  /** The indentations of the open `do` statements without a block, whose `while` begins a line too. */
-  const open = new Set();
+  /** @type {Record<string, string[]>} */
+  const sources = {};
   const marked = code.split("\n").map((text, line, all) => {
-    const [, { length: column } = "", keyword] = /^( +)(for |while |do\b)/.exec(text) ?? [];
-    if (!keyword || (keyword === "while " && open.delete(column))) return text;
-    // A line of a template literal has no entry there.
+    const [, { length: column } = "", keyword] = /^( +)(for|while|do)\b/.exec(text) ?? [];
+    const file = places[2 * line + 1] ? files[places[2 * line] ?? 0] : undefined;
+    if (!keyword || !file || file.includes("node_modules/")) return text;
+    // The line can also be text in a template literal, the end of a `do`, a method, or follow a label.
     const entry = map.findEntry(line, column);
-    if (!("generatedLine" in entry) || entry.generatedLine !== line || entry.generatedColumn !== column) return text;
-    if (keyword === "do" && !text.endsWith("{")) open.add(column);
-    const isOwn = places[2 * line + 1] && !files[places[2 * line] ?? 0]?.includes("node_modules/");
-    const hasLabel = /(?<!\bdefault|\bcase .*):$/.test(all[line - 1] ?? "");
-    const isLoop = /^ +(for (await )?\(.*(;| of | in )|while \(|do( \{)?$)/.test(text);
-    if (!isOwn || hasLabel || !isLoop) return text;
+    const source = (sources[file] ??= readFileSync(file, "utf8").split(/\r\n|[\r\n\u2028\u2029]/));
+    const written = "originalLine" in entry ? source[entry.originalLine]?.slice(entry.originalColumn) : "";
+    const isLoop = /^ +(for (await )?\(|while \(|do( \{)?$)/.test(text) && written?.startsWith(keyword);
+    if (!isLoop || /(?<!\bdefault|\bcase .*):$/.test(all[line - 1] ?? "")) return text;
     const further = joined[line + 1];
     if (further) joined[line + 1] = further.map((value, at) => (at % 2 ? value : value + MARK.length));
     return text.slice(0, column) + MARK + text.slice(column);

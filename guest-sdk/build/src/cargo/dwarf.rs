@@ -63,7 +63,9 @@ pub(super) fn split(
         loop {
             if let Some(location) = frames.next().ok()??.location
                 && let (Some(file), Some(line)) = (location.file, location.line)
-                && let Some(file) = files.entry(file).or_insert_with(|| own(file, directory))
+                && let Some((file, source)) = files.entry(file).or_insert_with(|| own(file, directory))
+                // The code that an attribute such as `#[plugin]` has written.
+                && !source.get((line as usize).wrapping_sub(1)).is_some_and(|it| it.starts_with("#["))
             {
                 return Some((file.clone(), line));
             }
@@ -97,12 +99,15 @@ pub(super) fn split(
     Ok((stripped.finish(), lines))
 }
 
-/// The path of a file within the package in `directory`, unless it belongs to another package, such as a copy of the SDK.
-fn own(file: &str, directory: &Path) -> Option<String> {
+/// The path within the package in `directory` and the trimmed lines of a file, unless it belongs to another package, such as a copy of the SDK.
+fn own(file: &str, directory: &Path) -> Option<(String, Vec<String>)> {
     let relative = Path::new(file).strip_prefix(directory).ok()?;
     let mut above = relative.ancestors().filter(|it| *it != Path::new(""));
     let is_foreign = above.any(|it| directory.join(it).join("Cargo.toml").exists());
-    // A dependency's relative path can look like one within the package.
-    let is_source = Path::new(file).is_file() && !relative.starts_with("target");
-    (is_source && !is_foreign).then(|| relative.to_string_lossy().into_owned())
+    if is_foreign || relative.starts_with("target") {
+        return None;
+    }
+    let source = std::fs::read_to_string(file).ok()?;
+    let lines = source.lines().map(|line| line.trim().to_owned());
+    Some((relative.to_string_lossy().into_owned(), lines.collect()))
 }

@@ -3,10 +3,10 @@
 //! Go's program counter in WebAssembly is a function's number and a position in it. The code has these as constants: it
 //! stores one before each call, and sets local 0 to one before each jump.
 
-use std::collections::BTreeSet;
+use std::collections::HashMap;
 
 use anyhow::Result;
-use wasm_encoder::{CodeSection, Module, RawSection};
+use wasm_encoder::{BlockType, CodeSection, Encode as _, InstructionSink, Module, RawSection};
 use wasmparser::{BinaryReader, DataKind, FunctionBody, Operator, Parser, Payload, TypeRef};
 
 use crate::source_lines::{Place, SourceLines};
@@ -17,8 +17,8 @@ const HEADER: &[u8] = b"\xf1\xff\xff\xff\0\0\x01\x08";
 /// Go's number for the first function that a module defines.
 const FIRST_FUNCTION: i64 = 0x1000;
 
-/// `loop end`, which costs no fuel, but has hostd check it.
-const FUEL_CHECK: [u8; 3] = [0x03, 0x40, 0x0b];
+/// Further loops of a function have the function's line. Each makes a jump check the fuel once more, and compiling slower.
+const LOOPS_MAX: usize = 6;
 
 /// Returns the module, with checks of fuel where its lines need them, and the lines of the files of the Go module `own`.
 pub(super) fn find(module: &[u8], own: &str) -> Result<(Vec<u8>, SourceLines)> {
@@ -89,26 +89,87 @@ struct Function {
     places: Vec<Option<Place>>,
 }
 
+/// An instruction with its offset in the module.
+type Instruction<'a> = (Operator<'a>, usize);
+
 impl Function {
+    fn place(&self, position: i64) -> Option<&Place> {
+        self.places.get(position as usize)?.as_ref()
+    }
+
     /// Adds the function's lines, and returns its new body.
     ///
-    /// Each jump goes to one loop around the whole function, which branches to the target. Fuel is checked there. So if the
-    /// source has several loops, each jump gets a check of its own, which tells them apart.
+    /// Each jump goes to one `loop` around the whole function, which branches to the target's block. Fuel is checked there. So
+    /// each loop of the source gets a `loop` of its own inside that one, which costs no fuel.
     fn add(
         &self,
         body: &FunctionBody<'_>,
         imported: u32,
         lines: &mut SourceLines,
     ) -> Result<Vec<u8>> {
-        let start = body.range().start;
-        let place = |position: i64| self.places.get(position as usize)?.as_ref();
-        let operators = body.get_operators_reader()?.into_iter_with_offsets();
-        let operators = operators.collect::<Result<Vec<_>, _>>()?;
-        // The offset of each call and jump, its line, and whether it is a jump.
-        let (mut found, mut loops) = (Vec::new(), BTreeSet::new());
+        let code = body.get_operators_reader()?.into_iter_with_offsets();
+        let code = code.collect::<Result<Vec<_>, _>>()?;
+        let (loops, jumps) = self.loops(&code)?;
+        let (function, added) = (imported + self.number, loops.len() as u32);
+        lines.add(function, 0, self.place(0));
+
+        let (old, start) = (body.as_bytes(), body.range().start);
+        let mut new = old[..code[0].1 - start].to_vec();
+        // The blocks that are open inside the outer loop, while that is open.
+        let mut depth = None;
+        for (number, (operator, offset)) in code.iter().enumerate() {
+            let next = code.get(number + 1);
+            let bytes = &old[offset - start..next.map_or(old.len(), |it| it.1 - start)];
+            match (operator, &mut depth) {
+                (Operator::Loop { .. }, None) => {
+                    depth = Some(0);
+                    new.extend(bytes);
+                    for place in &loops {
+                        lines.add(function, new.len(), *place);
+                        InstructionSink::new(&mut new).loop_(BlockType::Empty);
+                    }
+                    continue;
+                }
+                (
+                    Operator::Block { .. } | Operator::Loop { .. } | Operator::If { .. },
+                    Some(depth),
+                ) => *depth += 1,
+                (Operator::End, Some(0)) => {
+                    depth = None;
+                    new.extend(bytes.repeat(loops.len()));
+                }
+                (Operator::End, Some(depth)) => *depth -= 1,
+                (
+                    Operator::Br { relative_depth } | Operator::BrIf { relative_depth },
+                    Some(depth),
+                ) if relative_depth >= depth => {
+                    let passed = jumps.get(&number).map_or(added, |own| added - 1 - own);
+                    new.push(bytes[0]);
+                    (relative_depth + passed).encode(&mut new);
+                    continue;
+                }
+                (Operator::I64Const { value }, _)
+                    if value >> 16 == FIRST_FUNCTION + i64::from(self.number)
+                        && matches!(next, Some((Operator::I64Store { .. }, _))) =>
+                {
+                    lines.add(function, new.len(), self.place((value & 0xffff) - 1));
+                }
+                _ => {}
+            }
+            new.extend(bytes);
+        }
+        Ok(new)
+    }
+
+    /// The lines of the source's loops. Also for each jump inside of one, by the number of its instruction, the innermost.
+    fn loops(
+        &self,
+        code: &[Instruction<'_>],
+    ) -> Result<(Vec<Option<&Place>>, HashMap<usize, u32>)> {
         // The block of each position, and how many of these blocks have ended.
         let (mut blocks, mut ended, mut nested) = (Vec::new(), 0, 0);
-        for window in operators.windows(3) {
+        let (mut loops, mut jumps) = (Vec::new(), Vec::new());
+        for (number, window) in code.windows(3).enumerate() {
             match [&window[0].0, &window[1].0, &window[2].0] {
                 [Operator::BrTable { targets }, ..] if blocks.is_empty() => {
                     blocks = targets.targets().collect::<Result<_, _>>()?;
@@ -121,40 +182,27 @@ impl Function {
                 ] => nested += 1,
                 [Operator::End, ..] if nested > 0 => nested -= 1,
                 [Operator::End, ..] => ended += 1,
-                [Operator::I64Const { value }, Operator::I64Store { .. }, _]
-                    if value >> 16 == FIRST_FUNCTION + i64::from(self.number) =>
-                {
-                    found.push((window[0].1 - start, place((value & 0xffff) - 1), false));
-                }
                 [
                     Operator::I32Const { value },
                     Operator::LocalSet { local_index: 0 },
                     Operator::Br { .. },
                 ] => {
-                    let target = place((*value).into());
-                    // A function whose stack has grown jumps back to its start.
-                    if *value > 0 && blocks.get(*value as usize).is_some_and(|it| *it < ended) {
-                        loops.insert(target);
+                    jumps.push((number + 2, ended));
+                    if let Some(&target) = blocks.get(*value as usize).filter(|it| **it < ended) {
+                        loops.push((target + 1..=ended, self.place((*value).into())));
                     }
-                    found.push((window[2].1 - start, target, true));
                 }
                 _ => {}
             }
         }
-        let only_loop = loops.first().filter(|_| loops.len() == 1);
-        let function = imported + self.number;
-        lines.add(function, 0, only_loop.copied().unwrap_or(place(0)));
-        let (old, mut new, mut copied) = (body.as_bytes(), Vec::new(), 0);
-        for (offset, place, is_jump) in found {
-            new.extend(&old[copied..offset]);
-            copied = offset;
-            lines.add(function, new.len(), place);
-            if is_jump && loops.len() > 1 {
-                new.extend(FUEL_CHECK);
-            }
-        }
-        new.extend(&old[copied..]);
-        Ok(new)
+        loops.sort_by_key(|(blocks, _)| blocks.end() - blocks.start());
+        loops.truncate(LOOPS_MAX);
+        let jumps = jumps.into_iter().filter_map(|(number, block)| {
+            let innermost = loops.iter().position(|it| it.0.contains(&block))?;
+            Some((number, innermost as u32))
+        });
+        let jumps = jumps.collect();
+        Ok((loops.into_iter().map(|(_, place)| place).collect(), jumps))
     }
 }
 
