@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::args::{Format, Global, Read};
 use crate::backup::source;
 use crate::exit::Exit;
-use crate::output::{self, Page, Table};
+use crate::output::{self, Cuts, Page, Table};
 use crate::past::{self, At, Past};
 use crate::{connect, schemas};
 
@@ -92,6 +92,10 @@ struct Selection {
     #[arg(long, value_name = "CURSOR", requires = "table")]
     after: Option<String>,
 
+    /// Print large values whole, as -o json does
+    #[arg(long, requires = "table")]
+    full: bool,
+
     /// How fresh the rows must be
     #[arg(long, value_enum, value_name = "HOW", default_value = "linearizable", conflicts_with_all = ["at", "before"])]
     read: Read,
@@ -162,7 +166,13 @@ async fn show(
             output::json(&document)?;
         }
         Format::Text if rows.is_empty() => output::note("no rows"),
-        Format::Text => rows_page(columns, &rows).print()?,
+        Format::Text => {
+            let mut cuts = Cuts::unless(arguments.full);
+            rows_page(columns, &rows, &mut cuts).print()?;
+            if let Some(note) = cuts.note() {
+                output::note(&note);
+            }
+        }
     }
     if let Some(next) = next {
         // A time such as "10m ago" is another moment when the command is repeated.
@@ -336,7 +346,7 @@ fn columns(schema: &Schema, table: &str) -> Vec<String> {
     shown.map(|field| field.name.clone()).collect()
 }
 
-fn rows_page(mut columns: Vec<String>, rows: &[Value]) -> Page {
+fn rows_page(mut columns: Vec<String>, rows: &[Value], cuts: &mut Cuts) -> Page {
     // The plugin may have been upgraded since its schema was read.
     for name in rows
         .iter()
@@ -350,7 +360,10 @@ fn rows_page(mut columns: Vec<String>, rows: &[Value]) -> Page {
     // A table's header is static, and this is the last thing that the process does.
     let header = |name: &String| &*String::leak(one_line(name).to_uppercase());
     let header: Vec<&'static str> = columns.iter().map(header).collect();
-    let cells = |row: &Value| columns.iter().map(|name| cell(&row[name])).collect();
+    let cells = |row: &Value| {
+        let whole = columns.iter().map(|name| cell(&row[name]));
+        whole.map(|value| cuts.shorten(&value)).collect()
+    };
     let mut page = Page::default();
     page.whole_table(&Table::new(&header, rows.iter().map(cells).collect()));
     page
@@ -385,7 +398,7 @@ mod tests {
         ];
         let columns = ["id", "customer", "email"].map(String::from).to_vec();
         assert_eq!(
-            rows_page(columns, &rows).text(),
+            rows_page(columns, &rows, &mut Cuts::default()).text(),
             "ID  CUSTOMER        EMAIL  SEATS\n\
              1   a\\nb\\u{1b}[31m  -      [7]\n\
              2   bob             b@c    []\n"

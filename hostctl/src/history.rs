@@ -64,7 +64,14 @@ pub(crate) async fn run(global: &Global, history: History) -> Result<(), Exit> {
         Format::Text if found.versions.is_empty() && found.initial.is_none() => {
             output::note("no version of this row was found");
         }
-        Format::Text => page(&found).print()?,
+        Format::Text => {
+            page(&found).print()?;
+            if has_long_value(&found) {
+                output::note(&format!(
+                    "values of more than {SHOWN_BYTES} bytes are shortened; -o json prints whole values"
+                ));
+            }
+        }
     }
     for note in &found.reach.notes {
         output::note(note);
@@ -91,11 +98,26 @@ fn revision(version: &RowVersion) -> Revision {
     }
 }
 
+/// Whether [`page`] leaves out a part of a value.
+fn has_long_value(history: &RowHistory) -> bool {
+    let fields = history.versions.iter().flat_map(|it| &it.change.fields);
+    let mut values = fields.flat_map(|field| field.old.iter().chain(&field.new));
+    let mut initial = initial_fields(history).into_iter();
+    values.any(|value| value.len() > SHOWN_BYTES)
+        || initial.any(|(_, value)| value.to_string().chars().count() > SHOWN_BYTES)
+}
+
+fn initial_fields(history: &RowHistory) -> serde_json::Map<String, serde_json::Value> {
+    let row = history.initial.as_ref();
+    row.and_then(|(_, row)| serde_json::from_str(row).ok())
+        .unwrap_or_default()
+}
+
 fn page(history: &RowHistory) -> Page {
     let mut page = Page::default();
-    if let Some((revision, row)) = &history.initial {
+    if let Some((revision, _)) = &history.initial {
         page.line(&format!("{revision}  written earlier"));
-        let row: serde_json::Map<_, _> = serde_json::from_str(row).unwrap_or_default();
+        let row = initial_fields(history);
         let shown =
             |value: String| hostd_protocol::text::shortened(&value, SHOWN_BYTES).into_owned();
         fields(

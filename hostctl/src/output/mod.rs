@@ -8,6 +8,7 @@
     reason = "this is the one place that writes to standard output and standard error"
 )]
 
+mod cuts;
 mod table;
 mod unwaited;
 mod wrap;
@@ -26,6 +27,7 @@ use tokio::io::Interest;
 use tokio::net::unix::pipe;
 
 use self::unwaited::Unwaited;
+pub(crate) use cuts::Cuts;
 pub(crate) use table::Table;
 
 /// Standard output and standard error, after [`never_wait`].

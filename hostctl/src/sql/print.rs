@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::query::distinct;
 use crate::args::Format;
-use crate::output;
+use crate::output::{self, Cuts};
 use crate::table::csv;
 
 /// Output is written in pieces of this size.
@@ -27,6 +27,8 @@ const WIDTH_MAX: usize = 80;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Style {
     Table,
+    /// A table in which no value is shortened.
+    FullTable,
     Csv,
     /// CSV without apostrophes against formulas.
     PlainCsv,
@@ -49,7 +51,11 @@ impl clap::Args for Style {
             .help(
                 "In CSV, put no apostrophe before text that a spreadsheet would run as a formula",
             );
-        command.arg(plain).arg(
+        let full = Arg::new("full")
+            .long("full")
+            .action(ArgAction::SetTrue)
+            .help("Print large values whole, as the other formats do");
+        command.arg(plain).arg(full).arg(
             option
                 .help("Output format")
                 .default_value("text")
@@ -73,6 +79,7 @@ impl clap::FromArgMatches for Style {
                 Some("csv") => Self::Csv,
                 Some("json") => Self::Json,
                 Some("jsonl") => Self::JsonLines,
+                _ if matches.get_flag("full") => Self::FullTable,
                 _ => Self::Table,
             },
         )
@@ -96,6 +103,7 @@ pub(super) struct Printer<W> {
     line_bytes: usize,
     /// For each column of a table, its width and whether it has numbers.
     layout: Vec<(usize, bool)>,
+    cuts: Cuts,
 }
 
 impl<W: FnMut(&[u8]) -> io::Result<()>> Printer<W> {
@@ -110,6 +118,7 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Printer<W> {
             lines: Vec::new(),
             line_bytes: 0,
             layout: Vec::new(),
+            cuts: Cuts::unless(style == Style::FullTable),
         }
     }
 
@@ -119,7 +128,7 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Printer<W> {
         self.names = header.iter().map(json).collect();
         self.layout = vec![(0, false); names.len()];
         match self.style {
-            Style::Table => self.add_line(&header),
+            Style::Table | Style::FullTable => self.add_line(&header),
             Style::Csv => csv::push_row(&mut self.out, &header, true),
             Style::PlainCsv => csv::push_row(&mut self.out, &header, false),
             Style::Json => {
@@ -133,7 +142,7 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Printer<W> {
 
     pub(super) fn row(&mut self, cells: &[Cell<'_>]) -> io::Result<()> {
         match self.style {
-            Style::Table => self.add_line(cells),
+            Style::Table | Style::FullTable => self.add_line(cells),
             Style::Csv => csv::push_row(&mut self.out, cells, true),
             Style::PlainCsv => csv::push_row(&mut self.out, cells, false),
             Style::Json | Style::JsonLines => {
@@ -158,8 +167,11 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Printer<W> {
             self.out.extend(b"]}\n");
         }
         self.flush()?;
-        if self.style == Style::Table && !self.has_rows {
+        if matches!(self.style, Style::Table | Style::FullTable) && !self.has_rows {
             output::note("no rows");
+        }
+        if let Some(note) = self.cuts.note() {
+            output::note(&note);
         }
         Ok(())
     }
@@ -169,7 +181,7 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Printer<W> {
             .iter()
             .zip(&mut self.layout)
             .map(|(cell, (most, has_numbers))| {
-                let text = text::cell(&plain(cell)).into_owned();
+                let text = text::cell(&self.cuts.shorten(&plain(cell))).into_owned();
                 *most = width(&text).clamp(*most, WIDTH_MAX);
                 *has_numbers |= matches!(cell, Cell::Integer(_) | Cell::Float(_));
                 self.line_bytes += text.len() + size_of::<String>();

@@ -133,6 +133,41 @@ fn a_limit_beyond_one_page_is_read_in_several() {
 }
 
 #[test]
+fn tables_for_people_shorten_large_values_and_say_how_to_get_them() {
+    story_with(&["orders"], 1, |cluster| {
+        let hostctl = cluster.hostctl();
+        let text = "ä".repeat(50_000);
+        hostctl.call(&["note", &text])?;
+        let id = hostctl.json(&["data", "orders", "notes"])?["rows"][0]["id"].to_string();
+        let data = ["data", "orders", "notes"];
+        let sql = ["sql", "SELECT * FROM orders.notes"];
+        let history = ["history", "orders", "notes", id.trim_matches('"')];
+        for words in [&data[..], &sql, &history] {
+            let short = hostctl.run(words)?;
+            ensure!(
+                short.stdout.len() < 1_000 && short.stdout.contains("ä…"),
+                "{words:?}"
+            );
+            ensure!(
+                short.stderr.contains("-o json prints whole"),
+                "{}",
+                short.stderr
+            );
+            ensure!(
+                hostctl.json(words)?.to_string().contains(&text),
+                "{words:?}"
+            );
+        }
+        for words in [&data[..], &sql] {
+            ensure!(hostctl.ok(words)?.contains("ä… (97.7 KiB)"), "{words:?}");
+            let whole = hostctl.run([words, &["--full"]].concat())?;
+            ensure!(whole.stdout.contains(&text) && !whole.stderr.contains("shortened"));
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn rows_are_shown_without_secrets_and_control_characters() {
     story_with(&["orders"], 1, |cluster| {
         let hostctl = cluster.hostctl();
