@@ -91,7 +91,7 @@ pub use follow::{Follower, Origin, Records};
 pub use hostd_pki::Credentials;
 pub use hostd_protocol::migration::{MigrationDryRun, MigrationReport, UpgradeOptions};
 pub use hostd_protocol::outbox::{
-    Endpoint, EndpointOptions, EndpointStatus, OutboxPage, OutboxQuery, Pause, RequestId,
+    Endpoint, EndpointOptions, EndpointStatus, OutboxPage, OutboxQuery, Pause, Rate, RequestId,
     RequestInfo, RequestState,
 };
 pub use hostd_protocol::settings::{SettingInfo, SettingValue};

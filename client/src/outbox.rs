@@ -53,7 +53,8 @@ impl Client {
             .map(drop)
     }
 
-    /// Adds an endpoint, or replaces all of its settings and options. It needs cluster version 13.
+    /// Adds an endpoint, or replaces all of its settings and options. It needs cluster version 13, and
+    /// [`EndpointOptions::RATE`] needs 14.
     pub async fn set_endpoint_with(
         &self,
         endpoint: Endpoint,

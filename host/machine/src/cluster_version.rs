@@ -75,6 +75,9 @@ pub fn arguments_max(version: u32) -> usize {
 /// From this version on, there is an outbox.
 pub const VERSION_OUTBOX: u32 = hostd_protocol::outbox::CLUSTER_VERSION;
 
+/// From this version on, the ready requests of the outbox are sorted into flows.
+pub(crate) const VERSION_FAIR_OUTBOX: u32 = 14;
+
 /// From this version on, a retry sends a request again if its handler has failed with `bad_status`.
 pub(crate) const VERSION_BAD_STATUS: u32 = 13;
 

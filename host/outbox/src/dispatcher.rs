@@ -11,7 +11,7 @@ use hostd_replica::{Entropy, OutboxAnswer, OutboxHooks, OutboxQuestion, Replica}
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::measures::Attempts;
 use crate::queue::Replicated;
@@ -121,6 +121,7 @@ impl Outbox {
 
     /// Keeps the senders in line with the endpoints. Ends only with the replica.
     async fn lead(&self, replica: &Replica, context: &Context, term: u64) {
+        let since = Instant::now();
         let (mut version, mut tasks) = (context.version.clone(), JoinSet::new());
         let unused = hostd_machine::OutboxVersion::default();
         if version.wait_for(|now| *now != unused).await.is_err() {
@@ -139,6 +140,7 @@ impl Outbox {
                     replica: replica.clone(),
                     endpoint: orders.endpoint.name.clone(),
                     term,
+                    since,
                     inherited,
                 });
                 let sender = Sender::new(context.clone(), queue, orders.clone(), measures);

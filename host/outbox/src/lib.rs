@@ -1,6 +1,7 @@
 //! Sends the HTTP requests of the outbox while this node leads, and logs their responses.
 //!
-//! `dispatcher` runs one `sender` for each endpoint. A sender asks its `schedule` which request is next, gives it the
+//! `dispatcher` runs one `sender` for each endpoint. A sender asks its `schedule` which request is next: a retry, or a new
+//! one from the `fair_queue`. Once its rate limit allows, it gives the request the
 //! endpoint's URL, headers and signature (`prepared`) and its token (`oauth`), and passes it to the [`Transport`]. `policy`
 //! decides whether the result ends the request; if it does, `responses` logs it. Attempts that are repeated leave
 //! nothing in the log.
@@ -12,6 +13,7 @@
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
 mod dispatcher;
+mod fair_queue;
 mod http;
 mod measures;
 mod oauth;

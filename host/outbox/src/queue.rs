@@ -17,12 +17,24 @@ pub(crate) trait Queue: Send + Sync {
     /// Up to `count` ready requests, from the position `from` on.
     fn ready(&self, from: u64, count: usize) -> Result<Vec<ReadyRequest>, Fault>;
 
+    /// The flows that may have requests with a number above `known`, and the highest number so far.
+    fn grown_flows(&self, known: u64) -> Result<(Vec<u64>, u64), Fault>;
+
+    /// Up to `count` requests of a flow with their numbers, from the number `from` on.
+    fn flow(&self, flow: u64, from: u64, count: usize) -> Result<Vec<(u64, ReadyRequest)>, Fault>;
+
     /// What to send; `None` unless the request is ready.
     fn request(&self, id: RequestId) -> Result<Option<HttpRequest>, Fault>;
 
     /// Whether nobody but this sender can have sent a request: no earlier or later leader, and no sender before an operator
     /// queued it again. `false` if that cannot be found out.
     fn is_only_sender(&self, request: ReadyRequest) -> BoxFuture<'_, bool>;
+
+    /// Whether a lease or a majority confirms that this node still leads.
+    fn is_leader(&self) -> BoxFuture<'_, bool>;
+
+    /// By when earlier leaders have stopped sending; `None` if they had nothing to send.
+    fn taken_over_at(&self) -> Option<Instant>;
 
     /// The version of the operators' settings; `None` if this node's state cannot be trusted.
     fn settings_version(&self) -> Option<u64>;
@@ -45,6 +57,8 @@ pub(crate) struct Replicated {
     pub(crate) endpoint: String,
     /// The term in which this node leads.
     pub(crate) term: u64,
+    /// When it noticed that it leads.
+    pub(crate) since: Instant,
     /// The last position that was ready under an earlier leader, or before a restart.
     pub(crate) inherited: u64,
 }
@@ -53,6 +67,17 @@ impl Queue for Replicated {
     fn ready(&self, from: u64, count: usize) -> Result<Vec<ReadyRequest>, Fault> {
         let view = self.replica.views().latest();
         view.ready_requests(&self.endpoint, from, count)
+    }
+
+    fn grown_flows(&self, known: u64) -> Result<(Vec<u64>, u64), Fault> {
+        let view = self.replica.views().latest();
+        let grown = view.grown_flows(&self.endpoint, known)?;
+        Ok((grown, view.outbox_version().ready))
+    }
+
+    fn flow(&self, flow: u64, from: u64, count: usize) -> Result<Vec<(u64, ReadyRequest)>, Fault> {
+        let view = self.replica.views().latest();
+        view.flow_requests(&self.endpoint, flow, from, count)
     }
 
     #[hostd_planted::site("key-of-the-term")]
@@ -67,14 +92,23 @@ impl Queue for Replicated {
                 return false;
             }
             // A leader that is cut off does not know of its successor, which sends the same requests.
+            let is_leader = self.is_leader().await;
+            let view = self.replica.views().latest();
+            is_leader && matches!(view.was_requeued(&self.endpoint, request.id), Ok(false))
+        })
+    }
+
+    fn is_leader(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
             let deadline = Instant::now() + PROPOSAL_TIMEOUT;
             let is_current = self.replica.read_barrier(deadline).await.is_ok();
             let leadership = self.replica.leadership();
-            let view = self.replica.views().latest();
-            is_current
-                && leadership.borrow().term == self.term
-                && matches!(view.was_requeued(&self.endpoint, request.id), Ok(false))
+            is_current && leadership.borrow().term == self.term
         })
+    }
+
+    fn taken_over_at(&self) -> Option<Instant> {
+        (self.inherited > 0).then_some(self.since)
     }
 
     fn settings_version(&self) -> Option<u64> {

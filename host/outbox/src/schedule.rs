@@ -1,6 +1,6 @@
 //! Decides which of an endpoint's requests is sent next, and to which URL. It must not know HTTP, clocks or the log.
 //!
-//! A cursor runs through the ready queue, so only requests that are under way or have failed take memory.
+//! Cursors run through the ready queue, so only requests that are under way or have failed take memory.
 //!
 //! A request whose first attempt has failed since the endpoint last answered is a *suspect*: the fault may be its own, or
 //! the endpoint's. With [`SUSPECTS_MAX`] of them the endpoint counts as down. The suspects keep their own backoff, and of
@@ -14,6 +14,7 @@ use hostd_machine::{Fault, ReadyRequest};
 use hostd_protocol::outbox::{Endpoint, RequestId, UndeliveredCode};
 use tokio::time::Instant;
 
+use crate::fair_queue::{FairQueue, PAGE};
 use crate::policy::{self, BACKOFF_FIRST, Setback};
 use crate::queue::Queue;
 
@@ -25,9 +26,6 @@ pub(crate) const SUSPECTS_MAX: usize = 32;
 
 /// The longest pause between two probes, and so the longest time until a recovery is noticed.
 const PROBE_PAUSE_MAX: Duration = Duration::from_secs(1);
-
-/// Requests that are read from the queue at once.
-const PAGE: usize = 128;
 
 /// A request that this leader has taken from the queue.
 pub(crate) struct Tracked {
@@ -49,11 +47,7 @@ pub(crate) struct Tracked {
 /// Requests are named by their positions: one that an operator queues again keeps its id.
 pub(crate) struct Schedule {
     tracked: BTreeMap<u64, Tracked>,
-    /// The position after the last one that was read.
-    cursor: u64,
-    /// Nothing was behind the cursor, and no request has become ready since.
-    is_at_end: bool,
-    unsent: VecDeque<ReadyRequest>,
+    unsent: FairQueue,
     /// No forgotten request is before this position.
     forgotten: Option<u64>,
     /// No request after this position was ever forgotten.
@@ -79,9 +73,7 @@ impl Schedule {
     pub(crate) fn new(now: Instant) -> Self {
         Self {
             tracked: BTreeMap::new(),
-            cursor: 0,
-            is_at_end: false,
-            unsent: VecDeque::new(),
+            unsent: FairQueue::default(),
             forgotten: None,
             last_forgotten: None,
             urgent: VecDeque::new(),
@@ -101,13 +93,14 @@ impl Schedule {
         self.tracked.values()
     }
 
-    pub(crate) fn is_at_end(&self) -> bool {
-        self.is_at_end
+    /// Whether it has looked at the queue since that last grew.
+    pub(crate) fn is_current(&self) -> bool {
+        self.unsent.is_current()
     }
 
     /// Called when a request may have become ready.
     pub(crate) fn queue_grew(&mut self) {
-        self.is_at_end = false;
+        self.unsent.grew();
     }
 
     fn is_down(&self) -> bool {
@@ -124,7 +117,7 @@ impl Schedule {
             return Some(now);
         }
         let first = |due: &BTreeSet<(Instant, u64)>| due.first().map(|(at, _)| *at);
-        let has_unsent = !self.is_at_end || !self.unsent.is_empty() || self.wants_forgotten();
+        let has_unsent = !self.unsent.is_empty() || self.wants_forgotten();
         let mut others = has_unsent.then_some(now).or(first(&self.others_due));
         if self.is_down() {
             others = others.map(|at| at.max(self.next_probe));
@@ -179,7 +172,7 @@ impl Schedule {
             self.turn = (self.turn + 1) % TURNS;
             let position = match self.turn {
                 0 => pop_due(&mut self.others_due, now),
-                1 => self.take_oldest(queue, now)?,
+                1 => self.take_unsent(queue, now)?,
                 2 if is_probe => self.take_newest(queue, now)?,
                 3 if self.wants_forgotten() => self.take_forgotten(queue, now)?,
                 _ => None,
@@ -196,27 +189,19 @@ impl Schedule {
         Ok(None)
     }
 
-    fn take_oldest(&mut self, queue: &dyn Queue, now: Instant) -> Result<Option<u64>, Fault> {
-        loop {
-            while let Some(request) = self.unsent.pop_front() {
-                if self.track(request, now) {
-                    return Ok(Some(request.position));
-                }
+    fn take_unsent(&mut self, queue: &dyn Queue, now: Instant) -> Result<Option<u64>, Fault> {
+        while let Some(request) = self.unsent.pop(queue)? {
+            if self.track(request, now) {
+                return Ok(Some(request.position));
             }
-            if self.is_at_end {
-                return Ok(None);
-            }
-            let page = queue.ready(self.cursor, PAGE)?;
-            self.is_at_end = page.len() < PAGE;
-            self.cursor = page.last().map_or(self.cursor, |last| last.position + 1);
-            self.unsent = page.into();
         }
+        Ok(None)
     }
 
     /// The endpoint may be fine, and a long run of bad requests be at the front. The queue is read only forwards, so its
     /// end is found by bisection.
     fn take_newest(&mut self, queue: &dyn Queue, now: Instant) -> Result<Option<u64>, Fault> {
-        let (mut newest, mut from, mut end) = (self.unsent.back().copied(), self.cursor, u64::MAX);
+        let (mut newest, mut from, mut end) = (None, 0_u64, u64::MAX);
         while from < end {
             let middle = from.midpoint(end);
             match queue.ready(middle, 1)?.pop() {
@@ -230,7 +215,7 @@ impl Schedule {
 
     fn take_forgotten(&mut self, queue: &dyn Queue, now: Instant) -> Result<Option<u64>, Fault> {
         let mut page = queue.ready(self.forgotten.unwrap_or_default(), PAGE)?;
-        page.retain(|request| request.position < self.cursor);
+        page.retain(|request| Some(request.position) <= self.last_forgotten);
         let found = page.iter().find(|request| self.track(**request, now));
         self.forgotten = found.or(page.last()).map(|last| last.position + 1);
         Ok(found.map(|request| request.position))
@@ -377,7 +362,13 @@ impl Schedule {
 
     /// Called after a time in which nothing could be sent, or with new settings. The time for retries begins anew.
     pub(crate) fn restart(&mut self, now: Instant) {
-        self.hurry(|_| true, now);
+        self.hurry(|_| false, now);
+        // They are due, but not urgent: under a rate limit, thousands of them would hold up new requests.
+        self.others_due = self
+            .others_due
+            .iter()
+            .map(|(_, position)| (now, *position))
+            .collect();
         self.url = 0;
         for tracked in self.tracked.values_mut() {
             tracked.first_attempt = None;

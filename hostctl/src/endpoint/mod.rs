@@ -36,7 +36,7 @@ pub(crate) enum Command {
 The JSON is an array, one object per endpoint: name urls plugins headers secret_headers sign_with ca client_certificate \
 concurrency attempt_timeout_ms attempts retry_for_ms max_backoff_ms max_response_bytes max_backlog max_backlog_bytes \
 options paused pending failed backlog_bytes oldest last_error. `paused` is null, \"operator\" or \"restored\". `options` has \
-secret-url, idempotency-header and the oauth options, if they are set.")]
+rate, secret-url, idempotency-header and the oauth options, if they are set.")]
     List {
         /// Only this one, with all of its settings
         name: Option<String>,

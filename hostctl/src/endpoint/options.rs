@@ -28,6 +28,9 @@ pub(super) struct OptionFlags {
     /// The audience of the token
     #[arg(long, value_name = "NAME")]
     oauth_audience: Option<String>,
+    /// Send at most so many requests, retries included: 100/s, 600/m, 40/10s
+    #[arg(long, value_name = "N/TIME")]
+    rate: Option<String>,
 }
 
 impl OptionFlags {
@@ -47,6 +50,7 @@ impl OptionFlags {
             (EndpointOptions::OAUTH_AUTH, self.oauth_auth),
             (EndpointOptions::OAUTH_SCOPE, scope),
             (EndpointOptions::OAUTH_AUDIENCE, self.oauth_audience),
+            (EndpointOptions::RATE, self.rate),
         ];
         all.into_iter()
             .filter_map(|(name, value)| Some((name, value?)))

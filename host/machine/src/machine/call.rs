@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use hostd_protocol::timers::job_of;
 use hostd_protocol::{Access, Once, Outcome, Rejection, RejectionCode, Reply};
 use hostd_schema::CommandSpec;
 use serde_bytes::ByteBuf;
@@ -18,6 +19,7 @@ use crate::catalogue::{Catalogue, Installed, Target};
 use crate::cluster_version::{VERSION_REQUEST_SCOPE, VERSION_SCHEMA};
 use crate::databases::{Database, Selection};
 use crate::moment::Moment;
+use crate::outbox::Source;
 use crate::sandbox::{
     Blueprint, CommandTime, Counters, Event, Finished, Generator, Instance, Instances, Messages,
     Nesting, Plugin, Published, Purpose, Task, Writer, out_of_fuel,
@@ -298,6 +300,7 @@ impl Machine {
             caller: code.plugin.caller(origin.principal),
             claims: code.plugin.claims(origin.claims),
             plugin_name: Arc::clone(&installed.name),
+            source: self.source(moment, &installed.name, &origin),
             access,
             migrating: code.migrating,
             revision: moment.revision,
@@ -340,6 +343,37 @@ impl Machine {
             writes: finished.writes,
             events: finished.events,
         }))
+    }
+
+    /// The source of the requests that a command makes to endpoints.
+    fn source(&self, moment: &Moment<'_>, plugin: &str, origin: &Origin<'_>) -> Source {
+        // A cluster that has never had an endpoint saves the hashing.
+        if self.state.outbox.settings == 0 {
+            return Source::default();
+        }
+        let plugin = plugin.as_bytes();
+        let name = match origin.cause {
+            Cause::Response(_, Some(inherited)) => return inherited,
+            Cause::Timer(id) => {
+                if let Some((job, key)) = job_of(id) {
+                    let database = origin.database.to_le_bytes();
+                    return Source::new(&[plugin, b"job", job], &[&database, key]);
+                }
+                // The ids of other timers are data, so there can be any number of them.
+                ""
+            }
+            Cause::Migration => "",
+            Cause::Command(name)
+            | Cause::Delivery(name)
+            | Cause::Schedule(name)
+            | Cause::Response(name, None) => name,
+        };
+        let run: [&[u8]; 3] = [
+            &moment.revision.index.to_le_bytes(),
+            &moment.revision.position.to_le_bytes(),
+            &origin.step.to_le_bytes(),
+        ];
+        Source::new(&[plugin, name.as_bytes()], &run)
     }
 
     fn purpose(&self) -> Purpose {

@@ -10,6 +10,7 @@ use hostd_schema::{Dates, Schema};
 use super::Machine;
 use crate::jobs::name_and_key;
 use crate::moment::Moment;
+use crate::outbox::Source;
 use crate::plugin_logs::PluginLogs;
 use crate::sandbox::{Message, end_run, is_failure};
 
@@ -25,8 +26,8 @@ pub(super) enum Cause<'a> {
     Timer(&'a [u8]),
     /// With the name of its command.
     Schedule(&'a str),
-    /// With the name of its handler.
-    Response(&'a str),
+    /// With the name of its handler, and the source of its request.
+    Response(&'a str, Option<Source>),
     Migration,
 }
 
@@ -39,7 +40,7 @@ impl Cause<'_> {
                 format!("timer {}", shortened(&name, NAME_CHARS_MAX))
             }
             Self::Schedule(name) => format!("schedule {name}"),
-            Self::Response(name) => format!("response {name}"),
+            Self::Response(name, _) => format!("response {name}"),
             Self::Migration => "migration".into(),
         }
     }

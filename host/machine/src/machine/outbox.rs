@@ -28,12 +28,13 @@ impl Machine {
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
         let (layers, mut writes) = (&self.state.layers, Writes::new());
+        let version = self.cluster_version();
         let count = match change {
             OutboxChange::SetEndpoint(new) => {
-                endpoints::set(layers, &mut writes, new, None)?.map(|()| 1)
+                endpoints::set(layers, &mut writes, new, None, version)?.map(|()| 1)
             }
             OutboxChange::SetEndpointWith(new, options) => {
-                endpoints::set(layers, &mut writes, new, Some(options))?.map(|()| 1)
+                endpoints::set(layers, &mut writes, new, Some(options), version)?.map(|()| 1)
             }
             OutboxChange::RemoveEndpoint(name) => {
                 endpoints::remove(layers, &mut writes, name)?.map(|()| 1)

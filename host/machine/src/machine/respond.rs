@@ -195,7 +195,7 @@ impl Machine {
             return Ok(Err(Rejection::new(RejectionCode::Migrating, message)));
         }
         let origin = Origin {
-            cause: Cause::Response(&request.handler),
+            cause: Cause::Response(&request.handler, request.source),
             counters: installed
                 .usage_metrics
                 .handler("response", request.handler.as_bytes()),
@@ -238,7 +238,8 @@ impl Machine {
         change: impl FnOnce(&mut Queue<'_>) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
         let mut writes = Writes::new();
-        let result = change(&mut Queue::new(&self.state.layers, &mut writes, endpoint))?;
+        let queue = Queue::new(&self.state.layers, &mut writes, endpoint);
+        let result = change(&mut queue.in_version(self.cluster_version()))?;
         self.state.write(writes, moment.revision)?;
         Ok(result)
     }

@@ -113,8 +113,10 @@ pub(crate) fn set(
     writes: &mut Writes,
     endpoint: &Endpoint,
     new_options: Option<&EndpointOptions>,
+    cluster_version: u32,
 ) -> Result<Result<(), Rejection>, Fault> {
-    if let Err(message) = new_options.map_or_else(|| endpoint.check(), |it| it.check(endpoint)) {
+    let check = |options: &EndpointOptions| options.check_in(endpoint, cluster_version);
+    if let Err(message) = new_options.map_or_else(|| endpoint.check(), check) {
         return Ok(Err(Rejection::new(RejectionCode::InvalidArgument, message)));
     }
     let name = &endpoint.name;

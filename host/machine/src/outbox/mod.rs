@@ -5,17 +5,21 @@
 //! |---|---|
 //! | `rows` | keys and values |
 //! | `queue` | adds and ends requests, and keeps those with one ordering key in order |
+//! | `source`, `flows` | sort the ready requests by what has made them, so that the leader can be fair |
 //! | `endpoints` | settings and pauses |
 //!
 //! It must not know: how a request is sent, what a handler does, and who may change what.
 
 pub(crate) mod endpoints;
+pub(crate) mod flows;
 mod queue;
 pub(crate) mod rows;
+mod source;
 
 use hostd_protocol::outbox::{Header, RequestId};
 
 pub(crate) use queue::Queue;
+pub(crate) use source::Source;
 
 use crate::Fault;
 use crate::store::{Layers, Table, Writes, decode};

@@ -8,15 +8,19 @@ use hostd_protocol::{Rejection, RejectionCode};
 use serde::de::DeserializeOwned;
 
 use super::OutboxVersion;
-use super::rows::{self, Backlog, Failed, Lane, Request, Sender};
+use super::flows::{Flows, Place};
+use super::rows::{self, Backlog, Failed, Lane, Request, Sender, damaged};
+use super::source::Source;
 use crate::Fault;
-use crate::store::{Key, Layers, Span, Table, Writes, decode};
+use crate::cluster_version::VERSION_FAIR_OUTBOX;
+use crate::store::{Key, Layers, Span, Table, Writes, decode_with};
 
 /// The requests of one endpoint, as a command sees and changes them.
 pub(crate) struct Queue<'a> {
     layers: &'a Layers,
     writes: &'a mut Writes,
     endpoint: &'a str,
+    has_flows: bool,
 }
 
 impl<'a> Queue<'a> {
@@ -25,7 +29,14 @@ impl<'a> Queue<'a> {
             layers,
             writes,
             endpoint,
+            has_flows: false,
         }
+    }
+
+    /// A command that adds or ends requests must call this first.
+    pub(crate) fn in_version(mut self, cluster_version: u32) -> Self {
+        self.has_flows = cluster_version >= VERSION_FAIR_OUTBOX;
+        self
     }
 
     /// Adds a plugin's request, if the endpoint takes it. Its idempotency key is made of its id.
@@ -40,7 +51,7 @@ impl<'a> Queue<'a> {
         let id = self.next_number()?;
         request.queued = id;
         request.http.idempotency_key = idempotency_key(id);
-        self.enqueue(id, &request).map(Ok)
+        self.enqueue(id, request).map(Ok)
     }
 
     fn refusal(&self, request: &Request) -> Result<Option<Rejection>, Fault> {
@@ -77,7 +88,8 @@ impl<'a> Queue<'a> {
 
     /// A pending request.
     pub(crate) fn pending(&self, id: RequestId) -> Result<Option<Request>, Fault> {
-        self.get(&self.key(Table::Request, id))
+        let row = rows::get_with(self.layers, self.writes, &self.key(Table::Request, id))?;
+        Ok(row.map(|(request, source)| Request { source, ..request }))
     }
 
     /// Whether a request was pending before these writes. It does not read the request, which may be large.
@@ -107,20 +119,24 @@ impl<'a> Queue<'a> {
     /// Removes a pending request that [was released](Self::count_pending). The next with its ordering key becomes ready.
     pub(crate) fn dequeue(&mut self, id: RequestId, request: &Request) -> Result<(), Fault> {
         self.remove(self.key(Table::Request, id));
+        if let Some(source) = request.source {
+            self.flows().leave_run(source)?;
+        }
         if !is_ordered(request) {
-            self.remove(self.key(Table::ReadyRequest, request.queued));
-            return Ok(());
+            return self.take_ready(request.queued).map(drop);
         }
         let (lane_key, mut lane) = self.lane(request)?;
         if lane.first == id {
-            self.remove(self.key(Table::ReadyRequest, lane.position));
+            let inherited = self.take_ready(lane.position)?;
             if lane.waiting == 0 {
                 self.remove(lane_key);
                 return Ok(());
             }
-            lane.first = self.take_next(request)?;
+            let (next, own) = self.take_next(request)?;
+            let flow = self.next_flow(own, inherited)?;
+            lane.first = next;
             lane.position = self.next_number()?;
-            self.make_ready(lane.first, lane.position);
+            self.make_ready(next, lane.position, flow)?;
         } else {
             self.remove(self.waiting_key(request, request.queued));
         }
@@ -143,7 +159,7 @@ impl<'a> Queue<'a> {
     /// Queues a request that was failed behind all others. It keeps its id and its idempotency key.
     pub(crate) fn requeue(&mut self, id: RequestId, mut request: Request) -> Result<(), Fault> {
         request.queued = self.next_number()?;
-        self.enqueue(id, &request)
+        self.enqueue(id, request)
     }
 
     /// Counts a pending request towards the backlog (1), or releases it (-1). That is apart from removing it, so that its
@@ -200,20 +216,28 @@ impl<'a> Queue<'a> {
         Ok(())
     }
 
-    fn enqueue(&mut self, id: RequestId, request: &Request) -> Result<(), Fault> {
-        rows::put(self.writes, self.key(Table::Request, id), request);
+    fn enqueue(&mut self, id: RequestId, mut request: Request) -> Result<(), Fault> {
+        request.source = self.has_flows.then_some(request.source.unwrap_or_default());
+        let (request, source) = (&request, request.source);
+        let key = self.key(Table::Request, id);
+        rows::put_with(self.writes, key, request, source.as_ref());
         self.count_pending(request, 1)?;
+        let flow = source.map(|it| self.flows().join_run(it)).transpose()?;
         if !is_ordered(request) {
-            self.make_ready(id, request.queued);
-            return Ok(());
+            return self.make_ready(id, request.queued, flow);
         }
         let lane_key = request.lane_key(Table::Lane, self.endpoint, &[]);
         let lane = if let Some(lane) = self.get::<Lane>(&lane_key)? {
-            rows::put(self.writes, self.waiting_key(request, request.queued), &id);
+            let key = self.waiting_key(request, request.queued);
+            rows::put_with(self.writes, key, &id, flow.as_ref());
+            if let Some(flow) = flow {
+                let number = request.queued;
+                self.promote(lane.position, Place { flow, number })?;
+            }
             let waiting = lane.waiting + 1;
             Lane { waiting, ..lane }
         } else {
-            self.make_ready(id, request.queued);
+            self.make_ready(id, request.queued, flow)?;
             Lane {
                 first: id,
                 position: request.queued,
@@ -224,12 +248,73 @@ impl<'a> Queue<'a> {
         Ok(())
     }
 
-    fn make_ready(&mut self, id: RequestId, position: u64) {
-        rows::put(self.writes, self.key(Table::ReadyRequest, position), &id);
+    fn make_ready(&mut self, id: RequestId, position: u64, flow: Option<u64>) -> Result<(), Fault> {
+        let number = position;
+        self.put_ready(id, position, flow.map(|flow| Place { flow, number }))
     }
 
-    /// Takes the request that waits behind the first of a lane.
-    fn take_next(&mut self, first: &Request) -> Result<RequestId, Fault> {
+    fn put_ready(
+        &mut self,
+        id: RequestId,
+        position: u64,
+        place: Option<Place>,
+    ) -> Result<(), Fault> {
+        let key = self.key(Table::ReadyRequest, position);
+        rows::put_with(self.writes, key, &id, place.as_ref());
+        place.map_or(Ok(()), |place| self.flows().push(place, position, id))
+    }
+
+    fn ready_at(&self, position: u64) -> Result<(RequestId, Option<Place>), Fault> {
+        let key = self.key(Table::ReadyRequest, position);
+        rows::get_with(self.layers, self.writes, &key)?.ok_or_else(damaged)
+    }
+
+    /// Removes a request from the ready ones, and returns the flow that it was in.
+    fn take_ready(&mut self, position: u64) -> Result<Option<u64>, Fault> {
+        let (_, place) = self.ready_at(position)?;
+        self.remove(self.key(Table::ReadyRequest, position));
+        if let Some(place) = place {
+            self.flows().remove(place)?;
+        }
+        Ok(place.map(|place| place.flow))
+    }
+
+    /// Priority inheritance: the first of a lane moves into the flow of a request that has to wait for it, if it is sent
+    /// much sooner there. It keeps its position, by which the leader knows whether it is under way.
+    fn promote(&mut self, position: u64, to: Place) -> Result<(), Fault> {
+        let (id, from) = self.ready_at(position)?;
+        if let Some(from) = from
+            && !self.flows().is_much_shorter(to.flow, from.flow)?
+        {
+            return Ok(());
+        }
+        self.take_ready(position)?;
+        self.put_ready(id, position, Some(to))
+    }
+
+    /// The flow for the next request of a lane: its own, or that of the request before it. The latter passes a promotion on.
+    fn next_flow(
+        &mut self,
+        own: Option<u64>,
+        inherited: Option<u64>,
+    ) -> Result<Option<u64>, Fault> {
+        Ok(match (own, inherited) {
+            (Some(own), Some(other)) if self.flows().is_much_shorter(other, own)? => inherited,
+            (None, None) => self.has_flows.then(|| Source::default().flow(0)),
+            _ => own.or(inherited),
+        })
+    }
+
+    fn flows(&mut self) -> Flows<'_> {
+        Flows {
+            layers: self.layers,
+            writes: self.writes,
+            endpoint: self.endpoint,
+        }
+    }
+
+    /// Takes the request that waits behind the first of a lane, with its own flow.
+    fn take_next(&mut self, first: &Request) -> Result<(RequestId, Option<u64>), Fault> {
         let [start, end] = [first.queued + 1, u64::MAX].map(|it| self.waiting_key(first, it));
         let next = self
             .layers
@@ -237,7 +322,7 @@ impl<'a> Queue<'a> {
             .next();
         let (key, row) = next.ok_or_else(damaged)??;
         self.remove(key);
-        decode(&row.value)
+        decode_with(&row.value)
     }
 
     fn next_number(&mut self) -> Result<u64, Fault> {
@@ -275,8 +360,4 @@ impl<'a> Queue<'a> {
 #[hostd_planted::site("ignore-ordering-key")]
 fn is_ordered(request: &Request) -> bool {
     !request.ordering_key.is_empty()
-}
-
-fn damaged() -> Fault {
-    Fault::Corrupt("the rows of the outbox contradict each other".into())
 }

@@ -5,11 +5,16 @@
 //! | `Endpoint` | | the settings and any options, which no request reads |
 //! | `Backlog` | | [`Backlog`] |
 //! | `Sender` | plugin | [`Sender`] |
-//! | `Request` | id | a pending [`Request`] |
+//! | `Request` | id | a pending [`Request`], and its [`Source`] |
 //! | `FailedRequest` | id | [`Failed`] |
-//! | `ReadyRequest` | position | id |
+//! | `ReadyRequest` | position | id, and its place among the flows |
 //! | `Lane` | plugin, ordering key | [`Lane`] |
-//! | `WaitingRequest` | plugin, ordering key, [`Request::queued`] | id |
+//! | `WaitingRequest` | plugin, ordering key, [`Request::queued`] | id, and its own flow |
+//! | `Flow` | flow | its length, and its newest number |
+//! | `FlowRequest` | flow, number | position and id of a ready request |
+//! | `Run` | run | the number of its pending requests |
+//!
+//! The last three tables, and the second parts of requests' values, are written from cluster version 14 on.
 
 use hostd_protocol::TimeNs;
 use hostd_protocol::outbox::{HttpRequest, HttpResponse, RequestId};
@@ -17,8 +22,11 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
+use super::source::Source;
 use crate::Fault;
-use crate::store::{Key, Layers, Row, Span, Table, Writes, decode, encode};
+use crate::store::{
+    Key, Layers, Row, Span, Table, Writes, decode, decode_with, encode, encode_with,
+};
 
 /// What a request takes beside its texts and bytes: its rows' keys and numbers, roughly.
 const REQUEST_BYTES: usize = 128;
@@ -57,6 +65,9 @@ pub(crate) struct Request {
     pub(crate) context: ByteBuf,
     pub(crate) ordering_key: ByteBuf,
     pub(crate) http: HttpRequest,
+    /// `None` if it was queued before cluster version 14, or has failed.
+    #[serde(skip)]
+    pub(crate) source: Option<Source>,
 }
 
 /// A request that waits for an operator.
@@ -135,6 +146,11 @@ pub(crate) fn numbered_key(table: Table, endpoint: &str, number: u64) -> Key {
     table.key(&[endpoint.as_bytes(), &[0], &number.to_be_bytes()])
 }
 
+pub(crate) fn flow_request_key(endpoint: &str, flow: u64, number: u64) -> Key {
+    let (flow, number) = (flow.to_be_bytes(), number.to_be_bytes());
+    Table::FlowRequest.key(&[endpoint.as_bytes(), &[0], &flow, &number])
+}
+
 /// The parts of a [`numbered_key`].
 pub(crate) fn endpoint_and_number(key: &[u8]) -> Result<(&str, u64), Fault> {
     let parts = key.split_last_chunk().and_then(|(start, number)| {
@@ -171,4 +187,27 @@ pub(super) fn get<T: DeserializeOwned>(
 
 pub(super) fn put<T: Serialize>(writes: &mut Writes, key: Key, value: &T) {
     writes.insert(key, Some(encode(value).into()));
+}
+
+/// As [`get`], for a row that may have a second part.
+pub(super) fn get_with<T: DeserializeOwned, U: DeserializeOwned>(
+    layers: &Layers,
+    writes: &Writes,
+    key: &[u8],
+) -> Result<Option<(T, Option<U>)>, Fault> {
+    let row = layers.get_with(writes, key)?;
+    row.map(|row| decode_with(&row)).transpose()
+}
+
+pub(super) fn put_with<T: Serialize, U: Serialize>(
+    writes: &mut Writes,
+    key: Key,
+    value: &T,
+    addition: Option<&U>,
+) {
+    writes.insert(key, Some(encode_with(value, addition).into()));
+}
+
+pub(super) fn damaged() -> Fault {
+    Fault::Corrupt("the rows of the outbox contradict each other".into())
 }

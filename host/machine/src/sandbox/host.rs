@@ -17,6 +17,7 @@ use super::target::Named;
 use crate::cluster_version::VERSION_FREE_TOMBSTONES;
 use crate::databases::Selection;
 use crate::dates::Dates;
+use crate::outbox::Source;
 use crate::store::{Key, Layers, Span, Writes, space_prefix};
 use crate::tables::Scratch;
 use crate::{Fault, prefetch};
@@ -93,6 +94,8 @@ pub(crate) struct Task {
     /// The caller's claims as a JSON object, or empty; see [`Plugin::claims`](super::Plugin::claims).
     pub(crate) claims: String,
     pub(crate) plugin_name: Arc<str>,
+    /// Of its requests to endpoints. A callee has that of its caller.
+    pub(crate) source: Source,
     pub(crate) access: Access,
     /// Whether it migrates the state from an older schema version. Timers cannot be changed then.
     pub(crate) migrating: bool,

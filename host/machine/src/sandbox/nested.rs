@@ -287,6 +287,7 @@ fn task_for(caller: &mut Task, callee: &Callee<'_>, fuel_max: u64) -> Task {
         caller: callee.identity.clone(),
         claims: String::new(),
         plugin_name: Arc::clone(callee.name),
+        source: caller.source,
         access: callee.spec.description().access,
         migrating: false,
         revision: caller.revision,

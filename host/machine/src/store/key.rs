@@ -171,6 +171,12 @@ pub(crate) enum Table {
     Delivery = 28,
     /// The values that operators have given to settings, by the names of the plugin and the setting.
     Setting = 29,
+    /// The flows of each endpoint that have ready requests. The module `outbox` describes this table and the next two.
+    Flow = 30,
+    /// Requests that can be sent, by endpoint and flow.
+    FlowRequest = 31,
+    /// How many requests of one call, job or timer are pending.
+    Run = 32,
 }
 
 impl Table {

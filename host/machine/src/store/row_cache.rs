@@ -308,11 +308,13 @@ fn is_cacheable(key: &[u8], row: Option<&Row>) -> bool {
 /// Whether a row is in a queue of the outbox. It is read once or twice, and never after its removal, so a backlog would
 /// only push other rows out.
 fn is_queued(key: &[u8]) -> bool {
-    const TABLES: [u8; 4] = [
+    const TABLES: [u8; 6] = [
         Table::Request as u8,
         Table::FailedRequest as u8,
         Table::ReadyRequest as u8,
         Table::WaitingRequest as u8,
+        Table::FlowRequest as u8,
+        Table::Run as u8,
     ];
     key.first().is_some_and(|table| TABLES.contains(table))
 }

@@ -166,6 +166,9 @@ fn outbox(table: u8, key: &[u8]) -> Option<RowLocation> {
         (Table::Lane, "ordering key"),
         (Table::WaitingRequest, "waiting request"),
         (Table::OutboxVersion, "outbox counters"),
+        (Table::Flow, "flow of requests"),
+        (Table::FlowRequest, "request in a flow"),
+        (Table::Run, "run of requests"),
     ];
     let (table, name) = tables.into_iter().find(|(one, _)| *one as u8 == table)?;
     let mut parts = key.splitn(2, |byte| *byte == 0);

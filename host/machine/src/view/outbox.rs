@@ -12,9 +12,10 @@ use hostd_protocol::text::shortened;
 use super::View;
 use crate::Fault;
 use crate::outbox::endpoints::{self, Pauses};
+use crate::outbox::flows::{Flow, Place, UNSORTED};
 use crate::outbox::rows::{self, Failed, Request, Sender};
 use crate::outbox::{OutboxVersion, Queue};
-use crate::store::{Table, Writes, decode};
+use crate::store::{Span, Table, Writes, decode, decode_with};
 
 /// Size of the rows after which a page ends.
 const PAGE_BYTES: usize = 16 << 20;
@@ -119,6 +120,61 @@ impl View {
             Ok(ReadyRequest { position, id })
         });
         ready.collect()
+    }
+
+    /// The flows of an endpoint that may have requests with a number above `known`. The numbers in all flows so far are at
+    /// most [`OutboxVersion::ready`].
+    pub fn grown_flows(&self, endpoint: &str, known: u64) -> Result<Vec<u64>, Fault> {
+        let mut grown = vec![UNSORTED];
+        for item in rows::numbered(&self.layers, Table::Flow, endpoint, 0)? {
+            let (flow, row) = item?;
+            if decode::<Flow>(&row.value)?.newest > known {
+                grown.push(flow);
+            }
+        }
+        Ok(grown)
+    }
+
+    /// Up to `count` requests of a flow, each with its number there, from the number `from` on. Each ready request is in a
+    /// flow. It can move to the end of another, so a reader can meet it twice, but never has to go back.
+    pub fn flow_requests(
+        &self,
+        endpoint: &str,
+        flow: u64,
+        from: u64,
+        count: usize,
+    ) -> Result<Vec<(u64, ReadyRequest)>, Fault> {
+        if flow == UNSORTED {
+            return self.unsorted_requests(endpoint, from, count);
+        }
+        let [start, end] = [from, u64::MAX].map(|it| rows::flow_request_key(endpoint, flow, it));
+        let rows = self.layers.rows(Span::new(&start, &end))?;
+        let requests = rows.take(count).map(|item| {
+            let (key, row) = item?;
+            let number = key.last_chunk().expect("it is between two such keys");
+            let (position, id) = decode(&row.value)?;
+            Ok((u64::from_be_bytes(*number), ReadyRequest { position, id }))
+        });
+        requests.collect()
+    }
+
+    /// The requests that became ready before cluster version 14. They precede all that were put into a flow at once.
+    fn unsorted_requests(
+        &self,
+        endpoint: &str,
+        from: u64,
+        count: usize,
+    ) -> Result<Vec<(u64, ReadyRequest)>, Fault> {
+        let mut requests = Vec::new();
+        for item in rows::numbered(&self.layers, Table::ReadyRequest, endpoint, from)?.take(count) {
+            let (position, row) = item?;
+            let (id, place) = decode_with::<RequestId, Place>(&row.value)?;
+            if place.is_some_and(|place| place.number == position) {
+                break;
+            }
+            requests.push((position, ReadyRequest { position, id }));
+        }
+        Ok(requests)
     }
 
     /// What to send; `None` unless the request is ready.

@@ -11,6 +11,7 @@ use crate::Fault;
 use crate::callees::Callees;
 use crate::catalogue::{QUERY_FUEL_TIMES, Target};
 use crate::databases::Selection;
+use crate::outbox::Source;
 use crate::policy::{self, Action};
 use crate::sandbox::{
     CommandTime, Counters, Generator, Instances, Message, Messages, Nesting, Published,
@@ -351,6 +352,7 @@ impl View {
             claims: target.installed.plugin.claims(query.claims),
             migrating: false,
             plugin_name: Arc::clone(&target.installed.name),
+            source: Source::default(),
             access: Access::Read,
             revision: Revision::start_of(0),
             time,

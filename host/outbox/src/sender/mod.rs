@@ -2,6 +2,7 @@
 //! know who leads: it is dropped, with its attempts, when this node does not.
 
 mod health;
+mod pacer;
 #[cfg(test)]
 mod tests;
 
@@ -22,6 +23,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use self::health::Health;
+use self::pacer::Pacer;
 use crate::measures::Attempts;
 use crate::oauth::{Token, Tokens};
 use crate::policy::{self, CONFLICT, Setback};
@@ -101,6 +103,7 @@ pub(crate) struct Sender {
     orders: Orders,
     measures: Arc<Attempts>,
     schedule: Schedule,
+    pacer: Pacer,
     readiness: Readiness,
     preparing: Option<BoxFuture<'static, Result<Prepared, String>>>,
     /// Why nothing can be sent.
@@ -125,6 +128,7 @@ impl Sender {
         Self {
             context,
             responses: Responses::new(Arc::clone(&queue)),
+            pacer: Pacer::new(queue.taken_over_at()),
             queue,
             orders,
             measures,
@@ -169,12 +173,13 @@ impl Sender {
                 Ok(()) = self.context.holds.changed() => {}
                 Some(prepared) = OptionFuture::from(self.preparing.as_mut()) => self.take_prepared(prepared),
                 Some(response) = OptionFuture::from(self.tokens.asking.as_mut()) => self.take_token(response),
+                Some(()) = OptionFuture::from(self.pacer.confirming.as_mut()) => self.pacer.confirmed(Instant::now()),
                 ended = self.responses.logged() => {
                     for position in ended {
                         self.schedule.ended(position);
                     }
                 }
-                Ok(()) = self.context.version.changed(), if self.schedule.is_at_end() => self.schedule.queue_grew(),
+                Ok(()) = self.context.version.changed(), if self.schedule.is_current() => self.schedule.queue_grew(),
                 Some(ended) = self.attempts.next() => self.finish(ended),
                 Some(()) = OptionFuture::from(wake.map(sleep_until)) => {}
             }
@@ -189,6 +194,19 @@ impl Sender {
             Readiness::Ready(_) | Readiness::Preparing => {}
         }
         while self.may_send() && !self.tokens.is_awaited(now) {
+            if let Some(rate) = self.orders.options.rate() {
+                // The request is chosen when its turn has come, so one that becomes ready meanwhile can have it.
+                let due = self
+                    .schedule
+                    .next_due(now)?
+                    .max(self.pacer.next_turn(rate, now));
+                if due > now {
+                    return Some(due);
+                }
+                if !self.pacer.is_alone(&self.queue, now) {
+                    return None;
+                }
+            }
             let sent = match self.schedule.next(&*self.queue, now) {
                 Ok(None) => return self.schedule.next_due(now),
                 Ok(Some(request)) => self.send(request, now).inspect_err(|_| {
@@ -217,7 +235,7 @@ impl Sender {
         self.queue.settings_version() == Some(self.orders.version)
     }
 
-    #[hostd_planted::site("forget-open-attempts")]
+    #[hostd_planted::site("forget-open-attempts", "retries-are-free")]
     fn send(&mut self, request: ReadyRequest, now: Instant) -> Result<(), Fault> {
         let position = request.position;
         let Some(http) = self.queue.request(request.id)? else {
@@ -248,6 +266,7 @@ impl Sender {
         let endpoint = &self.orders.endpoint;
         let mut is_in_doubt = self.schedule.taken(position).open_attempts > 0;
         let (number, url) = self.schedule.begin(position, endpoint.urls.len(), now);
+        self.pacer.count(self.orders.options.rate(), now);
         self.bodies.insert(position, http.body.len());
         self.bodies_bytes += http.body.len();
         let attempt = prepared.attempt(http, url, || self.queue.date());

@@ -7,7 +7,7 @@ use super::Retry::{ChangeOnce, Idempotent, Read, ReadOnce};
 use super::Right::{Administer, Enter, Node, Observe};
 use super::{Feature, Operation, Text, declare};
 use crate::migration::{MigrationChange, MigrationRequest};
-use crate::outbox::{Delivery, OutboxChange};
+use crate::outbox::{Delivery, OutboxChange, Rate};
 use crate::past::Question;
 use crate::rows::read::ReadRequest;
 use crate::rows::write::{Action, Purpose, Write, WriteRequest};
@@ -34,6 +34,11 @@ pub const SCHEMAS: Feature = Feature {
 pub const OUTBOX: Feature = Feature {
     version: crate::outbox::CLUSTER_VERSION,
     lack: "has no outbox",
+};
+
+const RATE_LIMITS: Feature = Feature {
+    version: Rate::CLUSTER_VERSION,
+    lack: "has no rate limits for endpoints",
 };
 
 const ENDPOINT_OPTIONS: Feature = Feature {
@@ -521,6 +526,12 @@ fn outbox(change: &OutboxChange) -> Operation {
     };
     match change {
         OutboxChange::SetEndpoint(_) => admin("endpoint add"),
+        // The machine refuses the option with the words of version 13, so only a client names the feature.
+        OutboxChange::SetEndpointWith(_, options) if options.rate().is_some() => {
+            admin("endpoint add")
+                .served_since(ENDPOINT_OPTIONS)
+                .sent_since(RATE_LIMITS)
+        }
         OutboxChange::SetEndpointWith(..) => admin("endpoint add").since(ENDPOINT_OPTIONS),
         OutboxChange::RemoveEndpoint(_) => admin("endpoint remove").on_low_disk(),
         OutboxChange::Pause(_) => admin("outbox pause").on_low_disk(),

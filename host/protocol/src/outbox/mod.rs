@@ -1,12 +1,13 @@
 //! The outbox: endpoints that operators add, HTTP requests that plugins ask for, and how these end.
 //!
-//! The checks in `endpoint`, `http`, `options` and `path` decide the outcomes of log entries. So they and their limits are fixed by
+//! The checks in `endpoint`, `http`, `options`, `path` and `rate` decide the outcomes of log entries. So they and their limits are fixed by
 //! the cluster version, and they use no parser of a library.
 
 mod endpoint;
 mod http;
 mod options;
 mod path;
+mod rate;
 
 use std::collections::BTreeSet;
 
@@ -20,6 +21,7 @@ pub use http::{
 };
 pub use options::EndpointOptions;
 pub use path::{PATH_BYTES_MAX, check_path};
+pub use rate::Rate;
 
 use crate::TimeNs;
 

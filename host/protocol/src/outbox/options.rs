@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::endpoint::{check_url, is_credential};
 use super::http::{check_header, is_among};
-use super::{Endpoint, check_path, is_file_name, shown};
+use super::{Endpoint, Rate, check_path, is_file_name, shown};
 
 /// The header with a request's idempotency key, unless [`EndpointOptions::IDEMPOTENCY_HEADER`] names another.
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
@@ -50,6 +50,8 @@ impl EndpointOptions {
     pub const OAUTH_SCOPE: &str = "oauth-scope";
     /// The audience of the token.
     pub const OAUTH_AUDIENCE: &str = "oauth-audience";
+    /// The rate limit, such as `100/s`, `600/m` or `40/10s`. It needs cluster version 14.
+    pub const RATE: &str = "rate";
 
     /// The value of an option, if it is set.
     pub fn get(&self, name: &str) -> Option<&str> {
@@ -72,14 +74,28 @@ impl EndpointOptions {
             .unwrap_or(IDEMPOTENCY_KEY)
     }
 
+    /// The rate limit, if a valid one is set.
+    pub fn rate(&self) -> Option<Rate> {
+        Rate::parse(self.get(Self::RATE)?)
+    }
+
     /// Checks an endpoint with these options, as the cluster does before it takes them.
     ///
     /// # Errors
     /// What is wrong, with the flag of `hostctl endpoint add`. It quotes no value that may be a secret.
     pub fn check(&self, endpoint: &Endpoint) -> Result<(), String> {
+        self.check_in(endpoint, u32::MAX)
+    }
+
+    /// As [`check`](Self::check), for a cluster of this version.
+    ///
+    /// # Errors
+    /// Also if that version lacks an option.
+    pub fn check_in(&self, endpoint: &Endpoint, cluster_version: u32) -> Result<(), String> {
         endpoint.check()?;
         for (name, value) in self.iter() {
-            check_option(name, value).map_err(|why| format!("--{}: {why}", shown(name)))?;
+            check_option(name, value, cluster_version)
+                .map_err(|why| format!("--{}: {why}", shown(name)))?;
         }
         let headers = endpoint.headers.iter().chain(&endpoint.secret_headers);
         let mut headers: Vec<&str> = headers.map(|(name, _)| name.as_str()).collect();
@@ -124,7 +140,7 @@ impl<N: Into<String>, V: Into<String>> FromIterator<(N, V)> for EndpointOptions 
 }
 
 /// This decides the outcomes of log entries, so a further option needs a new cluster version.
-fn check_option(name: &str, value: &str) -> Result<(), String> {
+fn check_option(name: &str, value: &str, cluster_version: u32) -> Result<(), String> {
     let is_printable = value.bytes().all(|byte| matches!(byte, b' '..=b'~'));
     if !is_printable || !(1..=VALUE_BYTES_MAX).contains(&value.len()) {
         return Err(format!(
@@ -142,6 +158,9 @@ fn check_option(name: &str, value: &str) -> Result<(), String> {
         ),
         EndpointOptions::IDEMPOTENCY_HEADER if value != IDEMPOTENCY_KEY => check_header(value, ""),
         EndpointOptions::OAUTH_TOKEN_URL => check_token_url(value),
+        EndpointOptions::RATE if cluster_version >= Rate::CLUSTER_VERSION => {
+            require(Rate::parse(value).is_some(), Rate::USAGE)
+        }
         EndpointOptions::OAUTH_AUTH => {
             require(matches!(value, "basic" | "post"), "use basic or post")
         }

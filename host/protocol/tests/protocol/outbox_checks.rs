@@ -1,7 +1,7 @@
 //! What the outbox refuses of plugins and of operators.
 
 use hostd_protocol::Request;
-use hostd_protocol::outbox::{Endpoint, HttpRequest, OutboxChange, check_path};
+use hostd_protocol::outbox::{Endpoint, EndpointOptions, HttpRequest, OutboxChange, check_path};
 use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
@@ -168,4 +168,23 @@ fn a_change_is_shown_without_headers_and_paths() {
         OutboxChange::SetEndpoint(at("http://a:private@b")).subject(),
         "api"
     );
+}
+
+#[test]
+fn a_rate_is_a_number_per_period() {
+    let options = |rate: &str| EndpointOptions::from_iter([(EndpointOptions::RATE, rate)]);
+    for (text, expected) in [
+        ("100/s", (100, 1)),
+        ("600/m", (600, 60)),
+        ("40/10s", (40, 10)),
+        ("1/24h", (1, 86_400)),
+    ] {
+        let rate = options(text).rate().unwrap();
+        assert_eq!((rate.attempts, rate.period.as_secs()), expected);
+    }
+    let endpoint = Endpoint::new("api", vec!["https://example.org".into()]);
+    for wrong in "100 0/s /s 1/ 1/10 1/0s 1/2d 1.5/s +1/s 1/ms 1000001/s none".split(' ') {
+        let error = options(wrong).check(&endpoint).unwrap_err();
+        assert!(error.starts_with("--rate: write"), "{wrong}: {error}");
+    }
 }

@@ -1,6 +1,7 @@
 //! The outbox, with the recipe `webhook` and a mock as its endpoint.
 
 mod delivery;
+mod fairness;
 mod in_doubt;
 mod operating;
 mod secrets;

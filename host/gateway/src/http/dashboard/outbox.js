@@ -26,10 +26,10 @@ function state({ paused, last_error }) {
 /** @param {any[]} endpoints */
 function endpointsTable(endpoints) {
   if (endpoints.length === 0) return empty("There is no endpoint. ", code("hostctl endpoint add"), " makes one.");
-  const columns = ["Name", "URL|wide", "Plugins", "Pending|number", "Failed|number", "Size|number", "Oldest", "State|wide"];
+  const columns = ["Name", "URL|wide", "Plugins", "Rate limit", "Pending|number", "Failed|number", "Size|number", "Oldest", "State|wide"];
   return table(columns, endpoints.map((endpoint) => [
     make("a", { href: link(["outbox", endpoint.name]) }, endpoint.name),
-    code(endpoint.urls.join(" ")), endpoint.plugins.join(", "), count(endpoint.pending),
+    code(endpoint.urls.join(" ")), endpoint.plugins.join(", "), endpoint.options.rate ?? "none", count(endpoint.pending),
     endpoint.failed ? pill(count(endpoint.failed), "bad") : "0",
     size(endpoint.backlog_bytes), date(endpoint.oldest), state(endpoint),
   ]));

@@ -127,6 +127,7 @@ fn send(
         context: asked.context.into(),
         ordering_key: asked.ordering_key.into(),
         http,
+        source: Some(task.source),
     };
     let Revision { index, position } = task.revision;
     let entry = task.generator.entry_fingerprint();
@@ -136,7 +137,8 @@ fn send(
             task.cluster_version,
         )
     };
-    Ok(Queue::new(&task.layers, writes, &asked.endpoint).add(request, key)??)
+    let queue = Queue::new(&task.layers, writes, &asked.endpoint);
+    Ok(queue.in_version(task.cluster_version).add(request, key)??)
 }
 
 /// An idempotency key, or 128 bits of its hash if it is too long. The log indexes of a restored cluster make it so at once.

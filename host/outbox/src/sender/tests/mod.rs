@@ -1,6 +1,7 @@
 //! What a sender does, on tokio's paused clock.
 
 mod oauth;
+mod rate;
 mod rig;
 
 use self::rig::Answer::{Close, Hang, Refuse, RetryAfter, Status};
@@ -55,6 +56,19 @@ async fn a_backlog_is_sent_within_the_concurrency_and_logged_in_batches() {
     pass(250).await;
     assert_eq!(rig.counts(), (6_400, 6_400));
     assert!(rig.world().proposals <= 200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn flows_take_turns_and_none_starves() {
+    let rig = Rig::start(endpoint(), |_| Status(200));
+    rig.add(2_000, "/monthly");
+    pass(1).await;
+    rig.add(2_000, "/checkout");
+    pass(1_000).await;
+    assert_eq!(rig.counts(), (4_000, 4_000));
+    for pair in rig.world().sent[64..3_900].windows(2) {
+        assert_ne!(pair[0].1.url, pair[1].1.url);
+    }
 }
 
 #[tokio::test(start_paused = true)]

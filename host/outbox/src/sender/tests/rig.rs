@@ -41,6 +41,8 @@ pub(super) struct World {
     /// Responses that one entry takes.
     pub(super) turn: usize,
     pub(super) is_only_sender: bool,
+    pub(super) is_leader: bool,
+    pub(super) taken_over_at: Option<Instant>,
     pub(super) proposals: usize,
     pub(super) logged: Vec<Delivery>,
     pub(super) reads: usize,
@@ -49,12 +51,34 @@ pub(super) struct World {
 #[derive(Clone)]
 struct Fake(Arc<Mutex<World>>);
 
+/// Checkouts have a flow of their own.
+fn flow_of(path: &str) -> u64 {
+    1 + u64::from(path == "/checkout")
+}
+
 impl Queue for Fake {
     fn ready(&self, from: u64, count: usize) -> Result<Vec<ReadyRequest>, Fault> {
         let mut world = self.0.lock();
         world.reads += 1;
         let ids = world.ready.range(from..).take(count).map(|(id, _)| *id);
         Ok(ids.map(|id| ReadyRequest { position: id, id }).collect())
+    }
+
+    fn grown_flows(&self, known: u64) -> Result<(Vec<u64>, u64), Fault> {
+        let mut world = self.0.lock();
+        world.reads += 1;
+        let flows = world.ready.range(known + 1..).map(|(_, it)| flow_of(it));
+        Ok((flows.collect(), world.version.ready))
+    }
+
+    fn flow(&self, flow: u64, from: u64, count: usize) -> Result<Vec<(u64, ReadyRequest)>, Fault> {
+        let mut world = self.0.lock();
+        world.reads += 1;
+        let own = world.ready.range(from..);
+        let own = own.filter(|(_, path)| flow_of(path) == flow).take(count);
+        Ok(own
+            .map(|(&id, _)| (id, ReadyRequest { position: id, id }))
+            .collect())
     }
 
     fn request(&self, id: RequestId) -> Result<Option<HttpRequest>, Fault> {
@@ -69,6 +93,14 @@ impl Queue for Fake {
 
     fn is_only_sender(&self, _: ReadyRequest) -> BoxFuture<'_, bool> {
         Box::pin(async { self.0.lock().is_only_sender })
+    }
+
+    fn is_leader(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async { self.0.lock().is_leader })
+    }
+
+    fn taken_over_at(&self) -> Option<Instant> {
+        self.0.lock().taken_over_at
     }
 
     fn settings_version(&self) -> Option<u64> {
@@ -157,6 +189,14 @@ pub(super) struct Rig {
 
 impl Rig {
     pub(super) fn start(endpoint: Endpoint, answer: fn(&str) -> Answer) -> Self {
+        Self::take_over(endpoint, answer, None)
+    }
+
+    pub(super) fn take_over(
+        endpoint: Endpoint,
+        answer: fn(&str) -> Answer,
+        taken_over_at: Option<Instant>,
+    ) -> Self {
         let fake = Fake(Arc::new(Mutex::new(World {
             ready: BTreeMap::new(),
             version: OutboxVersion::default(),
@@ -167,6 +207,8 @@ impl Rig {
             is_migrating: |_| false,
             turn: usize::MAX,
             is_only_sender: true,
+            is_leader: true,
+            taken_over_at,
             proposals: 0,
             logged: Vec::new(),
             reads: 0,

@@ -158,6 +158,22 @@ fn only_admins_of_a_new_cluster_set_valid_endpoints() {
 }
 
 #[test]
+fn a_rate_limit_needs_version_14() {
+    let limit = || {
+        let options = EndpointOptions::from_iter([("rate", "100/s")]);
+        operator(OutboxChange::SetEndpointWith(endpoint("api"), options))
+    };
+    let mut old = Rig::new();
+    old.follow(&Log::bootstrapped(vec![]).with_cluster_version(13));
+    assert_refused(
+        old.command(2_000_000, limit()),
+        "invalid_argument",
+        "--rate: this cluster has no such option",
+    );
+    cluster().one(limit()).unwrap();
+}
+
+#[test]
 fn options_need_version_13_and_only_a_client_that_knows_them_drops_them() {
     let options = EndpointOptions::from_iter([("secret-url", "url")]);
     let set_with = |options| operator(OutboxChange::SetEndpointWith(endpoint("api"), options));

@@ -1,6 +1,7 @@
 //! The outbox: what plugins can ask for, how requests end, and what operators can change.
 
 mod endpoints;
+mod flows;
 mod handlers;
 mod queue;
 

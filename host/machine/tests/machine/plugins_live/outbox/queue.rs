@@ -134,18 +134,17 @@ fn requests_with_one_ordering_key_become_ready_in_turn_and_no_reader_has_to_go_b
     let mut random = Xoshiro256PlusPlus::seed_from_u64(35);
     let mut pick = |count: usize| random.next_u32() as usize % count;
     let (mut cluster, mut model, mut follower) = (cluster(), Model::default(), Rig::new());
-    // What a leader knows that reads only behind its last position.
-    let (mut from, mut known) = (0, BTreeSet::new());
+    // What a leader knows that reads only behind its last number.
+    let (mut read, mut known) = (0, BTreeSet::new());
     for number in 0..600 {
         step(&mut cluster, &mut model, &mut pick);
         model.assert_matches(&cluster.rig);
-        for request in view(&cluster.rig)
-            .ready_requests("api", from, usize::MAX)
-            .unwrap()
-        {
-            from = request.position + 1;
-            known.insert(request.id);
+        let newest = view(&cluster.rig);
+        for flow in newest.grown_flows("api", read).unwrap() {
+            let requests = newest.flow_requests("api", flow, read + 1, usize::MAX);
+            known.extend(requests.unwrap().iter().map(|(_, request)| request.id));
         }
+        read = newest.outbox_version().ready;
         known.retain(|id| model.ready().contains(id));
         assert_eq!(known, model.ready(), "step {number}");
         if number % 150 == 149 {
