@@ -209,6 +209,31 @@ fn planted_bugs_of_nested_calls_and_the_outbox_are_found() {
 }
 
 #[test]
+fn checkouts_pass_billing_runs_within_the_rate_and_the_planted_bugs_are_found() {
+    let run = [
+        "--seed",
+        "1",
+        "--load",
+        "billing",
+        "--only",
+        "isolate-leader",
+        "--events",
+        "1,2,3,4",
+    ];
+    let outcome = one(&run);
+    assert_eq!(outcome["violation"], Value::Null);
+    assert!(outcome["counts"]["billing runs"].as_u64() >= Some(4));
+    for (bug, finding) in [
+        ("one-flow", "has waited behind"),
+        ("retries-are-free", "the rate limit"),
+    ] {
+        let outcome = one(&[&run[..], &["--plant", bug]].concat());
+        let violation = outcome["violation"].as_str().unwrap_or_default();
+        assert!(violation.contains(finding), "{bug}: {violation:?}");
+    }
+}
+
+#[test]
 fn planted_bugs_of_restored_clusters_are_found() {
     let flags = [
         "--seed",

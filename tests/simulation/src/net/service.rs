@@ -36,6 +36,14 @@ pub(crate) struct Received {
     pub(crate) has_acted: bool,
 }
 
+/// An attempt that a node has begun. It may never arrive.
+#[derive(Clone, Debug)]
+pub(crate) struct Sent {
+    pub(crate) at: Duration,
+    pub(crate) url: String,
+    pub(crate) body: String,
+}
+
 /// The service. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct Service {
@@ -47,6 +55,7 @@ pub(crate) struct Service {
 struct Inner {
     chance: Chance,
     received: Vec<Received>,
+    sent: Vec<Sent>,
     now: Duration,
     /// The simulated time at which the work for each key ends.
     ends: BTreeMap<String, Duration>,
@@ -65,6 +74,7 @@ impl Service {
         let inner = Inner {
             chance: Chance::new(seed, "HTTP service"),
             received: Vec::new(),
+            sent: Vec::new(),
             now: Duration::ZERO,
             ends: BTreeMap::new(),
         };
@@ -84,12 +94,23 @@ impl Service {
         self.lock().received.clone()
     }
 
+    /// All attempts so far, in the order in which they began.
+    pub(crate) fn sent(&self) -> Vec<Sent> {
+        self.lock().sent.clone()
+    }
+
     async fn respond(self, attempt: Attempt) -> Result<HttpResponse, String> {
         let mut headers = attempt.headers.into_iter();
         let header = headers
             .find(|(name, _)| name == "idempotency-key" || name == REQUEST_ID)
             .expect("every attempt has an idempotency key");
         let body = String::from_utf8_lossy(&attempt.body).into_owned();
+        let sent = Sent {
+            at: self.lock().now,
+            url: attempt.url,
+            body: body.clone(),
+        };
+        self.lock().sent.push(sent);
         Ok(HttpResponse {
             status: self
                 .answer(header, body)

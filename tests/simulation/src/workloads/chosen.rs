@@ -9,8 +9,8 @@ use anyhow::Result;
 use clap::ValueEnum;
 
 use super::{
-    Workload, calls, declared_limits, end_users, floods, handovers, live, outbox, resets, runaways,
-    settings, tables, timers, transactions, triggers,
+    Workload, billing, calls, declared_limits, end_users, floods, handovers, live, outbox, resets,
+    runaways, settings, tables, timers, transactions, triggers,
 };
 use crate::world::{CLIENTS, World};
 
@@ -45,6 +45,8 @@ pub(crate) enum Chosen {
     Settings,
     /// Timers with endless loops, beside one of another plugin
     Runaways,
+    /// Checkouts beside billing runs, at an endpoint with a rate limit
+    Billing,
 }
 
 impl Chosen {
@@ -84,6 +86,7 @@ impl Chosen {
             Self::Triggers => "triggers",
             Self::Settings => "settings",
             Self::Runaways => "runaways",
+            Self::Billing => "billing",
         }
     }
 
@@ -92,6 +95,7 @@ impl Chosen {
         match self {
             Self::Calls | Self::Resets => calls::plugins(plugins, directory),
             Self::Outbox => Ok(vec![plugins.join("sender.wasm")]),
+            Self::Billing => Ok(vec![plugins.join("billing.wasm")]),
             Self::Tables => Ok(vec![plugins.join("purses.wasm")]),
             Self::Settings => Ok(vec![plugins.join("tariff.wasm")]),
             Self::Floods
@@ -141,6 +145,7 @@ impl Chosen {
                 Arc::new(transactions::Transactions::new(world.net.local.clone())),
                 CLIENTS + 19..=CLIENTS + 21,
             ),
+            Self::Billing => (Arc::new(billing::Billing::default()), billing::NUMBERS),
             Self::Live => (Arc::new(live::Live::new(world)), live::WRITERS),
             Self::Handovers => (
                 Arc::new(handovers::Handovers::new(world.net.local.clone())),

@@ -1,6 +1,7 @@
 //! The workloads of clients, each in its own file together with the check of its results.
 
 pub(crate) mod access;
+mod billing;
 mod calls;
 mod chosen;
 mod counters;
