@@ -86,11 +86,11 @@ pub(crate) struct Options {
     #[arg(long)]
     pub(crate) script: bool,
 
-    /// transfer: a second hostd binary, which takes turns with the first
-    #[arg(long, value_name = "FILE")]
+    /// transfer, tpcc: a second hostd binary, which takes turns with the first. In tpcc it replaces PostgreSQL
+    #[arg(long, value_name = "FILE", conflicts_with = "backup")]
     pub(crate) baseline: Option<PathBuf>,
 
-    /// transfer: directory of the plugins for --baseline [default: as --plugins]
+    /// transfer, tpcc: directory of the plugins for --baseline [default: as --plugins]
     #[arg(long, value_name = "DIR", requires = "baseline")]
     pub(crate) baseline_plugins: Option<PathBuf>,
 
@@ -319,7 +319,7 @@ impl Options {
         );
         ensure!(
             self.wants(Scenario::Transfer)
-                || (self.baseline.is_none()
+                || ((self.baseline.is_none() || self.wants(Scenario::Tpcc))
                     && self.chart.is_none()
                     && !self.languages
                     && !self.script

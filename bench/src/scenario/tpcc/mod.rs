@@ -32,7 +32,8 @@ use workload::{Call, DISTRICTS, Scale, Terminal};
 /// How often each number of clients is tried, for a quarter of a round's time.
 const TRIALS: usize = 3;
 
-/// Measures both systems with so many nodes each. PostgreSQL's figures come first, or with `--backup` those without one.
+/// Measures both systems with so many nodes each. PostgreSQL's figures come first, or those of `--baseline`, or
+/// with `--backup` those without one.
 pub(crate) async fn run(
     options: &Options,
     binaries: Option<&Binaries>,
@@ -79,6 +80,8 @@ pub(crate) async fn run(
         let ratio = hostd.rounds.ratio(&other.rounds, |it| it.per_second);
         let other = if options.backup {
             "no backup"
+        } else if options.baseline.is_some() {
+            "the baseline"
         } else {
             "PostgreSQL"
         };
@@ -124,6 +127,7 @@ async fn fill(
     };
     let postgres = async {
         let is_wanted = !options.backup
+            && options.baseline.is_none()
             && options.includes(System::Postgres)
             && (nodes == 1 || options.includes(System::PostgresStandby));
         if !is_wanted {
@@ -134,6 +138,14 @@ async fn fill(
         let filled = database::filled_postgres(&sub(dir, "postgres")?, nodes, scale, clients).await;
         let filled = kept(filled, "PostgreSQL", notes);
         Ok(filled.map(|it| side("PostgreSQL", Database::Postgres(it), clients)))
+    };
+    let baseline = async {
+        let Some(baseline) = binaries.map_or(Ok(None), |it| it.baseline(options))? else {
+            return anyhow::Ok(None);
+        };
+        let filled =
+            database::filled_hostd(&baseline, &sub(dir, "baseline")?, nodes, scale).await?;
+        Ok(Some(side("baseline", Database::Hostd(filled), clients)))
     };
     let hostd = async {
         let Some(binaries) = binaries else {
@@ -154,12 +166,8 @@ async fn fill(
         }))
     };
     say(&format!("filling {} warehouses", scale.warehouses));
-    let (postgres, hostd, with_backup) = tokio::try_join!(postgres, hostd, with_backup)?;
-    Ok(postgres
-        .into_iter()
-        .chain(hostd)
-        .chain(with_backup)
-        .collect())
+    let sides = tokio::try_join!(postgres, baseline, hostd, with_backup)?;
+    Ok(<[_; 4]>::from(sides).into_iter().flatten().collect())
 }
 
 /// Sends the same calls to all systems, one at a time.

@@ -123,7 +123,7 @@ impl Chosen {
             ),
             Self::Resets => (
                 Arc::new(resets::Resets::default()),
-                CLIENTS + 90..=CLIENTS + 91,
+                CLIENTS + 91..=CLIENTS + 92,
             ),
             Self::Outbox => (
                 Arc::new(outbox::Outbox::default()),
