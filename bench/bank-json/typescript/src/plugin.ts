@@ -34,6 +34,7 @@ const open = write({
 
 const transfer = write({
   args: { from: t.text, to: t.text, amount: t.u32 },
+  rejects: ["insufficient"],
   reply: t.i64,
   run(ctx, args) {
     const order = parseOrder(args.from, args.to, args.amount);

@@ -89,6 +89,9 @@ struct Function {
     places: Vec<Option<Place>>,
 }
 
+/// The lines of a function's loops. Also for each jump inside of one, by the number of its instruction, the innermost.
+type Loops<'a> = (Vec<Option<&'a Place>>, HashMap<usize, u32>);
+
 /// An instruction with its offset in the module.
 type Instruction<'a> = (Operator<'a>, usize);
 
@@ -161,11 +164,7 @@ impl Function {
         Ok(new)
     }
 
-    /// The lines of the source's loops. Also for each jump inside of one, by the number of its instruction, the innermost.
-    fn loops(
-        &self,
-        code: &[Instruction<'_>],
-    ) -> Result<(Vec<Option<&Place>>, HashMap<usize, u32>)> {
+    fn loops(&self, code: &[Instruction<'_>]) -> Result<Loops<'_>> {
         // The block of each position, and how many of these blocks have ended.
         let (mut blocks, mut ended, mut nested) = (Vec::new(), 0, 0);
         let (mut loops, mut jumps) = (Vec::new(), Vec::new());

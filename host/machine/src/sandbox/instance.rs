@@ -115,6 +115,9 @@ pub(crate) struct Instance {
     /// `None` once it was called.
     shared_buffer: Option<TypedFunc<(), (WasmList<u8>,)>>,
     call_in_buffer: Option<TypedFunc<(bool, u32), (u32,)>>,
+    /// Whether that function ends by restoring the globals, and whether it was the last one that the running call has used.
+    call_restores: bool,
+    has_restored: bool,
     take_result: Option<TypedFunc<(), CallResults>>,
     wake: TypedFunc<(Vec<u8>,), (Result<(), Refused>,)>,
     respond: Option<TypedFunc<RespondParameters, (Result<(), Refused>,)>>,
@@ -169,6 +172,8 @@ impl Instance {
                 source_lines: Arc::clone(&plugin.source_lines),
                 is_usable: engine.reuses_instances,
                 packed: Vec::new(),
+                call_restores: false,
+                has_restored: false,
                 calls: 0,
                 poisoned: false,
                 slot,
@@ -219,6 +224,7 @@ impl Instance {
                     let bytes = store.data_mut().shared.put_call(packed)?;
                     let (bytes,) = call.call(&mut *store, (writes, bytes))?;
                     if bytes != ABSENT {
+                        this.has_restored = this.call_restores;
                         let [tokens] = store.data_mut().shared.read([bytes])?;
                         return Ok(reply::decode(tokens, reply_budget));
                     }
@@ -354,6 +360,10 @@ impl Instance {
         self.store.data_mut().scope.output.end_lines(None);
         if policy == Policy::Reset {
             self.image = Some(Image::take(&mut self.store, self.exports)?);
+            let call = (self.exports).get_typed_func(&mut self.store, reset::CALL_AND_RESTORE);
+            if let (Ok(call), Some(own)) = (call, &mut self.call_in_buffer) {
+                (*own, self.call_restores) = (call, true);
+            }
             let HostState { scope, memory, .. } = self.store.data_mut();
             scope.has_new_handle = false;
             self.reuse = Reuse::Reset {
@@ -375,7 +385,8 @@ impl Instance {
                 if state.memory.bytes == *memory_bytes && !state.scope.has_new_handle =>
             {
                 state.shared.overflow.clear();
-                self.is_usable &= image.restore(&mut self.store);
+                self.is_usable &=
+                    image.restore(&mut self.store, std::mem::take(&mut self.has_restored));
                 true
             }
             _ => false,

@@ -1,4 +1,4 @@
-//! Adds two exports to a component, which save and restore the globals of its core modules.
+//! Adds exports to a component, which save and restore the globals of its core modules.
 //!
 //! The component model hides memories and globals from the host. So each module exports its own, and one more module imports
 //! them. No function of the plugin changes, and so neither does its fuel.
@@ -11,6 +11,7 @@ use wasm_encoder::{
     ModuleArg, ModuleSection, PrimitiveValType, RawSection, Section as _, SectionId, TypeSection,
     ValType,
 };
+use wasmparser::types::EntityType;
 use wasmparser::{
     BinaryReader, CanonicalFunction, Instance, Operator, Parser, Payload, TypeRef, ValidPayload,
     Validator,
@@ -22,7 +23,13 @@ pub(super) const SAVE: &str = "hostd-save";
 /// `func()`: restores them.
 pub(super) const RESTORE: &str = "hostd-restore";
 
-/// Enough for either.
+/// The plugin's export `call-in-buffer`, followed by [`RESTORE`]. Entering a component costs a tenth of a small call.
+pub(in crate::sandbox) const CALL_AND_RESTORE: &str = "hostd-call-in-buffer";
+
+/// The name of that export in the core module.
+const CALL: &str = "call-in-buffer";
+
+/// Enough for [`SAVE`] or [`RESTORE`].
 pub(super) const FUEL: u64 = 10_000;
 
 /// A component with more mutable globals gets a new instance for each call.
@@ -39,7 +46,7 @@ struct State {
     has_memory: bool,
 }
 
-/// Returns the component with the exports [`SAVE`] and [`RESTORE`]. `None` if its instances can have more state than one
+/// Returns the component with the exports [`SAVE`], [`RESTORE`] and perhaps [`CALL_AND_RESTORE`]. `None` if its instances can have more state than one
 /// memory and some numbers, or if one more core instance would exceed `instances_max`.
 pub(in crate::sandbox) fn instrument(component: &[u8], instances_max: u32) -> Option<Vec<u8>> {
     let mut out = wasm_encoder::Component::new().finish();
@@ -91,7 +98,8 @@ pub(in crate::sandbox) fn instrument(component: &[u8], instances_max: u32) -> Op
     let types = types?;
     let types = types.as_ref();
     let is_known = types.module_count() as usize == modules.len();
-    let has_names = [SAVE, RESTORE].map(|name| types.component_item_for_export(name).is_some());
+    let has_names = [SAVE, RESTORE, CALL_AND_RESTORE]
+        .map(|name| types.component_item_for_export(name).is_some());
     if !is_known || has_names.contains(&true) || instances.len() as u32 >= instances_max {
         return None;
     }
@@ -106,7 +114,15 @@ pub(in crate::sandbox) fn instrument(component: &[u8], instances_max: u32) -> Op
         return None;
     };
 
-    ModuleSection(&saving_module(&instances, owner)).append_to_component(&mut out);
+    let call = types[types.core_instance_at(owner)]
+        .exports(types)
+        .get(CALL);
+    let has_call = matches!(call, Some(EntityType::Func(ty)) if {
+        let (ty, number) = (types[*ty].unwrap_func(), wasmparser::ValType::I32);
+        ty.params() == [number; 2] && ty.results() == [number]
+    });
+
+    ModuleSection(&saving_module(&instances, owner, has_call)).append_to_component(&mut out);
     let arguments = (instances.iter())
         .map(|(instance, _)| (instance.to_string(), ModuleArg::Instance(*instance)));
     let mut section = InstanceSection::new();
@@ -127,6 +143,13 @@ pub(in crate::sandbox) fn instrument(component: &[u8], instances_max: u32) -> Op
             name,
         });
     }
+    if has_call {
+        aliases.alias(Alias::CoreInstanceExport {
+            instance: instance_count,
+            kind: ExportKind::Func,
+            name: CALL,
+        });
+    }
     aliases.append_to_component(&mut out);
 
     let (first_type, first_core) = (types.component_type_count(), types.function_count());
@@ -136,6 +159,11 @@ pub(in crate::sandbox) fn instrument(component: &[u8], instances_max: u32) -> Op
         let parameters: [(&str, ComponentValType); 0] = [];
         section.function().params(parameters).result(result);
     }
+    let (flag, number) = (PrimitiveValType::Bool, PrimitiveValType::U32);
+    let mut function = section.function();
+    function
+        .params([("writes", flag), ("bytes", number)])
+        .result(Some(number.into()));
     section.append_to_component(&mut out);
 
     let mut lifted = CanonicalFunctionSection::new();
@@ -145,10 +173,15 @@ pub(in crate::sandbox) fn instrument(component: &[u8], instances_max: u32) -> Op
     ];
     lifted.lift(first_core, first_type + 1, options);
     lifted.lift(first_core + 2, first_type + 2, []);
+    let mut names = vec![SAVE, RESTORE];
+    if has_call {
+        lifted.lift(first_core + 3, first_type + 3, []);
+        names.push(CALL_AND_RESTORE);
+    }
     lifted.append_to_component(&mut out);
 
     let mut exports = ComponentExportSection::new();
-    for (function, name) in (types.component_function_count()..).zip([SAVE, RESTORE]) {
+    for (function, name) in (types.component_function_count()..).zip(names) {
         exports.export(name, ComponentExportKind::Func, function, None);
     }
     exports.append_to_component(&mut out);
@@ -236,7 +269,7 @@ fn export_state(module: &[u8]) -> Option<(Vec<u8>, State)> {
 }
 
 /// The module that imports the state of these instances, and has a copy of each global.
-fn saving_module(instances: &[(u32, &State)], memory_owner: u32) -> Module {
+fn saving_module(instances: &[(u32, &State)], memory_owner: u32, has_call: bool) -> Module {
     let mutable = |val_type| GlobalType {
         val_type,
         mutable: true,
@@ -292,16 +325,30 @@ fn saving_module(instances: &[(u32, &State)], memory_owner: u32) -> Module {
     code.i64_store(at(0)).end();
     restore.instructions().end();
 
+    let number = ValType::I32;
+    let mut defined = vec![
+        ("save", vec![], Some(number), save),
+        ("after-save", vec![number], None, after_save),
+        ("restore", vec![], None, restore),
+    ];
+    if has_call {
+        // The import is function 0, so `restore` is function 3.
+        imports.import(&owner, CALL, wasm_encoder::EntityType::Function(3));
+        let mut call = Function::new([]);
+        call.instructions()
+            .local_get(0)
+            .local_get(1)
+            .call(0)
+            .call(3)
+            .end();
+        defined.push((CALL, vec![number; 2], Some(number), call));
+    }
     let (mut types, mut functions) = (TypeSection::new(), FunctionSection::new());
     let (mut exports, mut code) = (ExportSection::new(), CodeSection::new());
-    for (index, (name, parameter, result, body)) in (0..).zip([
-        ("save", None, Some(ValType::I32), save),
-        ("after-save", Some(ValType::I32), None, after_save),
-        ("restore", None, None, restore),
-    ]) {
-        types.ty().function(parameter, result);
+    for (index, (name, parameters, result, body)) in (0..).zip(defined) {
+        types.ty().function(parameters, result);
         functions.function(index);
-        exports.export(name, ExportKind::Func, index);
+        exports.export(name, ExportKind::Func, index + u32::from(has_call));
         code.function(&body);
     }
     let mut module = Module::new();

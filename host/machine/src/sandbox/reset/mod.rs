@@ -15,7 +15,7 @@ use wasmtime::Store;
 use wasmtime::component::{Instance, TypedFunc, WasmList};
 
 use super::host::HostState;
-pub(super) use globals::instrument;
+pub(super) use globals::{CALL_AND_RESTORE, instrument};
 pub(super) use pages::Tracker;
 
 /// The export by which a plugin asks for this, and the one that it runs before the image is taken; see `wit/world.wit`.
@@ -57,8 +57,12 @@ impl Image {
     }
 
     /// Puts the instance back after a call that has neither trapped nor grown the memory. Returns whether that was possible.
-    pub(super) fn restore(&mut self, store: &mut Store<HostState>) -> bool {
-        let has_fuel = store.set_fuel(globals::FUEL).is_ok();
-        has_fuel && self.restore_globals.call(store, ()).is_ok() && self.tracker.restore()
+    /// `has_globals` says that they are back already.
+    pub(super) fn restore(&mut self, store: &mut Store<HostState>, has_globals: bool) -> bool {
+        let mut restore_globals = || {
+            store.set_fuel(globals::FUEL)?;
+            self.restore_globals.call(&mut *store, ())
+        };
+        (has_globals || restore_globals().is_ok()) && self.tracker.restore()
     }
 }

@@ -29,7 +29,11 @@ const COMPARED_EVERY: u32 = 13;
 
 /// A page is protected again if it was unchanged in so many comparisons. Copying it that often costs about as much as a
 /// fault.
-const UNCHANGED_MAX: u8 = 16;
+const UNCHANGED_MAX: u32 = 16;
+
+/// That number doubles each time, so many times at most. A page that calls change and change back, such as one with
+/// reference counts, always looks unchanged.
+const DOUBLINGS_MAX: u8 = 6;
 
 /// If a call writes consecutive pages, each fault takes twice as many as the one before, up to this number.
 const AHEAD_PAGES_MAX: usize = 32;
@@ -58,6 +62,8 @@ struct Pages {
     page_bytes: usize,
     /// For each page of the image.
     is_hot: Vec<bool>,
+    /// For each page of the image, how often it was protected again.
+    coolings: Vec<u8>,
     hot: Vec<Hot>,
     /// The contents of the hot pages in the image, in the order of `hot`. Neither list grows beyond its first capacity,
     /// because a signal handler must not allocate.
@@ -74,7 +80,7 @@ struct Pages {
 struct Hot {
     page: usize,
     /// Comparisons since it last differed from the image.
-    unchanged: u8,
+    unchanged: u32,
 }
 
 impl Tracker {
@@ -88,6 +94,7 @@ impl Tracker {
             start: memory.as_ptr().expose_provenance(),
             page_bytes,
             is_hot: vec![false; memory.len() / page_bytes],
+            coolings: vec![0; memory.len() / page_bytes],
             hot: Vec::with_capacity(hot_bytes_max / page_bytes),
             saved: Vec::with_capacity(hot_bytes_max),
             last_fault: 0..0,
@@ -176,8 +183,12 @@ impl Pages {
             return true;
         }
         // A long run is a large value, which few calls have.
-        let unchanged = if wanted > 2 { UNCHANGED_MAX - 2 } else { 0 };
+        let is_long = wanted > 2;
         for page in taken.clone() {
+            if is_long {
+                self.coolings[page] = 0;
+            }
+            let unchanged = if is_long { UNCHANGED_MAX - 2 } else { 0 };
             // SAFETY: the page is part of the memory, and the code that writes to it is interrupted.
             let content = unsafe { std::slice::from_raw_parts(self.page(page), self.page_bytes) };
             self.saved.extend_from_slice(content);
@@ -217,7 +228,9 @@ impl Pages {
     fn cool(&mut self) {
         let mut cold = Vec::new();
         for position in (0..self.hot.len()).rev() {
-            if self.hot[position].unchanged >= UNCHANGED_MAX {
+            let Hot { page, unchanged } = self.hot[position];
+            if unchanged >= UNCHANGED_MAX << self.coolings[page] {
+                self.coolings[page] = DOUBLINGS_MAX.min(self.coolings[page] + 1);
                 cold.push(self.hot.swap_remove(position).page);
                 let last = self.saved.len() - self.page_bytes;
                 self.saved.copy_within(last.., position * self.page_bytes);

@@ -128,11 +128,10 @@ fn counting(declarations: &str, initialize: &str, body: &str) -> Vec<u8> {
         (func (export "migrate") (param i32 i32 i32) (result i32) unreachable)
         (func (export "migrate-key") (param i32 i32 i32 i32 i32) (result i32) unreachable)"#
     );
-    let mut module = wat::parse_str(text).unwrap();
+    let mut module = wat::parse_str(&text).unwrap();
     let (mut resolve, world) = hostd_plugin_build::wit::parsed("logic");
     let exports = &mut resolve.worlds[world].exports;
-    let kept = "describe watched apply query wake migrate migrate-key resets-memory initialize";
-    exports.retain(|key, _| kept.split(' ').any(|it| it == key.clone().unwrap_name()));
+    exports.retain(|key, _| text.contains(&format!("(export {:?})", key.clone().unwrap_name())));
     embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
     hostd_plugin_build::componentize(&module).unwrap()
 }
@@ -190,6 +189,24 @@ fn every_kind_of_state_of_an_instance_is_put_back() {
         let replies = [(); 3].map(|()| integer(&rig.call(1, "app")));
         assert_eq!(replies, [expected; 3], "{body}");
     }
+}
+
+#[test]
+fn globals_are_put_back_after_a_call_through_the_shared_buffer() {
+    let declarations = r#"(global $n (mut i32) (i32.const 5))
+        (data (i32.const 500) "\00\20\00\00\00\20\00\00") (data (i32.const 12288) "\02")
+        (func (export "shared-buffer") (export "take-result") (result i32) (i32.const 500))
+        (func (export "call-packed") (param i32 i32 i32) (result i32) unreachable)
+        (func (export "call-in-buffer") (param i32 i32) (result i32)
+            (global.set $n (i32.add (global.get $n) (i32.const 1)))
+            (i32.store (i32.const 12289) (global.get $n)) (i32.const 9))"#;
+    let mut rig = Rig::new();
+    rig.follow(&Log::bootstrapped(vec![counting(
+        declarations,
+        "",
+        "unreachable",
+    )]));
+    assert_eq!([(); 3].map(|()| integer(&rig.call(1, "app"))), [6; 3]);
 }
 
 #[test]
