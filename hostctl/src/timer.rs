@@ -8,7 +8,7 @@ use hostd_protocol::text::shortened;
 use hostd_protocol::timers::{
     Backoff, JOB_PREFIX, Job, ListedTimer, TIMERS_MAX, TimerQuery, TimerStatus, is_named, parse_id,
 };
-use hostd_protocol::{Rejection, RejectionCode, TimerAction, TimerChange, database};
+use hostd_protocol::{CallError, Rejection, RejectionCode, TimerAction, TimerChange, database};
 use serde_json::json;
 
 use crate::args::{Format, Global};
@@ -303,7 +303,11 @@ async fn cancel(
             plugin: plugin.to_owned(),
             ids: Some(jobs.iter().map(|it| it.id.clone()).collect()),
         };
-        count += client.change_timers(change).await?;
+        count += match client.change_timers(change).await {
+            // All of these have ended meanwhile.
+            Err(CallError::Rejected(it)) if it.code == RejectionCode::NotFound => 0,
+            changed => changed?,
+        };
     }
     let plural = if count == 1 { "" } else { "s" };
     match global.output {

@@ -17,12 +17,13 @@ use crate::Fault;
 use crate::store::{Layers, Revision, Table};
 
 /// Fuel after which background work of one sort ends for its log entry, so that clients get their turn. The step that
-/// reaches it still has all of its own fuel. Fixed by the cluster version, as are the next three.
+/// reaches it still has all of its own fuel. Fixed by the cluster version, as are the next four.
 pub(crate) const TURN_FUEL: u64 = 100_000_000;
 
 /// The delays begin when failures have wasted so many turns.
 const WASTED_TURNS_MIN: u32 = 3;
 const DELAY_NS_MAX: TimeNs = 30_000_000_000;
+const LASTING_DELAYS: u32 = 6;
 /// Wasted turns are forgotten after so long without a failure.
 const FORGOTTEN_NS: TimeNs = 600_000_000_000;
 
@@ -130,6 +131,12 @@ impl Backoffs {
     pub(crate) fn until(&self, plugin: u32, kind: Kind<'_>, now: TimeNs) -> Option<TimeNs> {
         let backoff = self.get(plugin, kind)?;
         (backoff.until > now).then_some(backoff.until)
+    }
+
+    /// Whether steps of this kind have failed after each of many delays, so that more delays are unlikely to help.
+    pub(crate) fn is_lasting(&self, plugin: u32, kind: Kind<'_>) -> bool {
+        self.get(plugin, kind)
+            .is_some_and(|it| it.delays >= LASTING_DELAYS)
     }
 
     /// Those whose steps wait, each with its plugin.

@@ -154,6 +154,18 @@ impl Replay {
         Ok((applied, std::mem::take(&mut *self.calls.lock())))
     }
 
+    /// Resets the settings that a version could not read, as an operator must before it takes over.
+    pub fn reset_misread_settings(&mut self, component: &[u8]) -> Result<(), Fault> {
+        let Ok(plugin) = self.compile(component)? else {
+            return Ok(());
+        };
+        let state = &mut self.machine.state;
+        let (name, next) = (&plugin.description().name, &plugin.settings);
+        let writes = crate::settings::forget_misread(&state.layers, name, next)?;
+        let index = state.position.map_or(0, |position| position.index);
+        state.layers.merge(writes, Revision::start_of(index))
+    }
+
     /// Replaces the running version by this component, and runs its migration to the end if it has one. Returns a text
     /// that says what was done.
     ///

@@ -77,6 +77,25 @@ pub(crate) fn forget(layers: &Layers, plugin: &str, writes: &mut Writes) -> Resu
     Ok(())
 }
 
+/// Removes the values that another version would misread.
+pub(crate) fn forget_misread(
+    layers: &Layers,
+    plugin: &str,
+    next: &Settings,
+) -> Result<Writes, Fault> {
+    let mut writes = Writes::new();
+    for (name, stored) in stored(layers, plugin)? {
+        let old = stored.ty()?;
+        if next
+            .get(&name)
+            .is_some_and(|new| !new.ty.reads(&stored.value, &old))
+        {
+            writes.insert(key(plugin, &name), None);
+        }
+    }
+    Ok(writes)
+}
+
 /// Adds to a report what the next version would make of the stored values.
 pub(crate) fn check_upgrade(
     layers: &Layers,

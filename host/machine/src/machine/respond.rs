@@ -70,11 +70,11 @@ impl Machine {
         if self.is_overlay_full() {
             return Ok(Err(overlay_is_full()));
         }
-        if let Some(later) = self.handler_waits(moment, &request) {
-            return Ok(Err(later));
-        }
         self.change_queue(moment, &endpoint, |queue| queue.count_pending(&request, -1))?;
-        let handled = self.handle(moment, (&endpoint, id), &request, &outcome, events)?;
+        let handled = match self.skip_handler(moment, &request) {
+            Some(skipped) => skipped,
+            None => self.handle(moment, (&endpoint, id), &request, &outcome, events)?,
+        };
         self.change_queue(moment, &endpoint, |queue| match handled {
             Handled::Done => {
                 queue.dequeue(id, &request)?;
@@ -98,21 +98,25 @@ impl Machine {
         })
     }
 
-    /// Why the handler of a request may not run now, if it may not. An operator's retry does not ask.
-    fn handler_waits(&self, moment: &Moment<'_>, request: &Request) -> Option<Rejection> {
+    /// What becomes of a request whose handler may not run now. An operator's retry does not ask.
+    fn skip_handler(&self, moment: &Moment<'_>, request: &Request) -> Option<Handled> {
         let installed = self.state.catalogue.get(&request.plugin);
         let installed = installed.filter(|_| !request.handler.is_empty())?;
         let kind = Kind::of_response(installed.plugin.schema(), &request.handler);
-        if self
-            .state
-            .backoffs
-            .until(installed.id, kind, moment.now)
-            .is_some()
-        {
-            let message = "this handler keeps failing, so it runs again only after a delay";
-            return Some(Rejection::new(RejectionCode::Busy, message));
+        let backoffs = &self.state.backoffs;
+        if backoffs.until(installed.id, kind, moment.now).is_none() {
+            let has_turn = self.has_turn(Work::Handlers(installed.id));
+            return (!has_turn).then(|| Handled::Later(turn_is_over()));
         }
-        (!self.has_turn(Work::Handlers(installed.id))).then(turn_is_over)
+        // A response that waits is only in the leader's memory, and many of them stop their endpoint.
+        if backoffs.is_lasting(installed.id, kind) {
+            return Some(Handled::Failed {
+                error: "the handler did not run, because it keeps failing".into(),
+                must_resend: false,
+            });
+        }
+        let message = "this handler keeps failing, so it runs again only after a delay";
+        Some(Handled::Later(Rejection::new(RejectionCode::Busy, message)))
     }
 
     /// Decides what the end of a request means, with its handler if it has one.

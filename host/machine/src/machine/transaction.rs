@@ -93,14 +93,14 @@ impl Machine {
     }
 
     /// Fires due timers first, so that expired keys are gone for the calls. There may be more timers than fire at
-    /// once.
+    /// once. Those that a backoff delays do not hold up a transaction.
     fn fire_due_timers(
         &mut self,
         moment: &Moment<'_>,
         events: &mut Vec<Event>,
     ) -> Result<Result<(), Rejection>, Fault> {
         drop(self.wake(moment, events)?);
-        let first = self.state.timers.first(&self.state.layers)?;
+        let first = self.state.timer_to_fire()?;
         let more = first.is_some_and(|timer| timer.due <= moment.now);
         Ok(if more { Err(busy()) } else { Ok(()) })
     }

@@ -10,6 +10,7 @@ use hostd_protocol::{FailedTimer, FailedTimerPage, Rejection, TimeNs, database};
 
 use super::View;
 use crate::backoffs::Kind;
+use crate::cluster_version::VERSION_TURNS;
 use crate::jobs::name_and_key;
 use crate::store::{Span, Table, space_prefix};
 use crate::{Fault, failed_timers, schedules, timers};
@@ -114,7 +115,9 @@ impl Listing<'_> {
             return Ok(false);
         }
         let mut job = None;
-        if let Some(((kind, _), (row, token))) = job_of(id).zip(job_row(id)) {
+        if let Some(((kind, _), (row, token))) = job_of(id).zip(job_row(id))
+            && view.cluster_version() >= VERSION_TURNS
+        {
             let space = space_prefix(installed.databases[database as usize].space);
             let row = view.layers.get(&[&space[..], row].concat())?;
             if let Some(state) = row.as_ref().and_then(|it| it.value.strip_prefix(token)) {

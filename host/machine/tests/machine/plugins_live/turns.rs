@@ -84,6 +84,23 @@ fn delays_grow_and_other_plugins_keep_their_throughput() {
 }
 
 #[test]
+fn a_backoff_does_not_hold_up_a_transaction_with_watched_keys() {
+    let mut cluster = backing_off(5);
+    cluster
+        .upgrade(&crate::common::component("plugins/kv"))
+        .unwrap();
+    let seen = cluster.rig.machine.views().latest().see(0, b"k").unwrap();
+    let transaction = Command::Transaction {
+        principal: "test".into(),
+        calls: 1,
+        seen: vec![seen.unwrap()],
+    };
+    let outcomes = cluster.batch(vec![transaction, call("kv.incr k")]);
+    assert_eq!(outcomes, [Ok(Reply::Ok), Ok(Reply::Integer(1))]);
+    assert_eq!(backoffs(&cluster), ["hostile timer:* 3"]);
+}
+
+#[test]
 fn a_node_that_starts_during_a_backoff_fires_the_same_timers() {
     let mut cluster = backing_off(5);
     cluster.call("healthy.timer early 0").unwrap();
@@ -130,7 +147,6 @@ fn after_a_success_timers_run_at_once_and_delays_begin_anew() {
     wait(&mut cluster);
     assert_eq!(wake(&mut cluster), 10);
     assert_eq!(cluster.rig.query("hostile.woken"), Ok(Reply::Integer(10)));
-    assert!(backoffs(&cluster).is_empty());
     cluster.batch(vec![
         call("hostile.timer forever 0"),
         call("hostile.timer next 0"),

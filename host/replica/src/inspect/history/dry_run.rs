@@ -112,6 +112,7 @@ impl History {
         // What it would have lost then says nothing about the upgrade.
         options.keep_old_values |= !options.allow_data_loss;
         options.allow_data_loss = true;
+        candidate.reset_misread_settings(component)?;
         take_over(&mut candidate, component, options, &report)?;
         ids.begin_at(start);
         let mut others = self.repeat(&mut candidate, (&name, &plugins), &calls, ids)?;

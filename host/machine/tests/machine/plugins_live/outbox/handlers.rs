@@ -131,6 +131,22 @@ fn a_retry_ends_when_its_handlers_have_used_the_fuel_of_one_command() {
 }
 
 #[test]
+fn responses_for_a_handler_that_never_recovers_are_kept_as_failed() {
+    let mut cluster = cluster();
+    cluster.batch(vec![call("post api - forever"); 8]);
+    cluster.call("post api - a").unwrap();
+    for id in 1..=8 {
+        let backoff = view(&cluster.rig).backoffs(cluster.time).pop();
+        cluster.time = backoff.map_or(cluster.time, |it| it.until);
+        assert_eq!(integer(&cluster.one(respond(id, 200))), 1);
+    }
+    assert_eq!(integer(&cluster.one(respond(9, 200))), 1);
+    assert_eq!(answers(&cluster.rig, "mails"), "");
+    cluster.one(retry(&[9])).unwrap();
+    assert_eq!(answers(&cluster.rig, "mails"), "a=200");
+}
+
+#[test]
 fn handlers_that_loop_run_one_in_each_entry_and_then_wait() {
     let mut cluster = cluster();
     cluster.batch(vec![call("post api - forever"); 3]);
