@@ -248,6 +248,10 @@ export class Engine {
         this.#onUse("random");
         return (seed = BigInt.asIntN(64, seed * 6364136223846793005n + 1442695040888963407n));
       },
+      "hostd:plugin/random@0.1.0 bytes": () => {
+        const place = this.text(this.evaluate("__sdk.loadingPlace()"));
+        throw new BuildError(`${place} gets random bytes from \`crypto\` while the plugin loads; make ids in a command`.trim());
+      },
       "hostd:plugin/log@0.1.0 write": (_level, at = 0, size = 0) =>
         process.stdout.write(`${this.memory.toString("utf8", at, at + size)}\n`),
     };

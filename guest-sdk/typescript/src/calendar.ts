@@ -173,7 +173,10 @@ export class CalendarDate {
   /** The same day so many months later, or earlier if they are negative. Throws if that month has no such day. */
   addMonths(months: number): CalendarDate {
     const total = 12 * this.year + this.month - 1 + months;
-    return CalendarDate.of(Math.floor(total / 12), (total % 12) + 1, this.day);
+    const first = CalendarDate.of(Math.floor(total / 12), (total % 12) + 1, 1);
+    const date = first.addDays(this.day - 1);
+    if (date.month === first.month) return date;
+    throw new RangeError(`${first.toString().slice(0, 7)} has no day ${this.day}; add months to a day up to the 28th`);
   }
 
   /** How many days after another date this one is. It is negative if this one is earlier. */

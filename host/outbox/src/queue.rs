@@ -30,7 +30,7 @@ pub(crate) trait Queue: Send + Sync {
     /// queued it again. `false` if that cannot be found out.
     fn is_only_sender(&self, request: ReadyRequest) -> BoxFuture<'_, bool>;
 
-    /// Whether a lease or a majority confirms that this node still leads.
+    /// Whether a lease or a majority confirms that this node still leads. A long entry that is being applied does not delay it.
     fn is_leader(&self) -> BoxFuture<'_, bool>;
 
     /// By when earlier leaders have stopped sending; `None` if they had nothing to send.
@@ -92,19 +92,17 @@ impl Queue for Replicated {
                 return false;
             }
             // A leader that is cut off does not know of its successor, which sends the same requests.
-            let is_leader = self.is_leader().await;
+            let deadline = Instant::now() + PROPOSAL_TIMEOUT;
+            let is_current = self.replica.read_barrier(deadline).await.is_ok();
+            let is_leader = is_current && self.replica.leadership().borrow().term == self.term;
             let view = self.replica.views().latest();
             is_leader && matches!(view.was_requeued(&self.endpoint, request.id), Ok(false))
         })
     }
 
     fn is_leader(&self) -> BoxFuture<'_, bool> {
-        Box::pin(async move {
-            let deadline = Instant::now() + PROPOSAL_TIMEOUT;
-            let is_current = self.replica.read_barrier(deadline).await.is_ok();
-            let leadership = self.replica.leadership();
-            is_current && leadership.borrow().term == self.term
-        })
+        let deadline = Instant::now() + PROPOSAL_TIMEOUT;
+        Box::pin(self.replica.confirms_term(self.term, deadline))
     }
 
     fn taken_over_at(&self) -> Option<Instant> {

@@ -229,7 +229,7 @@ fn run_one(component: &[u8], script: &Path, bless: bool) -> Result<Outcome, Exit
     ] {
         if transcript.now.matches(code).count() > transcript.written.matches(code).count() {
             output::warn(&format!(
-                "{} meets {code}; the plugin can declare a higher {limit} in its `limits`",
+                "{} meets {code}; if the log shows no endless loop, the plugin can declare a higher {limit} in its `limits`",
                 name(script)
             ));
         }

@@ -247,6 +247,10 @@ impl Host {
         timers
     }
 
+    pub(crate) fn timer_name(&self, timer: &FailedTimer) -> String {
+        self.view().timer_name(&timer.plugin, &timer.id)
+    }
+
     /// Makes all failed timers due again, as `hostctl timer retry --all` does, and returns their number. They fire with the
     /// next [`Host::advance`].
     pub fn retry_timers(&mut self) -> u64 {

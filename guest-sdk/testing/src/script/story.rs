@@ -193,7 +193,10 @@ fn failed(host: &Host, endpoint: Option<&str>) -> Line {
         .failed_timers()
         .into_iter()
         .filter(|_| endpoint.is_none());
-    let timers = timers.map(|timer| format!("{} {}: {}", timer.name(), timer.code, timer.message));
+    let timers = timers.map(|timer| {
+        let name = host.timer_name(&timer);
+        format!("{name} {}: {}", timer.code, timer.message)
+    });
     let lines: Vec<_> = timers.chain(outbox::failed(host, &endpoints)).collect();
     Ok(joined(
         &lines,

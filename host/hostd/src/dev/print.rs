@@ -22,6 +22,7 @@ const SHOWN_ROW_CHARS: usize = 400;
 
 /// A command, or the handler of a timer or of a response.
 pub(super) fn call(record: &CallRecord, view: &View) {
+    let plugin = record.plugin.as_deref().unwrap_or_default();
     let mut text = match &record.called {
         Called::Schedule { name, due } => format!("[schedule] {name} {}", Zone::UTC.show(*due)),
         Called::Command { name, arguments } => words(name, arguments),
@@ -35,7 +36,7 @@ pub(super) fn call(record: &CallRecord, view: &View) {
             format!("[handler] {name}, for request {id} to {endpoint}: {ending}")
         }
         Called::Rows { verb, subject } => format!("[table {verb}] {subject}"),
-        Called::Timer(id) => format!("[timer] {}", bytes(id)),
+        Called::Timer(id) => format!("[timer] {}", timer(id, plugin, view)),
     };
     let _ = write!(
         text,
@@ -43,7 +44,6 @@ pub(super) fn call(record: &CallRecord, view: &View) {
         outcome(&record.outcome),
         record.fuel
     );
-    let plugin = record.plugin.as_deref().unwrap_or_default();
     for change in written(&record.writes, plugin, view) {
         let _ = write!(text, "\n      {change}");
     }
@@ -235,7 +235,12 @@ pub(super) fn words(command: &str, arguments: &[serde_bytes::ByteBuf]) -> String
 
 /// An outcome, its lines below each other.
 fn outcome(outcome: &Outcome) -> String {
-    cut(&show(outcome).replace('\n', "\n      "))
+    let text = show(outcome).replace('\n', "\n      ");
+    match outcome {
+        Ok(_) => cut(&text),
+        // The cause of a failure is often at the end of its message.
+        Err(_) => shortened(&text, SHOWN_ROW_CHARS).into_owned(),
+    }
 }
 
 /// A line for each change of a plugin, except for index entries, which follow from the rows.
@@ -243,10 +248,11 @@ fn written(changes: &[Change], plugin: &str, view: &View) -> impl Iterator<Item 
     let schema = view.catalogue().schema(plugin);
     let dates = view.schema_dates();
     changes.iter().filter_map(move |change| {
+        let untyped = || Some(untyped(change, plugin, view));
         match schema.filter(|_| change.subject == Subject::Key) {
             Some(schema) if is_index_entry(schema, &change.key) => None,
-            Some(schema) => Some(row(change, schema, dates).unwrap_or_else(|| untyped(change))),
-            None => Some(untyped(change)),
+            Some(schema) => row(change, schema, dates).or_else(untyped),
+            None => untyped(),
         }
     })
 }
@@ -273,13 +279,21 @@ fn row(change: &Change, schema: &Schema, dates: Dates) -> Option<String> {
     Some(format!("{} {key} = {json}", table.name))
 }
 
-fn untyped(change: &Change) -> String {
-    let key = bytes(&change.key);
+fn untyped(change: &Change, plugin: &str, view: &View) -> String {
+    let key = &change.key;
     match (change.subject, &change.value) {
-        (Subject::Key, Some(value)) => format!("{key} = {}", bytes(value)),
-        (Subject::Key, None) => format!("{key} removed"),
-        (Subject::Timer, Some(_)) => format!("timer {key} set"),
-        (Subject::Timer, None) => format!("timer {key} gone"),
+        (Subject::Key, Some(value)) => format!("{} = {}", bytes(key), bytes(value)),
+        (Subject::Key, None) => format!("{} removed", bytes(key)),
+        (Subject::Timer, Some(_)) => format!("timer {} set", timer(key, plugin, view)),
+        (Subject::Timer, None) => format!("timer {} gone", timer(key, plugin, view)),
+    }
+}
+
+/// A job by its name and key, and another timer by its id.
+fn timer(id: &[u8], plugin: &str, view: &View) -> String {
+    match hostd_protocol::timers::job_of(id) {
+        Some(_) => cut(&view.timer_name(plugin, id)),
+        None => bytes(id),
     }
 }
 

@@ -244,6 +244,12 @@ impl View {
         listed.collect()
     }
 
+    /// The name under which a plugin's timer is listed.
+    pub fn timer_name(&self, plugin: &str, id: &[u8]) -> String {
+        let schema = self.catalogue.schema(plugin).map(|schema| &**schema);
+        name_and_key(schema, id, self.schema_dates()).0
+    }
+
     /// The number of failed timers of each installed plugin. It reads no rows.
     pub fn failed_timer_counts(&self) -> BTreeMap<String, u64> {
         let counts = self.catalogue.installed().map(|installed| {

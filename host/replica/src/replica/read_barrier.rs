@@ -34,6 +34,11 @@ impl Replica {
         self.catch_up(deadline).await
     }
 
+    /// Whether a lease or a majority confirms that a term has not ended. Unlike a read, it does not wait until the log is applied.
+    pub async fn confirms_term(&self, term: u64, deadline: Instant) -> bool {
+        self.read_index_once(deadline).await.is_ok() && self.leadership().borrow().term == term
+    }
+
     #[inline(never)]
     #[hostd_planted::site("read-before-apply")]
     fn catch_up(&self, deadline: Instant) -> BoxFuture<'_, Result<(), Failure>> {
