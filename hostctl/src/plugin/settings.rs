@@ -19,11 +19,11 @@ const SHOWN_CHARS_MAX: usize = 60;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  hostctl plugin settings shop                          list them
-  hostctl plugin settings shop fee=250 hold=15m         set two, with one log entry
-  hostctl plugin settings shop 'countries=[\"de\"]'       lists and records are JSON
-  hostctl plugin settings shop --reset fee              back to the plugin's default
-  hostctl plugin settings shop --from-file api_key=-    a secret, from standard input
+  hostctl plugin settings shop                        list them
+  hostctl plugin settings shop fee=250 hold=15m       set two at once
+  hostctl plugin settings shop 'countries=[\"de\"]'     a list, in JSON
+  hostctl plugin settings shop --reset fee            back to its default
+  hostctl plugin settings shop --from-file api_key=-  from standard input
 
 If one name or value is wrong, nothing changes. docs/plugins/settings.md explains settings.")]
 pub(crate) struct Settings {

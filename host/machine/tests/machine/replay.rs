@@ -170,7 +170,8 @@ fn another_version_takes_over_only_in_the_replay() {
 
 #[test]
 fn a_machine_that_records_calls_keeps_memory_as_a_node_does() {
-    let log = log();
+    let mut log = log();
+    log.calls(10_000_000, &["calls"]);
     let mut machine = Machine::open(engine(), Disk::default()).unwrap();
     let (sender, calls) = std::sync::mpsc::channel();
     machine.record(Box::new(move |call| drop(sender.send(call))));
@@ -185,9 +186,9 @@ fn a_machine_that_records_calls_keeps_memory_as_a_node_does() {
     let calls: Vec<CallRecord> = calls.try_iter().collect();
     let last = calls
         .iter()
-        .find(|call| matches!(&call.called, Called::Command { name, .. } if name == "calls"))
+        .rfind(|call| matches!(&call.called, Called::Command { name, .. } if name == "calls"))
         .unwrap();
-    // The command counts in memory, and ran earlier in the same entry.
+    // The command counts in memory, and has run once since the last checkpoint.
     assert_eq!(last.outcome, Ok(Reply::Integer(2)));
 }
 
@@ -290,9 +291,9 @@ fn a_command_that_runs_again_logs_no_messages() {
     assert_eq!(MESSAGES.get(), 1);
     assert!(ask(QueryTime::At(3_000_000)).unwrap().0.is_ok());
     assert_eq!(MESSAGES.get(), 2);
-    // It logs a message and does not end.
+    // It logs a message and does not end. One more message names the line at which it is stopped.
     let steps = [[28, 0, 1, b'm', 228].to_vec().into()];
-    for (budget, logged) in [(Budget::Short, 2), (Budget::Full, 3)] {
+    for (budget, logged) in [(Budget::Short, 2), (Budget::Full, 4)] {
         let stopped = view.query(Some("scripted"), "read", &steps, budget);
         assert_eq!(code(&stopped.unwrap()), &RejectionCode::FuelExhausted);
         assert_eq!(MESSAGES.get(), logged);

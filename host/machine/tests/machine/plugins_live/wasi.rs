@@ -56,9 +56,9 @@ fn a_refused_function_ends_only_its_command() {
         RejectionCode::TooLarge
     );
     assert_eq!(cluster.call("draw-bytes 65536"), Ok(Reply::Integer(65_536)));
-    // Memory of a plugin is limited, including what it has kept since the last checkpoint.
+    // A call's streams are limited, and the next call does not inherit them.
+    assert_eq!(*code(&cluster.call("hold 120000")), RejectionCode::Trapped);
     cluster.call("hold 60000").unwrap();
-    assert_eq!(*code(&cluster.call("hold 60000")), RejectionCode::Trapped);
     cluster.call("hold 60000").unwrap();
     cluster.others_agree();
 }
