@@ -11,7 +11,6 @@ use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Cluster, WAIT_TIMEOUT, free_address, wait_for};
 use hostd_client::{Client, Credentials};
 use hostd_machine::Engine;
-use hostd_protocol::hex;
 use serde_json::Value;
 
 use crate::develop::Terminal;
@@ -33,9 +32,10 @@ impl Hold {
             .recursive(true)
             .create(&directory)?;
         let engine = Engine::new()?.keep_compiled(directory.clone());
-        let digest = hex(&engine.compile(component)?.digest());
+        engine.compile(component)?;
         let mut files = fs::read_dir(directory)?.flatten();
-        let file = files.find(|file| file.file_name().to_string_lossy().starts_with(&digest));
+        // All others are pipes.
+        let file = files.find(|file| file.path().is_file());
         let file = file.context("no compiled code was kept")?.path();
         fs::remove_file(&file)?;
         ensure!(Command::new("mkfifo").arg(&file).status()?.success());
