@@ -37,14 +37,14 @@ pub(crate) struct Row {
     pub(crate) note: String,
 }
 
-/// The bounds leave room for one more level of a tree, and for the allocator, which is slower once a command has used much
-/// memory.
+/// The bounds leave room for one more level of a tree, and for the allocator: its arena holds a thousand small values, but
+/// not ten thousand.
 fn ratio_max(growth: &str) -> Option<f64> {
     match growth {
         "-" => None,
         "1" => Some(1.5),
         "log n" => Some(2.0),
-        "n" => Some(15.0),
+        "n" => Some(17.0),
         "n log n" => Some(19.0),
         "n^2" => Some(150.0),
         _ => panic!("{growth:?} is no growth"),
