@@ -54,4 +54,6 @@ pub const EXPORTS: &[(&str, &str, &str)] = &[
     ("cabi_post_schema", "i", ""),
     ("respond", "iiiiiiiiiii", "i"),
     ("cabi_post_respond", "i", ""),
+    ("resets-memory", "", "i"),
+    ("initialize", "i", ""),
 ];
