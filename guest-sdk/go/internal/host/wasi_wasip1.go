@@ -135,9 +135,13 @@ var polls int
 //
 //go:wasmexport hostd_poll_oneoff
 //go:nosplit
-func pollOneoff(_, _, _ uint32, events *uint32) uint32 {
-	const pollsMax = 32
+func pollOneoff(subscriptions, _, _ uint32, events *uint32) uint32 {
+	const pollsMax, timeoutOffset = 32, 24
 	*events = 0
+	// Each collection polls twice without waiting. The first subscription is the clock's.
+	if *(*uint64)(Pointer(subscriptions + timeoutOffset)) == 0 {
+		return success
+	}
 	if polls++; polls < pollsMax || crash.isOpen {
 		return success
 	}
