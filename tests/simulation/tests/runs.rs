@@ -541,7 +541,7 @@ fn moments_are_restored_after_failovers_cuts_and_failed_uploads() {
         (&gap, "restores to a date"),
         (&wrong_row, "wrong rows"),
         (&wrong_row, "restores to a call of a transaction"),
-        (&gap, "restores to a part of an entry"),
+        (&wrong_row, "restores to a part of an entry"),
         (&wrong_row, "entries archived in time"),
     ] {
         assert_eq!(
