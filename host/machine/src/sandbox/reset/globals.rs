@@ -4,12 +4,12 @@
 //! them. No function of the plugin changes, and so neither does its fuel.
 
 use wasm_encoder::{
-    Alias, CanonicalFunctionSection, CanonicalOption, CodeSection, ComponentAliasSection,
-    ComponentExportKind, ComponentExportSection, ComponentSection as _, ComponentTypeSection,
-    ComponentValType, ConstExpr, Encode as _, ExportKind, ExportSection, Function, FunctionSection,
-    GlobalSection, GlobalType, ImportSection, InstanceSection, MemArg, MemoryType, Module,
-    ModuleArg, ModuleSection, PrimitiveValType, RawSection, Section as _, SectionId, TypeSection,
-    ValType,
+    Alias, BlockType, CanonicalFunctionSection, CanonicalOption, CodeSection,
+    ComponentAliasSection, ComponentExportKind, ComponentExportSection, ComponentSection as _,
+    ComponentTypeSection, ComponentValType, ConstExpr, Encode as _, ExportKind, ExportSection,
+    Function, FunctionSection, GlobalSection, GlobalType, ImportSection, InstanceSection, MemArg,
+    MemoryType, Module, ModuleArg, ModuleSection, PrimitiveValType, RawSection, Section as _,
+    SectionId, TypeSection, ValType,
 };
 use wasmparser::types::EntityType;
 use wasmparser::{
@@ -17,13 +17,16 @@ use wasmparser::{
     Validator,
 };
 
+use crate::sandbox::shared_buffer::ABSENT;
+
 /// `func() -> list<u8>`: saves the globals, and returns the whole memory.
 pub(super) const SAVE: &str = "hostd-save";
 
 /// `func()`: restores them.
 pub(super) const RESTORE: &str = "hostd-restore";
 
-/// The plugin's export `call-in-buffer`, followed by [`RESTORE`]. Entering a component costs a tenth of a small call.
+/// The plugin's export `call-in-buffer`, followed by [`RESTORE`] unless `take-result` is to follow. Entering a component costs
+/// a tenth of a small call.
 pub(in crate::sandbox) const CALL_AND_RESTORE: &str = "hostd-call-in-buffer";
 
 /// The name of that export in the core module.
@@ -335,12 +338,10 @@ fn saving_module(instances: &[(u32, &State)], memory_owner: u32, has_call: bool)
         // The import is function 0, so `restore` is function 3.
         imports.import(&owner, CALL, wasm_encoder::EntityType::Function(3));
         let mut call = Function::new([]);
-        call.instructions()
-            .local_get(0)
-            .local_get(1)
-            .call(0)
-            .call(3)
-            .end();
+        let mut code = call.instructions();
+        code.local_get(0).local_get(1).call(0).local_tee(0);
+        code.i32_const(ABSENT.cast_signed()).i32_ne();
+        code.if_(BlockType::Empty).call(3).end().local_get(0).end();
         defined.push((CALL, vec![number; 2], Some(number), call));
     }
     let (mut types, mut functions) = (TypeSection::new(), FunctionSection::new());

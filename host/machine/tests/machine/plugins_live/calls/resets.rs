@@ -210,6 +210,21 @@ fn globals_are_put_back_after_a_call_through_the_shared_buffer() {
 }
 
 #[test]
+fn a_result_outside_of_the_shared_buffer_is_taken_before_globals_are_put_back() {
+    let declarations = r#"(global $n (mut i32) (i32.const 5))
+        (data (i32.const 500) "\00\20\00\00\00\20\00\00")
+        (func (export "shared-buffer") (result i32) (i32.const 500))
+        (func (export "call-packed") (param i32 i32 i32) (result i32) unreachable)
+        (func (export "call-in-buffer") (param i32 i32) (result i32)
+            (global.set $n (i32.add (global.get $n) (i32.const 1))) (i32.const -1))
+        (func (export "take-result") (result i32) (i32.store (i32.const 424) (global.get $n)) (i32.const 400))"#;
+    let plugin = counting(declarations, "", "unreachable");
+    let mut rig = Rig::new();
+    rig.follow(&Log::bootstrapped(vec![plugin]));
+    assert_eq!([(); 3].map(|()| integer(&rig.call(1, "app"))), [6; 3]);
+}
+
+#[test]
 fn a_call_that_writes_more_than_is_tracked_leaves_nothing_behind() {
     let grow = "(drop (memory.grow (i32.const 200)))";
     let body = "(i32.load8_u (i32.const 12000000)) (memory.fill (i32.const 1000) (i32.const 1) (i32.const 12000000))";
