@@ -94,16 +94,8 @@ fn failures_and_missing_lines_are_named() {
         let lines = logs(&hostctl, "hostile")?;
         assert_eq!(
             column(&lines, "code"),
-            json!([
-                "trapped",
-                null,
-                "fuel_exhausted",
-                null,
-                "memory_exceeded",
-                "CLOSED"
-            ])
+            json!(["trapped", "fuel_exhausted", "memory_exceeded", "CLOSED"])
         );
-        // The line before a limit's failure says where the call was.
         let place = lines[1]["source"].as_str().unwrap_or_default();
         ensure!(place.starts_with("src/resources.rs:"), "{lines:?}");
         ensure!(
@@ -118,7 +110,7 @@ fn failures_and_missing_lines_are_named() {
             "{text}"
         );
         ensure!(text.contains("30 more lines left out"), "{text}");
-        assert_eq!(logs(&hostctl, "hostile --level error --tail 6")?, lines);
+        assert_eq!(logs(&hostctl, "hostile --level error --tail 4")?, lines);
         for _ in 0..17 {
             hostctl.call(&["hostile.log", "16", "5000"])?;
         }

@@ -8,7 +8,7 @@ use hostd_protocol::{RejectionCode, TimeNs, timers};
 use hostd_schema::Schema;
 
 use crate::catalogue::Catalogue;
-use crate::sandbox::{Message, MessageKind};
+use crate::sandbox::{CALLED_AT, Message, MessageKind};
 
 const HIDDEN: &str = "(not shown: it may contain a secret)";
 
@@ -28,13 +28,14 @@ pub(super) fn of(
         };
         let (mut source, mut text) = split_source(&message.text);
         let code = match message.kind {
-            MessageKind::Output | MessageKind::OverLimit => None,
+            MessageKind::Output | MessageKind::OverLimit | MessageKind::Place => None,
             MessageKind::Omitted(count) => {
                 let s = if count == 1 { "" } else { "s" };
                 text = format!("{count} more line{s} left out: {text}");
                 None
             }
             MessageKind::Failure(code) => {
+                let stopped = messages.pop_if(|one| one.kind == MessageKind::Place);
                 if code == RejectionCode::Trapped {
                     let own = messages
                         .iter()
@@ -46,6 +47,13 @@ pub(super) fn of(
                     messages.truncate(messages.len() - used);
                     let (reported, report) = split_source(&report);
                     (source, text) = (source.or(reported), report);
+                }
+                if let Some(stopped) = stopped {
+                    let (place, said) = split_source(&stopped.text);
+                    source = source.or(place);
+                    for caller in said.split(CALLED_AT).skip(1) {
+                        text.extend(["\n    called at ", caller]);
+                    }
                 }
                 let is_limit = matches!(
                     code,

@@ -21,6 +21,9 @@ const ERROR_BYTES_MAX: usize = 1 << 10;
 const WARNING: &str = "warning: ";
 const WARNINGS_MAX: usize = 20;
 
+/// What comes before each caller in a message of the kind [`MessageKind::Place`].
+pub(crate) const CALLED_AT: &str = ", called at ";
+
 /// What one command may write, so that no plugin fills the node's disk with its log.
 const LINES_MAX: u32 = 100;
 const BYTES_MAX: usize = 64 << 10;
@@ -87,6 +90,8 @@ pub(crate) enum MessageKind {
     OverLimit,
     /// So many lines were over the limits.
     Omitted(u32),
+    /// Where the command has stopped, before its failure.
+    Place,
     Failure(RejectionCode),
 }
 
@@ -152,7 +157,7 @@ impl Message {
 
     /// Writes it to the node's log.
     pub(crate) fn log(&self) {
-        if self.kind != MessageKind::Output {
+        if !matches!(self.kind, MessageKind::Output | MessageKind::Place) {
             return;
         }
         // A plugin's message must not look like other lines of the node's log. Panics have a line break of their own.
@@ -231,9 +236,10 @@ impl Output {
             why.message.split(';').next().unwrap_or_default()
         );
         for caller in &places[1..] {
-            text.extend([", called at ", caller]);
+            text.extend([CALLED_AT, caller]);
         }
-        let message = Message::new(Some(plugin), Level::Error, &text, false);
+        let mut message = Message::new(Some(plugin), Level::Error, &text, false);
+        message.kind = MessageKind::Place;
         if self.messages == Messages::Logged {
             message.log();
         }
