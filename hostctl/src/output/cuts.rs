@@ -26,7 +26,7 @@ impl Cuts {
     pub(crate) fn shorten(&mut self, value: &str) -> String {
         if !self.is_off && value.len() > CHARS_MAX {
             let start = shortened(value, CHARS_MAX);
-            let short = format!("{start} ({})", super::size(value.len() as u64));
+            let short = format!("{start} ({} of text)", super::size(value.len() as u64));
             if short.len() < value.len() {
                 self.count += 1;
                 return short;

@@ -159,7 +159,8 @@ fn tables_for_people_shorten_large_values_and_say_how_to_get_them() {
             );
         }
         for words in [&data[..], &sql] {
-            ensure!(hostctl.ok(words)?.contains("ä… (97.7 KiB)"), "{words:?}");
+            let table = hostctl.ok(words)?;
+            ensure!(table.contains("ä… (97.7 KiB of text)"), "{words:?}");
             let whole = hostctl.run([words, &["--full"]].concat())?;
             ensure!(whole.stdout.contains(&text) && !whole.stderr.contains("shortened"));
         }
