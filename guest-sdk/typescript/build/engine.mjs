@@ -3,10 +3,12 @@
 import { Buffer } from "node:buffer";
 import process from "node:process";
 
+import { fillArenas, makeImmortal } from "./heap.mjs";
 import { hashesWhileLoading } from "./imports.mjs";
 import { BuildError } from "./tools.mjs";
 
 const ARENA_BYTES = 16 << 10;
+const SHARED_BUFFER_BYTES = 8 << 10;
 
 /** Stack for JavaScript. The engine throws a RangeError beyond it, before hostd's own limit ends the command with a trap. */
 const STACK_BYTES = 160 << 10;
@@ -27,7 +29,7 @@ const EXCEPTION = 6n << 32n;
  * The functions of the engine that the build calls. A `bigint` is a JavaScript value, and most numbers are addresses.
  *
  * @typedef {{ memory: WebAssembly.Memory, __indirect_function_table: WebAssembly.Table, __stack_pointer: WebAssembly.Global }
- *   & Record<"_initialize" | "qjs_init" | "qjs_get_context_ptr" | "qjs_get_runtime_ptr" | "calloc" | "free"
+ *   & Record<"_initialize" | "qjs_init" | "qjs_get_context_ptr" | "qjs_get_runtime_ptr" | "calloc" | "free" | "js_malloc_rt"
  *     | "JS_SetMaxStackSize" | "JS_SetHostPromiseRejectionTracker" | "JS_SetPropertyStr" | "JS_ToCStringLen2" | "JS_FreeCString"
  *     | "JS_FreeValue" | "JS_ComputeMemoryUsage" | "qjs_set_interrupt_handler", (...values: (number | bigint)[]) => number>
  *   & Record<"JS_Eval" | "JS_GetException" | "JS_NewCFunction2", (...values: (number | bigint)[]) => bigint>} Exports
@@ -81,6 +83,7 @@ export class Engine {
       runtime: this.#runtime,
       returned: this.allocate(32),
       result: this.allocate(32),
+      buffer: this.allocate(SHARED_BUFFER_BYTES + 8),
       arena: this.allocate(ARENA_BYTES + 8),
       arenaSize: ARENA_BYTES,
     });
@@ -144,8 +147,12 @@ export class Engine {
     return text;
   }
 
-  /** The memory and the glue's globals, ready for the first command. */
-  snapshot() {
+  /**
+   * The memory and the glue's globals, ready for the first command.
+   *
+   * @param {boolean} isReset Whether hostd puts the memory back after each call.
+   */
+  snapshot(isReset) {
     const address = (/** @type {string} */ code) => Number(BigInt.asUintN(32, this.evaluate(code)));
     this.set({ dispatch: address("__sdk.dispatch"), sample: address("__sdk.sample") });
     // This runs up to the next poll, so that each call begins with a whole interval.
@@ -154,6 +161,12 @@ export class Engine {
     this.#engine.JS_Eval(this.#context, this.store(Buffer.from(loop)), loop.length, this.store(Buffer.from("")), 0);
     this.#engine.JS_FreeValue(this.#context, this.#engine.JS_GetException(this.#context));
     this.evaluate("__sdk = undefined; __native.collect(); delete globalThis.__native");
+    if (isReset) {
+      fillArenas(this, this.#runtime, (bytes) => this.#engine.js_malloc_rt(this.#runtime, bytes));
+      // The threshold for a collection must count those blocks.
+      /** @type {(...values: (number | bigint)[]) => unknown} */ (this.#glue["native:collect"])(0, 0n, 0, 0);
+      makeImmortal(this.memory, this.#runtime);
+    }
     /** @type {Record<string, number>} */
     const globals = {};
     for (const [name, item] of Object.entries(this.#glue)) {

@@ -190,7 +190,7 @@
   (global.set $word-count (local.get $count))
   (call $command (i32.const 1) (local.get $name) (local.get $name-size)))
 
-(func (export "call-packed") (param $writes i32) (param $call i32) (param $size i32) (result i32)
+(func $call-packed (export "call-packed") (param $writes i32) (param $call i32) (param $size i32) (result i32)
   (local $at i32) (local $end i32)
   (call $reserve-words (i32.shr_u (local.get $size) (i32.const 2)))
   (local.set $end (i32.add (local.tee $at (local.get $call)) (local.get $size)))

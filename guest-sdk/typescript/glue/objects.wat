@@ -44,10 +44,16 @@
 
 ;; A sample of src/codec/plan.ts must have the object's old shape, so that its count does not reach 0.
 (func $set-shape (param $object i64) (param $shape i32)
-  (local $count i32)
-  (i32.store (local.tee $count (i32.sub (call $shape (local.get $object)) (i32.const 4))) (i32.sub (i32.load (local.get $count)) (i32.const 1)))
-  (i32.store (local.tee $count (i32.sub (local.get $shape) (i32.const 4))) (i32.add (i32.load (local.get $count)) (i32.const 1)))
+  (call $count (call $shape (local.get $object)) (i32.const -1))
+  (call $count (local.get $shape) (i32.const 1))
   (i32.store offset=12 (i32.wrap_i64 (local.get $object)) (local.get $shape)))
+
+;; The reference count that does not change; see build/immortal.mjs.
+(global $IMMORTAL i32 (i32.const 0x3a5c_7e11))
+
+(func $count (param $at i32) (param $change i32)
+  (if (i32.ne (i32.load (local.tee $at (i32.sub (local.get $at) (i32.const 4)))) (global.get $IMMORTAL))
+    (then (i32.store (local.get $at) (i32.add (i32.load (local.get $at)) (local.get $change))))))
 
 ;; The shape of the sample in a field's plan.
 (func $sample (param $field i32) (result i32)

@@ -1,0 +1,75 @@
+// Prepares the heap of a snapshot, so that a call writes few pages: hostd copies each of them back afterwards. The offsets are
+// those of the engine's version that package.json pins.
+
+import { IMMORTAL } from "./immortal.mjs";
+
+/** @typedef {import("node:buffer").Buffer} Buffer */
+
+/** The runtime's lists: for each size of blocks all arenas, and those with a free block; and all that the collector visits. */
+const [ARENAS, ARENAS_WITH_ROOM, COLLECTED] = [40, 288, 596];
+
+/** Each block begins with a header, which ends with the kind of a collected object (1 byte) and a reference count (4 bytes). */
+const HEADER_BYTES = 8;
+
+/** The sizes of small blocks, with their headers. An arena of 4 KiB has blocks of one size. */
+const BLOCK_SIZES = [
+  ...Array.from({ length: 15 }, (_, step) => 16 + 8 * step),
+  ...Array.from({ length: 8 }, (_, step) => 144 + 16 * step),
+  ...Array.from({ length: 8 }, (_, step) => 288 + 32 * step),
+];
+
+/**
+ * Fills the holes that loading has left all over the heap, so that the new objects of a call lie side by side.
+ *
+ * @param {{ memory: Buffer }} engine
+ * @param {number} runtime
+ * @param {(bytes: number) => unknown} allocate
+ */
+export function fillArenas(engine, runtime, allocate) {
+  for (const [index, size] of BLOCK_SIZES.entries()) {
+    while (!links(engine.memory, runtime + ARENAS_WITH_ROOM + 8 * index).next().done) allocate(size - HEADER_BYTES);
+    // This begins a new arena, and keeps the engine from freeing it.
+    allocate(size - HEADER_BYTES);
+  }
+}
+
+/**
+ * Makes all objects immortal, except large strings, and shapes that belong to one object: the engine changes those in place.
+ *
+ * @param {Buffer} memory
+ * @param {number} runtime
+ */
+export function makeImmortal(memory, runtime) {
+  const [SHAPE, IS_SHARED] = [2, 8];
+  const objects = [...links(memory, runtime + COLLECTED)];
+  const ownShapes = new Set(objects.filter((at) => (memory.readUint8(at - 5) & 0x7f) === SHAPE && !memory[at + IS_SHARED]));
+  // Other content than objects does not use its count, and a new object sets it.
+  for (const block of [...objects, ...smallBlocks(memory, runtime)]) {
+    if (!ownShapes.has(block)) memory.writeUint32LE(IMMORTAL, block - 4);
+  }
+}
+
+/**
+ * @param {Buffer} memory
+ * @param {number} runtime
+ */
+function* smallBlocks(memory, runtime) {
+  // From an arena's link on.
+  const [BLOCK_COUNT, BLOCKS] = [12, 16];
+  for (const [index, size] of BLOCK_SIZES.entries()) {
+    for (const link of links(memory, runtime + ARENAS + 8 * index)) {
+      const count = memory.readUint16LE(link + BLOCK_COUNT);
+      for (let block = 0; block < count; block++) yield link + BLOCKS + block * size + HEADER_BYTES;
+    }
+  }
+}
+
+/**
+ * The links of a circular list.
+ *
+ * @param {Buffer} memory
+ * @param {number} head
+ */
+function* links(memory, head) {
+  for (let link = memory.readUint32LE(head + 4); link !== head; link = memory.readUint32LE(link + 4)) yield link;
+}
