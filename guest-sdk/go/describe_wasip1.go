@@ -78,7 +78,11 @@ func exportWatched() unsafe.Pointer {
 func exportResetsMemory() bool { return !declared.plugin.KeepsMemory }
 
 //go:wasmexport initialize
-func exportInitialize(spareBytes uint32) { host.Initialize(spareBytes) }
+func exportInitialize(spareBytes uint32) {
+	host.Initialize(spareBytes)
+	declared.isComplete, current = true, Context{}
+	scratch, tokens = host.Reserve[byte](512), host.Reserve[host.Token](32)
+}
 
 //go:wasmexport database-count
 func exportDatabaseCount() uint32 { return max(declared.plugin.Databases, 1) }

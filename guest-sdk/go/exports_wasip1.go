@@ -22,7 +22,9 @@ func begin() {
 
 func beginUnseeded() {
 	host.Begin()
-	declared.isComplete, current = true, Context{}
+	if !host.IsReset() {
+		declared.isComplete, current = true, Context{}
+	}
 }
 
 //go:wasmexport call-packed
@@ -39,6 +41,17 @@ func exportCallPacked(writes bool, address, size uint32) unsafe.Pointer {
 	outcome[0], outcome[1], outcome[2] = 0, uint32(uintptr(unsafe.Pointer(&tokens[0]))), uint32(len(tokens))
 	return unsafe.Pointer(&outcome)
 }
+
+//go:wasmexport call-in-buffer
+func exportCallInBuffer(writes bool, size uint32) uint32 {
+	if exportCallPacked(writes, host.SharedCall(size), size); outcome[0] != 0 {
+		return host.Absent
+	}
+	return host.ShareReply(tokens)
+}
+
+//go:wasmexport take-result
+func exportTakeResult() unsafe.Pointer { return unsafe.Pointer(&outcome) }
 
 //go:wasmexport apply
 func exportApply(name, nameSize, arguments, count uint32) unsafe.Pointer {

@@ -411,6 +411,20 @@ fn examples_and_fixtures_pass_their_scripts(sdk: Sdk) -> Result<()> {
     Ok(())
 }
 
+/// Calls, rows and replies take another way if they do not fit into the shared buffer, whose areas have 4 KiB.
+fn values_pass_on_both_sides_of_the_shared_buffers_size(sdk: Sdk) -> Result<()> {
+    let place = TempDir::new()?;
+    let mut host = Host::new(&std::fs::read(build_fixture(sdk, "stress", place.path())?)?);
+    for size in (4060..4110).chain([1, 70_000]) {
+        let text: String = ('a'..='z').cycle().take(size).collect();
+        let reply = host.call("keep", &[&text]);
+        ensure!(reply == Ok(Reply::Text(text + ".")), "{size}: {reply:?}");
+    }
+    let rejection = host.call("keep", &["!"]).unwrap_err();
+    assert_eq!(rejection.message, "500 frames");
+    Ok(())
+}
+
 /// Moves a message of the template to another package of a new workspace. Returns the file that has it then.
 fn share_message(sdk: Sdk, workspace: &Path) -> Result<PathBuf> {
     let (before, import, files) = if sdk.name == GO.name {
@@ -598,6 +612,7 @@ macro_rules! for_each_sdk {
 for_each_sdk!(
     unit_tests_pass,
     examples_and_fixtures_pass_their_scripts,
+    values_pass_on_both_sides_of_the_shared_buffers_size,
     hostd_dev_takes_up_an_edit,
     all_nodes_compute_the_same
 );

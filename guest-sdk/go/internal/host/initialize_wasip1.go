@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+	"unsafe"
 )
 
 // isReset is set if hostd puts the memory back after each call.
@@ -16,7 +18,6 @@ func IsReset() bool { return isReset }
 // Initialize leaves the runtime in the state in which each call is to begin. What it does not prepare, each call would.
 func Initialize(spareBytes uint32) {
 	const heapBytes, sizeMax, stackBytes = 2 << 20, 2 << 10, 32 << 10
-	isReset = true
 	// hostd replaces an instance after a call that has opened a stream or grown the memory.
 	openStream(stdout)
 	openStream(stderr)
@@ -24,8 +25,10 @@ func Initialize(spareBytes uint32) {
 	keptBytes = nil
 	checkTimers()
 	canReseed()
+	// The first time.Now looks up the local zone.
+	_ = time.Local.String()
 	// Otherwise the next collection might be due in each call.
-	runtime.GC()
+	collectExceptPools()
 	// That has taken away the span from which objects of each size are cut.
 	for size := 8; size <= sizeMax; size += max(8, size/64*8) {
 		keptBytes, keptPointers = make([]byte, size), make([]*byte, size/8)
@@ -33,6 +36,14 @@ func Initialize(spareBytes uint32) {
 	allocate(0, 0, 1, 1)
 	held, unseen, clockWasRead = nil, 0, false
 	growStack(stackBytes)
+	Begin()
+	isReset = true
+}
+
+// Reserve returns memory beside that of a call's arguments and rows, for values without pointers.
+func Reserve[T uint8 | Token](count int) []T {
+	var item T
+	return unsafe.Slice((*T)(Pointer(allocate(0, 0, 8, uint32(count)*uint32(unsafe.Sizeof(item))))), count)[:0]
 }
 
 // These keep the compiler from leaving out an allocation.

@@ -4,6 +4,7 @@ package host
 
 import (
 	"errors"
+	"runtime"
 	"unsafe"
 )
 
@@ -121,6 +122,19 @@ func Reseed() {
 	}
 	generator.next, generator.count, generator.counter = 0, firstCount, 0
 	seedIDs()
+}
+
+// emptyPools empties each sync.Pool when a collection begins.
+//
+//go:linkname emptyPools runtime.poolcleanup
+var emptyPools func()
+
+// collectExceptPools collects garbage, and keeps what libraries have prepared in pools.
+func collectExceptPools() {
+	usual := emptyPools
+	emptyPools = nil
+	runtime.GC()
+	emptyPools = usual
 }
 
 // exitAfterCrash makes the runtime exit after a crash, as in a program. In a library it would trap without a reason.

@@ -9,6 +9,7 @@ var runtimeStartTime int64
 func canReseed() bool      { return false }
 func exitAfterCrash() bool { return false }
 func isInRuntime() bool    { return false }
+func collectExceptPools()  {}
 
 // Reseed does nothing.
 func Reseed() {}

@@ -26,6 +26,10 @@ func init() { crash.isEnabled = exitAfterCrash() }
 // Begin begins a command. Its arguments must have become pointers.
 func Begin() {
 	Release()
+	// Each page that a call writes must be copied back, even if nothing has changed.
+	if isReset {
+		return
+	}
 	polls, sources, isMidLine, crash.isOpen = 0, 0, [3]bool{}, false
 	isStarted = true
 }
@@ -33,7 +37,7 @@ func Begin() {
 // Settle lets the command's goroutines end. If one does not, the command traps, so that it cannot act in another one.
 // It also traps if it leaves a timer of Go behind.
 func Settle() {
-	if clockWasRead || runtime.NumGoroutine() > 1 {
+	if clockWasRead && mayHaveTimers() || runtime.NumGoroutine() > 1 {
 		settle()
 	}
 }

@@ -15,6 +15,9 @@ func optionalResult() []byte {
 // GetRow returns the row with a key.
 func GetRow(table uint32, key, fields []byte) []byte {
 	Release()
+	if share(key, fields) {
+		return sharedResult(tablesGetInBuffer(table, size(key), size(fields)))
+	}
 	tablesGet(table, view(key), view(fields), unsafe.Pointer(&result))
 	return optionalResult()
 }
@@ -26,9 +29,19 @@ func GetRows(table uint32, keys, fields []byte) []byte {
 	return Import(result.words[0], result.words[1])
 }
 
+// The cases of `write-mode`.
+const (
+	insertMode = iota
+	putMode
+	replaceMode
+)
+
 // InsertRow adds a row, or returns why it is a duplicate.
 func InsertRow(table uint32, row []byte) []byte {
 	Release()
+	if share(nil, row) {
+		return sharedResult(tablesWriteInBuffer(table, insertMode, 0, size(row)))
+	}
 	tablesInsert(table, view(row), unsafe.Pointer(&result))
 	return optionalResult()
 }
@@ -36,6 +49,9 @@ func InsertRow(table uint32, row []byte) []byte {
 // PutRow is [InsertRow] in the place of the row with the same key.
 func PutRow(table uint32, row []byte) []byte {
 	Release()
+	if share(nil, row) {
+		return sharedResult(tablesWriteInBuffer(table, putMode, 0, size(row)))
+	}
 	tablesPut(table, view(row), unsafe.Pointer(&result))
 	return optionalResult()
 }
@@ -43,6 +59,9 @@ func PutRow(table uint32, row []byte) []byte {
 // ReplaceRow is [InsertRow] in the place of the row with this key.
 func ReplaceRow(table uint32, key, row []byte) []byte {
 	Release()
+	if share(key, row) {
+		return sharedResult(tablesWriteInBuffer(table, replaceMode, size(key), size(row)))
+	}
 	tablesReplace(table, view(key), view(row), unsafe.Pointer(&result))
 	return optionalResult()
 }
@@ -106,6 +125,16 @@ func view(bytes []byte) string { return *(*string)(unsafe.Pointer(&bytes)) }
 //go:wasmimport hostd:plugin/tables@0.1.0 get
 //go:noescape
 func tablesGet(table uint32, key, fields string, result unsafe.Pointer)
+
+//go:wasmimport hostd:plugin/tables@0.1.0 get-in-buffer
+func tablesGetInBuffer(table, keySize, fieldsSize uint32) uint32
+
+//go:wasmimport hostd:plugin/tables@0.1.0 write-in-buffer
+func tablesWriteInBuffer(table, mode, keySize, rowSize uint32) uint32
+
+//go:wasmimport hostd:plugin/tables@0.1.0 take-overflow
+//go:noescape
+func tablesTakeOverflow(result unsafe.Pointer)
 
 //go:wasmimport hostd:plugin/tables@0.1.0 get-many
 //go:noescape

@@ -62,6 +62,9 @@ func findTimers() {
 
 func wordsOf(value *any) [2]uintptr { return *(*[2]uintptr)(unsafe.Pointer(value)) }
 
+// mayHaveTimers is false if the runtime surely has none.
+func mayHaveTimers() bool { return timers == nil || len(timers.heap) > 0 }
+
 // checkTimers fails if time.AfterFunc has a function that is still to run.
 func checkTimers() {
 	if !hasSearched {

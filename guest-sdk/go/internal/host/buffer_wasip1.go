@@ -1,0 +1,86 @@
+package host
+
+import (
+	"encoding/binary"
+	"math"
+	"unsafe"
+)
+
+// The shared buffer of wit/world.wit, through which small calls, replies and rows pass. hostd then enters the plugin only
+// once for a call. Another goroutine can run at any preemption point, so the functions that use the exchange area have none.
+
+const (
+	areaSize = 4 << 10
+	// Absent stands for the size of a result that is not in the buffer.
+	Absent = math.MaxUint32
+)
+
+var shared struct {
+	// list is what the export returns. Its size is 0 until hostd knows the buffer.
+	list           struct{ address, size uint32 }
+	call, exchange [areaSize]byte
+}
+
+//go:wasmexport shared-buffer
+func exportSharedBuffer() unsafe.Pointer {
+	shared.list.address, shared.list.size = address(shared.call[:]), 2*areaSize
+	return unsafe.Pointer(&shared.list)
+}
+
+// SharedCall returns the address of a copy of the call in the buffer. The author's code may keep parts of it.
+func SharedCall(size uint32) uint32 { return Export(view(shared.call[:size])) }
+
+// ShareReply copies a reply to the exchange area, and returns its size there, or [Absent].
+func ShareReply(tokens []Token) uint32 {
+	const headSize, tokensMax = 9, 128
+	// A long reply seldom fits, and the attempt costs fuel.
+	if len(tokens) > tokensMax {
+		return Absent
+	}
+	rest := shared.exchange[:]
+	for _, token := range tokens {
+		var content []byte
+		if token.Kind == Text || token.Kind == Bytes {
+			content, token.Payload = token.Content(), token.Payload>>32
+		}
+		if len(rest) < headSize+len(content) {
+			return Absent
+		}
+		rest[0] = byte(token.Kind)
+		binary.LittleEndian.PutUint64(rest[1:], token.Payload)
+		rest = rest[headSize+copy(rest[headSize:], content):]
+	}
+	return uint32(areaSize - len(rest))
+}
+
+// share copies two byte strings to the exchange area, if they fit and hostd uses it.
+//
+//go:nosplit
+func share(first, second []byte) bool {
+	if shared.list.size == 0 || len(first)+len(second) > areaSize {
+		return false
+	}
+	if len(first) > 0 {
+		copy(shared.exchange[:], first)
+	}
+	if len(second) > 0 {
+		copy(shared.exchange[len(first):], second)
+	}
+	return true
+}
+
+// sharedResult returns a copy of the result of an import, or nil if it has none.
+//
+//go:nosplit
+func sharedResult(size uint32) []byte {
+	if size == Absent {
+		return nil
+	}
+	if size > areaSize {
+		tablesTakeOverflow(unsafe.Pointer(&result))
+		return Import(result.words[0], result.words[1])
+	}
+	own := Import(allocate(0, 0, 1, size), size)
+	copy(own, shared.exchange[:])
+	return own
+}
