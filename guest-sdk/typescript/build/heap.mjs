@@ -1,7 +1,7 @@
 // Prepares the heap of a snapshot, so that a call writes few pages: hostd copies each of them back afterwards. The offsets are
 // those of the engine's version that package.json pins.
 
-import { IMMORTAL } from "./immortal.mjs";
+import { IMMORTAL } from "./patches.mjs";
 
 /** @typedef {import("node:buffer").Buffer} Buffer */
 

@@ -9,7 +9,7 @@ import process from "node:process";
 import { BundleError, bundle } from "./bundle.mjs";
 import { storeDescription } from "./describe.mjs";
 import { Engine } from "./engine.mjs";
-import { respectImmortals } from "./immortal.mjs";
+import { patchEngine } from "./patches.mjs";
 import { adviseOnPackages, unusedImports } from "./imports.mjs";
 import { anchorPatterns } from "./patterns.mjs";
 import { BuildError, checkTypes, requireInPlugin, tool } from "./tools.mjs";
@@ -24,7 +24,7 @@ async function snapshot(work) {
   if (manifest.workspaces && !manifest.main && !existsSync("src/plugin.ts")) {
     throw new BundleError("this is a workspace; name the directory of one of its plugins");
   }
-  const binary = respectImmortals(await readFile(join(tool("quickjs-wasi"), "quickjs.wasm")));
+  const binary = patchEngine(await readFile(join(tool("quickjs-wasi"), "quickjs.wasm")));
   const { code, lines, locales, formats, warnings } = await bundle(manifest.main ?? "src/plugin.ts");
   adviseOnPackages(lines.files);
   const engine = new Engine(binary, await readFile(join(work, "glue.wasm")));

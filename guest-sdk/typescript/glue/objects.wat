@@ -48,7 +48,7 @@
   (call $count (local.get $shape) (i32.const 1))
   (i32.store offset=12 (i32.wrap_i64 (local.get $object)) (local.get $shape)))
 
-;; The reference count that does not change; see build/immortal.mjs.
+;; The reference count that does not change; see build/patches.mjs.
 (global $IMMORTAL i32 (i32.const 0x3a5c_7e11))
 
 (func $count (param $at i32) (param $change i32)

@@ -1,29 +1,47 @@
-// Patches the engine for immortal objects, whose reference counts do not change, as in Python (PEP 683).
-//
-// After each call, hostd copies back the pages that the call has written. With ordinary counts those are all pages with a
-// function, string or shape that it has used. The code and the offsets here are those of the engine's version that package.json pins.
+// Patches the code of the engine's version that package.json pins.
+
+/* eslint-disable no-control-regex -- the patterns match machine code */
 
 import { Buffer } from "node:buffer";
 
 import { BuildError } from "./tools.mjs";
 
-/** The count of an immortal object. No other count comes near it, so it does no harm where the engine still changes it. */
+/**
+ * The reference count of an immortal object, which does not change, as in Python (PEP 683). hostd copies back the pages that a
+ * call has written, and with ordinary counts those are all pages with a function, string or shape that it has used. No other
+ * count comes near this one, so it does no harm where the engine still changes it.
+ */
 export const IMMORTAL = 0x3a5c_7e11;
 
 /** Instructions of WebAssembly, as text with one character for each byte. */
 const [IF, ELSE, END, RETURN, GET, SET, TEE, CONST] = ["\x04\x40", "\x05", "\x0b", "\x0f", "\x20", "\x21", "\x22", "\x41"];
-const [LOAD, STORE, NE, GT, SUB, WRAP] = ["\x28\x02\0", "\x36\x02\0", "\x47", "\x4a", "\x6b", "\xa7"];
+const [LOAD, STORE, EQZ, NE, GT, SUB, WRAP] = ["\x28\x02", "\x36\x02", "\x45", "\x47", "\x4a", "\x6b", "\xa7"];
 
 /** From an object to its count, which is in the header of its block. */
 const TO_COUNT = `${CONST}\x04${SUB}`;
 const THE_IMMORTAL = CONST + leb128(IMMORTAL);
 
-/** `count++` and `count--`: a local with the count's address, the change, and locals that keep the old and the new count. */
-// eslint-disable-next-line no-control-regex -- it matches machine code
-const CHANGE = /\x41\x04\x6b\x22([\0-\x7f])(\x20\1\x28\x02\0(?:\x22([\0-\x7f]))?\x41\x01[\x6a\x6b](?:\x22([\0-\x7f]))?\x36\x02\0)/g;
-
-/** How often the engine has it. */
-const CHANGES = 452;
+/** @type {{ pattern: RegExp, places: number, replace: (all: string, ...groups: (string | undefined)[]) => string }[]} */
+const REPLACEMENTS = [
+  // `count++` and `count--` leave an immortal object alone. Locals may keep the old and the new count.
+  {
+    pattern: /\x41\x04\x6b\x22([\0-\x7f])(\x20\1\x28\x02\0(?:\x22([\0-\x7f]))?\x41\x01[\x6a\x6b](?:\x22([\0-\x7f]))?\x36\x02\0)/g,
+    places: 452,
+    replace(_all, address, change, old, next) {
+      const kept = [old, next].map((local) => (local === undefined ? "" : THE_IMMORTAL + SET + local)).join("");
+      const isMortal = `${TO_COUNT}${TEE}${address}${LOAD}\0${THE_IMMORTAL}${NE}`;
+      return `${isMortal}${IF}${GET}${address}${change}${kept && ELSE}${kept}${END}`;
+    },
+  },
+  // `set_array_length` deletes the items of a sparse array in a loop over its shape, and skips some if that is compacted
+  // meanwhile. So the loop begins anew when the shape has no deleted properties. Locals 9 and 10 are its index and offset.
+  {
+    pattern: /(\x10\x74\x1a)(\x20\x01\x28\x02\x0c)(?=\x22\x08)/g,
+    places: 1,
+    replace: (_all, deletion, shape) =>
+      `${deletion}${shape}${LOAD}\x1c${EQZ}${IF}${CONST}\0${SET}\x09${CONST}\x2c${SET}\x0a${END}${shape}`,
+  },
+];
 
 /**
  * The beginning of a function that releases the value in its second parameter. It returns unless the value is to be freed. The
@@ -31,30 +49,25 @@ const CHANGES = 452;
  */
 const RELEASE = (() => {
   const address = `${GET}\x01${WRAP}${TO_COUNT}`;
-  const count = address + LOAD;
+  const count = `${address}${LOAD}\0`;
   // Only values with a tag from -9 to -1 have a count.
   const hasNone = `${GET}\x01\x42\x80\x80\x80\x80\xf0\x7e\x54`;
-  const decrement = `${count}${THE_IMMORTAL}${NE}${IF}${address}${count}${CONST}\x01${SUB}${STORE}${END}`;
+  const decrement = `${count}${THE_IMMORTAL}${NE}${IF}${address}${count}${CONST}\x01${SUB}${STORE}\0${END}`;
   return `${hasNone}${IF}${RETURN}${END}${count}${CONST}\x01${GT}${IF}${decrement}${RETURN}${END}`;
 })();
 
 /**
- * Returns an engine that leaves the counts of immortal objects alone.
+ * Returns the patched module.
  *
  * @param {Buffer} engine
  */
-export function respectImmortals(engine) {
+export function patchEngine(engine) {
   const [EXPORTS, CODE] = [7, 10];
   const module = new Reader(engine.toString("latin1"));
   const imported = WebAssembly.Module.imports(new WebAssembly.Module(new Uint8Array(engine))).length;
-  const releasing = new Set();
-  let [patched, changes] = [module.take(8), 0];
-  /** @type {(all: string, address: string, change: string, old?: string, next?: string) => string} */
-  const guard = (_all, address, change, old, next) => {
-    changes++;
-    const kept = [old, next].map((local) => (local === undefined ? "" : THE_IMMORTAL + SET + local)).join("");
-    return `${TO_COUNT}${TEE}${address}${LOAD}${THE_IMMORTAL}${NE}${IF}${GET}${address}${change}${kept && ELSE}${kept}${END}`;
-  };
+  /** @type {number[]} */
+  const releasing = [];
+  let patched = module.take(8);
   while (!module.isAtEnd) {
     const id = module.number();
     let content = module.sized();
@@ -62,19 +75,20 @@ export function respectImmortals(engine) {
     if (id === EXPORTS) {
       for (let left = section.number(); left > 0; left--) {
         const [name, , index] = [section.sized(), section.number(), section.number()];
-        if (name === "JS_FreeValue" || name === "JS_FreeValueRT") releasing.add(index - imported);
+        if (name === "JS_FreeValue" || name === "JS_FreeValueRT") releasing.push(index - imported);
       }
     } else if (id === CODE) {
+      const found = REPLACEMENTS.every(({ pattern, places }) => content.match(pattern)?.length === places);
+      if (!found || releasing.length !== 2) {
+        throw new BuildError("quickjs.wasm is not the engine that this SDK knows; remove node_modules, and build again");
+      }
       const bodies = Array.from({ length: section.number() }, (_, index) => {
-        const body = section.sized().replace(CHANGE, guard);
-        return sized(releasing.has(index) ? prepend(body, RELEASE) : body);
+        const body = REPLACEMENTS.reduce((code, { pattern, replace }) => code.replace(pattern, replace), section.sized());
+        return sized(releasing.includes(index) ? prepend(body, RELEASE) : body);
       });
       content = leb128(bodies.length) + bodies.join("");
     }
     patched += leb128(id) + sized(content);
-  }
-  if (changes !== CHANGES || releasing.size !== 2) {
-    throw new BuildError("quickjs.wasm is not the engine that this SDK knows; remove node_modules, and build again");
   }
   return Buffer.from(patched, "latin1");
 }
