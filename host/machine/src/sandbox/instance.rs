@@ -91,6 +91,22 @@ type PairResults = (Result<Vec<GuestPair>, Refused>,);
 /// A key and its value, from a plugin.
 pub(crate) type GuestPair = (Vec<u8>, Vec<u8>);
 
+/// What a plugin is given for a call.
+#[derive(Clone, Copy)]
+struct Handed {
+    bytes: usize,
+    /// Whether it surely passes through the shared buffer.
+    is_shared: bool,
+}
+
+/// So many bytes, which wasmtime writes wherever the plugin allocates them.
+fn lowered(bytes: usize) -> Handed {
+    Handed {
+        bytes,
+        is_shared: false,
+    }
+}
+
 /// What becomes of an instance after a call.
 enum Reuse {
     /// The first call decides, by its cluster version.
@@ -207,11 +223,16 @@ impl Instance {
         self.store.data_mut().scope.used_keys = is_sampled.then(Vec::new);
 
         let (reply_budget, writes) = (task.reply_budget, task.access == Access::Write);
-        let handed: usize = arguments.iter().map(|argument| argument.len()).sum();
-        let packed_bytes = 4 * (1 + arguments.len()) + command.len() + handed;
+        let bytes: usize = arguments.iter().map(|argument| argument.len()).sum();
+        let packed_bytes = 4 * (1 + arguments.len()) + command.len() + bytes;
         let packs =
             task.cluster_version >= VERSION_PACKED_CALLS && packed_bytes <= PACKED_BYTES_MAX;
-        let finished = self.run(task, handed, |this| {
+        let is_shared = packs
+            && self.store.data().shared.is_attached()
+            && self.call_packed.is_some()
+            && self.call_in_buffer.is_some()
+            && self.take_result.is_some();
+        let finished = self.run(task, Handed { bytes, is_shared }, |this| {
             let (store, packed) = (&mut this.store, &mut this.packed);
             let arguments = arguments.iter().map(|argument| &argument[..]);
             let (result,) = if packs && let Some(call_packed) = &this.call_packed {
@@ -250,12 +271,14 @@ impl Instance {
     /// Runs the timer handler.
     pub(crate) fn wake(&mut self, task: Box<Task>, id: Vec<u8>) -> Finished {
         let function = self.wake;
-        self.run(task, id.len(), |Self { store, .. }| {
-            match function.call(store, (id,))? {
+        self.run(
+            task,
+            lowered(id.len()),
+            |Self { store, .. }| match function.call(store, (id,))? {
                 (Ok(()),) => Ok(Ok(Reply::Ok)),
                 (Err(refused),) => Ok(Err(refused.into())),
-            }
-        })
+            },
+        )
     }
 
     /// Runs the handler of a response.
@@ -268,7 +291,7 @@ impl Instance {
         let function = self.respond;
         let outcome = outcome.map(Response::from).map_err(Undelivered::from);
         let handed = handler.len() + context.len() + outcome.as_ref().map_or(0, Response::bytes);
-        self.run(task, handed, |Self { store, .. }| {
+        self.run(task, lowered(handed), |Self { store, .. }| {
             let Some(function) = function else {
                 let message = "this version of the plugin has no handlers for responses";
                 return Ok(Err(Rejection::new(RejectionCode::NotFound, message)));
@@ -288,15 +311,17 @@ impl Instance {
         next: &mut Option<Vec<u8>>,
     ) -> Finished {
         let function = self.migrate;
-        self.run(task, cursor.len(), |Self { store, .. }| {
-            match function.call(store, (from, cursor))? {
+        self.run(
+            task,
+            lowered(cursor.len()),
+            |Self { store, .. }| match function.call(store, (from, cursor))? {
                 (Ok(cursor),) => {
                     *next = cursor;
                     Ok(Ok(Reply::Ok))
                 }
                 (Err(refused),) => Ok(Err(refused.into())),
-            }
-        })
+            },
+        )
     }
 
     /// Translates a pair of an older schema version; the pairs that it becomes are added to `pairs`.
@@ -310,7 +335,7 @@ impl Instance {
         let function = self.migrate_key;
         self.run(
             task,
-            key.len() + value.len(),
+            lowered(key.len() + value.len()),
             |Self { store, .. }| match function.call(store, (from, key, value))? {
                 (Ok(mut new),) => {
                     pairs.append(&mut new);
@@ -398,12 +423,12 @@ impl Instance {
         RESTART_FUEL + self.start_fuel
     }
 
-    /// Makes a call. `handed` is the size of what the plugin is given.
+    /// Makes a call.
     #[hostd_planted::site("keep-trapped-writes", "keep-rejected-call")]
     fn run(
         &mut self,
         mut task: Box<Task>,
-        handed: usize,
+        handed: Handed,
         call: impl FnOnce(&mut Self) -> wasmtime::Result<Outcome>,
     ) -> Finished {
         let (fuel_max, cluster_version) = (task.fuel_max, task.cluster_version);
@@ -417,11 +442,11 @@ impl Instance {
         scope.task = Some(task);
         // Copying costs time, whether or not the plugin reads what it is given.
         self.store
-            .set_fuel(fuel_max.saturating_sub(handed as u64))
+            .set_fuel(fuel_max.saturating_sub(handed.bytes as u64))
             .expect("the engine consumes fuel");
         let has_started = started.is_ok();
         let result = started.and_then(|()| {
-            let Some(mut image) = self.image.take() else {
+            let Some(mut image) = self.image.take_if(|_| !handed.is_shared) else {
                 self.attach_buffer(cluster_version)?;
                 return call(self);
             };

@@ -46,15 +46,15 @@ impl Generator {
             made,
         } = self;
         made.get_or_insert_with(|| {
-            let mut hasher = blake3::Hasher::new();
-            hasher.update(b"hostd command seed");
-            hasher.update(seed);
-            hasher.update(&position.to_le_bytes());
-            hasher.update(&step.to_le_bytes());
-            if *call > 0 {
-                hasher.update(&call.to_le_bytes());
+            // Each call of a plugin in Go gets here, and a `Hasher` takes twice as long.
+            let mut input = [0; 46];
+            input[..18].copy_from_slice(b"hostd command seed");
+            input[18..34].copy_from_slice(seed);
+            for (bytes, number) in input[34..].chunks_mut(4).zip([*position, *step, *call]) {
+                bytes.copy_from_slice(&number.to_le_bytes());
             }
-            Pcg64::from_seed(*hasher.finalize().as_bytes())
+            let length = input.len() - if *call > 0 { 0 } else { 4 };
+            Pcg64::from_seed(*blake3::hash(&input[..length]).as_bytes())
         })
     }
 

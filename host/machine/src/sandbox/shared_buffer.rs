@@ -3,6 +3,8 @@
 //! The component model enters a plugin once more for each list that it hands over, and again to free a result. With this buffer
 //! only numbers cross the boundary.
 
+use std::ops::Range;
+
 use hostd_protocol::Rejection;
 use wasmtime::Store;
 use wasmtime::component::WasmList;
@@ -29,12 +31,17 @@ impl SharedBuffer {
     /// Uses a list of this store's plugin from now on, if it is large enough.
     pub(super) fn attach<T: AsMut<Self>>(store: &mut Store<T>, list: &WasmList<u8>) {
         let bytes = list.as_le_slice(&*store);
-        let place = (bytes.as_ptr().addr(), bytes.len());
+        let place = (bytes.as_ptr().expose_provenance(), bytes.len());
         store.data_mut().as_mut().place = (place.1 >= 2 * PACKED_BYTES_MAX).then_some(place);
     }
 
     pub(super) fn is_attached(&self) -> bool {
         self.place.is_some()
+    }
+
+    /// The addresses of the area for the call.
+    pub(super) fn call_area(&self) -> Option<Range<usize>> {
+        self.place.map(|(start, _)| start..start + PACKED_BYTES_MAX)
     }
 
     /// The area for the call, and the exchange area.

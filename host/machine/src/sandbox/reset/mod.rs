@@ -50,8 +50,12 @@ impl Image {
         store.set_fuel(globals::FUEL)?;
         let saved = save.call(&mut *store, ());
         store.set_hostcall_fuel(lifted_bytes_max);
+        let mut tracker = Tracker::new(store, &saved?.0)?;
+        if let Some(addresses) = store.data().shared.call_area() {
+            tracker.pin(addresses);
+        }
         Ok(Self {
-            tracker: Tracker::new(store, &saved?.0)?,
+            tracker,
             restore_globals,
         })
     }

@@ -46,7 +46,7 @@ const RUNS_MAX: isize = 8_192;
 pub(in crate::sandbox) struct Tracker {
     pages: Arc<Mutex<Pages>>,
     /// wasmtime hands a fault to a store's handler only while a function of that store runs. The host also writes to a
-    /// plugin's memory before it enters the plugin, so all of a call happens inside this function of another store.
+    /// plugin's memory before it enters the plugin, so such a call happens inside this function of another store.
     outer: (Store<Work>, TypedFunc<(), ()>),
 }
 
@@ -68,6 +68,8 @@ struct Pages {
     /// The contents of the hot pages in the image, in the order of `hot`. Neither list grows beyond its first capacity,
     /// because a signal handler must not allocate.
     saved: Vec<u8>,
+    /// Pages that stay hot.
+    pinned: Range<usize>,
     /// The pages that the last fault has taken.
     last_fault: Range<usize>,
     /// This memory's part of [`RUNS`].
@@ -97,6 +99,7 @@ impl Tracker {
             coolings: vec![0; memory.len() / page_bytes],
             hot: Vec::with_capacity(hot_bytes_max / page_bytes),
             saved: Vec::with_capacity(hot_bytes_max),
+            pinned: 0..0,
             last_fault: 0..0,
             runs: 0,
             restores: 0,
@@ -122,7 +125,18 @@ impl Tracker {
         })
     }
 
-    /// Runs code that may write to the memory. No other code must do that.
+    /// Keeps these addresses of the memory writable, so that the host can write them at any time.
+    pub(super) fn pin(&mut self, addresses: Range<usize>) {
+        let pages = &mut *self.pages.lock();
+        let (first, end) = (addresses.start - pages.start, addresses.end - pages.start);
+        pages.pinned = first / pages.page_bytes..end.div_ceil(pages.page_bytes);
+        for page in pages.pinned.clone() {
+            pages.fault(pages.start + page * pages.page_bytes);
+            pages.last_fault = 0..0;
+        }
+    }
+
+    /// Runs code that may write to the memory. Other code may only write to pinned addresses, and call the plugin.
     pub(in crate::sandbox) fn track<R>(&mut self, work: impl FnOnce() -> R) -> R {
         let (mut work, mut result) = (Some(work), None);
         let mut run = || result = work.take().map(|work| work());
@@ -214,7 +228,11 @@ impl Pages {
             let content = unsafe { std::slice::from_raw_parts_mut(page, self.page_bytes) };
             if compares {
                 let is_unchanged = content == image;
-                hot.unchanged = if is_unchanged { hot.unchanged + 1 } else { 0 };
+                hot.unchanged = if is_unchanged {
+                    hot.unchanged.saturating_add(1)
+                } else {
+                    0
+                };
             }
             content.copy_from_slice(image);
         }
@@ -229,7 +247,7 @@ impl Pages {
         let mut cold = Vec::new();
         for position in (0..self.hot.len()).rev() {
             let Hot { page, unchanged } = self.hot[position];
-            if unchanged >= UNCHANGED_MAX << self.coolings[page] {
+            if unchanged >= UNCHANGED_MAX << self.coolings[page] && !self.pinned.contains(&page) {
                 self.coolings[page] = DOUBLINGS_MAX.min(self.coolings[page] + 1);
                 cold.push(self.hot.swap_remove(position).page);
                 let last = self.saved.len() - self.page_bytes;
