@@ -10,6 +10,8 @@ use core::cell::Cell;
 use core::ptr::null_mut;
 use std::alloc::System;
 
+use crate::shared_buffer;
+
 /// Sizes of blocks are multiples of this. It is also the alignment that the system's allocator has anyway.
 const STEP_BYTES: usize = 8;
 
@@ -124,13 +126,14 @@ impl CommandMemory {
         }
     }
 
-    /// Returns a block to the system's allocator. One of the arena is lost.
+    /// Returns a block to the system's allocator. One of the arena or of the shared buffer is lost.
     ///
     /// # Safety
     /// As for [`GlobalAlloc::dealloc`].
     unsafe fn release(&self, block: *mut u8, layout: Layout) {
         let arena = self.arena.get();
-        if arena.is_null() || block.addr().wrapping_sub(arena.addr()) >= ARENA_BYTES {
+        let is_in_arena = !arena.is_null() && block.addr().wrapping_sub(arena.addr()) < ARENA_BYTES;
+        if !is_in_arena && !shared_buffer::has(block) {
             // SAFETY: the caller's promise.
             unsafe { System.dealloc(block, layout) };
         }
@@ -145,6 +148,9 @@ impl CommandMemory {
             // SAFETY: the caller's promise.
             return unsafe { System.alloc(layout) };
         };
+        if let Some(block) = shared_buffer::allocate(layout.size()) {
+            return block;
+        }
         // SAFETY: no size is 0, and a block of the arena ends within it.
         unsafe {
             if self.arena.get().is_null() {
@@ -173,8 +179,9 @@ unsafe impl Sync for CommandMemory {}
 // SAFETY: the blocks belong to the allocator.
 unsafe impl Send for CommandMemory {}
 
-// SAFETY: every block is a part of the arena that is given out once, or one of the system's allocator, which knows it by `block_layout` if its layout has a free list,
-// and otherwise by its own. A block is in a free list only between `dealloc` and the next `alloc` that returns it.
+// SAFETY: every block is a part of the arena or of the shared buffer that is given out once, or one of the system's allocator,
+// which knows it by `block_layout` if its layout has a free list, and otherwise by its own. A block is in a free list only
+// between `dealloc` and the next `alloc` that returns it.
 unsafe impl GlobalAlloc for CommandMemory {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {

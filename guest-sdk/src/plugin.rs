@@ -144,9 +144,7 @@ impl<P: Plugin> Guest for P {
                 bytes as usize,
             )));
         }
-        if const { !P::INFO.data.tables.is_empty() } {
-            crate::table::prepare_buffers();
-        }
+        crate::shared_buffer::lend_call_area();
     }
 
     fn database_count() -> u32 {

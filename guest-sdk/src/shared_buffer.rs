@@ -15,7 +15,7 @@ const EXCHANGE_BYTES: usize = 4 << 10;
 /// Stands for the size of a result that is not in the buffer.
 pub(crate) const ABSENT: u32 = u32::MAX;
 
-#[repr(C)]
+#[repr(C, align(8))]
 struct Areas {
     call: [u8; CALL_BYTES],
     exchange: [u8; EXCHANGE_BYTES],
@@ -29,6 +29,8 @@ static mut AREAS: Areas = Areas {
 thread_local! {
     /// Whether the host knows the buffer, and there is no [`Exchange`]. Never set on a target with threads.
     static IS_FREE: Cell<bool> = const { Cell::new(false) };
+    /// The bytes of the area for the call that have a use. The allocator can have the others.
+    static USED: Cell<usize> = const { Cell::new(CALL_BYTES) };
     static RESULT: Cell<Option<Result<Tokens>>> = const { Cell::new(None) };
 }
 
@@ -41,6 +43,32 @@ extern "C" fn export() -> *const [usize; 2] {
     // SAFETY: there is one thread, and no reference to it.
     unsafe { LIST = [(&raw mut AREAS).expose_provenance(), size_of::<Areas>()] };
     &raw const LIST
+}
+
+/// Lets each call allocate what it leaves of its area. The host copies those pages back after the call anyway, and must do
+/// so from now on.
+pub(crate) fn lend_call_area() {
+    USED.set(0);
+}
+
+/// A block that lasts until the end of the call, if there is room. Sizes and addresses are multiples of 8.
+#[inline]
+pub(crate) fn allocate(bytes: usize) -> Option<*mut u8> {
+    let used = USED.get();
+    (bytes <= CALL_BYTES - used).then(|| {
+        USED.set(used + bytes);
+        call_area().wrapping_add(used)
+    })
+}
+
+/// Whether a block is one of [`allocate`].
+pub(crate) fn has(block: *mut u8) -> bool {
+    block.addr().wrapping_sub(call_area().addr()) < CALL_BYTES
+}
+
+#[inline]
+fn call_area() -> *mut u8 {
+    (&raw mut AREAS).cast()
 }
 
 /// The right to use the exchange area. No slice of it may be held while an import writes there.
@@ -105,9 +133,10 @@ fn append(rest: &mut &mut [u8], bytes: &[u8]) -> Option<()> {
 /// Runs the packed call in the buffer. Returns the size of the reply, or keeps the result for [`take_result`].
 #[inline]
 pub(crate) fn call(bytes: u32, run: impl FnOnce(&[u8]) -> Result<Tokens>) -> u32 {
-    // SAFETY: only the host writes this area, and only before it enters the plugin.
-    let area = unsafe { core::slice::from_raw_parts((&raw const AREAS.call).cast(), CALL_BYTES) };
-    let result = run(&area[..bytes as usize]);
+    let bytes = CALL_BYTES.min(bytes as usize);
+    USED.set(USED.get().max(bytes.next_multiple_of(8)));
+    // SAFETY: only the host writes these bytes, and only before it enters the plugin.
+    let result = run(unsafe { core::slice::from_raw_parts(call_area(), bytes) });
     let written = result.as_deref().ok().and_then(write_reply);
     written.unwrap_or_else(|| {
         RESULT.set(Some(result));

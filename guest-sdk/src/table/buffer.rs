@@ -80,11 +80,6 @@ impl Buffer {
     }
 }
 
-/// Leaves some unused buffers, which each call would otherwise allocate.
-pub(crate) fn prepare_buffers() {
-    drop([(); 3].map(|()| Buffer::new()));
-}
-
 impl Drop for Buffer {
     #[inline]
     fn drop(&mut self) {

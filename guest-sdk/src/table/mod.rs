@@ -95,7 +95,6 @@ mod vectors;
 use core::fmt;
 use core::marker::PhantomData;
 
-pub(crate) use buffer::prepare_buffers;
 use buffer::{Buffer, Packed};
 pub use key::{IndexField, KeyField, ListItem, ListOf, PrimaryKeyField};
 pub use lookup::{Bounds, Fields, HasList, Lookup};
