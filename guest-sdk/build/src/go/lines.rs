@@ -20,7 +20,8 @@ const FIRST_FUNCTION: i64 = 0x1000;
 /// Further loops of a function have the function's line. Each makes a jump check the fuel once more, and compiling slower.
 const LOOPS_MAX: usize = 6;
 
-/// Returns the module, with checks of fuel where its lines need them, and the lines of the files of the Go module `own`.
+/// Returns the module, with direct jumps and with checks of fuel where its lines need them, and the lines of the files of the
+/// Go module `own`.
 pub(super) fn find(module: &[u8], own: &str) -> Result<(Vec<u8>, SourceLines)> {
     let memory = initial_memory(module)?;
     let table = memory.windows(HEADER.len()).position(|it| it == HEADER);
@@ -43,10 +44,12 @@ pub(super) fn find(module: &[u8], own: &str) -> Result<(Vec<u8>, SourceLines)> {
             }
             Payload::CodeSectionEntry(body) => {
                 let number = code.len();
-                match functions.iter().find(|function| function.number == number) {
-                    Some(function) => code.raw(&function.add(body, imported, &mut lines)?),
-                    None => code.raw(body.as_bytes()),
+                let mut body = match functions.iter().find(|function| function.number == number) {
+                    Some(function) => function.add(body, imported, &mut lines)?,
+                    None => body.as_bytes().to_vec(),
                 };
+                super::jumps::make_direct(&mut body)?;
+                code.raw(&body);
                 if code.len() == defined {
                     out.section(&code);
                 }

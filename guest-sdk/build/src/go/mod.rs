@@ -2,6 +2,7 @@
 
 mod component;
 pub(crate) mod inputs;
+mod jumps;
 mod lines;
 mod toolchain;
 
