@@ -81,7 +81,7 @@ func exportResetsMemory() bool { return !declared.plugin.KeepsMemory }
 func exportInitialize(spareBytes uint32) {
 	host.Initialize(spareBytes)
 	declared.isComplete, current = true, Context{}
-	scratch, tokens = host.Reserve[byte](512), host.Reserve[host.Token](32)
+	tokens, scratch = host.FirstBuffers()
 }
 
 //go:wasmexport database-count

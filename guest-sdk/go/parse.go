@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 	"unsafe"
 
 	"hostd.local/sdk/internal/calendar"
@@ -146,7 +145,7 @@ func (r *parser) parse(word []byte, p unsafe.Pointer) (wanted string) {
 	case r.value == nil:
 		return r.unmarshal(word, p)
 	case r.value.Kind == codec.Text:
-		if *(*string)(p) = codec.String(word); !utf8.Valid(word) {
+		if *(*string)(p) = codec.String(word); !codec.IsText(*(*string)(p)) {
 			return "text in UTF-8"
 		}
 	case r.value.Kind == codec.Int || r.value.Kind == codec.Uint:

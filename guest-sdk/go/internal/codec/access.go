@@ -17,7 +17,7 @@ type slice struct {
 func pointerAt(p unsafe.Pointer) unsafe.Pointer { return *(*unsafe.Pointer)(p) }
 
 // String returns bytes as a string, without a copy. They must not change while the string is in use.
-func String(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+func String(b []byte) string { return *(*string)(unsafe.Pointer(&b)) }
 
 // integer reads an Int, Uint, Time or Duration, in two's complement.
 func (t *Type) integer(p unsafe.Pointer) (bits uint64, isNegative bool) {

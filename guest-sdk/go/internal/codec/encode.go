@@ -111,9 +111,24 @@ func floatBits(number float64) uint64 {
 	return math.Float64bits(number)
 }
 
+// IsText is [utf8.ValidString], which takes one byte at a time at the end of a text, and so in all of a short one.
+func IsText(text string) bool {
+	if len(text) >= 8 {
+		start, last := *(*unsafe.Pointer)(unsafe.Pointer(&text)), len(text)-8
+		all := *(*uint64)(unsafe.Add(start, last))
+		for at := 0; at < last && all&0x8080808080808080 == 0; at += 8 {
+			all |= *(*uint64)(unsafe.Add(start, at))
+		}
+		if all&0x8080808080808080 == 0 {
+			return true
+		}
+	}
+	return utf8.ValidString(text)
+}
+
 // ValidText panics at text that hostd and other SDKs could not read.
 func ValidText(text string) string {
-	if !utf8.ValidString(text) {
+	if !IsText(text) {
 		panic("a string is not valid UTF-8; use []byte for other bytes")
 	}
 	return text

@@ -16,6 +16,9 @@ const (
 )
 
 var shared struct {
+	// These are beside the call, so that a call writes fewer pages.
+	tokens  [24]Token
+	scratch [256]byte
 	// list is what the export returns. Its size is 0 until hostd knows the buffer.
 	list           struct{ address, size uint32 }
 	call, exchange [areaSize]byte
@@ -27,8 +30,19 @@ func exportSharedBuffer() unsafe.Pointer {
 	return unsafe.Pointer(&shared.list)
 }
 
-// SharedCall returns the address of a copy of the call in the buffer. The author's code may keep parts of it.
-func SharedCall(size uint32) uint32 { return Export(view(shared.call[:size])) }
+// FirstBuffers returns the memory with which the buffers for tokens, and for keys and rows, begin.
+func FirstBuffers() ([]Token, []byte) { return shared.tokens[:0], shared.scratch[:0] }
+
+// SharedCall returns the address of the call in the buffer, or of a copy if the author's code could keep parts of it.
+func SharedCall(size uint32) uint32 {
+	if !isReset {
+		return Export(view(shared.call[:size]))
+	}
+	// The rest of the area is in pages that hostd copies back anyway.
+	start := shared.list.address
+	next, end, isChunkUnused = start+size, start+areaSize, true
+	return start
+}
 
 // ShareReply copies a reply to the exchange area, and returns its size there, or [Absent].
 func ShareReply(tokens []Token) uint32 {

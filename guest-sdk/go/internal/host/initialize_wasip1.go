@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unsafe"
 )
 
 // isReset is set if hostd puts the memory back after each call.
@@ -38,12 +37,6 @@ func Initialize(spareBytes uint32) {
 	growStack(stackBytes)
 	Begin()
 	isReset = true
-}
-
-// Reserve returns memory beside that of a call's arguments and rows, for values without pointers.
-func Reserve[T uint8 | Token](count int) []T {
-	var item T
-	return unsafe.Slice((*T)(Pointer(allocate(0, 0, 8, uint32(count)*uint32(unsafe.Sizeof(item))))), count)[:0]
 }
 
 // These keep the compiler from leaving out an allocation.

@@ -109,18 +109,18 @@ func Reseed() {
 		return
 	}
 	mathRand = nil
-	a, b, c, d := Random(), Random(), Random(), Random()
-	generator.seed = [4]uint64{a, b, c, d}
+	a, b, c := Random(), Random(), uint64(0)
+	generator.seed = [4]uint64{a, b}
 	// A whole buffer costs more fuel than a small command, and each new map takes a number. So the first few are mixed from
 	// the seed, with the finalizer of SplitMix64.
-	const firstCount = 6
-	for i := range firstCount {
+	const first, count = 26, 32
+	for i := first; i < count; i++ {
 		a += 0x9e3779b97f4a7c15
 		b = (a^a>>30)*0xbf58476d1ce4e5b9 + b
 		c = (b^b>>27)*0x94d049bb133111eb + c
-		generator.buffer[i] = c ^ c>>31 ^ d
+		generator.buffer[i] = c ^ c>>31
 	}
-	generator.next, generator.count, generator.counter = 0, firstCount, 0
+	generator.next, generator.count, generator.counter = first, count, 0
 	seedIDs()
 }
 

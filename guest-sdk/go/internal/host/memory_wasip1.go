@@ -20,6 +20,8 @@ var (
 	chunk []byte
 	// The free part of the chunk, as addresses.
 	next, end uint32
+	// isChunkUnused is set while next and end are in the shared buffer.
+	isChunkUnused bool
 	// The collector does not take an address for a pointer. This keeps memory to which only addresses may lead.
 	held [][]byte
 	// unseen counts the bytes that were allocated while no collection could start.
@@ -54,10 +56,12 @@ func allocateAnew(size uint32) uint32 {
 		held = append(held, own)
 		return address(own)
 	}
-	held = append(held, chunk)
-	chunk = make([]byte, chunkSize)
+	if !isChunkUnused {
+		held = append(held, chunk)
+		chunk = make([]byte, chunkSize)
+	}
 	start := address(chunk)
-	next, end = start+size, start+chunkSize
+	next, end, isChunkUnused = start+size, start+chunkSize, false
 	return start
 }
 
@@ -82,7 +86,7 @@ func release() {
 		// An object of this size has a span of its own, and each new span makes the allocator look at the heap.
 		chunk = make([]byte, chunkSize)
 		next = address(chunk)
-		end = next + chunkSize
+		end, isChunkUnused = next+chunkSize, false
 	}
 }
 
@@ -103,7 +107,9 @@ func Pointer(address uint32) unsafe.Pointer {
 
 // Import returns bytes that hostd has written. They are never nil.
 func Import(address, size uint32) []byte {
-	return unsafe.Slice((*byte)(Pointer(address)), size)
+	// unsafe.Slice would call a function for its checks.
+	slice := [3]uintptr{uintptr(address), uintptr(size), uintptr(size)}
+	return *(*[]byte)(unsafe.Pointer(&slice))
 }
 
 // Export copies text or bytes to where hostd can read them until the next [Release], and returns their address.
