@@ -105,7 +105,7 @@ impl Function {
 
     /// Adds the function's lines, and returns its new body.
     ///
-    /// Each jump goes to one `loop` around the whole function, which branches to the target's block. Fuel is checked there. So
+    /// Each backward jump goes to one `loop` around the whole function, which branches to the target's block. Fuel is checked there. So
     /// each loop of the source gets a `loop` of its own inside that one, which costs no fuel.
     fn add(
         &self,

@@ -111,6 +111,8 @@ func Reseed() {
 	mathRand = nil
 	a, b, c := Random(), Random(), uint64(0)
 	generator.seed = [4]uint64{a, b}
+	// Without this, a few of the numbers below would give the seed away.
+	mask := a*0xbf58476d1ce4e5b9 ^ b
 	// A whole buffer costs more fuel than a small command, and each new map takes a number. So the first few are mixed from
 	// the seed, with the finalizer of SplitMix64.
 	const first, count = 26, 32
@@ -118,7 +120,7 @@ func Reseed() {
 		a += 0x9e3779b97f4a7c15
 		b = (a^a>>30)*0xbf58476d1ce4e5b9 + b
 		c = (b^b>>27)*0x94d049bb133111eb + c
-		generator.buffer[i] = c ^ c>>31
+		generator.buffer[i] = c ^ c>>31 ^ mask
 	}
 	generator.next, generator.count, generator.counter = first, count, 0
 	seedIDs()

@@ -8,7 +8,7 @@ use hostd_protocol::{RejectionCode, TimeNs, timers};
 use hostd_schema::Schema;
 
 use crate::catalogue::Catalogue;
-use crate::sandbox::{CALLED_AT, Message, MessageKind};
+use crate::sandbox::{CALLED_AT, Message, MessageKind, Run};
 
 const HIDDEN: &str = "(not shown: it may contain a secret)";
 
@@ -35,7 +35,7 @@ pub(super) fn of(
                 None
             }
             MessageKind::Failure(code) => {
-                let stopped = messages.pop_if(|one| one.kind == MessageKind::Place);
+                let stopped = take_place(&mut messages, &run);
                 if code == RejectionCode::Trapped {
                     let own = messages
                         .iter()
@@ -82,6 +82,14 @@ pub(super) fn of(
     }
     lines.reverse();
     lines
+}
+
+/// Removes the message that says where a run has stopped. The end of its output may follow that.
+fn take_place(messages: &mut Vec<Message>, run: &Arc<Run>) -> Option<Message> {
+    let is_own = |one: &Message| one.run.as_ref().is_some_and(|own| Arc::ptr_eq(own, run));
+    let is_place = |one: &Message| one.kind == MessageKind::Place && is_own(one);
+    let position = messages.iter().rposition(is_place)?;
+    Some(messages.remove(position))
 }
 
 fn has_secret(catalogue: &Catalogue, plugin: &str, command: &str) -> bool {

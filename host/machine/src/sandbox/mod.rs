@@ -61,7 +61,7 @@ pub(crate) use instance_pool::InstancePool;
 pub(crate) use instances::{Blueprint, Instances, LogInstances, QueryInstances};
 pub use nested::CALL_DEPTH_MAX;
 pub(crate) use nested::{Callee, Caller, Directory, Nesting, Traced, Writer};
-pub(crate) use output::{CALLED_AT, Message, MessageKind, Messages, end_run, is_failure};
+pub(crate) use output::{CALLED_AT, Message, MessageKind, Messages, Run, end_run, is_failure};
 pub(crate) use parts::Parts;
 pub use plugin::{CompileError, Plugin, PluginError};
 pub(crate) use random::Generator;
