@@ -1,4 +1,4 @@
-# Alerts for Prometheus. docs/monitoring.md says for each what it means and what to do.
+# Alerts for Prometheus. docs/reference/monitoring.md says for each what it means and what to do.
 #
 # Copy it to a directory that `rule_files` in prometheus.yml names. The job that asks the nodes is to be called `hostd`.
 # `critical` is for the person on call, `warning` for the next working day.

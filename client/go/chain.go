@@ -1,6 +1,6 @@
 package hostd
 
-// The cursors between which the pages of a live list lie (docs/live.md, "Live pages"). It must not know connections.
+// The cursors between which the pages of a live list lie (docs/reference/live.md, "Live pages"). It must not know connections.
 
 import "encoding/json"
 

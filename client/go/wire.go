@@ -1,6 +1,6 @@
 package hostd
 
-// The messages of docs/socket.md. Requests are encoded by hand, because every call pays for it.
+// The messages of docs/reference/socket.md. Requests are encoded by hand, because every call pays for it.
 
 import (
 	"encoding"

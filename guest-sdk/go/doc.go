@@ -24,5 +24,5 @@
 // A mistake in a declaration is a panic during initialization. `hostctl plugin check` and `go run .` show it with its
 // file and line.
 //
-// The manual is docs/plugins/go.md in hostd's repository.
+// The manual is docs/reference/plugins/go.md in hostd's repository.
 package hostd

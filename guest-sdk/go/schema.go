@@ -10,7 +10,7 @@ import (
 	"hostd.local/sdk/source"
 )
 
-// schema returns the document of docs/schema.md, without what the export `describe` says.
+// schema returns the document of docs/reference/schema.md, without what the export `describe` says.
 func schema() string {
 	types := &codec.Types{Summary: fieldSummary}
 	commands := codec.Array(declared.commands, func(c *command) string { return c.schema(types) })

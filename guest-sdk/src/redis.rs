@@ -1,6 +1,6 @@
 //! What the attribute `schema` of a command declares about its Redis reply and its blocking, as constants.
 //!
-//! `docs/schema-redis.md` describes the members. Only [`OwnCommand`](crate::OwnCommand) refers to these constants, so other
+//! `docs/reference/schema-redis.md` describes the members. Only [`OwnCommand`](crate::OwnCommand) refers to these constants, so other
 //! plugins do not contain them.
 
 /// What a command's reply means in the Redis protocol: a shape of `redis_reply` in the schema.

@@ -1,4 +1,4 @@
-//! The cursors between which the pages of a live list lie, by the rule in `docs/live.md`.
+//! The cursors between which the pages of a live list lie, by the rule in `docs/reference/live.md`.
 
 use hostd_protocol::{CallError, Failure, FailureCode};
 

@@ -1,6 +1,6 @@
 //! What the code of `hostctl plugin client --lang rust` rests on: calls, live queries and watches with a plugin's own types.
 //!
-//! Programs meet [`Error`], [`Live`], [`RowEvent`] and [`Message`]. The rest is for generated code. `docs/schema.md` specifies the
+//! Programs meet [`Error`], [`Live`], [`RowEvent`] and [`Message`]. The rest is for generated code. `docs/reference/schema.md` specifies the
 //! conversions.
 
 mod calendar;

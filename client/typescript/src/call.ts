@@ -1,4 +1,4 @@
-/** One call from start to end: as a read, as a write that takes effect once, or blocked (docs/socket.md, "Calls"). */
+/** One call from start to end: as a read, as a write that takes effect once, or blocked (docs/reference/socket.md, "Calls"). */
 
 import type { Cluster } from "./cluster.js";
 import { type Connection, transferMs } from "./connection.js";

@@ -1,4 +1,4 @@
-/** The messages that a node sends (docs/socket.md). */
+/** The messages that a node sends (docs/reference/socket.md). */
 
 import type { Json } from "./types.js";
 

@@ -8,7 +8,7 @@ import { backoffMs, sleep, type Task } from "./task.js";
 
 const PAUSE_MS_MAX = 200;
 
-/** The errors after which a request is sent again (docs/socket.md, "Exactly once"). */
+/** The errors after which a request is sent again (docs/reference/socket.md, "Exactly once"). */
 const RETRIES = new Map([
   ["timeout", { mayHaveRun: true, elsewhere: true }],
   ["fault", { mayHaveRun: true, elsewhere: true }],

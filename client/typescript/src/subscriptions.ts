@@ -1,5 +1,5 @@
 /**
- * Keeps all live queries of a client on the connection that carries its writes (docs/socket.md, "Live queries"). It
+ * Keeps all live queries of a client on the connection that carries its writes (docs/reference/socket.md, "Live queries"). It
  * must not know what replies mean, or how the application gets them.
  */
 

@@ -28,10 +28,10 @@ export interface Proxy {
 
 /** The manual's first block in this language, with replacements. */
 function fromManual(language: string, replacements: Record<string, string>): string {
-  const blocks = readFileSync("../../docs/proxy.md", "utf8").split("```");
+  const blocks = readFileSync("../../docs/reference/proxy.md", "utf8").split("```");
   let block = blocks.find((one) => one.startsWith(`${language}\n`))?.slice(language.length) ?? "";
   for (const [old, replacement] of Object.entries(replacements)) {
-    assert.ok(block.includes(old), `docs/proxy.md has no "${old}" in a block of ${language}`);
+    assert.ok(block.includes(old), `docs/reference/proxy.md has no "${old}" in a block of ${language}`);
     block = block.replaceAll(old, replacement);
   }
   assert.doesNotMatch(block, /\b10\.0\.0\./, "a test must stay on loopback");

@@ -1,4 +1,4 @@
-// The box office behind each proxy of docs/proxy.md: with TLS, at a public name, under a prefix, and while the page's node is cut off.
+// The box office behind each proxy of docs/reference/proxy.md: with TLS, at a public name, under a prefix, and while the page's node is cut off.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";

@@ -1,5 +1,5 @@
 //! The custom section by which hostd names the author's lines when a call traps or runs out of fuel. Its format is in
-//! docs/other-languages.md.
+//! docs/reference/plugins/other-languages.md.
 //!
 //! It has only the author's own files, by relative paths. So it is small, and the same on every machine.
 

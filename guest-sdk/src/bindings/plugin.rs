@@ -2612,7 +2612,7 @@ pub trait Guest {
     /// The rejection of the last `call-in-buffer`, or its reply if that did not fit.
     #[allow(async_fn_in_trait)]
     fn take_result() -> Result<CallReply, CallRejection>;
-    /// Returns the types of the plugin's commands and data as JSON: see docs/schema.md. It may leave out what `describe`
+    /// Returns the types of the plugin's commands and data as JSON: see docs/reference/schema.md. It may leave out what `describe`
     /// says. Commands are matched by name, and their arguments by position. It must not depend on state, time or random
     /// numbers.
     #[allow(async_fn_in_trait)]
@@ -2782,7 +2782,7 @@ static mut _RET_AREA: _RetArea = _RetArea(
 #[allow(dead_code, clippy::all)]
 pub mod hostd {
     pub mod plugin {
-        /// The settings that the plugin declares in its schema, and that operators change: see docs/schema.md.
+        /// The settings that the plugin declares in its schema, and that operators change: see docs/reference/schema.md.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod settings {
             #[used]
@@ -2834,7 +2834,7 @@ pub mod hostd {
             }
         }
         /// The tables of the plugin's schema. The host makes their keys, keeps their indexes, and checks each row. A command sees
-        /// its own writes. docs/schema.md has the encodings and the fuel.
+        /// its own writes. docs/reference/schema.md has the encodings and the fuel.
         ///
         /// - `table` is the 32-bit FNV-1a hash of a table's name.
         /// - `index` is 0 for the primary key, 1 for the table's first index in the schema, and so on.

@@ -1,6 +1,6 @@
 //! Values with a declared type, which hostd can read too: rows, events of typed topics and compound arguments.
 //!
-//! `docs/schema.md` specifies the encoding. A value has no length of its own: what contains it puts one before it.
+//! `docs/reference/schema.md` specifies the encoding. A value has no length of its own: what contains it puts one before it.
 
 mod containers;
 pub(crate) mod parts;

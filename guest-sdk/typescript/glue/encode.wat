@@ -1,4 +1,4 @@
-;; Encodes values (docs/schema.md) by the plans of src/codec/plan.ts, which describes their layout. Each function
+;; Encodes values (docs/reference/schema.md) by the plans of src/codec/plan.ts, which describes their layout. Each function
 ;; returns 0 if the value does not fit. Then the codec in TypeScript does the work again, and says what is wrong.
 
 (func (export "native:plan") (param i32 i64 i32) (param $arguments i32) (result i64)

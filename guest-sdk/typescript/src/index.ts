@@ -1,5 +1,5 @@
 /**
- * Writes plugins for hostd in TypeScript. The manual is docs/plugins/typescript.md.
+ * Writes plugins for hostd in TypeScript. The manual is docs/reference/plugins/typescript.md.
  *
  * @packageDocumentation
  */

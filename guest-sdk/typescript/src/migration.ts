@@ -12,7 +12,7 @@ import type { TableDefinition } from "./table";
 import { listed, unlisted } from "./table/layout";
 import { type Type, plain } from "./types";
 
-// What the keys of rows and sequences begin with: see "Tables in the state" in docs/schema.md.
+// What the keys of rows and sequences begin with: see "Tables in the state" in docs/reference/schema.md.
 const ROW = 6;
 const SEQUENCE = 8;
 

@@ -1,4 +1,4 @@
-//! The archive of continuous backup: immutable objects in a directory or a bucket. `docs/archive.md` has its format.
+//! The archive of continuous backup: immutable objects in a directory or a bucket. `docs/internals/archive.md` has its format.
 //!
 //! The names of the objects say all that is needed to plan a restore, to find gaps and to prune. So no object is ever
 //! changed, two nodes that upload at once only overlap, and a node needs no private key. Names cannot show that

@@ -1,4 +1,4 @@
-//! Limits on what clients may use of a node. `docs/reference.md` lists them with their reasons. It must not know how
+//! Limits on what clients may use of a node. `docs/reference/limits.md` lists them with their reasons. It must not know how
 //! they are kept.
 
 use std::time::Duration;

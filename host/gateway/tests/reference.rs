@@ -1,4 +1,4 @@
-//! Compares the tables of `docs/reference.md` with the code: each error as clients get it, each limit of clients and of
+//! Compares the tables of `docs/reference/limits.md` with the code: each error as clients get it, each limit of clients and of
 //! plugins, and the versions of formats and rules.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -83,7 +83,7 @@ fn read(path: &str) -> String {
 
 /// The rows of the first table below a heading of the reference: first cells, and all cells, without backticks.
 fn table(heading: &str) -> BTreeMap<String, Vec<String>> {
-    read("docs/reference.md")
+    read("docs/reference/limits.md")
         .lines()
         .skip_while(|line| *line != heading)
         .skip_while(|line| !line.starts_with('|'))

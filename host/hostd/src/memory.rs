@@ -213,7 +213,7 @@ mod tests {
         let rest = |mib| Budget::of(&config(mib)).rest();
         assert!(rest(256) >= STATE_BYTES_MIN);
         assert!((256..8192).map(rest).is_sorted());
-        // As in docs/install.md.
+        // As in docs/reference/install.md.
         assert_eq!(
             [256, 1024, 4096].map(|mib| rest(mib) >> 20),
             [25, 396, 2819]

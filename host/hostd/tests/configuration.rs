@@ -1,4 +1,4 @@
-//! The tables of docs/configuration.md list every flag, short form, variable, key and default, and nothing that does
+//! The tables of docs/reference/configuration.md list every flag, short form, variable, key and default, and nothing that does
 //! not exist.
 #![allow(missing_docs)]
 
@@ -32,7 +32,7 @@ fn code(text: &str) -> impl Iterator<Item = &str> {
 
 /// Reads the tables under a heading: the options' names, and the column `default`.
 fn documented(heading: &str) -> (ByFlag<Names>, ByFlag<String>) {
-    let page = read("docs/configuration.md");
+    let page = read("docs/reference/configuration.md");
     let section = page
         .lines()
         .skip_while(|line| *line != heading)

@@ -1,7 +1,7 @@
 //! The deterministic part of hostd: it takes log entries and computes outcomes and the new state.
 //!
 //! Every replica gives the same [`Machine`] the same entries and reaches the same state, the same outcomes and the same
-//! fuel, independent of its clock, threads and restarts. The rules that make it so are in `docs/determinism.md`; the
+//! fuel, independent of its clock, threads and restarts. The rules that make it so are in `docs/internals/determinism.md`; the
 //! short form: the log and the state at a checkpoint are the only inputs.
 //!
 //! This crate must not know: clocks, entropy, threads, sockets, async runtimes, consensus. Time

@@ -2,7 +2,7 @@
 //!
 //! A watch runs on a stream of its own: the client opens one, sends one [`crate::Request::Watch`],
 //! and gets [`crate::Response::Watched`] frames with the same request id, until it ends the stream or
-//! the node ends the watch with an error. See `docs/clients.md`.
+//! the node ends the watch with an error. See `docs/reference/clients.md`.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A plugin's schema: the types of its commands, tables, topics and jobs. `docs/schema.md` specifies the document and
+//! A plugin's schema: the types of its commands, tables, topics and jobs. `docs/reference/schema.md` specifies the document and
 //! the encodings.
 //!
 //! This crate must not know: WebAssembly, storage, sockets, clocks. The machine uses it while it applies entries, so its

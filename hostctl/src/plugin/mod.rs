@@ -51,7 +51,7 @@ Examples:
   hostctl plugin profile votes         show what each of its commands uses
   hostctl plugin limits -p votes keys_max=1000000
 
-The first four need no server. docs/plugin-guide.md explains how to write a plugin.")]
+The first four need no server. docs/guide/2-plugin.md explains how to write a plugin.")]
 pub(crate) enum Command {
     /// List the cluster's plugins
     List,

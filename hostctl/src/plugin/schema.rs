@@ -16,7 +16,7 @@ Examples:
   hostctl plugin schema votes          of the version that runs
   hostctl plugin schema votes.wasm     of a file; needs no server
 
-Prints a JSON document with the types of the plugin's commands, tables, topics and jobs: see docs/schema.md. With \
+Prints a JSON document with the types of the plugin's commands, tables, topics and jobs: see docs/reference/schema.md. With \
 -o json it is on one line.")]
 pub(crate) struct Schema {
     /// Name of a plugin of the cluster, or a file; write ./FILE if it looks like a name

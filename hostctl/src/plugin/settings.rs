@@ -25,7 +25,7 @@ Examples:
   hostctl plugin settings shop --reset fee            back to its default
   hostctl plugin settings shop --from-file api_key=-  from standard input
 
-If one name or value is wrong, nothing changes. docs/plugins/settings.md explains settings.")]
+If one name or value is wrong, nothing changes. docs/reference/plugins/settings.md explains settings.")]
 pub(crate) struct Settings {
     /// Name of the plugin
     #[arg(value_name = "NAME")]

@@ -17,7 +17,7 @@ Examples:
   hostctl plugin world build/world
 
 Writes the WIT files, from which most toolchains generate bindings, to DIR/wit, and ready-made bindings for C to \
-DIR/c. docs/other-languages.md shows plugins in C, JavaScript and Python. For a plugin in Rust, use `hostctl plugin new` \
+DIR/c. docs/reference/plugins/other-languages.md shows plugins in C, JavaScript and Python. For a plugin in Rust, use `hostctl plugin new` \
 instead.")]
 pub(crate) struct World {
     /// Directory to write to; existing files are overwritten

@@ -9,7 +9,7 @@ use cluster_tests::{WAIT_TIMEOUT, wait_for, workspace_root};
 use crate::support::http::get;
 use crate::support::story;
 
-const PAGE: &str = "docs/monitoring.md";
+const PAGE: &str = "docs/reference/monitoring.md";
 const ALERTS: &str = "packaging/alerts.yml";
 const DASHBOARD: &str = "packaging/dashboard.json";
 
@@ -110,7 +110,7 @@ fn every_message_in_the_manual_is_one_that_hostd_prints() {
     for directory in ["host", "hostctl/src", "client/src"] {
         sources(&workspace_root().join(directory), &mut printed);
     }
-    let page = read("docs/troubleshooting.md").unwrap();
+    let page = read("docs/reference/troubleshooting.md").unwrap();
     let symptoms = page.lines().filter_map(|line| line.split('|').nth(1));
     let quoted = symptoms.flat_map(|symptom| symptom.split('`').skip(1).step_by(2));
     // In the manual, … stands for the part that differs from case to case.

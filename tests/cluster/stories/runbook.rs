@@ -1,4 +1,4 @@
-//! Types the commands of docs/backup.md, and compares their output with the page, by the rules of the conformance tests'
+//! Types the commands of docs/reference/backup.md, and compares their output with the page, by the rules of the conformance tests'
 //! `pages`. `HOSTD_STORY_ROWS` sets the number of rows among which the mistake is found.
 
 #[path = "../../conformance/tests/pages/script.rs"]
@@ -101,7 +101,7 @@ impl Mistake {
     /// Types the commands between each of these headings and the next.
     fn follow(&self, cluster: &Cluster, headings: &[&str]) -> Result<()> {
         let place = cluster.directory();
-        let page = fs::read_to_string(workspace_root().join("docs/backup.md"))?
+        let page = fs::read_to_string(workspace_root().join("docs/reference/backup.md"))?
             .replace(REVISION, &self.revision.to_string())
             .replace("127.0.0.1:11008", &free_address()?.to_string())
             .replace("127.0.0.1:11009", &free_address()?.to_string())

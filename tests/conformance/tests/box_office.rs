@@ -75,7 +75,7 @@ fn sales_go_on_behind_the_manuals_proxies_while_a_node_is_cut_off() -> Result<()
 #[test]
 fn the_tutorial_shows_the_code_as_it_is() -> Result<()> {
     let example = workspace_root().join("examples/box-office");
-    let page = std::fs::read_to_string(workspace_root().join("docs/tutorial.md"))?;
+    let page = std::fs::read_to_string(workspace_root().join("docs/guide/3-application.md"))?;
     let mut compared = 0;
     for block in page.split("```").skip(1).step_by(2) {
         let (heading, code) = block.split_once('\n').unwrap_or_default();

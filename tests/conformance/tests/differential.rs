@@ -1,7 +1,7 @@
 //! Sends the same random commands to Redis 7.0 and to kv, and compares the replies and what is stored in the end.
 //!
 //! The commands come from the templates in `differential/commands.txt`. A seed decides them, their group and the version
-//! of RESP. `agreement` lists what may differ. docs/testing.md has the environment variables.
+//! of RESP. `agreement` lists what may differ. tests/README.md has the environment variables.
 
 #[path = "differential/agreement.rs"]
 mod agreement;

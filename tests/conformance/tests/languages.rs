@@ -1,4 +1,4 @@
-//! Builds plugins in other languages than Rust, with the commands from `docs/other-languages.md`. The last command for
+//! Builds plugins in other languages than Rust, with the commands from `docs/reference/plugins/other-languages.md`. The last command for
 //! each language runs the golden scripts of the plugin that `hostctl plugin new` creates in Rust, in the real machine.
 
 mod support;
@@ -12,7 +12,7 @@ use support::{empty_directory, run};
 
 /// The commands in the page's section about a language.
 fn commands(language: &str) -> Result<String> {
-    let page = std::fs::read_to_string(workspace_root().join("docs/other-languages.md"))?;
+    let page = std::fs::read_to_string(workspace_root().join("docs/reference/plugins/other-languages.md"))?;
     let part = page
         .split("\n## ")
         .find_map(|part| part.strip_prefix(language)?.strip_prefix('\n'))
@@ -54,7 +54,7 @@ fn passes_the_scripts(language: &str, directory: &str) -> Result<()> {
         .env("PATH", Artifacts::locate()?.search_path());
     run(
         &mut shell,
-        "docs/other-languages.md says what has to be installed",
+        "docs/reference/plugins/other-languages.md says what has to be installed",
     )
 }
 

@@ -93,22 +93,22 @@ fn follow(page: &str) -> Result<()> {
 
 #[test]
 fn first_steps() -> Result<()> {
-    follow("docs/first-steps.md")
+    follow("docs/guide/1-first-steps.md")
 }
 
 #[test]
 fn plugin_guide() -> Result<()> {
-    follow("docs/plugin-guide.md")
+    follow("docs/guide/2-plugin.md")
 }
 
 #[test]
 fn clients() -> Result<()> {
-    follow("docs/clients.md")
+    follow("docs/reference/clients.md")
 }
 
 #[test]
 fn redis() -> Result<()> {
-    follow("docs/redis.md")
+    follow("docs/reference/redis.md")
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn plugin(directory: &Path, words: &[&str]) -> Result<()> {
     hostctl.arg("plugin").args(words).current_dir(directory);
     // The Rust twin shares what was compiled for the other plugins.
     hostctl.env("CARGO_TARGET_DIR", target_directory());
-    run(&mut hostctl, "see docs/plugins")
+    run(&mut hostctl, "see docs/reference/plugins")
 }
 
 /// Makes the plugin `votes` in a directory that is named after its language.
@@ -379,7 +379,7 @@ fn globals_and_packages_answer_as_in_node() -> Result<()> {
     let mut shell = Command::new("sh");
     shell.args(["-c", script]).arg(Artifacts::locate()?.hostctl);
     shell.current_dir(TYPESCRIPT.directory().join("test/differential"));
-    run(&mut shell, "see docs/plugins/javascript.md")
+    run(&mut shell, "see docs/reference/plugins/javascript.md")
 }
 
 fn unit_tests_pass(sdk: Sdk) -> Result<()> {

@@ -78,7 +78,7 @@ pub(super) const RELEASE_CHECKS: &[(&Step, &[&str])] = &[
     (
         &WITHOUT_SDK,
         &[
-            "docs/other-languages.md",
+            "docs/reference/plugins/other-languages.md",
             "host/machine/src/sandbox",
             "plugins/other-languages",
             "tests/conformance/tests/languages.rs",

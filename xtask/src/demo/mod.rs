@@ -287,7 +287,7 @@ fn say_what_is_next() {
     println!("  cargo xtask demo --keep      the same, and the cluster stays for you to try");
     println!("  cargo xtask test             the tests that need only Rust");
     println!(
-        "  less docs/first-steps.md     a five-minute tour; plugins/ticket is the service above"
+        "  less docs/guide/1-first-steps.md     a five-minute tour; plugins/ticket is the service above"
     );
 }
 

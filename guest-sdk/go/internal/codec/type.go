@@ -1,4 +1,4 @@
-// Package codec converts Go values to and from the encodings of docs/schema.md.
+// Package codec converts Go values to and from the encodings of docs/reference/schema.md.
 //
 // Reflection is slow in WebAssembly, so it is used once for each type, to make a [Type]. Values are then read and written
 // through pointers and offsets. A type that cannot be converted is the author's mistake, and a panic.

@@ -29,7 +29,7 @@ fn assert_example(page: &str, name: &str, script: &str) {
 #[test]
 fn the_example_of_calls_works() {
     assert_example(
-        "docs/plugins/calls.md",
+        "docs/reference/plugins/calls.md",
         "desk",
         "a_visitor_gets_a_number.script",
     );
@@ -38,7 +38,7 @@ fn the_example_of_calls_works() {
 #[test]
 fn the_example_of_the_outbox_works() {
     assert_example(
-        "docs/plugins/outbox.md",
+        "docs/reference/plugins/outbox.md",
         "checkout",
         "an_order_is_charged.script",
     );

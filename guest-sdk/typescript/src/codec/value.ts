@@ -1,4 +1,4 @@
-// The value encoding of docs/schema.md. The glue does the same faster for the types that have a plan.
+// The value encoding of docs/reference/schema.md. The glue does the same faster for the types that have a plan.
 
 import { EMPTY, type Part, fromLittleEndian, littleEndian, utf8 } from "../bytes";
 import { Misfit, within } from "../misfit";

@@ -1,4 +1,4 @@
-// A plugin's description (wit/types.wit) and schema (docs/schema.md). The build asks for them once.
+// A plugin's description (wit/types.wit) and schema (docs/reference/schema.md). The build asks for them once.
 
 import type { Parameter } from "../arguments";
 import { toBytes } from "../bytes";

@@ -1,4 +1,4 @@
-//! The WebSocket protocol of `docs/socket.md`: many calls, watches and live queries on one connection, in JSON.
+//! The WebSocket protocol of `docs/reference/socket.md`: many calls, watches and live queries on one connection, in JSON.
 //!
 //! The HTTP frontend does the handshake. Then [`hello`] settles who the client is, and [`connection`] serves it: [`wire`] has
 //! its [`frames`], a [`message`] is cut into [`request`]s, and [`requests`] runs them as an [`answer`], a [`watch`] or a

@@ -1,5 +1,5 @@
 //! The flags of uhaha, distkv and YzmaDB, and the syntax of Go's package `flag`. `--help` shows none of them;
-//! docs/moving-from-other-systems.md does.
+//! docs/reference/moving-from-other-systems.md does.
 
 use std::ffi::OsString;
 

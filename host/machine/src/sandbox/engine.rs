@@ -384,7 +384,7 @@ mod tests {
         };
         let all = versions(&engine);
         assert!(all.is_sorted_by(|one, next| one < next), "{all:?}");
-        // To update wasmtime, follow "Change the engine" in docs/determinism.md.
+        // To update wasmtime, follow "Change the engine" in docs/internals/determinism.md.
         let newest = engine.honours().last().unwrap();
         assert_eq!(newest.wasmtime, env!("HOSTD_WASMTIME_VERSION"));
         let [.., before, newest] = engine.honours() else {

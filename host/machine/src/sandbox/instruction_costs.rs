@@ -1,7 +1,7 @@
 //! The fuel of WebAssembly instructions, in all supported cluster versions.
 //!
 //! Fuel is part of the digest, and wasmtime's default costs differ between its releases. So no cost here comes from a
-//! default. See "Change the engine" in `docs/determinism.md`.
+//! default. See "Change the engine" in `docs/internals/determinism.md`.
 
 use wasmtime::{OperatorCost, VariableOperatorCost};
 

@@ -1,6 +1,6 @@
 //! Finds the author's source lines at which a call has stopped. They go to the log, never into an outcome.
 //!
-//! The build writes them into a custom section of the component: see docs/other-languages.md.
+//! The build writes them into a custom section of the component: see docs/reference/plugins/other-languages.md.
 
 use wasmparser::{BinaryReader, BinaryReaderError};
 use wasmtime::WasmBacktrace;

@@ -1,4 +1,4 @@
-//! The rules of determinism that a single machine can show, one test for each (docs/determinism.md).
+//! The rules of determinism that a single machine can show, one test for each (docs/internals/determinism.md).
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
 //! Reading tables at one revision. An admin opens a *read snapshot* on one node, scans it, and closes it.
 //!
-//! Rows are in the value encoding and keys in the key encoding of `docs/schema.md`.
+//! Rows are in the value encoding and keys in the key encoding of `docs/reference/schema.md`.
 
 use std::time::Duration;
 

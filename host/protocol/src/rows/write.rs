@@ -1,6 +1,6 @@
 //! Writing rows as an admin. Put, delete, import and undo are all one command of the log, a [`Write`].
 //!
-//! Rows are in the value encoding and keys in the key encoding of `docs/schema.md`.
+//! Rows are in the value encoding and keys in the key encoding of `docs/reference/schema.md`.
 
 use serde::{Deserialize, Serialize};
 

@@ -24,7 +24,7 @@
 //!
 //! The leader measures with [`crate::Uptime`], which continues while the machine is suspended. Followers measure with the clock
 //! of Raft's timers, which stands still then: they keep their promise for longer. A virtual machine that is paused by its host
-//! notices nothing on any clock; docs/determinism.md says what that means.
+//! notices nothing on any clock; docs/internals/determinism.md says what that means.
 //!
 //! # Which state a read must see
 //!

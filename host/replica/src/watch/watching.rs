@@ -170,7 +170,7 @@ fn check(view: &View, watch: &Watch) -> Result<(), String> {
     }
     if matches!(watch.subject, Subject::Keys(_)) && !view.shows_keys(plugin) {
         return Err(format!(
-            "plugin '{plugin}' has no keys that can be watched; its author declares them (docs/plugins/tables.md)"
+            "plugin '{plugin}' has no keys that can be watched; its author declares them (docs/reference/plugins/tables.md)"
         ));
     }
     Ok(())

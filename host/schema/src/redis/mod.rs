@@ -1,5 +1,5 @@
 //! What a frontend must know about a command beyond its types: where its keys are, the Redis type of its reply, and on
-//! what it blocks. `docs/schema-redis.md` describes the declarations.
+//! what it blocks. `docs/reference/schema-redis.md` describes the declarations.
 //!
 //! This module must not know any plugin's commands. Declarations and arguments are both untrusted: nothing here panics,
 //! and the work is linear in the size of a call, but for sorting.

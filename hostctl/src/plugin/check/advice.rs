@@ -50,7 +50,7 @@ impl From<PluginError> for Problem {
                 (
                     "core_module",
                     "for Go, begin with `hostctl plugin new DIR --lang go`, and build with `hostctl plugin build` instead of \
-                 `go build`. For other languages, see docs/other-languages.md",
+                 `go build`. For other languages, see docs/reference/plugins/other-languages.md",
                 )
             }
             PluginError::CoreModule(_) => (
@@ -67,7 +67,7 @@ impl From<PluginError> for Problem {
             PluginError::Description(what) => ("description", describe_better(what)),
             PluginError::Schema(_) => (
                 "schema",
-                "change the declaration that the message names; docs/schema.md says what a schema may contain",
+                "change the declaration that the message names; docs/reference/schema.md says what a schema may contain",
             ),
             PluginError::Resources(what) if what.starts_with("compiling") => (
                 "compile_cost",
@@ -93,7 +93,7 @@ const BUILD_AGAIN: &str = "build it again with `hostctl plugin build`, or copy i
 /// What to use instead of an import that hostd does not provide.
 fn instead_of(import: &str) -> &'static str {
     if import.starts_with("wasi:") {
-        "build for WASI 0.2; docs/other-languages.md lists what plugins can use of it. Build a crate in Rust with \
+        "build for WASI 0.2; docs/reference/plugins/other-languages.md lists what plugins can use of it. Build a crate in Rust with \
          `hostctl plugin build`, which needs no WASI"
     } else if import.starts_with("hostd:") {
         "build it with the SDK of the hostd that is to run it: `hostctl plugin sdk`"

@@ -35,7 +35,7 @@ Examples:
   hostctl plugin client kv --lang rust --in-plugin --out src
 
 Writes one file, such as votes_client.go, with a function for each command and the plugin's types and rejections. It \
-replaces that file only if it was generated. docs/generated-clients.md shows how to use it.")]
+replaces that file only if it was generated. docs/reference/generated-clients.md shows how to use it.")]
 pub(crate) struct Client {
     /// Name of a plugin of the cluster, a plugin's file, or the output of `hostctl plugin schema` in FILE.json
     #[arg(value_name = "NAME|FILE")]

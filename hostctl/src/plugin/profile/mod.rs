@@ -23,7 +23,7 @@ Examples:
   hostctl plugin profile --sort mean-read  the most rows for a call first
 
 A write counts once, although every node applies it. Reads are added up over all nodes. Times are estimated from a sample \
-of the calls. It needs an admin. docs/plugins/profiling.md explains the columns, and how to use perf.
+of the calls. It needs an admin. docs/reference/plugins/profiling.md explains the columns, and how to use perf.
 
 The JSON has interval_ns, warnings, and commands with the totals: plugin command kind calls failures time_ns fuel \
 rows_read rows_written.")]

@@ -105,7 +105,7 @@ impl Parameters {
     /// Sets a parameter unless it is set.
     fn add(&mut self, name: &str, value: Vec<u8>, source: &str) -> Result<(), Exit> {
         let refuse = |why: &str| Err(Exit::Usage(format!("{name} in {source} {why}")));
-        let unsupported = "is not supported; remove it (docs/postgresql.md lists the parameters)";
+        let unsupported = "is not supported; remove it (docs/reference/postgresql.md lists the parameters)";
         let Some(&(name, _, values)) = KNOWN.iter().find(|it| it.0 == name) else {
             return refuse(unsupported);
         };
@@ -164,7 +164,7 @@ fn split(url: &str) -> Result<Vec<(String, String)>, Exit> {
     let malformed = || {
         Exit::Usage(
             "write --to as postgres://USER@HOST:PORT/DATABASE?NAME=VALUE&NAME=VALUE, with %40 for @, %2F for /, %3F for ? and \
-             %26 for & in a password or a name, and only parameters that docs/postgresql.md lists".into(),
+             %26 for & in a password or a name, and only parameters that docs/reference/postgresql.md lists".into(),
         )
     };
     let (_, rest) = url.split_once("://").ok_or_else(malformed)?;

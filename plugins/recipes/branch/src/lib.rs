@@ -1,7 +1,7 @@
 //! A bank whose accounts are split over several clusters. Each runs this plugin, and has the others as endpoints.
 //!
 //! A transfer takes the amount here, and asks the other cluster to credit it until that answers. The other cluster decides
-//! once for each transfer, and remembers its decision. See docs/scaling.md.
+//! once for each transfer, and remembers its decision. See docs/reference/scaling.md.
 
 #![forbid(unsafe_code)]
 

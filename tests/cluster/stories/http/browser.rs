@@ -8,7 +8,7 @@ use crate::live_plugins::{file_ok, fixture};
 use crate::support::browser::Browser;
 use crate::support::story;
 
-/// Mirrors keys as `docs/clients.md` shows, and records the codes of errors.
+/// Mirrors keys as `docs/reference/clients.md` shows, and records the codes of errors.
 const MIRROR: &str = "
     function mirror(path) {
         const source = new EventSource(path);

@@ -1,4 +1,4 @@
-//! Replaces a node with a damaged disk, as docs/cluster.md says: the node is removed, and a new one joins under a new
+//! Replaces a node with a damaged disk, as docs/reference/cluster.md says: the node is removed, and a new one joins under a new
 //! number.
 
 use hostd_client::MemberChange;

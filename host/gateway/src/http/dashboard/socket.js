@@ -1,4 +1,4 @@
-// Watches and live queries over the node's WebSocket: see docs/socket.md.
+// Watches and live queries over the node's WebSocket: see docs/reference/socket.md.
 
 import { Failure, get, noAnswer, parse, ROOT } from "./api.js";
 import { credential } from "./credential.js";

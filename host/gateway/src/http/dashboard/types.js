@@ -1,4 +1,4 @@
-// The types of a schema: see docs/schema.md.
+// The types of a schema: see docs/reference/schema.md.
 
 /** @typedef {{types: Record<string, any>}} Types */
 

@@ -1,4 +1,4 @@
-//! The types of a plugin as JSON Schema. `docs/schema.md` specifies their JSON.
+//! The types of a plugin as JSON Schema. `docs/reference/schema.md` specifies their JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //! would be quarantined during a rolling upgrade.
 //!
 //! A recording contains its plugins, so it depends on no SDK or compiler. Never record one again to make this test pass:
-//! put the change behind a new cluster version. `docs/determinism.md` says how a new release is recorded.
+//! put the change behind a new cluster version. `docs/internals/determinism.md` says how a new release is recorded.
 
 mod instructions;
 mod scenario;

@@ -1,4 +1,4 @@
-//! Clients of the WebSocket that do as `docs/socket.md` says: each write takes effect once, however often and at whichever
+//! Clients of the WebSocket that do as `docs/reference/socket.md` says: each write takes effect once, however often and at whichever
 //! nodes it is sent, and a watch that is resumed reports each change once.
 //!
 //! All clients increment one counter, and watch it. So the replies are tickets, and the watched values rise by one.
