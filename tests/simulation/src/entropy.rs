@@ -89,7 +89,10 @@ pub unsafe extern "C" fn syscall(
     fifth: usize,
     sixth: usize,
 ) -> c_long {
-    if number == libc::SYS_getrandom && STATE.with_borrow(Option::is_some) {
+    // Only mimalloc passes this flag when it draws. It does so at a moment that depends on what other threads have
+    // freed, so its bytes must not come out of the seeded sequence.
+    let is_for_allocator = third as c_uint == libc::GRND_NONBLOCK;
+    if number == libc::SYS_getrandom && !is_for_allocator && STATE.with_borrow(Option::is_some) {
         // SAFETY: these are the arguments of getrandom.
         return unsafe { getrandom(first as *mut c_void, second, third as c_uint) as c_long };
     }
@@ -149,5 +152,30 @@ mod tests {
         assert_eq!(draws(1), draws(1));
         assert_ne!(draws(1).0, draws(2).0);
         assert_ne!(draws(1).1, draws(2).1);
+    }
+
+    #[test]
+    #[cfg(target_arch = "x86_64")]
+    fn a_draw_of_the_allocator_does_not_shift_the_sequence() {
+        let next = |allocator_draws| {
+            let thread = std::thread::spawn(move || {
+                super::decide(1);
+                let mut key = [0_u8; 32];
+                for _ in 0..allocator_draws {
+                    // SAFETY: the buffer has this length.
+                    unsafe {
+                        libc::syscall(
+                            libc::SYS_getrandom,
+                            key.as_mut_ptr(),
+                            key.len(),
+                            libc::GRND_NONBLOCK,
+                        )
+                    };
+                }
+                getrandom::u64().unwrap()
+            });
+            thread.join().unwrap()
+        };
+        assert_eq!(next(0), next(1));
     }
 }

@@ -194,8 +194,6 @@ mod tests {
         let fixtures = Fixtures::with_cache(&plugins, &[], pki.path(), empty).unwrap();
         let [first, second] = [fixtures.clone(), fixtures].map(|fixtures| {
             let hash = simulating(1, false, move |_| {
-                // Beside other tests, a new thread may or may not have drawn 32 bytes by now, which would change the keys.
-                entropy::decide(1);
                 let tally = versions(&fixtures.tallies).last().unwrap();
                 for plugin in [tally, fixtures.orders.next] {
                     fixtures.engine.compile(&plugin).unwrap();
