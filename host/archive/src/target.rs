@@ -4,9 +4,7 @@ use std::time::SystemTime;
 
 use hostd_protocol::Revision;
 use hostd_protocol::backup::Target;
-use hostd_schema::parse_duration;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
+use hostd_schema::{parse_duration, parse_rfc3339};
 
 /// Reads `INDEX` (the whole entry), `INDEX-POSITION`, a time in RFC 3339, `10m ago` or `latest`.
 pub fn parse_target(text: &str, now: SystemTime) -> Result<Target, String> {
@@ -21,8 +19,10 @@ pub fn parse_target(text: &str, now: SystemTime) -> Result<Target, String> {
         return Ok(Target::After(revision));
     }
     let date = match text.strip_suffix("ago") {
-        Some(ago) => parse_duration(ago.trim_end())
-            .map(|ago| OffsetDateTime::from(now).unix_timestamp_nanos() - ago.as_nanos() as i128),
+        Some(ago) => parse_duration(ago.trim_end()).map(|ago| {
+            let now = now.duration_since(SystemTime::UNIX_EPOCH);
+            now.map_or(-1, |now| now.as_nanos() as i128 - ago.as_nanos() as i128)
+        }),
         None => parse_date(text),
     };
     let date = u64::try_from(date.ok_or_else(|| advice(text))?);
@@ -31,8 +31,7 @@ pub fn parse_target(text: &str, now: SystemTime) -> Result<Target, String> {
 }
 
 fn parse_date(text: &str) -> Option<i128> {
-    let date = OffsetDateTime::parse(&text.replacen(' ', "T", 1), &Rfc3339);
-    date.ok().map(OffsetDateTime::unix_timestamp_nanos)
+    parse_rfc3339(&text.replacen(' ', "T", 1))
 }
 
 fn advice(text: &str) -> String {

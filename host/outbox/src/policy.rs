@@ -3,6 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use hostd_protocol::outbox::{Endpoint, HttpResponse, Undelivered, UndeliveredCode};
+use hostd_schema::parse_http_date;
 use serde_json::Value;
 
 use crate::transport::CANNOT_CONNECT;
@@ -93,9 +94,9 @@ pub(crate) fn retry_after(
     if let Ok(seconds) = value.parse::<f64>() {
         return Duration::try_from_secs_f64(seconds.clamp(0.0, RETRY_AFTER_MAX.as_secs_f64())).ok();
     }
-    let until = httpdate::parse_http_date(value).ok()?;
+    let until = parse_http_date(value)?;
     // The endpoint's clock may differ from the cluster's.
-    let sent = header(response, "date").and_then(|sent| httpdate::parse_http_date(sent).ok());
+    let sent = header(response, "date").and_then(parse_http_date);
     let pause = until.duration_since(sent.unwrap_or_else(date)).ok()?;
     Some(pause.min(RETRY_AFTER_MAX))
 }
@@ -134,7 +135,7 @@ mod tests {
             body: Vec::new().into(),
             truncated: false,
         };
-        let date = || httpdate::parse_http_date("Sun, 06 Nov 1994 08:49:00 GMT").unwrap();
+        let date = || parse_http_date("Sun, 06 Nov 1994 08:49:00 GMT").unwrap();
         judge(response, false, date)
     }
 

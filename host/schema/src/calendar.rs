@@ -3,9 +3,12 @@
 //! It must not know the correction of the cluster's clock, which never applies to them.
 
 use std::ops::RangeInclusive;
+use std::time::SystemTime;
 
 use ::time::format_description::well_known::Rfc3339;
 use ::time::{Duration, OffsetDateTime};
+use jiff::civil::date;
+use jiff::fmt::strtime;
 
 pub(crate) const DAY_NS: i128 = 86_400_000_000_000;
 
@@ -62,14 +65,43 @@ pub(crate) fn digits(unix_ns: i128) -> [u8; 30] {
     text
 }
 
-/// Reads RFC 3339 with any offset.
+/// Reads RFC 3339 with any offset, as nanoseconds since the Unix epoch. Any character may stand for the `T`.
+///
+/// What it accepts is replicated. jiff cannot take its place: it accepts more forms, and lacks the last day of the year 9999.
+pub fn parse_rfc3339(text: &str) -> Option<i128> {
+    let at = OffsetDateTime::parse(text, &Rfc3339).ok()?;
+    Some(at.unix_timestamp_nanos())
+}
+
+/// Reads the date in a header of HTTP, from 1970 on (RFC 9110, section 5.6.7).
+pub fn parse_http_date(text: &str) -> Option<SystemTime> {
+    const FORMATS: [&str; 4] = [
+        "%a, %d %b %Y %H:%M:%S GMT",
+        "%A, %d-%b-%y %H:%M:%S GMT",
+        "%a %b %e %H:%M:%S %Y",
+        "%a %b %d %H:%M:%S %Y",
+    ];
+    let text = text.is_ascii().then(|| text.trim())?;
+    let at = FORMATS.into_iter().find_map(|format| {
+        let mut parts = strtime::parse(format, text).ok()?;
+        // Years with two digits are 1970 to 2069 here, and begin with 1969 in jiff.
+        if parts.year() == Some(1969) {
+            parts.set_year(Some(2069)).ok()?;
+        }
+        let at = parts.to_datetime().ok()?;
+        // jiff also accepts other padding, other case and leap seconds.
+        (strtime::format(format, at).ok()? == text).then_some(at)
+    })?;
+    let since_epoch = at.duration_since(date(1970, 1, 1).at(0, 0, 0, 0));
+    SystemTime::UNIX_EPOCH.checked_add(since_epoch.try_into().ok()?)
+}
+
+/// Reads one of [`TIMESTAMPS`] in RFC 3339, unless it would be rounded.
 pub(crate) fn parse_timestamp(text: &str) -> Option<i128> {
-    // The library takes any character for the `T`.
     if !matches!(text.as_bytes().get(10)?, b'T' | b't' | b' ') || would_be_rounded(text) {
         return None;
     }
-    let at = OffsetDateTime::parse(text, &Rfc3339).ok()?;
-    Some(at.unix_timestamp_nanos()).filter(|unix_ns| TIMESTAMPS.contains(unix_ns))
+    parse_rfc3339(text).filter(|unix_ns| TIMESTAMPS.contains(unix_ns))
 }
 
 /// Reads `YYYY-MM-DD`.
@@ -88,5 +120,31 @@ pub(crate) fn would_be_rounded(text: &str) -> bool {
             decimals.skip(9).any(|digit| *digit != b'0')
         }
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn http_dates_have_three_exact_forms() {
+        for (text, seconds) in [
+            (" Sun, 06 Nov 1994 08:49:37 GMT", Some(784_111_777)),
+            ("Sunday, 06-Nov-94 08:49:37 GMT", Some(784_111_777)),
+            ("Sun Nov  6 08:49:37 1994", Some(784_111_777)),
+            ("Sun Nov 06 08:49:37 1994", Some(784_111_777)),
+            ("Tuesday, 01-Jan-69 00:00:00 GMT", Some(3_124_224_000)),
+            ("Fri, 31 Dec 9999 23:59:59 GMT", Some(253_402_300_799)),
+            ("Wed, 31 Dec 1969 23:59:59 GMT", None),
+            ("Mon, 06 Nov 1994 08:49:37 GMT", None),
+            ("Sun, 6 nov 1994 08:49:37 GMT", None),
+            ("Sun, 06 Nov 1994 08:49:60 GMT", None),
+            ("Sun, 06 Nov 1994 08:49:37 +0000", None),
+        ] {
+            let wanted =
+                seconds.map(|it| SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(it));
+            assert_eq!(parse_http_date(text), wanted, "{text}");
+        }
     }
 }

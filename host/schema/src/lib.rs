@@ -52,6 +52,7 @@ mod zone;
 
 pub use advice::Language;
 pub use arguments::ABSENT;
+pub use calendar::{parse_http_date, parse_rfc3339};
 pub use call::{CommandSpec, ResolvedCall, ResolvedCommand, arguments_bytes};
 pub use cell::Cell;
 pub use column::Column;

@@ -3,8 +3,7 @@
 use std::fmt::Write as _;
 use std::time::{Duration, SystemTime};
 
-use ::time::OffsetDateTime;
-use ::time::format_description::well_known::Rfc3339;
+use crate::calendar::parse_rfc3339;
 
 /// The nanoseconds to add to a time of the cluster's clock for its date.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,9 +34,7 @@ pub(crate) fn show_date(date_ns: u64) -> String {
 
 /// Reads RFC 3339 with any offset, from 1970 on. Dates after the year 2554 become the latest time: see [`exactly`].
 pub(crate) fn parse_date(text: &str) -> Option<u64> {
-    let nanos = OffsetDateTime::parse(text, &Rfc3339)
-        .ok()?
-        .unix_timestamp_nanos();
+    let nanos = parse_rfc3339(text)?;
     (nanos >= 0).then(|| u64::try_from(nanos).unwrap_or(u64::MAX))
 }
 

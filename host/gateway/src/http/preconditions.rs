@@ -93,7 +93,7 @@ fn strong(tag: &[u8]) -> &[u8] {
 }
 
 fn date(value: &HeaderValue) -> Option<SystemTime> {
-    httpdate::parse_http_date(value.to_str().ok()?).ok()
+    hostd_schema::parse_http_date(value.to_str().ok()?)
 }
 
 fn unchanged(response: Response) -> Response {

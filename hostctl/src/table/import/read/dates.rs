@@ -1,4 +1,6 @@
-//! The syntax of dates, times of day and offsets.
+//! Dates, times of day and offsets as spreadsheets and databases write them, such as `Jan 2, 2025 1:02 PM`.
+
+use jiff::civil::{Date, date};
 
 const MONTHS: [&str; 12] = [
     "january",
@@ -140,26 +142,10 @@ pub(super) fn offset_seconds(text: &str) -> Option<i64> {
 
 /// Days since 1970-01-01, if the Gregorian calendar has this day.
 pub(super) fn days(year: i64, month: i64, day: i64) -> Option<i64> {
-    let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    let lengths = [
-        31,
-        28 + i64::from(is_leap),
-        31,
-        30,
-        31,
-        30,
-        31,
-        31,
-        30,
-        31,
-        30,
-        31,
-    ];
-    let (length, earlier) = lengths.get(..month as usize)?.split_last()?;
-    let past = year - 1;
-    let new_year = 365 * past + past / 4 - past / 100 + past / 400 - 719_162;
-    (year > 0 && (1..=*length).contains(&day))
-        .then(|| new_year + earlier.iter().sum::<i64>() + day - 1)
+    // The calendar repeats after 400 years, and `--years-from` can name later years than jiff has.
+    let day = Date::new((year % 400) as i16, month as i8, day as i8).ok()?;
+    let days = day.duration_since(date(1970, 1, 1)).as_hours() / 24;
+    (year > 0).then_some(days + year / 400 * 146_097)
 }
 
 fn two_digits(rest: &mut &str) -> Option<i64> {
