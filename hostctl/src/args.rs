@@ -1,9 +1,11 @@
 //! The global options, and parsers of values that several commands take.
 
+use std::ffi::OsStr;
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 use hostd_protocol::text::check_address;
 use hostd_protocol::{Consistency, DEFAULT_ADDRESS, NodeId};
@@ -179,6 +181,49 @@ fn addresses(text: &str) -> Result<Vec<String>, String> {
         return address(text).map(|address| vec![address]);
     }
     parts.into_iter().map(address).collect()
+}
+
+/// Parses one of a few names. It stands for `ValueEnum` where the type is of a library, which does not know clap.
+#[derive(Clone)]
+pub(crate) struct Choice<T>(Vec<(PossibleValue, T)>);
+
+impl<T> Choice<T> {
+    pub(crate) fn of(all: impl IntoIterator<Item = (impl Into<PossibleValue>, T)>) -> Self {
+        Self(
+            all.into_iter()
+                .map(|(name, value)| (name.into(), value))
+                .collect(),
+        )
+    }
+
+    fn names(&self) -> impl Iterator<Item = PossibleValue> {
+        self.0.iter().map(|(name, _)| name.clone())
+    }
+}
+
+impl<T: Copy + Send + Sync + 'static> TypedValueParser for Choice<T> {
+    type Value = T;
+
+    fn parse_ref(
+        &self,
+        command: &clap::Command,
+        option: Option<&clap::Arg>,
+        text: &OsStr,
+    ) -> Result<T, clap::Error> {
+        // Text that is not UTF-8 is a wrong name like any other.
+        let text = text.to_string_lossy();
+        let name = PossibleValuesParser::new(self.names()).parse_ref(
+            command,
+            option,
+            OsStr::new(&*text),
+        )?;
+        let chosen = self.0.iter().find(|(known, _)| known.matches(&name, false));
+        Ok(chosen.expect("clap has accepted the name").1)
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        Some(Box::new(self.names()))
+    }
 }
 
 #[cfg(test)]

@@ -1,68 +1,44 @@
 //! `hostctl`, the command line of hostd. Each command has its own file, which calls the client library and prints the answer
 //! as text or JSON.
 //!
+//! The commands are grouped by what the user does: `call`, `data`, `past`, `plugin`, `secrets`, `outbox`, `cluster`, `access` and
+//! `backup`. `cli` lists them, and all share `args`, `connect`, `output` and `exit`. Client generators and data tools are crates
+//! in `tools/`.
+//!
 //! Exit codes: 0 done; 2 wrong usage; otherwise see [`CallError::exit_code`](hostd_protocol::CallError::exit_code).
 
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
-mod advice;
+mod access;
 mod args;
 mod backup;
-mod bench;
-mod beneath;
 mod call;
 mod cli;
-mod command_line;
-mod commands;
-mod completion;
+mod cluster;
 mod connect;
 mod data;
-mod endpoint;
 mod exit;
-mod follow;
-mod history;
-mod import;
-mod input;
-mod live;
-mod log;
-mod member;
-mod names;
-mod new_node;
 mod outbox;
 mod output;
 mod past;
-mod pki;
 mod plugin;
-mod policy;
-mod progress;
-mod pull;
-mod reply;
-mod revocation;
-mod schemas;
-mod seal;
-mod snapshot;
-mod source;
-mod sql;
-mod status;
-mod stop;
-mod store;
-mod table;
-mod template;
-mod timer;
-mod token;
-mod typed;
-mod user;
-mod verify;
-mod watch;
-mod zones;
+mod secrets;
 
 use std::process::ExitCode;
 
 use clap::CommandFactory;
 use tokio::runtime::Builder;
 
-use cli::{Arguments, Command};
+use access::{pki, policy, token, user};
+use backup::snapshot;
+use call::{bench, commands, follow, watch};
+use cli::{Arguments, Command, command_line, completion};
+use cluster::{member, status, timer, verify, zones};
+use data::{redis, rows, sql, table};
 use exit::Exit;
+use outbox::endpoint;
+use past::{history, log};
+use secrets::{pull, store};
 
 /// Runs the command line of this process. `version` is what `--version` prints.
 pub fn run(version: &'static str) -> ExitCode {
@@ -70,7 +46,7 @@ pub fn run(version: &'static str) -> ExitCode {
     let done = match command {
         Command::Call(call) => run_here(call::run(&global, call)),
         Command::Commands(commands) => run_here(commands::run(&global, commands)),
-        Command::Data(data) => run_here(data::run(&global, data)),
+        Command::Data(data) => run_here(rows::run(&global, data)),
         Command::Sql(sql) => run_beside(sql::run(&global, sql)),
         Command::Table(command) => run_beside(table::run(&global, command)),
         Command::History(history) => run_here(history::run(&global, history)),
@@ -98,7 +74,7 @@ pub fn run(version: &'static str) -> ExitCode {
         Command::Snapshot(command) => run_here(snapshot::run(&global, command)),
         Command::Store(store) => run_here(store::run(&global, store)),
         Command::Pull(pull) => pull::run(&global, pull),
-        Command::Import(import) => run_here(import::run(&global, import)),
+        Command::Import(arguments) => run_here(redis::run(&global, arguments)),
     };
     let code = match done {
         Ok(()) => ExitCode::SUCCESS,

@@ -1,6 +1,10 @@
 //! `hostctl backup`: shows, verifies and restores the continuous backup. It must not know the format of an archive.
+//!
+//! `snapshot` has the other kind of backup: a file with one state.
 
+mod new_node;
 mod restore;
+pub(crate) mod snapshot;
 pub(crate) mod source;
 mod status;
 mod timeline;

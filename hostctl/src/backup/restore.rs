@@ -7,8 +7,8 @@ use serde_json::json;
 
 use super::source;
 use crate::args::{Format, Global};
+use crate::backup::new_node::NewNode;
 use crate::exit::Exit;
-use crate::new_node::NewNode;
 use crate::output;
 
 #[derive(Debug, clap::Args)]

@@ -18,8 +18,8 @@ use hostd_replica::{
 };
 
 use crate::exit::Exit;
+use crate::output::progress::Progress;
 use crate::output::{size, warn};
-use crate::progress::Progress;
 
 /// How much the temporary state's file grows at once.
 const GROWTH_BYTES: u64 = 1 << 20;

@@ -10,8 +10,9 @@ use serde_json::json;
 use super::{counted, pauses};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::progress::Progress;
-use crate::{endpoint, output};
+use crate::outbox::endpoint;
+use crate::output;
+use crate::output::progress::Progress;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Selection {

@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::pauses;
 use crate::args::{Format, Global};
-use crate::endpoint;
 use crate::exit::Exit;
+use crate::outbox::endpoint;
 use crate::output::{self, Page, Table};
 
 const BACKLOG_COLUMNS: [&str; 6] = [

@@ -1,6 +1,9 @@
 //! `hostctl outbox`: shows, retries and drops the HTTP requests of plugins, and pauses their delivery.
+//!
+//! `endpoint` says where these requests may go.
 
 mod change;
+pub(crate) mod endpoint;
 mod list;
 
 use hostd_client::Client;
@@ -9,7 +12,7 @@ use serde_json::json;
 
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::{connect, endpoint, output};
+use crate::{connect, output};
 
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\

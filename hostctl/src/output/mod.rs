@@ -8,7 +8,8 @@
     reason = "this is the one place that writes to standard output and standard error"
 )]
 
-mod cuts;
+pub(crate) mod progress;
+pub(crate) mod reply;
 mod table;
 mod unwaited;
 mod wrap;
@@ -27,7 +28,7 @@ use tokio::io::Interest;
 use tokio::net::unix::pipe;
 
 use self::unwaited::Unwaited;
-pub(crate) use cuts::Cuts;
+pub(crate) use hostd_protocol::text::show_size as size;
 pub(crate) use table::Table;
 
 /// Standard output and standard error, after [`never_wait`].
@@ -229,34 +230,9 @@ pub(crate) fn date(time: TimeNs) -> String {
     humantime::format_rfc3339_seconds(time).to_string()
 }
 
-/// A size in the largest fitting unit, such as `1.5 MiB`.
-pub(crate) fn size(bytes: u64) -> String {
-    const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
-    let mut value = bytes as f64;
-    let mut unit = 0;
-    while value >= 1024.0 && unit + 1 < UNITS.len() {
-        value /= 1024.0;
-        unit += 1;
-    }
-    if unit == 0 {
-        format!("{bytes} B")
-    } else {
-        format!("{value:.1} {}", UNITS[unit])
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn sizes() {
-        assert_eq!(size(0), "0 B");
-        assert_eq!(size(1_023), "1023 B");
-        assert_eq!(size(1_536), "1.5 KiB");
-        assert_eq!(size(3 << 20), "3.0 MiB");
-        assert_eq!(size(u64::MAX), "16777216.0 TiB");
-    }
 
     #[test]
     fn line_breaks_in_a_line_are_escaped() {

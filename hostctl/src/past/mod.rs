@@ -1,9 +1,12 @@
-//! Chooses who answers a question about the past: a node as far as its log reaches, and the archive for what is older. It
-//! must not know how answers are printed.
+//! Chooses who answers a question about the past: a node as far as its log reaches, and the archive for what is older.
+//!
+//! The commands `log` and `history` ask such questions and print the answers.
 
 mod archive;
 mod effects;
+pub(crate) mod history;
 mod join;
+pub(crate) mod log;
 mod options;
 
 use std::pin::pin;
@@ -26,7 +29,7 @@ pub(crate) use self::archive::reason;
 pub(crate) use self::options::{At, During, Source, revision};
 use crate::args::Global;
 use crate::exit::Exit;
-use crate::progress::Progress;
+use crate::output::progress::Progress;
 use crate::{connect, output};
 
 /// Native stack for guest code: as much as on a node, so that plugins may recurse as deeply.
@@ -302,7 +305,5 @@ fn out_of_reach(oldest: Point, why: &Exit) -> Exit {
 }
 
 pub(crate) fn unexpected() -> Exit {
-    Exit::Failed(
-        "the answer does not fit the question; use the hostctl of the nodes' version".into(),
-    )
+    hostd_data::DataError::unexpected().into()
 }

@@ -14,7 +14,7 @@ use super::{connect_with_long_timeout, dry_run, find, refusal, report};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output;
-use crate::progress::Progress;
+use crate::output::progress::Progress;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Install {
@@ -251,7 +251,7 @@ pub(super) async fn activate(
         activation.result = "migrated".into();
     }
     if checked.is_some() && !matches!(&*activation.result, "migrating" | "unchanged") {
-        crate::schemas::warn(client, &activation.plugin).await;
+        crate::connect::schemas::warn(client, &activation.plugin).await;
     }
     print(
         &activation,

@@ -5,7 +5,7 @@ use hostd_protocol::{CallError, Consistency, PluginInfo};
 use hostd_schema::{Missed, Route, Schedule, Schema};
 use serde_json::{Value, json};
 
-use crate::schemas;
+use crate::connect::schemas;
 
 /// The schemas of the plugins that run; none if the nodes are too old to have schemas.
 pub(super) async fn schemas_of(

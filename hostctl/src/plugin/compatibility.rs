@@ -6,10 +6,10 @@ use hostd_schema::{Finding, Report, Severity};
 use serde_json::{Value, json};
 
 use super::refusal;
+use crate::connect::schemas;
 use crate::exit::Exit;
+use crate::output::progress::Progress;
 use crate::output::{self, Page};
-use crate::progress::Progress;
-use crate::schemas;
 
 /// The groups of findings with their headings, worst first.
 const GROUPS: [(Severity, &str); 5] = [

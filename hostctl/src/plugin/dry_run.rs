@@ -16,9 +16,9 @@ use super::compatibility::{Compatibility, Consent, note_unsupported};
 use super::{connect_with_long_timeout, refusal, report};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::log::call_words;
+use crate::output::progress::Progress;
 use crate::output::{self, Page};
-use crate::progress::Progress;
+use crate::past::log::call_words;
 
 /// The node migrates all rows before it answers.
 const REPLAY_TIMEOUT_MIN: Duration = Duration::from_hours(1);

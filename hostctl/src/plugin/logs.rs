@@ -12,8 +12,8 @@ use humantime::format_rfc3339_millis;
 
 use crate::args::{Format, Global};
 use crate::exit::Exit;
+use crate::exit::stop::stopped;
 use crate::output::Page;
-use crate::stop::stopped;
 use crate::{connect, output};
 
 /// Lines that are shown without `--tail` and `--since`.

@@ -10,8 +10,9 @@ use super::calls::schemas_of;
 use super::show::counted;
 use super::{compatibility, connect_with_long_timeout, refusal};
 use crate::args::{Format, Global};
+use crate::connect::schemas;
 use crate::exit::Exit;
-use crate::{output, schemas};
+use crate::output;
 
 /// Pages of an endpoint's pending requests, and of its failed ones, in which those of the plugin are counted.
 const PAGES_MAX: usize = 10;

@@ -7,8 +7,9 @@ use hostd_protocol::{Consistency, text};
 
 use super::check::Report;
 use crate::args::{Format, Global};
+use crate::connect::{self, schemas};
 use crate::exit::Exit;
-use crate::{connect, output, run_here, schemas};
+use crate::{output, run_here};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

@@ -11,7 +11,8 @@ use serde_json::Value;
 
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::{connect, input, output};
+use crate::{connect, output};
+use hostd_data::input;
 
 /// Characters of a value in the table. `-o json` has all of it.
 const SHOWN_CHARS_MAX: usize = 60;

@@ -123,7 +123,7 @@ fn page(plugin: &PluginInfo, relations: &Relations, failed_timers: u64) -> Page 
     if failed_timers > 0 {
         line(
             "warning",
-            &crate::timer::warning(&plugin.name, failed_timers),
+            &crate::cluster::timer::warning(&plugin.name, failed_timers),
         );
     }
     for (name, value) in &plugin.limits {

@@ -107,7 +107,7 @@ fn sources(directory: &Path, found: &mut String) {
 #[test]
 fn every_message_in_the_manual_is_one_that_hostd_prints() {
     let mut printed = String::new();
-    for directory in ["host", "hostctl/src", "client/src"] {
+    for directory in ["host", "hostctl/src", "tools", "client/src"] {
         sources(&workspace_root().join(directory), &mut printed);
     }
     let page = read("docs/reference/troubleshooting.md").unwrap();

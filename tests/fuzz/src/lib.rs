@@ -15,12 +15,12 @@
 pub mod components;
 pub mod corpus;
 pub mod disk;
+mod files;
 pub mod machines;
 pub mod memory;
 pub mod mutate;
 pub mod replicas;
 pub mod shape;
-mod table;
 pub mod targets;
 
 // A source file of `hostd-replica` that is compiled into this crate uses these names.

@@ -18,7 +18,7 @@ pub use address::check_address;
 pub use decode::{NotText, decode};
 pub use excerpt::excerpts;
 pub use json::json;
-pub use size::size;
+pub use size::{show_size, size};
 
 /// For one line among others: a log, an error message, a list. Line breaks, control characters and marks
 /// that change the direction of text become escapes, such as `\n` and `\u{1b}`.

@@ -1,4 +1,4 @@
-//! Reads sizes as people write them.
+//! Reads and shows sizes as people write them.
 
 use bytesize::ByteSize;
 
@@ -15,9 +15,34 @@ pub fn size(text: &str) -> Result<u64, String> {
         .ok_or_else(|| format!("{text:?} is not a size; write one such as 32MiB"))
 }
 
+/// A size in the largest fitting unit, such as `1.5 MiB`.
+pub fn show_size(bytes: u64) -> String {
+    const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
+    let mut value = bytes as f64;
+    let mut unit = 0;
+    while value >= 1024.0 && unit + 1 < UNITS.len() {
+        value /= 1024.0;
+        unit += 1;
+    }
+    if unit == 0 {
+        format!("{bytes} B")
+    } else {
+        format!("{value:.1} {}", UNITS[unit])
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn sizes_are_shown_in_the_largest_unit() {
+        assert_eq!(show_size(0), "0 B");
+        assert_eq!(show_size(1_023), "1023 B");
+        assert_eq!(show_size(1_536), "1.5 KiB");
+        assert_eq!(show_size(3 << 20), "3.0 MiB");
+        assert_eq!(show_size(u64::MAX), "16777216.0 TiB");
+    }
 
     #[test]
     fn sizes_have_the_usual_units() {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::advice::Problem;
 use super::world;
 use crate::args::Format;
-use crate::commands;
+use crate::call::commands;
 use crate::exit::Exit;
 use crate::output::{self, Page};
 use crate::plugin::calls::Relations;

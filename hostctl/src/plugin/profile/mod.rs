@@ -12,7 +12,7 @@ use self::report::{Column, Report};
 use super::{find, refusal};
 use crate::args::{self, Global};
 use crate::exit::Exit;
-use crate::stop::stopped;
+use crate::exit::stop::stopped;
 use crate::{connect, output};
 
 #[derive(Debug, clap::Args)]

@@ -7,8 +7,8 @@ use hostd_schema::{Cell, Column, Dates, Schema};
 use serde_json::{Value, json};
 
 use super::Target;
-use crate::table::csv;
-use crate::table::read::{self, Findings, Notation, Options, Row, Rows, Stop};
+use crate::files::csv;
+use crate::files::read::{self, Findings, Notation, Options, Row, Rows, Stop};
 
 pub(super) const TARGET: Target = Target {
     name: "import",

@@ -28,13 +28,15 @@ const LAYERED: [&str; 5] = [
 ];
 
 /// Crates whose first lines say it for all of their modules.
-const FLAT: [&str; 6] = [
+const FLAT: [&str; 8] = [
     "client",
     "host/pki",
     "host/protocol",
     "host/quic",
     "hostctl",
     "tests/history",
+    "tools/codegen",
+    "tools/data",
 ];
 
 /// Checks all crates, and says which files close a circle.

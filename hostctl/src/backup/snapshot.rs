@@ -1,0 +1,352 @@
+//! `hostctl snapshot`: takes, lists and downloads snapshots of a node. It also checks and restores snapshot files, which
+//! needs no server.
+
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use hostd_client::{CallError, Snapshots};
+use hostd_protocol::{NOTHING_NEW_TO_SNAPSHOT, SnapshotInfo, hex};
+use hostd_replica::{Checked, SnapshotError, SnapshotFile, Syncing, restore};
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use serde_json::{Value, json};
+use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
+
+use crate::args::{Format, Global};
+use crate::backup::new_node::NewNode;
+use crate::exit::Exit;
+use crate::{connect, output};
+
+/// A node may make no progress for at least so long: it shows none while it writes a checkpoint.
+const STALL_MIN: Duration = Duration::from_mins(2);
+
+/// Digits of a digest that people compare.
+const DIGEST_DIGITS: usize = 16;
+
+#[derive(Debug, clap::Subcommand)]
+#[command(after_help = "\
+Examples:
+  hostctl snapshot save backup.snapshot    take a snapshot and download it
+  hostctl snapshot check backup.snapshot   check that the file is complete
+  hostctl snapshot restore backup.snapshot --data new-data
+  hostd -d new-data                        start it as a new cluster of one node
+
+A snapshot contains all data, the plugins, sessions, limits and access rules. The cluster goes on serving while one \
+is taken. Each node keeps its last three; `list` shows those of the node that answers. `check` and `restore` need \
+no server.")]
+pub(crate) enum Command {
+    /// Take a snapshot, which the node keeps
+    Now,
+    /// List the snapshots that the node keeps, oldest first
+    List,
+    /// Take a snapshot and download it into a file
+    Save {
+        /// File to write; it must not exist yet
+        file: PathBuf,
+    },
+    /// Check a snapshot file, and show what it contains
+    Check {
+        /// The snapshot file
+        file: PathBuf,
+    },
+    /// Make the data directory of a new cluster of one node from a snapshot file
+    Restore {
+        /// The snapshot file
+        file: PathBuf,
+        #[command(flatten)]
+        node: NewNode,
+    },
+}
+
+pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
+    match command {
+        Command::Check { file } => return check(global, &file),
+        Command::Restore { file, node } => return restore_file(global, &file, &node).await,
+        Command::Now | Command::List | Command::Save { .. } => {}
+    }
+    let client = connect::one_shot(global).await?;
+    let node = client.snapshots().await?;
+    let done = match command {
+        Command::Now => now(global, &node).await,
+        Command::List => list(global, &node).await,
+        Command::Save { file } => save(global, &node, &file).await,
+        Command::Check { .. } | Command::Restore { .. } => Ok(()),
+    };
+    client.close().await;
+    done
+}
+
+async fn now(global: &Global, node: &Snapshots) -> Result<(), Exit> {
+    let (taken, new) = take_or_newest(global, node).await?;
+    match global.output {
+        Format::Json => output::json(&object(&taken))?,
+        Format::Text if new => output::line(&taken.id)?,
+        Format::Text => output::line(&format!("nothing new since {}", taken.id))?,
+    }
+    Ok(())
+}
+
+/// A snapshot of the present state, and whether it is a new one. If nothing has changed since the last one, it is that one.
+async fn take_or_newest(global: &Global, node: &Snapshots) -> Result<(SnapshotInfo, bool), Exit> {
+    match take(global, node).await {
+        Err(Exit::Call(error)) if error.message().starts_with(NOTHING_NEW_TO_SNAPSHOT) => {
+            let newest = node.list().await?.pop();
+            Ok((newest.ok_or(Exit::Call(error))?, false))
+        }
+        taken => Ok((taken?, true)),
+    }
+}
+
+/// A snapshot of a node that reaches no majority, with a warning that it may lack writes.
+async fn take_alone(
+    global: &Global,
+    node: &Snapshots,
+    why: &CallError,
+) -> Result<SnapshotInfo, Exit> {
+    let taken = node
+        .take_alone_with_progress(global.timeout.max(STALL_MIN), spinner(node))
+        .await;
+    let taken = match taken {
+        Err(error) if error.message().starts_with(NOTHING_NEW_TO_SNAPSHOT) => {
+            let newest = node.list().await?.pop();
+            newest.ok_or(Exit::Call(error))?
+        }
+        taken => taken?,
+    };
+    output::warn(&format!(
+        "{} reaches no majority ({}), so the snapshot has only what this node has applied. It may lack the newest writes",
+        node.address(),
+        why.code(),
+    ));
+    Ok(taken)
+}
+
+async fn take(global: &Global, node: &Snapshots) -> Result<SnapshotInfo, Exit> {
+    let stall = global.timeout.max(STALL_MIN);
+    Ok(node.take_with_progress(stall, spinner(node)).await?)
+}
+
+/// Shows how much a node has read, until it is dropped.
+fn spinner(node: &Snapshots) -> impl FnMut(u64) {
+    let what = format!("{} takes a snapshot", node.address());
+    let spinner = ProgressBar::new_spinner()
+        .with_message(what.clone())
+        .with_finish(ProgressFinish::AndClear);
+    spinner.enable_steady_tick(Duration::from_millis(100));
+    move |bytes| spinner.set_message(format!("{what}: {} read", output::size(bytes)))
+}
+
+async fn list(global: &Global, node: &Snapshots) -> Result<(), Exit> {
+    let kept = node.list().await?;
+    if global.output == Format::Json {
+        return Ok(output::json(&kept.iter().map(object).collect::<Vec<_>>())?);
+    }
+    let rows = kept
+        .iter()
+        .map(|info| {
+            vec![
+                info.id.clone(),
+                info.index.to_string(),
+                time(info.time),
+                output::size(info.size_bytes),
+                hex(&info.digest).chars().take(DIGEST_DIGITS).collect(),
+            ]
+        })
+        .collect();
+    Ok(output::table(
+        &["ID", ">INDEX", "TAKEN", ">SIZE", "DIGEST"],
+        rows,
+    )?)
+}
+
+/// Downloads a snapshot and checks it. The file appears only when it is complete.
+async fn save(global: &Global, node: &Snapshots, file: &Path) -> Result<(), Exit> {
+    if file.exists() {
+        return Err(Exit::invalid(format!(
+            "{} exists already; choose another name",
+            file.display()
+        )));
+    }
+    let directory = match file.parent() {
+        Some(parent) if !parent.as_os_str().is_empty() => parent,
+        _ => Path::new("."),
+    };
+    // First, so that the cluster takes no snapshot for a file that cannot be written.
+    let unfinished = tempfile::NamedTempFile::new_in(directory).map_err(|error| {
+        // Without the name of the temporary file.
+        let reason = error.kind();
+        Exit::Usage(format!(
+            "cannot write {}: {}: {reason}; choose a directory that exists and that you may write to",
+            file.display(),
+            directory.display()
+        ))
+    })?;
+    let info = match take_or_newest(global, node).await {
+        Err(Exit::Call(error)) if matches!(error.code(), "no_quorum" | "no_leader") => {
+            take_alone(global, node, &error).await?
+        }
+        taken => taken?.0,
+    };
+    let checked = download(global, node, &info, file, unfinished.as_file()).await?;
+    unfinished
+        .persist_noclobber(file)
+        .map_err(|error| Exit::Io(error.error))?;
+    File::open(directory)?.sync_all()?;
+    tell(global, file, &checked)
+}
+
+/// Writes a snapshot to `out`. Another thread checks the bytes as they arrive, so the file is not read again.
+async fn download(
+    global: &Global,
+    node: &Snapshots,
+    info: &SnapshotInfo,
+    name: &Path,
+    out: &File,
+) -> Result<Checked, Exit> {
+    let (arrived, to_check) = io::pipe()?;
+    let (name, progress) = (name.to_owned(), bar("downloading", info.size_bytes));
+    let checked = spawn_blocking(move || {
+        SnapshotFile::from_reader(&name, Box::new(arrived))?
+            .with_progress(progress)
+            .check()
+    });
+    // A slow disk must not block this thread, which keeps the connection alive.
+    let (pieces, to_write) = mpsc::channel(1);
+    let out = Syncing::new(out.try_clone()?);
+    let written = spawn_blocking(move || write_pieces(to_write, out, to_check));
+    let mut download = node.download(info, global.timeout.max(STALL_MIN));
+    let received = async move {
+        while let Some(piece) = download.next_piece().await?
+            && pieces.send(piece).await.is_ok()
+        {}
+        Ok::<_, CallError>(())
+    };
+    let (received, written, checked) = (received.await, written.await, checked.await);
+    // In this order, because each failure looks like a truncated file to the next step.
+    received?;
+    written.map_err(io::Error::other)??;
+    checked
+        .map_err(io::Error::other)?
+        .map_err(|error| refusal(&error))
+}
+
+fn write_pieces(
+    mut pieces: mpsc::Receiver<Vec<u8>>,
+    mut out: Syncing,
+    mut to_check: io::PipeWriter,
+) -> io::Result<()> {
+    while let Some(piece) = pieces.blocking_recv() {
+        out.write_all(&piece)?;
+        // The check has failed, and reports why.
+        if to_check.write_all(&piece).is_err() {
+            break;
+        }
+    }
+    out.flush()
+}
+
+fn check(global: &Global, file: &Path) -> Result<(), Exit> {
+    let checked = open(file, "checking")?.check();
+    tell(global, file, &checked.map_err(|error| refusal(&error))?)
+}
+
+/// Opens a snapshot that shows how much of it was read.
+fn open(file: &Path, step: &'static str) -> Result<SnapshotFile, Exit> {
+    let opened = SnapshotFile::open(file).map_err(|error| refusal(&error))?;
+    Ok(opened.with_progress(bar(step, file.metadata()?.len())))
+}
+
+fn tell(global: &Global, file: &Path, checked: &Checked) -> Result<(), Exit> {
+    let Checked {
+        header,
+        rows,
+        contents,
+        size_bytes,
+    } = checked;
+    let digest = hex(&header.digest);
+    if global.output == Format::Json {
+        return Ok(output::json(&json!({
+            "file": file.display().to_string(),
+            "cluster": header.cluster,
+            "term": header.term,
+            "index": header.index,
+            "taken": time(header.time),
+            "version": header.version,
+            "size_bytes": size_bytes,
+            "rows": rows,
+            "digest": digest,
+            "contents": hex(contents),
+        }))?);
+    }
+    let digest: String = digest.chars().take(DIGEST_DIGITS).collect();
+    Ok(output::table(
+        &[
+            "FILE", "CLUSTER", ">INDEX", "TAKEN", ">SIZE", ">ROWS", "DIGEST",
+        ],
+        vec![vec![
+            file.display().to_string(),
+            header.cluster.clone(),
+            header.index.to_string(),
+            time(header.time),
+            output::size(*size_bytes),
+            rows.to_string(),
+            digest,
+        ]],
+    )?)
+}
+
+async fn restore_file(global: &Global, file: &Path, node: &NewNode) -> Result<(), Exit> {
+    let snapshot = open(file, "restoring")?;
+    let restoring = node.restore(|directory, engine, restoration| {
+        restore(snapshot, directory, Arc::new(engine), restoration).map_err(|error| refusal(&error))
+    });
+    let (cluster, it) = restoring.await?;
+    Ok(node.report(
+        global,
+        &cluster,
+        it.header.index,
+        it.is_outbox_paused,
+        json!({}),
+    )?)
+}
+
+fn refusal(error: &SnapshotError) -> Exit {
+    match error {
+        error if error.is_missing() => Exit::Usage(format!(
+            "{error}; name a file that `hostctl snapshot save` has written"
+        )),
+        SnapshotError::Io { .. } => Exit::Failed(error.to_string()),
+        _ => Exit::invalid(error.to_string()),
+    }
+}
+
+fn object(info: &SnapshotInfo) -> Value {
+    json!({
+        "id": info.id,
+        "file": info.file,
+        "size_bytes": info.size_bytes,
+        "taken": time(info.time),
+        "cluster": info.cluster,
+        "term": info.term,
+        "index": info.index,
+        "digest": hex(&info.digest),
+    })
+}
+
+fn time(ns: u64) -> String {
+    let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(ns);
+    humantime::format_rfc3339_seconds(time).to_string()
+}
+
+/// Shows how many bytes are done, until it is dropped.
+fn bar(step: &'static str, total_bytes: u64) -> impl FnMut(u64) + Send + Sync {
+    let style = ProgressStyle::with_template("{msg} {bar:30} {bytes} of {total_bytes}, {eta} left");
+    let bar = ProgressBar::new(total_bytes)
+        .with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
+        .with_message(step)
+        .with_finish(ProgressFinish::AndClear);
+    move |bytes| bar.set_position(bytes)
+}

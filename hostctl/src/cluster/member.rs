@@ -1,0 +1,145 @@
+//! `hostctl member`: shows and changes the members of the cluster.
+
+use hostd_client::Client;
+use hostd_protocol::{Member, MemberChange, NodeId};
+
+use crate::args::{Format, Global, member_address, node_id};
+use crate::cluster::status::is_removed;
+use crate::exit::Exit;
+use crate::{connect, output};
+
+#[derive(Debug, clap::Subcommand)]
+#[command(after_help = "\
+Examples:
+  hostctl member list
+  hostctl member add 4 10.0.0.4:11001 --learner   with the data, without a vote
+  hostctl member remove 2                         then stop hostd there
+  hostctl member transfer 3                       make node 3 the leader
+
+A node that is started with `hostd --join` adds itself, and becomes a voter once it is in sync. `add` is for \
+nodes that must not do that by themselves. It waits until the node answers.")]
+pub(crate) enum Command {
+    /// List the members, as the node that answers knows them
+    List,
+    /// Add a node; it becomes a voter once it is in sync
+    Add {
+        /// Number of the node, 1 or more; no node had it before
+        #[arg(value_parser = node_id)]
+        id: NodeId,
+        /// host:port at which the other nodes reach it
+        #[arg(value_name = "ADDR", value_parser = member_address)]
+        address: String,
+        /// Do not make it a voter
+        #[arg(long)]
+        learner: bool,
+    },
+    /// Make a learner a voter; refused while it lags
+    Promote {
+        /// Number of the node
+        #[arg(value_parser = node_id)]
+        id: NodeId,
+    },
+    /// Make a voter a learner, which has the data and no vote
+    Demote {
+        /// Number of the node
+        #[arg(value_parser = node_id)]
+        id: NodeId,
+    },
+    /// Remove a node; `hostd --recover` brings it back
+    Remove {
+        /// Number of the node
+        #[arg(value_parser = node_id)]
+        id: NodeId,
+    },
+    /// Make another node the leader
+    Transfer {
+        /// Number of a voter [default: the one that is most up to date]
+        #[arg(value_parser = node_id)]
+        id: Option<NodeId>,
+    },
+}
+
+pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
+    let client = connect::one_shot(global).await?;
+    let change = match command {
+        Command::List => {
+            let members = client.members().await;
+            let removed = match &members {
+                Ok(members) => removed(&client, members).await,
+                Err(_) => None,
+            };
+            client.close().await;
+            return Ok(list(global.output, &members?, removed)?);
+        }
+        Command::Add {
+            id,
+            address,
+            learner,
+        } => MemberChange::Add {
+            node: id,
+            address,
+            learner,
+        },
+        Command::Promote { id } => MemberChange::Promote(id),
+        Command::Demote { id } => MemberChange::Demote(id),
+        Command::Remove { id } => MemberChange::Remove(id),
+        Command::Transfer { id } => MemberChange::Transfer(id),
+    };
+    let unknown_member = unknown_member(&client, &change).await;
+    let changed = client.change_member(change).await;
+    client.close().await;
+    changed?;
+    if let Some(id) = unknown_member {
+        // Not an error: a removal may be repeated.
+        output::note(&format!("node {id} is not a member; nothing to do"));
+    }
+    match global.output {
+        Format::Json => output::json(&"OK")?,
+        Format::Text => output::line("OK")?,
+    }
+    Ok(())
+}
+
+/// The number of the node to remove if it is not a member, perhaps because it was mistyped.
+async fn unknown_member(client: &Client, change: &MemberChange) -> Option<NodeId> {
+    let MemberChange::Remove(id) = *change else {
+        return None;
+    };
+    let members = client.members().await.ok()?;
+    let known = members.iter().any(|member| member.id == id);
+    (!known).then_some(id)
+}
+
+/// The number of the node that answers if it was removed. It knows no leader, and lists itself as a learner.
+async fn removed(client: &Client, members: &[Member]) -> Option<NodeId> {
+    if members.iter().any(|member| member.leader) {
+        return None;
+    }
+    let node = client.node_status().await.ok()?;
+    is_removed(&node).then_some(node.id)
+}
+
+fn list(format: Format, members: &[Member], removed: Option<NodeId>) -> std::io::Result<()> {
+    let role = |member: &Member| match member {
+        _ if removed == Some(member.id) => "removed",
+        Member { voter: true, .. } => "voter",
+        Member { voter: false, .. } => "learner",
+    };
+    match format {
+        Format::Json => output::json(&members),
+        Format::Text => output::table(
+            &[">ID", "ADDRESS", "ROLE", "LEADER"],
+            members
+                .iter()
+                .map(|member| {
+                    vec![
+                        member.id.to_string(),
+                        member.address.clone(),
+                        role(member).to_owned(),
+                        if member.leader { "yes" } else { "no" }.to_owned(),
+                    ]
+                })
+                .collect(),
+        ),
+    }
+}

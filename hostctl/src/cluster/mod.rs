@@ -1,0 +1,7 @@
+//! Commands that show and change the cluster itself: its members, their health and states, its timers and time zones.
+
+pub(crate) mod member;
+pub(crate) mod status;
+pub(crate) mod timer;
+pub(crate) mod verify;
+pub(crate) mod zones;

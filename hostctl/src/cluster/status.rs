@@ -1,0 +1,361 @@
+//! `hostctl status`: one row for each member of the cluster, and what is wrong with it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hostd_machine::{VERSION_BACKUP, VERSION_CERTIFICATES, VERSION_DATES, VERSION_FAILED_TIMERS};
+use hostd_protocol::operation::JOBS;
+use hostd_protocol::outbox::CLUSTER_VERSION as VERSION_OUTBOX;
+use hostd_protocol::{
+    CertificateWarning, ClockComparison, EngineIdentity, Failure, FailureCode, Health, NodeId,
+    NodeStatus, Role, StatusRow, show_apart,
+};
+
+use crate::args::{Format, Global};
+use crate::cluster::timer;
+use crate::exit::Exit;
+use crate::output::{self, Page, Table};
+use crate::{backup, connect, outbox};
+
+/// Digits of a digest that people compare.
+const DIGEST_DIGITS: usize = 8;
+
+/// How long to wait for the outbox or the backups. The status must be quick when the leader has lost its majority.
+const WARNINGS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// All columns. Scripts rely on their order.
+const COLUMNS: [&str; 13] = [
+    ">ID",
+    "ADDRESS",
+    "VERSION",
+    "ROLE",
+    "LEADER",
+    ">TERM",
+    ">LAST",
+    ">APPLIED",
+    ">CHECKPOINT",
+    "DIGEST",
+    ">DATA",
+    "PLUGINS",
+    "HEALTH",
+];
+
+/// The columns that a narrower terminal shows, the most important one first.
+const BY_IMPORTANCE: [&str; 12] = [
+    ">ID",
+    "HEALTH",
+    "ROLE",
+    "ADDRESS",
+    ">LAST",
+    ">APPLIED",
+    ">CHECKPOINT",
+    "DIGEST",
+    ">DATA",
+    "VERSION",
+    ">TERM",
+    "PLUGINS",
+];
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  hostctl status
+  hostctl status --wide
+  hostctl status -o json
+
+A terminal shows the most important columns that it has room for; a pipe gets all of them.
+
+HEALTH is `ok`, or says what is wrong: `lagging`, the node is behind or knows no leader; `no_space`, its disk \
+is almost full; `quarantined`, its state differs from that of most members, so it serves nothing; `removed`, it is no \
+member any more; `unreachable`, it does not answer.
+With `no_keys`, it lacks an issuer's keys, so those end users cannot log in there.
+With `jwt_conflict`, its issuers contradict those of another member.
+
+Exit codes: 0 the cluster has a leader; 7 it has none, so it takes no writes.
+
+The JSON is an array, one object per member: id address version role leader term first_log \
+last_log applied checkpoint digest data_bytes health reachable plugins. A removed node is reachable and has the \
+role unknown. Only if something is wrong, there are also clock_ahead_ms, dates_ahead_ms, and certificates with \
+certificate expires problem.")]
+pub(crate) struct Status {
+    /// Show all columns, however narrow the terminal is
+    #[arg(long)]
+    wide: bool,
+}
+
+pub(crate) async fn run(global: &Global, status: Status) -> Result<(), Exit> {
+    let client = connect::one_shot(global).await?;
+    let rows = client.status().await;
+    // Nodes of an older hostd do not know the other requests.
+    let cluster_version = rows.as_ref().map_or(0, |rows| {
+        let engines = rows.iter().filter_map(|row| row.engine.as_ref());
+        engines.map(|engine| engine.rules).max().unwrap_or(0)
+    });
+    let clocks = if cluster_version >= VERSION_DATES {
+        client.clocks().await
+    } else {
+        Ok(ClockComparison::default())
+    };
+    let certificates = match &rows {
+        Ok(rows) if cluster_version >= VERSION_CERTIFICATES => {
+            let reachable = rows.iter().filter(|row| row.reachable).map(|row| row.id);
+            client.certificate_warnings(reachable.collect()).await
+        }
+        _ => Ok(BTreeMap::new()),
+    };
+    let failed_timers = if cluster_version >= VERSION_FAILED_TIMERS {
+        client.failed_timer_counts().await.unwrap_or_default()
+    } else {
+        BTreeMap::new()
+    };
+    let mut warnings: Vec<_> = timer::warnings(&failed_timers).collect();
+    if cluster_version >= JOBS.version {
+        let backoffs = client.backoffs().await.unwrap_or_default();
+        warnings.extend(backoffs.iter().map(timer::backoff_warning));
+    }
+    if cluster_version >= VERSION_OUTBOX
+        && global.output == Format::Text
+        && rows.iter().flatten().any(|row| row.leader)
+        && let Ok(Ok(endpoints)) = tokio::time::timeout(WARNINGS_TIMEOUT, client.endpoints()).await
+    {
+        warnings.extend(outbox::warnings(&endpoints));
+    }
+    if cluster_version >= VERSION_BACKUP
+        && global.output == Format::Text
+        && rows.iter().flatten().any(|row| row.leader)
+        && let Ok(Ok(members)) =
+            tokio::time::timeout(WARNINGS_TIMEOUT, client.backup_status()).await
+    {
+        warnings.extend(backup::warning(&members));
+    }
+    client.close().await;
+    // The status is useful without them.
+    let (rows, clocks) = (rows?, clocks.unwrap_or_default());
+    let certificates = certificates.unwrap_or_default();
+    match global.output {
+        Format::Json => {
+            let rows = clocks.rows(&rows, &certificates);
+            output::json(&rows.iter().map(StatusRow::shown).collect::<Vec<_>>())?;
+        }
+        Format::Text => text(&rows, &clocks, &certificates, warnings, status.wide)?,
+    }
+    conclude(&rows)
+}
+
+fn text(
+    rows: &[NodeStatus],
+    clocks: &ClockComparison,
+    certificates: &BTreeMap<NodeId, Vec<CertificateWarning>>,
+    warnings: Vec<String>,
+    wide: bool,
+) -> std::io::Result<()> {
+    let mut page = Page::default();
+    let shown = clocks.rows(rows, certificates);
+    let table = Table::new(&COLUMNS, shown.iter().map(row).collect());
+    if wide {
+        page.whole_table(&table);
+    } else {
+        page.table(&table.by_importance(&BY_IMPORTANCE));
+    }
+    let notes = wrong_clocks(clocks)
+        .into_iter()
+        .chain(problems(certificates))
+        .chain(warnings)
+        .chain(removed(rows))
+        .chain(mixed_versions(rows))
+        .chain(pending_upgrade(rows));
+    for line in notes {
+        page.wrapped("", &line);
+    }
+    page.print()
+}
+
+/// A line for each certificate that needs an operator. All nodes name the same CA.
+fn problems(certificates: &BTreeMap<NodeId, Vec<CertificateWarning>>) -> Vec<String> {
+    let mut lines = Vec::new();
+    for warning in certificates.values().flatten() {
+        if !lines.contains(&warning.problem) {
+            lines.push(warning.problem.clone());
+        }
+    }
+    lines
+}
+
+/// Whether a node that answers is no member of the cluster any more.
+pub(crate) fn is_removed(node: &NodeStatus) -> bool {
+    node.reachable && node.role == Role::Unknown
+}
+
+/// What to do with a node that was removed. Only that node itself still has a row for it.
+fn removed(rows: &[NodeStatus]) -> Option<String> {
+    let removed = rows.iter().find(|row| is_removed(row))?;
+    Some(format!(
+        "{} was removed from the cluster: stop hostd there; to bring it back, start it with --recover",
+        nodes(&[removed])
+    ))
+}
+
+/// An error when no node leads: the cluster takes no writes then, however well each node is.
+fn conclude(rows: &[NodeStatus]) -> Result<(), Exit> {
+    if rows.iter().any(|row| row.leader) {
+        return Ok(());
+    }
+    let removed: Vec<_> = rows.iter().filter(|row| is_removed(row)).collect();
+    let silent: Vec<_> = rows.iter().filter(|row| !row.reachable).collect();
+    let (code, message) = if !removed.is_empty() {
+        let message = format!(
+            "{} was removed from the cluster and knows no leader; ask another node (-s)",
+            nodes(&removed)
+        );
+        (FailureCode::NoLeader, message)
+    } else if silent.is_empty() {
+        let message = "the cluster has no leader, so it takes no writes at present; an election takes a second or two";
+        (FailureCode::NoLeader, message.to_owned())
+    } else {
+        let (verb, them) = match silent.len() {
+            1 => ("does", "it"),
+            _ => ("do", "them"),
+        };
+        let message = format!(
+            "the cluster has no leader, so it takes no writes: {} {verb} not answer, and a majority of the members must. \
+             Start {them} again; if most members are permanently lost, see `hostd recover-cluster --help`",
+            nodes(&silent)
+        );
+        (FailureCode::NoQuorum, message)
+    };
+    Err(Exit::Call(Failure::new(code, message).into()))
+}
+
+/// A line for each clock that is wrong, and one if the cluster's dates are.
+fn wrong_clocks(clocks: &ClockComparison) -> Vec<String> {
+    let wrong = clocks
+        .ahead_ns
+        .iter()
+        .filter(|(_, ahead)| ClockComparison::is_wrong(**ahead));
+    let named = |(node, ahead): (&u64, &i64)| {
+        format!(
+            "the clock of node {node} is {}: set it right, best with NTP",
+            show_apart(*ahead)
+        )
+    };
+    let mut lines: Vec<String> = wrong.map(named).collect();
+    if ClockComparison::is_wrong(clocks.dates_ahead_ns) {
+        lines.push(format!(
+            "the cluster's dates are {}. They are corrected within two minutes; deadlines are not affected",
+            show_apart(clocks.dates_ahead_ns)
+        ));
+    }
+    lines
+}
+
+/// Which nodes run which version, if they differ. A narrow terminal has no room for that column.
+fn mixed_versions(rows: &[NodeStatus]) -> Option<String> {
+    let mut versions = BTreeMap::<_, Vec<_>>::new();
+    for row in rows.iter().filter(|row| row.reachable) {
+        versions.entry(&row.version).or_default().push(row);
+    }
+    let versions: Vec<_> = versions
+        .iter()
+        .map(|(version, rows)| format!("{version} on {}", nodes(rows)))
+        .collect();
+    (versions.len() > 1).then(|| format!("the versions of hostd differ: {}", versions.join("; ")))
+}
+
+/// The nodes that still run an older hostd during an upgrade. The cluster version rises once all members support it.
+fn pending_upgrade(rows: &[NodeStatus]) -> Option<String> {
+    let cluster_version = |engine: &EngineIdentity| engine.rules;
+    let in_force = rows
+        .iter()
+        .filter_map(|row| row.engine.as_ref().map(cluster_version))
+        .max()?;
+    let newest = rows
+        .iter()
+        .flat_map(|row| row.honours.iter().map(cluster_version))
+        .max()?;
+    if newest <= in_force {
+        return None;
+    }
+    let lacks = |row: &&NodeStatus| !row.honours.iter().any(|engine| engine.rules == newest);
+    let (old, silent): (Vec<_>, Vec<_>) = rows.iter().filter(lacks).partition(|row| row.reachable);
+    let mut awaited = Vec::new();
+    match old.as_slice() {
+        [] => {}
+        [_] => awaited.push(format!("{} runs a newer hostd", nodes(&old))),
+        _ => awaited.push(format!("{} run a newer hostd", nodes(&old))),
+    }
+    match silent.as_slice() {
+        [] => {}
+        [_] => awaited.push(format!("{} answers", nodes(&silent))),
+        _ => awaited.push(format!("{} answer", nodes(&silent))),
+    }
+    let when = match awaited.as_slice() {
+        [] => "in a moment".to_owned(),
+        awaited => format!("once {}", awaited.join(" and ")),
+    };
+    Some(format!(
+        "the cluster version is {in_force}; it rises to {newest} by itself {when}"
+    ))
+}
+
+fn nodes(rows: &[&NodeStatus]) -> String {
+    let ids: Vec<String> = rows.iter().map(|row| row.id.to_string()).collect();
+    match ids.as_slice() {
+        [one] => format!("node {one}"),
+        several => format!("nodes {}", several.join(", ")),
+    }
+}
+
+fn row(shown: &StatusRow<'_>) -> Vec<String> {
+    let node = shown.status;
+    if !node.reachable {
+        let mut row = vec![node.id.to_string(), node.address.clone()];
+        row.extend(std::iter::repeat_n("-".to_owned(), COLUMNS.len() - 3));
+        row.push(health(shown).to_owned());
+        return row;
+    }
+    let plugins: Vec<_> = node
+        .plugins
+        .iter()
+        .map(|plugin| format!("{} {}", plugin.name, plugin.version))
+        .collect();
+    vec![
+        node.id.to_string(),
+        node.address.clone(),
+        node.version.clone(),
+        role(node.role).to_owned(),
+        if node.leader { "yes" } else { "no" }.to_owned(),
+        node.term.to_string(),
+        node.last_log.to_string(),
+        node.applied.to_string(),
+        node.checkpoint.to_string(),
+        match node.digest.get(..DIGEST_DIGITS) {
+            Some(digits) => digits.to_owned(),
+            None => "-".to_owned(),
+        },
+        output::size(node.data_bytes),
+        plugins.join(", "),
+        health(shown).to_owned(),
+    ]
+}
+
+fn role(role: Role) -> &'static str {
+    match role {
+        Role::Leader => "leader",
+        Role::Follower => "follower",
+        Role::Candidate => "candidate",
+        Role::Learner => "learner",
+        Role::Unknown => "-",
+    }
+}
+
+fn health(shown: &StatusRow<'_>) -> &'static str {
+    let node = shown.status;
+    match node.health {
+        _ if is_removed(node) => "removed",
+        Health::Ok => shown.degraded().unwrap_or("ok"),
+        Health::Lagging => "lagging",
+        Health::NoSpace => "no_space",
+        Health::Quarantined => "quarantined",
+        Health::Unreachable => "unreachable",
+    }
+}

@@ -1,0 +1,213 @@
+//! `hostctl table export`: writes tables, as they are at one revision, to files or to PostgreSQL.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use hostd_data::files::FileFormat;
+use hostd_data::files::save::{Exported, Files};
+use hostd_data::source::{Source, SourceTable};
+
+use super::{file_formats, postgres};
+use crate::args::{Format, Global};
+use crate::data::source;
+use crate::exit::{Exit, stop};
+use crate::output::{self, progress::Terminal};
+use crate::past;
+
+const EXAMPLES: &str = "\
+Examples:
+  hostctl table export shop orders --to orders.csv
+  hostctl table export shop --to shop.sqlite   all tables in one file
+  hostctl table export shop --to shop.jsonl    shop.TABLE.jsonl for each table
+  hostctl table export shop orders --to - --format jsonl --at '10m ago'
+  hostctl table export shop --to postgres://feed@db1/reports --follow";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Export {
+    /// The plugin that has the tables
+    plugin: String,
+    /// Only this table [default: all]
+    table: Option<String>,
+    /// FILE.csv, FILE.jsonl, FILE.sqlite, - for standard output, or postgres://USER@HOST/DATABASE
+    #[arg(long, value_name = "FILE|URL")]
+    to: String,
+    /// The format of the file [default: by its name; csv for -]
+    #[arg(long, value_parser = file_formats())]
+    format: Option<FileFormat>,
+    #[command(flatten)]
+    csv: CsvOptions,
+    /// Include secret fields
+    #[arg(long)]
+    secrets: bool,
+    /// Keep PostgreSQL up to date until stopped
+    #[arg(long)]
+    follow: bool,
+    #[command(flatten)]
+    postgres: postgres::Options,
+    #[command(flatten)]
+    at: past::At,
+}
+
+#[derive(Clone, Copy, Debug, clap::Args)]
+#[group(skip)]
+struct CsvOptions {
+    /// Begin CSV with a byte order mark, by which Excel recognises UTF-8
+    #[arg(long)]
+    bom: bool,
+    /// In CSV, put no apostrophe before text that a spreadsheet would run as a formula
+    #[arg(long)]
+    no_apostrophes: bool,
+}
+
+pub(super) async fn run(global: &Global, export: Export) -> Result<(), Exit> {
+    let Export {
+        plugin,
+        table,
+        to,
+        format,
+        csv,
+        secrets,
+        follow,
+        postgres: options,
+        at,
+    } = export;
+    let usage = |message: &str| Err(Exit::Usage(message.into()));
+    let is_for_csv = csv.bom || csv.no_apostrophes;
+    if postgres::is_url(&to) {
+        if format.is_some() || is_for_csv {
+            return usage("--format, --bom and --no-apostrophes are only for files");
+        }
+        let export = postgres::Export {
+            plugin: &plugin,
+            table: table.as_deref(),
+            url: &to,
+            follow,
+            secrets,
+            at,
+            options: &options,
+        };
+        return Box::pin(postgres::export(global, export)).await;
+    }
+    if follow || options.is_given() {
+        return usage(
+            "--follow and the options of PostgreSQL need --to postgres://USER@HOST/DATABASE",
+        );
+    }
+    let is_piped = to == "-";
+    let format = format
+        .or(FileFormat::of_name(Path::new(&to)))
+        .or(is_piped.then_some(FileFormat::Csv));
+    let Some(format) = format.filter(|_| !to.contains("://")) else {
+        return usage(
+            "--to must be FILE.csv, FILE.jsonl, FILE.sqlite or a postgres:// URL; a file with another name needs --format",
+        );
+    };
+    if is_for_csv && format != FileFormat::Csv {
+        return usage("--bom and --no-apostrophes are only for CSV");
+    }
+    let files = Files {
+        to: Path::new(&to),
+        format,
+        bom: csv.bom,
+        apostrophes: !csv.no_apostrophes,
+        secrets,
+    };
+    let purpose = format!(
+        "table export {plugin} {}",
+        table.as_deref().unwrap_or_default()
+    );
+    let source = source::open(global, at, purpose.trim_end(), secrets).await?;
+    let work = async {
+        let tables = match &table {
+            Some(name) => vec![source.table(&plugin, name)?],
+            None => source.tables(&plugin)?,
+        };
+        if tables.is_empty() {
+            return Err(Exit::Usage(format!("the plugin {plugin} has no tables")));
+        }
+        if is_piped {
+            return print(&files, &source, &tables).await.map(|()| tables);
+        }
+        // Dropping the work removes its unfinished files.
+        let stopped = stop::stopped()?;
+        let progress = source.progress(&Terminal, "exporting");
+        let saved = tokio::select! {
+            saved = files.save(&source, &tables) => saved.map_err(Exit::from),
+            () = stopped => Err(Exit::Failed("interrupted; no file was changed".into())),
+        };
+        drop(progress);
+        match saved {
+            Err(Exit::Io(error)) => Err(Exit::Failed(format!("cannot export to {to}: {error}"))),
+            saved => {
+                report(global, &plugin, &source.revision(), &saved?)?;
+                Ok(tables)
+            }
+        }
+    };
+    let done = Box::pin(work).await;
+    source.close().await;
+    let tables = done?;
+    if !secrets {
+        note_secrets(&tables);
+    }
+    Ok(())
+}
+
+async fn print(
+    files: &Files<'_>,
+    source: &Source,
+    tables: &[Arc<SourceTable>],
+) -> Result<(), Exit> {
+    let ([table], FileFormat::Csv | FileFormat::Jsonl) = (tables, files.format) else {
+        return Err(Exit::Usage(
+            "standard output takes one table, as csv or jsonl: name a table, or a file".into(),
+        ));
+    };
+    let _progress = (!output::values_are_seen()).then(|| source.progress(&Terminal, "exporting"));
+    files.lines(source, table, output::values).await?;
+    Ok(())
+}
+
+fn note_secrets(tables: &[Arc<SourceTable>]) {
+    let mut names = Vec::new();
+    for table in tables {
+        for column in table
+            .columns
+            .iter()
+            .filter(|it| it.is_secret || it.has_secret)
+        {
+            let part = if column.is_secret { "" } else { "parts of " };
+            names.push(format!("{part}{}.{}", table.name, column.name));
+        }
+    }
+    if !names.is_empty() {
+        output::note(&format!(
+            "secret fields are left out: {}; --secrets includes them",
+            names.join(", ")
+        ));
+    }
+}
+
+fn report(global: &Global, plugin: &str, revision: &str, tables: &[Exported]) -> io::Result<()> {
+    if global.output == Format::Json {
+        return output::json(
+            &serde_json::json!({"plugin": plugin, "revision": revision, "tables": tables}),
+        );
+    }
+    tables.iter().try_for_each(
+        |Exported {
+             table,
+             rows,
+             file,
+             sequence,
+         }| {
+            let sequence = super::sequence(sequence.as_ref());
+            let (rows, file) = (super::rows(*rows), file.display());
+            output::line(&format!(
+                "exported {rows} of {plugin}.{table} at revision {revision} to {file}{sequence}"
+            ))
+        },
+    )
+}

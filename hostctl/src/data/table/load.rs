@@ -1,0 +1,306 @@
+//! `hostctl table import`: loads the rows of a file into a table.
+
+use std::io;
+use std::path::PathBuf;
+
+use clap::builder::PossibleValue;
+use encoding_rs::Encoding;
+use hostd_client::write::Counts;
+use hostd_data::files::FileFormat;
+use hostd_data::files::load::{self, Existing, Input, Loaded};
+use hostd_data::files::read::{self, DateOrder, Decimal, Dialect, QuotedNull, Spelling, options};
+
+use super::file_formats;
+use crate::args::{Choice, Format, Global};
+use crate::connect;
+use crate::exit::{Exit, stop};
+use crate::output::{self, progress::Terminal};
+
+const EXAMPLES: &str = "\
+Examples:
+  hostctl table import shop orders orders.csv --dry-run
+  hostctl table import shop orders orders.csv --date-order dmy --timezone UTC
+  hostctl table import shop orders orders.csv --resume
+  hostctl table import shop orders prices.csv --existing update
+  hostctl table import shop orders copy.txt --dialect postgres --columns id,sum
+  hostctl table import shop orders shop.sqlite --existing skip
+
+If the check finds a problem, nothing is written. No row is deleted, and a field that the file lacks keeps its stored value.";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Load {
+    /// The plugin that has the table
+    plugin: String,
+    /// The table that gets the rows
+    table: String,
+    /// What to do if the table has a row with the same primary key
+    #[arg(long, value_name = "ACTION", default_value = "refuse", value_parser = actions())]
+    existing: Existing,
+    /// Also move the table's sequence to this id, or to the highest value of this field
+    #[arg(long, value_name = "N|FIELD")]
+    sequence: Option<String>,
+    /// Check and count the rows, and write nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Continue an interrupted import of the same rows
+    #[arg(long)]
+    resume: bool,
+    #[command(flatten)]
+    file: FileOptions,
+}
+
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+struct FileOptions {
+    /// CSV, a text dump of PostgreSQL or MySQL, JSONL or SQLite; - for standard input
+    file: PathBuf,
+    /// The format of the file [default: by its name or content]
+    #[arg(long, value_parser = file_formats())]
+    format: Option<FileFormat>,
+    /// The table in an SQLite file [default: TABLE]
+    #[arg(long, value_name = "NAME")]
+    from_table: Option<String>,
+    /// Directory with space for a temporary copy of the rows [default: TMPDIR, or /tmp]
+    #[arg(long, value_name = "DIR")]
+    scratch: Option<PathBuf>,
+    #[command(flatten)]
+    reading: ReadOptions,
+}
+
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+#[command(next_help_heading = "How the file is written")]
+struct ReadOptions {
+    /// How cells are quoted and escaped [default: csv, unless a value suggests another]
+    #[arg(long, value_name = "NAME", value_parser = dialects())]
+    dialect: Option<Dialect>,
+    /// The names of the columns, for a file without a header
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    columns: Vec<String>,
+    /// Read this column into that field
+    #[arg(long, value_name = "COLUMN=FIELD", value_parser = options::renaming)]
+    rename: Vec<(String, String)>,
+    /// Leave out the column with this name or number
+    #[arg(long, value_name = "COLUMN")]
+    ignore: Vec<String>,
+    /// Leave out the lines with these numbers, such as totals
+    #[arg(long, value_name = "LINE", value_delimiter = ',')]
+    ignore_line: Vec<u64>,
+    /// Such as windows-1252 or shift_jis [default: UTF-8 or UTF-16]
+    #[arg(long, value_name = "NAME", value_parser = options::encoding)]
+    encoding: Option<&'static Encoding>,
+    /// The character between cells, or tab [default: as in the header]
+    #[arg(long, value_name = "CHARACTER", value_parser = options::delimiter)]
+    delimiter: Option<u8>,
+    /// The decimal mark [default: as the file's numbers show]
+    #[arg(long, value_name = "MARK", value_parser = decimal_marks())]
+    decimal: Option<Decimal>,
+    /// The order in dates such as 01/02/2025 [default: as the column's dates show]
+    #[arg(long, value_name = "ORDER", value_parser = date_orders())]
+    date_order: Option<DateOrder>,
+    /// Years with two digits are among the hundred that begin with this one
+    #[arg(long, value_name = "YEAR")]
+    years_from: Option<u16>,
+    /// The zone of timestamps that have none: UTC, or an offset such as +01:00
+    #[arg(long, value_name = "ZONE", allow_hyphen_values = true, value_parser = options::zone)]
+    timezone: Option<i64>,
+    /// A cell with this text and no quotes is absent, such as NULL or n/a
+    #[arg(long, value_name = "TEXT")]
+    null: Vec<String>,
+    /// What "" means, and the text of --null in quotes [default: as the file's absent values show]
+    #[arg(long, value_name = "MEANING", value_parser = meanings())]
+    quoted_null: Option<QuotedNull>,
+    /// How bytes are written [default: as the column's values show]
+    #[arg(long, value_name = "FORM", value_parser = spellings())]
+    bytes: Option<Spelling>,
+    /// Remove spaces around text that has no quotes
+    #[arg(long)]
+    trim: bool,
+    /// Keep the apostrophe in '=, '+, '- and '@, which an export adds against formulas
+    #[arg(long)]
+    keep_apostrophes: bool,
+    /// Remove that apostrophe, also if another program has saved the export
+    #[arg(long, conflicts_with = "keep_apostrophes")]
+    remove_apostrophes: bool,
+}
+
+fn actions() -> Choice<Existing> {
+    Choice::of([
+        ("refuse", Existing::Refuse),
+        ("update", Existing::Update),
+        ("skip", Existing::Skip),
+    ])
+}
+
+fn dialects() -> Choice<Dialect> {
+    let all = [
+        (
+            "csv",
+            Dialect::Csv,
+            "Quotes, and no escapes with backslashes",
+        ),
+        (
+            "plain",
+            Dialect::Plain,
+            "Neither quotes nor escapes, as from sqlite3 without options",
+        ),
+        ("postgres", Dialect::Postgres, "COPY in its text format"),
+        ("mysql", Dialect::Mysql, "SELECT INTO OUTFILE"),
+        (
+            "mysql-quoted",
+            Dialect::MysqlQuoted,
+            "SELECT INTO OUTFILE with ENCLOSED BY '\"'",
+        ),
+        ("mysql-batch", Dialect::MysqlBatch, "mysql --batch"),
+    ];
+    Choice::of(all.map(|(name, dialect, help)| (PossibleValue::new(name).help(help), dialect)))
+}
+
+fn decimal_marks() -> Choice<Decimal> {
+    Choice::of([
+        (PossibleValue::new("point").alias("."), Decimal::Point),
+        (PossibleValue::new("comma").alias(","), Decimal::Comma),
+    ])
+}
+
+fn date_orders() -> Choice<DateOrder> {
+    Choice::of([
+        ("dmy", DateOrder::Dmy),
+        ("mdy", DateOrder::Mdy),
+        ("ymd", DateOrder::Ymd),
+    ])
+}
+
+fn meanings() -> Choice<QuotedNull> {
+    Choice::of([("text", QuotedNull::Text), ("absent", QuotedNull::Absent)])
+}
+
+fn spellings() -> Choice<Spelling> {
+    Choice::of([
+        ("base64", Spelling::Base64),
+        ("hex", Spelling::Hex),
+        ("text", Spelling::Text),
+    ])
+}
+
+impl From<FileOptions> for load::FileOptions {
+    fn from(given: FileOptions) -> Self {
+        let reading = given.reading;
+        Self {
+            file: given.file,
+            format: given.format,
+            from_table: given.from_table,
+            scratch: given.scratch,
+            reading: read::Options {
+                dialect: reading.dialect,
+                columns: reading.columns,
+                rename: reading.rename,
+                ignore: reading.ignore,
+                ignore_line: reading.ignore_line,
+                encoding: reading.encoding,
+                delimiter: reading.delimiter,
+                decimal: reading.decimal,
+                date_order: reading.date_order,
+                years_from: reading.years_from,
+                timezone: reading.timezone,
+                null: reading.null,
+                quoted_null: reading.quoted_null,
+                bytes: reading.bytes,
+                trim: reading.trim,
+                keep_apostrophes: reading.keep_apostrophes,
+                remove_apostrophes: reading.remove_apostrophes,
+            },
+        }
+    }
+}
+
+pub(super) async fn run(global: &Global, given: Load) -> Result<(), Exit> {
+    let input = Input::open(given.file.into())?;
+    let client = connect::builder(global)?.connect().await?;
+    let options = load::Options {
+        plugin: given.plugin,
+        table: given.table,
+        existing: given.existing,
+        sequence: given.sequence,
+        dry_run: given.dry_run,
+        resume: given.resume,
+    };
+    let loaded = load::run(&client, &input, options, &Terminal, stop::stopped).await?;
+    Ok(report(global, loaded, given.dry_run)?)
+}
+
+fn report(global: &Global, loaded: Loaded, dry_run: bool) -> io::Result<()> {
+    let Loaded {
+        table,
+        counts,
+        revision,
+        sequence,
+    } = loaded;
+    let Counts {
+        inserted,
+        updated,
+        unchanged,
+        skipped,
+        ..
+    } = counts;
+    let (rows, plugin, table) = (
+        inserted + updated + unchanged + skipped,
+        &table.plugin,
+        &table.name,
+    );
+    if global.output == Format::Json {
+        return output::json(&serde_json::json!({
+            "plugin": plugin, "table": table, "dry_run": dry_run, "revision": revision.map(|it| it.to_string()),
+            "rows": rows, "inserted": inserted, "updated": updated, "unchanged": unchanged, "skipped": skipped,
+            "sequence": sequence.map(|it| it.to_string()),
+        }));
+    }
+    output::line(&format!(
+        "{} {} into {plugin}.{table}: {inserted} inserted, {updated} updated, {unchanged} unchanged, {skipped} skipped{}",
+        if dry_run { "would import" } else { "imported" },
+        super::rows(rows),
+        super::sequence(sequence)
+    ))?;
+    match revision {
+        Some(revision) if inserted + updated > 0 => output::line(&format!(
+            "last revision {revision}; `hostctl log show --command table-import` lists the batches, and \
+             `hostctl table undo REVISION` takes one back"
+        )),
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Words {
+        #[command(flatten)]
+        file: FileOptions,
+    }
+
+    #[test]
+    fn options_reach_the_reader() {
+        let words = "import rows.txt --dialect mysql-quoted --columns id,name --rename a=b --ignore-line 3,7 --decimal , \
+                     --date-order mdy --timezone -05:00 --quoted-null absent --bytes hex --trim";
+        let options = load::FileOptions::from(Words::parse_from(words.split(' ')).file);
+        let expected = read::Options {
+            dialect: Some(Dialect::MysqlQuoted),
+            columns: vec!["id".into(), "name".into()],
+            rename: vec![("a".into(), "b".into())],
+            ignore_line: vec![3, 7],
+            decimal: Some(Decimal::Comma),
+            date_order: Some(DateOrder::Mdy),
+            timezone: Some(-18_000),
+            quoted_null: Some(QuotedNull::Absent),
+            bytes: Some(Spelling::Hex),
+            trim: true,
+            ..read::Options::default()
+        };
+        assert_eq!(format!("{:?}", options.reading), format!("{expected:?}"));
+    }
+}

@@ -1,0 +1,54 @@
+//! `hostctl table`: exports, imports and repairs the rows of tables. It must not know SQL queries.
+
+mod edit;
+mod export;
+mod load;
+mod postgres;
+mod undo;
+
+use hostd_data::files::FileFormat;
+
+use crate::args::{Choice, Global};
+use crate::exit::Exit;
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    /// Write a plugin's tables to a file, or to PostgreSQL
+    Export(Box<export::Export>),
+    /// Check a CSV, JSONL or SQLite file, and write its rows to a table
+    Import(Box<load::Load>),
+    /// Insert a row, or change some of its fields
+    Put(Box<edit::Put>),
+    /// Delete a row
+    Delete(Box<edit::Delete>),
+    /// Put back the rows that one call has changed
+    Undo(Box<undo::Undo>),
+}
+
+pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
+    match command {
+        Command::Export(export) => export::run(global, *export).await,
+        Command::Import(load) => load::run(global, *load).await,
+        Command::Put(put) => edit::put(global, *put).await,
+        Command::Delete(delete) => edit::delete(global, *delete).await,
+        Command::Undo(undo) => undo::run(global, *undo).await,
+    }
+}
+
+fn file_formats() -> Choice<FileFormat> {
+    Choice::of([
+        ("csv", FileFormat::Csv),
+        ("jsonl", FileFormat::Jsonl),
+        ("sqlite", FileFormat::Sqlite),
+    ])
+}
+
+/// `1 row`, `2 rows`.
+fn rows(count: u64) -> String {
+    format!("{count} row{}", if count == 1 { "" } else { "s" })
+}
+
+/// The end of a line about a table.
+fn sequence(last_id: Option<impl std::fmt::Display>) -> String {
+    last_id.map_or_else(String::new, |id| format!("; its sequence is at {id}"))
+}

@@ -1,0 +1,181 @@
+//! Errors of hostctl: each is printed as `code: message` on standard error and decides the exit code.
+
+pub(crate) mod stop;
+
+use std::io;
+use std::path::Path;
+use std::process::ExitCode;
+
+use hostd_archive::ReadError;
+use hostd_data::DataError;
+use hostd_pki::PkiError;
+use hostd_protocol::{CallError, Failure, FailureCode, Rejection, RejectionCode};
+use hostd_replica::ArchiveError;
+
+use crate::output;
+
+/// Why a command did not succeed.
+#[derive(Debug)]
+pub(crate) enum Exit {
+    /// The cluster refused the request, or could not answer it.
+    Call(CallError),
+    /// Several things are wrong with the arguments: what they have in common, and each of them.
+    Invalid(String, Vec<String>),
+    /// The certificates that a request needs cannot be used.
+    Credentials(PkiError),
+    /// A command of `hostctl pki` failed.
+    Pki(PkiError),
+    /// The command line is wrong, or names a file that cannot be used.
+    Usage(String),
+    /// A plugin's crate does not build.
+    Build(String),
+    /// Two things that were compared differ: versions of a plugin, or the states of nodes.
+    Differs(String),
+    /// The command ran to its end, but left something out.
+    Incomplete(String),
+    /// The command began and could not be finished.
+    Failed(String),
+    /// Reading or writing failed.
+    Io(io::Error),
+}
+
+impl Exit {
+    /// An argument, or the file that it names, has the wrong content.
+    pub(crate) fn invalid(message: impl Into<String>) -> Self {
+        Self::Call(Failure::new(FailureCode::InvalidArgument, message).into())
+    }
+
+    /// An argument or file is larger than its limit.
+    pub(crate) fn too_large(message: impl Into<String>) -> Self {
+        Self::Call(Failure::new(FailureCode::TooLarge, message).into())
+    }
+
+    /// An error of an archive, with a last line that says what to run instead.
+    pub(crate) fn of_archive(error: &ArchiveError, advice: Option<String>) -> Self {
+        let text = error.to_string();
+        match error {
+            // Not `Io`, for which a broken pipe is no error.
+            ArchiveError::Read(ReadError::Store(_))
+            | ArchiveError::Io(_)
+            | ArchiveError::Fault(_)
+            | ArchiveError::Open(_) => Self::Failed(text),
+            ArchiveError::Replay { .. } => Self::Differs(text),
+            _ => {
+                let mut lines = text.lines().map(str::to_owned).chain(advice);
+                Self::Invalid(lines.next().unwrap_or_default(), lines.collect())
+            }
+        }
+    }
+
+    /// Prints the error and returns the exit code.
+    pub(crate) fn report(self) -> ExitCode {
+        let (code, message, exit) = match &self {
+            Self::Call(error) => (error.code(), message(error), error.exit_code()),
+            Self::Invalid(message, reasons) => {
+                let message = format!("invalid_argument: {message}");
+                let reasons: Vec<_> = reasons.iter().map(|reason| format!("  {reason}")).collect();
+                let reasons = reasons.iter().map(String::as_str);
+                output::notes(&[&*message].into_iter().chain(reasons).collect::<Vec<_>>());
+                return ExitCode::from(3);
+            }
+            Self::Credentials(PkiError::NoDirectory(directory)) if may_not_read(directory) => (
+                "unauthenticated",
+                format!(
+                    "{}: permission denied; run hostctl as root or as the user of the node (sudo), or name your own certificates \
+                     with --pki",
+                    directory.display()
+                ),
+                5,
+            ),
+            // `hostctl pki init`, which the general message names, would make a CA that the cluster does not know.
+            Self::Credentials(PkiError::NoDirectory(directory)) => (
+                "unauthenticated",
+                format!(
+                    "no pki directory at {}: name the directory with the cluster's certificates, DATA/pki of a node, with \
+                     --pki or HOSTCTL_PKI",
+                    directory.display()
+                ),
+                5,
+            ),
+            Self::Credentials(error) => ("unauthenticated", error.to_string(), 5),
+            Self::Pki(error @ (PkiError::ClientName(_) | PkiError::NodeId)) => {
+                ("usage", error.to_string(), 2)
+            }
+            Self::Pki(error) => ("pki", error.to_string(), 1),
+            Self::Usage(message) => ("usage", message.clone(), 2),
+            Self::Build(message) => ("build", message.clone(), 1),
+            Self::Differs(message) => ("differs", message.clone(), 4),
+            Self::Incomplete(message) => ("incomplete", message.clone(), 4),
+            Self::Failed(message) => ("failed", message.clone(), 1),
+            // The reader, such as `head`, has closed the pipe.
+            Self::Io(error) if error.kind() == io::ErrorKind::BrokenPipe => {
+                return ExitCode::SUCCESS;
+            }
+            Self::Io(error) => ("io", error.to_string(), 1),
+        };
+        let text = format!("{code}: {message}");
+        match self {
+            // What cargo and the toolchain say has several lines.
+            Self::Build(_) => output::notes(&text.lines().collect::<Vec<_>>()),
+            _ => output::note(&text),
+        }
+        ExitCode::from(exit)
+    }
+}
+
+/// Whether this user has no permission to look into a directory.
+fn may_not_read(directory: &Path) -> bool {
+    let looked = directory.metadata();
+    looked.is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
+}
+
+/// The message of an error, after the plugin's own code if it has one.
+pub(crate) fn message(error: &CallError) -> String {
+    let message = error.message();
+    match error {
+        CallError::Rejected(Rejection {
+            code: RejectionCode::Rejected(own),
+            ..
+        }) if !own.is_empty() && !message.starts_with(own.as_str()) => {
+            // Codes in capitals are written as Redis does: `WRONGTYPE Operation against ...`.
+            let colon = if own.contains(|of: char| of.is_lowercase()) {
+                ":"
+            } else {
+                ""
+            };
+            format!("{own}{colon} {message}")
+        }
+        _ => message.to_owned(),
+    }
+}
+
+impl From<CallError> for Exit {
+    fn from(error: CallError) -> Self {
+        Self::Call(error)
+    }
+}
+
+impl From<ArchiveError> for Exit {
+    fn from(error: ArchiveError) -> Self {
+        Self::of_archive(&error, None)
+    }
+}
+
+impl From<DataError> for Exit {
+    fn from(error: DataError) -> Self {
+        match error {
+            DataError::Call(error) => Self::Call(error),
+            DataError::Invalid(message, reasons) => Self::Invalid(message, reasons),
+            DataError::Usage(message) => Self::Usage(message),
+            DataError::Incomplete(message) => Self::Incomplete(message),
+            DataError::Failed(message) => Self::Failed(message),
+            DataError::Io(error) => Self::Io(error),
+        }
+    }
+}
+
+impl From<io::Error> for Exit {
+    fn from(error: io::Error) -> Self {
+        Self::Io(error)
+    }
+}

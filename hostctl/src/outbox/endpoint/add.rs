@@ -1,0 +1,359 @@
+//! `hostctl endpoint add`: makes an endpoint of the options, and adds it unless it exists.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use hostd_client::Client;
+use hostd_protocol::outbox::{Endpoint, EndpointOptions, Header};
+use hostd_protocol::text::size;
+use serde_json::json;
+
+use super::options::OptionFlags;
+use super::{ca, settings};
+use crate::args::{self, Format, Global};
+use crate::call::advice;
+use crate::exit::Exit;
+use crate::{connect, output};
+
+/// What the secret follows in the URLs of well-known webhooks.
+const BEFORE_SECRETS: [&str; 6] = [
+    "//hooks.slack.com/services/",
+    "//hooks.slack.com/triggers/",
+    "//discord.com/api/webhooks/",
+    ".webhook.office.com/webhookb2/",
+    "//api.telegram.org/bot",
+    "//hooks.zapier.com/hooks/catch/",
+];
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  hostctl endpoint add hooks https://example.org/hooks --plugin webhook
+  hostctl endpoint add payments https://pay.example.org/v1 --plugin shop \\
+      --secret-header Authorization=payments-token --concurrency 8
+  hostctl endpoint add chat https://chat.example --plugin shop --secret-url url
+
+FILE is the name of a file in the directory that `hostd --endpoint-secrets` names, on every node. The cluster stores \
+only that name.
+
+A request is tried again after no connection, a timeout, and the statuses 408, 425, 429 and 5xx. Redirects are not \
+followed. 409 is retried if an earlier attempt may still be running.
+
+Adding the same endpoint again changes nothing. With --replace, options that you leave out go back to their defaults; \
+the endpoint's requests stay, and are sent with the new settings.")]
+pub(crate) struct Add {
+    /// The name that plugins use
+    name: String,
+    /// Base URL, to which a request's path is appended; with several, the next is tried when one fails
+    #[arg(value_name = "URL", required = true)]
+    urls: Vec<String>,
+    /// A plugin that may use it; repeat the option for several
+    #[arg(long = "plugin", value_name = "PLUGIN", required = true)]
+    #[arg(value_delimiter = ',')]
+    plugins: Vec<String>,
+    /// Replace the settings of an endpoint with this name
+    #[arg(long)]
+    replace: bool,
+    /// A header for every request; not for secrets, because the cluster stores it
+    #[arg(long = "header", value_name = "NAME: VALUE")]
+    headers: Vec<String>,
+    /// A header whose value each node reads from a file
+    #[arg(long = "secret-header", value_name = "NAME=FILE")]
+    secret_headers: Vec<String>,
+    /// Sign requests by the Standard Webhooks convention, with each whsec_ line of this file
+    #[arg(long, value_name = "FILE")]
+    sign_with: Option<String>,
+    /// Trust the certificates in this local file instead of the system's
+    #[arg(long = "ca", value_name = "PATH")]
+    authority: Option<PathBuf>,
+    /// Show the server the certificate and key in this file, in PEM
+    #[arg(long, value_name = "FILE")]
+    client_certificate: Option<String>,
+    #[command(flatten)]
+    options: OptionFlags,
+    /// Requests that are sent at the same time [default: 64]
+    #[arg(long, value_name = "N")]
+    concurrency: Option<u32>,
+    /// How long an attempt may take, with its response [default: 30s]
+    #[arg(long, value_name = "TIME", value_parser = milliseconds)]
+    attempt_timeout: Option<u64>,
+    /// Give a request up after so many attempts [default: no limit]
+    #[arg(long, value_name = "N")]
+    attempts: Option<u32>,
+    /// Give a request up after so long [default: 24h]
+    #[arg(long, value_name = "TIME", value_parser = milliseconds)]
+    retry_for: Option<u64>,
+    /// The longest pause between two attempts, unless Retry-After asks for more [default: 30s]
+    #[arg(long, value_name = "TIME", value_parser = milliseconds)]
+    max_backoff: Option<u64>,
+    /// How much of a response's body is kept [default: 1MiB]
+    #[arg(long, value_name = "SIZE", value_parser = size)]
+    max_response: Option<u64>,
+    /// Pending and failed requests beyond which commands that add one are refused [default: 10M]
+    #[arg(long, value_name = "N", value_parser = size)]
+    max_backlog: Option<u64>,
+    /// The same for their size [default: 8GiB]
+    #[arg(long, value_name = "SIZE", value_parser = size)]
+    max_backlog_size: Option<u64>,
+}
+
+pub(super) async fn run(global: &Global, add: Add) -> Result<(), Exit> {
+    let replace = add.replace;
+    let (endpoint, options) = endpoint(add)?;
+    let client = connect::one_shot(global).await?;
+    let done = set(global, &client, &endpoint, &options, replace).await;
+    if done.is_ok() {
+        warn_of_missing_plugins(&client, &endpoint).await;
+        if endpoint.urls.iter().any(|url| has_secret_path(url)) {
+            output::warn(
+                "this URL seems to have a secret, which is now in the cluster's log; get a new one from the service, and \
+                 use --secret-url",
+            );
+        }
+        if let Some(url) = exposes_secrets(&endpoint, &options) {
+            output::warn(&format!(
+                "{url} is not encrypted, so others on the network can read the secrets; use https://"
+            ));
+        }
+    }
+    client.close().await;
+    done
+}
+
+async fn set(
+    global: &Global,
+    client: &Client,
+    new: &Endpoint,
+    options: &EndpointOptions,
+    replace: bool,
+) -> Result<(), Exit> {
+    let name = &new.name;
+    let all = client.endpoints().await?;
+    let mut all = all.iter();
+    let old = all.find(|status| status.endpoint.name == *name);
+    let old = old.map(|status| &status.endpoint);
+    let old_options = client
+        .endpoint_options()
+        .await?
+        .remove(name)
+        .unwrap_or_default();
+    let differences = old.map_or(Vec::new(), |old| {
+        settings::differences((old, &old_options), (new, options))
+    });
+    let changed = old != Some(new) || old_options != *options;
+    if changed && old.is_some() && !replace {
+        let message = format!(
+            "the endpoint {name} exists with other settings; repeat the command with --replace to change them"
+        );
+        return Err(Exit::Invalid(message, differences));
+    }
+    if changed && options.is_empty() && old_options.is_empty() {
+        // Clusters of version 12 know only this change.
+        client.set_endpoint(new.clone()).await?;
+    } else if changed {
+        client
+            .set_endpoint_with(new.clone(), options.clone())
+            .await?;
+    }
+    match (global.output, old) {
+        (Format::Json, _) => output::json(&json!({"endpoint": name, "changed": changed}))?,
+        (Format::Text, None) => output::line(&format!("added the endpoint {name}"))?,
+        (Format::Text, Some(_)) if changed => {
+            output::line(&format!("replaced the settings of the endpoint {name}"))?;
+            for difference in differences {
+                output::line(&format!("  {difference}"))?;
+            }
+        }
+        (Format::Text, Some(_)) => {
+            output::line(&format!("the endpoint {name} has these settings already"))?;
+        }
+    }
+    Ok(())
+}
+
+/// Not an error, because an endpoint may be added before its plugin.
+async fn warn_of_missing_plugins(client: &Client, endpoint: &Endpoint) {
+    let Ok(installed) = client.commands().await else {
+        return;
+    };
+    let names = || installed.iter().map(|plugin| plugin.name.clone());
+    for plugin in &endpoint.plugins {
+        if !names().any(|name| name == *plugin) {
+            let advice = match advice::closest(plugin, names()).as_slice() {
+                [] => "it can use the endpoint after `hostctl plugin install`".to_owned(),
+                names => format!("did you mean {}?", names.join(" or ")),
+            };
+            output::warn(&format!("no plugin '{plugin}' is installed; {advice}"));
+        }
+    }
+}
+
+/// A URL by which secrets would leave the node's machine without TLS.
+fn exposes_secrets<'a>(endpoint: &'a Endpoint, options: &'a EndpointOptions) -> Option<&'a str> {
+    let token_url = options.get(EndpointOptions::OAUTH_TOKEN_URL);
+    let has_secrets = !endpoint.secret_headers.is_empty()
+        || token_url.is_some()
+        || options.get(EndpointOptions::SECRET_URL).is_some();
+    let mut urls = endpoint.urls.iter().map(String::as_str).chain(token_url);
+    urls.find(|url| has_secrets && is_plain_and_remote(url))
+}
+
+fn has_secret_path(url: &str) -> bool {
+    BEFORE_SECRETS
+        .iter()
+        .any(|start| url.contains(start) && !url.ends_with(start))
+}
+
+fn is_plain_and_remote(url: &str) -> bool {
+    let Some(rest) = url.strip_prefix("http://") else {
+        return false;
+    };
+    let host = match rest.strip_prefix('[') {
+        Some(bracketed) => bracketed.split(']').next(),
+        None => rest.split([':', '/', '?']).next(),
+    };
+    let host = host.unwrap_or_default();
+    host != "localhost" && !host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
+
+fn endpoint(add: Add) -> Result<(Endpoint, EndpointOptions), Exit> {
+    if add.urls.iter().any(|url| url.contains('?')) {
+        let message = "a URL's query often has a secret, so the cluster stores none: give the URL without it, put the whole URL \
+                       into a file in each node's --endpoint-secrets directory, and add --secret-url FILE";
+        return Err(Exit::invalid(message.to_owned()));
+    }
+    if (add.sign_with.as_ref()).is_some_and(|file| file.starts_with("whsec_")) {
+        let message = "--sign-with takes the name of a file, not the secret: put the secret into a file in the directory of \
+                       `hostd --endpoint-secrets`, on every node";
+        return Err(Exit::Usage(message.to_owned()));
+    }
+    let default = Endpoint::new(add.name, add.urls);
+    let endpoint = Endpoint {
+        plugins: add.plugins.into_iter().collect(),
+        headers: headers(&add.headers, header)?,
+        secret_headers: headers(&add.secret_headers, secret_header)?,
+        signing_secret: add.sign_with,
+        ca: add.authority.as_deref().map(ca::read).transpose()?,
+        client_certificate: add.client_certificate,
+        concurrency: add.concurrency.unwrap_or(default.concurrency),
+        timeout_ms: add.attempt_timeout.unwrap_or(default.timeout_ms),
+        attempts_max: add.attempts.or(default.attempts_max),
+        retry_for_ms: add.retry_for.unwrap_or(default.retry_for_ms),
+        backoff_ms_max: add.max_backoff.unwrap_or(default.backoff_ms_max),
+        response_bytes_max: add.max_response.unwrap_or(default.response_bytes_max),
+        backlog_max: add.max_backlog.unwrap_or(default.backlog_max),
+        backlog_bytes_max: add.max_backlog_size.unwrap_or(default.backlog_bytes_max),
+        ..default
+    };
+    let options = add.options.into_options();
+    options.check(&endpoint).map_err(Exit::invalid)?;
+    Ok((endpoint, options))
+}
+
+/// Parses headers, and sorts them so that the order of the options does not matter. clap does not parse them, because
+/// its errors repeat the value, which may be a secret.
+fn headers(
+    texts: &[String],
+    parse: fn(&str) -> Result<Header, String>,
+) -> Result<Vec<Header>, Exit> {
+    let parsed: Result<Vec<_>, _> = texts.iter().map(|text| parse(text)).collect();
+    let mut headers = parsed.map_err(Exit::Usage)?;
+    headers.sort_by(|(one, _), (other, _)| one.cmp(other));
+    Ok(headers)
+}
+
+fn header(text: &str) -> Result<Header, String> {
+    split(text, ':').ok_or_else(|| "write --header 'NAME: VALUE'".to_owned())
+}
+
+fn secret_header(text: &str) -> Result<Header, String> {
+    let is_name = |text: &str| !text.contains([' ', ':']);
+    let header = split(text, '=').filter(|(name, file)| is_name(name) && is_name(file));
+    let usage = "write --secret-header NAME=FILE, where FILE is the name of a file in the directory of \
+                 `hostd --endpoint-secrets`, not the secret itself";
+    header.ok_or_else(|| usage.to_owned())
+}
+
+fn split(text: &str, separator: char) -> Option<Header> {
+    let (name, value) = text.split_once(separator)?;
+    Some((name.trim().to_ascii_lowercase(), value.trim().to_owned()))
+}
+
+fn milliseconds(text: &str) -> Result<u64, String> {
+    let time = args::time(text)?;
+    u64::try_from(time.as_millis()).map_err(|_| "that is too long".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        add: Add,
+    }
+
+    fn parse(options: &[&str]) -> Result<Endpoint, Exit> {
+        let words = ["add", "hooks", "https://example.org", "--plugin", "shop"];
+        endpoint(Line::parse_from(words.iter().chain(options)).add).map(|(endpoint, _)| endpoint)
+    }
+
+    #[test]
+    fn the_defaults_in_the_help_are_the_real_ones() {
+        let mut options = Vec::new();
+        for option in <Line as clap::CommandFactory>::command().get_arguments() {
+            let help = option.get_help().unwrap().to_string();
+            if let Some((_, default)) = help.split_once("[default: ")
+                && default != "no limit]"
+            {
+                let (name, default) = (option.get_long().unwrap(), default.trim_end_matches(']'));
+                options.push(format!("--{name}={default}"));
+            }
+        }
+        assert_eq!(options.len(), 7);
+        let options: Vec<_> = options.iter().map(String::as_str).collect();
+        assert_eq!(parse(&options).unwrap(), parse(&[]).unwrap());
+    }
+
+    #[test]
+    fn order_and_case_of_headers_do_not_matter() {
+        let one = parse(&["--header", "X-B: 1:2", "--header", "x-a:v"]).unwrap();
+        let other = parse(&["--header", "X-A: v ", "--header", "x-b:1:2"]).unwrap();
+        assert_eq!(one, other);
+        assert_eq!(one.headers[1], ("x-b".to_owned(), "1:2".to_owned()));
+    }
+
+    #[test]
+    fn a_secret_on_the_command_line_is_refused_and_not_repeated() {
+        for options in [
+            ["--header", "Authorization: Bearer hunter2"],
+            ["--header", "Bearer hunter2"],
+            ["--secret-header", "Authorization=Bearer hunter2"],
+            ["--secret-header", "Authorization: Basic hunter2=="],
+            ["--sign-with", "whsec_hunter2"],
+            ["--secret-url", "https://example.org/hunter2"],
+            ["--replace", "https://example.org?code=hunter2"],
+        ] {
+            let error = format!("{:?}", parse(&options).unwrap_err());
+            assert!(!error.contains("hunter2"), "{error}");
+        }
+    }
+
+    #[test]
+    fn plain_http_is_safe_only_on_loopback() {
+        for (url, exposed) in [
+            ("https://example.org", false),
+            ("http://localhost:8080/a", false),
+            ("http://127.0.0.1", false),
+            ("http://[::1]:80", false),
+            ("http://example.org/localhost", true),
+            ("http://127.0.0.1.example.org", true),
+            ("http://[2001:db8::1]", true),
+        ] {
+            assert_eq!(is_plain_and_remote(url), exposed, "{url}");
+        }
+    }
+}

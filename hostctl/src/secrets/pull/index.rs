@@ -1,0 +1,478 @@
+//! The mirror's database: which objects exist, and which files hostctl has written.
+//!
+//! | table | holds |
+//! |---|---|
+//! | `objects` | version, size, time and tag of each object, as the cluster last reported them |
+//! | `coming` | the same, while the cluster reports all objects again |
+//! | `own` | the files that the mirror has written, or is about to write |
+//! | `due` | changed paths, by trigger and batch, until the trigger has run |
+//! | `facts` | which directory is mirrored, and up to which revision of which cluster its changes are known |
+//!
+//! Objects and files are named by their path below the mirrored directory. A file has its object's time as its modification
+//! time, which shows whether it is up to date. So a mirror can be killed at any moment: the next start compares `objects`
+//! with the files.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+use hostd_client::{Object, ObjectChange, Revision};
+use redb::backends::FileBackend;
+use redb::{
+    Database, Durability, Error, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _,
+    ReadableTableMetadata as _, TableDefinition, WriteTransaction,
+};
+
+use super::files::{FileStatus, Files};
+use crate::exit::Exit;
+use crate::secrets::names::{MIRRORS_OWN, parents};
+
+const FILE: &str = "index.redb";
+
+/// Version, size in bytes, time in nanoseconds, tag.
+type Row<'a> = (u64, u64, u64, &'a str);
+
+const OBJECTS: TableDefinition<&str, Row<'static>> = TableDefinition::new("objects");
+const COMING: TableDefinition<&str, Row<'static>> = TableDefinition::new("coming");
+const OWN: TableDefinition<&str, ()> = TableDefinition::new("own");
+const DUE: TableDefinition<(&str, u64), &str> = TableDefinition::new("due");
+const FACTS: TableDefinition<&str, &str> = TableDefinition::new("facts");
+
+/// Key of the fact which directory is mirrored.
+const MIRRORED: &str = "mirrored";
+
+/// Key of the fact up to where changes are known. Its value is the cluster's id and a revision.
+const REACHED: &str = "reached";
+
+/// Memory for caching the database.
+const CACHE_BYTES: usize = 8 << 20;
+
+/// How many files are processed together.
+const GROUP: usize = 256;
+
+/// Longest list of paths that is kept for a trigger and a batch.
+const DUE_BYTES_MAX: usize = 64 << 10;
+
+#[derive(Debug)]
+pub(super) struct Index {
+    database: Database,
+    prefix: String,
+}
+
+/// An object whose file is missing or differs from it.
+#[derive(Debug)]
+pub(super) struct Missing {
+    /// Its path relative to the mirrored directory.
+    pub(super) name: String,
+    pub(super) object: Object,
+    /// What exists at the file's path.
+    pub(super) found: FileStatus,
+    /// Whether the mirror has written a file at this path.
+    pub(super) own: bool,
+}
+
+/// Changes for which a trigger has to run.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Due {
+    /// The number of the last batch that they belong to.
+    pub(super) batch: u64,
+    /// The changed paths, one a line; empty if there were too many to keep.
+    pub(super) paths: String,
+}
+
+/// Added to the mirrored prefix if objects are unsealed.
+const UNSEALED: &str = " unsealed";
+
+impl Index {
+    /// Opens the index of a directory. A directory always mirrors the same prefix.
+    pub(super) fn open(files: &Files, prefix: &str, unsealed: bool) -> Result<Self, Exit> {
+        let directory = files.directory();
+        let file = directory.join(MIRRORS_OWN).join(FILE);
+        let opened = FileBackend::new(files.open_own(FILE)?).and_then(|backend| {
+            Database::builder()
+                .set_cache_size(CACHE_BYTES)
+                .create_with_backend(backend)
+        });
+        let database = opened.map_err(|error| match Error::from(error) {
+            Error::DatabaseAlreadyOpen => Exit::Failed(format!(
+                "another `hostctl pull` writes to {}",
+                directory.display()
+            )),
+            Error::Io(error) => Exit::Io(error),
+            error => Exit::Failed(format!(
+                "{}: {error}; delete this file and run the command again, which keeps files that are up to date",
+                file.display()
+            )),
+        })?;
+        let index = Self {
+            database,
+            prefix: prefix.to_owned(),
+        };
+        let mirrored = format!("{prefix}{}", if unsealed { UNSEALED } else { "" });
+        let before = index.write(|write| {
+            // Creates the tables, because reading a missing table is an error.
+            write.open_table(OBJECTS)?;
+            write.open_table(DUE)?;
+            let has_written = !write.open_table(OWN)?.is_empty()?;
+            let mut facts = write.open_table(FACTS)?;
+            let before = facts.get(MIRRORED)?.map(|fact| fact.value().to_owned());
+            // As long as no file was written, `--unseal` may be added or left out.
+            let before = before.filter(|before| {
+                has_written || before.strip_suffix(UNSEALED).unwrap_or(before) != prefix
+            });
+            if before.is_none() {
+                facts.insert(MIRRORED, &*mirrored)?;
+            }
+            Ok(before)
+        })?;
+        match before {
+            Some(other) if other != mirrored => Err(Exit::invalid(format!(
+                "{} is a mirror of {other}, not of {mirrored}; choose another directory",
+                directory.display()
+            ))),
+            _ => Ok(index),
+        }
+    }
+
+    /// The revision up to which changes are known; `None` for another cluster.
+    pub(super) fn reached(&self, cluster: &str) -> Result<Option<Revision>, Error> {
+        let facts = self.database.begin_read()?.open_table(FACTS)?;
+        let reached = facts.get(REACHED)?;
+        let revision = reached.and_then(|reached| {
+            let (known, revision) = reached.value().split_once(' ')?;
+            (known == cluster).then(|| revision.parse().ok())?
+        });
+        Ok(revision)
+    }
+
+    /// Saves the revision up to which all changes are known.
+    pub(super) fn reach(&self, cluster: &str, revision: Revision) -> Result<(), Error> {
+        self.write(|write| reach(write, cluster, revision))
+    }
+
+    /// Begins a complete list of all objects.
+    pub(super) fn begin(&self) -> Result<(), Error> {
+        self.write(|write| {
+            write.delete_table(COMING)?;
+            write.open_table(COMING)?;
+            Ok(())
+        })
+    }
+
+    /// Adds some objects to the list.
+    pub(super) fn tell(&self, objects: &[Object]) -> Result<(), Error> {
+        self.write_lightly(|write| {
+            let mut coming = write.open_table(COMING)?;
+            for object in objects {
+                coming.insert(self.name(&object.path), row(object))?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Ends the list. It replaces everything that was known before.
+    pub(super) fn finish(&self, cluster: &str, revision: Revision) -> Result<(), Error> {
+        self.write(|write| {
+            write.delete_table(OBJECTS)?;
+            write.rename_table(COMING, OBJECTS)?;
+            reach(write, cluster, revision)
+        })
+    }
+
+    /// Saves the changes of one command.
+    pub(super) fn change(
+        &self,
+        changes: &[ObjectChange],
+        cluster: &str,
+        revision: Revision,
+    ) -> Result<(), Error> {
+        self.write_lightly(|write| {
+            let mut objects = write.open_table(OBJECTS)?;
+            for change in changes {
+                match change {
+                    ObjectChange::Stored(object) => {
+                        objects.insert(self.name(&object.path), row(object))?;
+                    }
+                    ObjectChange::Removed(path) => {
+                        objects.remove(self.name(path))?;
+                    }
+                }
+            }
+            drop(objects);
+            reach(write, cluster, revision)
+        })
+    }
+
+    /// The number of objects.
+    pub(super) fn count(&self) -> Result<u64, Error> {
+        Ok(self.database.begin_read()?.open_table(OBJECTS)?.len()?)
+    }
+
+    /// Whether an object has the name of a directory that this file is in.
+    pub(super) fn is_below_object(&self, name: &str) -> Result<bool, Error> {
+        let objects = self.database.begin_read()?.open_table(OBJECTS)?;
+        for directory in parents(name) {
+            if objects.get(directory)?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// The next objects after a name whose files are missing or differ, [`GROUP`] at most, and the number of objects
+    /// that were compared.
+    pub(super) fn missing(&self, files: &Files, after: &str) -> Result<(Vec<Missing>, u64), Error> {
+        let read = self.database.begin_read()?;
+        let own = read.open_table(OWN)?;
+        let behind = (Bound::Excluded(after), Bound::Unbounded);
+        let (mut missing, mut looked_at) = (Vec::new(), 0);
+        for item in read.open_table(OBJECTS)?.range::<&str>(behind)? {
+            let (name, row) = item?;
+            looked_at += 1;
+            missing.extend(self.compare(files, &own, name.value(), row.value())?);
+            if missing.len() == GROUP {
+                break;
+            }
+        }
+        Ok((missing, looked_at))
+    }
+
+    /// The next files after a name that the mirror has written and whose objects were removed, [`GROUP`] at most.
+    pub(super) fn surplus(&self, after: &str) -> Result<Vec<String>, Error> {
+        let read = self.database.begin_read()?;
+        let objects = read.open_table(OBJECTS)?;
+        let behind = (Bound::Excluded(after), Bound::Unbounded);
+        let mut surplus = Vec::new();
+        for item in read.open_table(OWN)?.range::<&str>(behind)? {
+            let (name, _) = item?;
+            if objects.get(name.value())?.is_none() {
+                surplus.push(name.value().to_owned());
+            }
+            if surplus.len() == GROUP {
+                break;
+            }
+        }
+        Ok(surplus)
+    }
+
+    /// Compares some paths. Returns objects whose files are missing or differ, and files whose objects were removed.
+    pub(super) fn look(
+        &self,
+        files: &Files,
+        paths: &BTreeSet<String>,
+    ) -> Result<(Vec<Missing>, Vec<String>), Error> {
+        let read = self.database.begin_read()?;
+        let (objects, own) = (read.open_table(OBJECTS)?, read.open_table(OWN)?);
+        let (mut missing, mut surplus) = (Vec::new(), Vec::new());
+        for path in paths {
+            let name = self.name(path);
+            match objects.get(name)? {
+                Some(row) => missing.extend(self.compare(files, &own, name, row.value())?),
+                None if own.get(name)?.is_some() => surplus.push(name.to_owned()),
+                None => {}
+            }
+        }
+        Ok((missing, surplus))
+    }
+
+    /// Saves which files the mirror is about to write, and which triggers have to run for them. Called before any file
+    /// is written.
+    pub(super) fn claim<'a>(
+        &self,
+        names: impl Iterator<Item = &'a str>,
+        batch: u64,
+        due: &[(String, String)],
+    ) -> Result<(), Error> {
+        self.write(|write| {
+            let mut own = write.open_table(OWN)?;
+            for name in names {
+                own.insert(name, ())?;
+            }
+            let mut table = write.open_table(DUE)?;
+            for (trigger, paths) in due {
+                let key = (trigger.as_str(), batch);
+                let before = table.get(key)?.map(|paths| paths.value().to_owned());
+                table.insert(key, &*join(before, paths))?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Removes paths whose files could not be changed, so that triggers do not run for each attempt.
+    pub(super) fn withdraw(
+        &self,
+        paths: &[String],
+        batch: u64,
+        due: &[(String, String)],
+    ) -> Result<(), Error> {
+        self.write(|write| {
+            let mut table = write.open_table(DUE)?;
+            for (trigger, _) in due {
+                let key = (trigger.as_str(), batch);
+                let before = table.get(key)?.map(|paths| paths.value().to_owned());
+                let before = before.unwrap_or_default();
+                let left = before
+                    .lines()
+                    .filter(|path| !paths.iter().any(|of| of == path));
+                let left = left.collect::<Vec<_>>().join("\n");
+                if !left.is_empty() {
+                    table.insert(key, &*left)?;
+                } else if !before.is_empty() {
+                    table.remove(key)?;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Removes files from those that the mirror has written: they were deleted, or could not be written.
+    pub(super) fn release(&self, names: &[String]) -> Result<(), Error> {
+        self.write(|write| {
+            let mut own = write.open_table(OWN)?;
+            for name in names {
+                own.remove(&**name)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// The triggers that have to run, and the number of the last batch for any of them.
+    pub(super) fn triggers(&self) -> Result<(BTreeSet<String>, u64), Error> {
+        let due = self.database.begin_read()?.open_table(DUE)?;
+        let (mut triggers, mut last) = (BTreeSet::new(), 0);
+        for item in due.iter()? {
+            let (key, _) = item?;
+            let (trigger, batch) = key.value();
+            triggers.insert(trigger.to_owned());
+            last = last.max(batch);
+        }
+        Ok((triggers, last))
+    }
+
+    /// The changes for the next run of a trigger: those of its first batch up to `last`, together with all others up to
+    /// `together`.
+    pub(super) fn due(
+        &self,
+        trigger: &str,
+        last: u64,
+        together: u64,
+    ) -> Result<Option<Due>, Error> {
+        let table = self.database.begin_read()?.open_table(DUE)?;
+        let mut due: Option<Due> = None;
+        for item in table.range((trigger, 0)..=(trigger, last))? {
+            let (key, paths) = item?;
+            let (_, batch) = key.value();
+            if due.is_some() && batch > together {
+                break;
+            }
+            due = Some(Due {
+                batch,
+                paths: join(due.map(|due| due.paths), paths.value()),
+            });
+        }
+        Ok(due)
+    }
+
+    /// Removes the changes of a trigger up to a batch, because it has run for them.
+    pub(super) fn done(&self, trigger: &str, batch: u64) -> Result<(), Error> {
+        self.write(|write| {
+            let mut due = write.open_table(DUE)?;
+            due.retain_in((trigger, 0)..=(trigger, batch), |_, _| false)?;
+            Ok(())
+        })
+    }
+
+    fn write<T>(
+        &self,
+        change: impl FnOnce(&WriteTransaction) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let write = self.database.begin_write()?;
+        let changed = change(&write)?;
+        write.commit()?;
+        Ok(changed)
+    }
+
+    /// Writes without waiting for the disk. If this change is lost, the cluster reports it again. The next synced
+    /// change makes it durable too.
+    fn write_lightly(
+        &self,
+        change: impl FnOnce(&WriteTransaction) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let mut write = self.database.begin_write()?;
+        write.set_durability(Durability::None)?;
+        change(&write)?;
+        Ok(write.commit()?)
+    }
+
+    /// The path of an object.
+    pub(super) fn path(&self, name: &str) -> String {
+        format!("{}{name}", self.prefix)
+    }
+
+    /// The path of an object relative to the mirrored directory.
+    fn name<'a>(&self, path: &'a str) -> &'a str {
+        // A wrong path becomes an empty name, which is refused later.
+        path.strip_prefix(&self.prefix).unwrap_or_default()
+    }
+
+    /// Returns the object if its file is missing or differs from it.
+    fn compare(
+        &self,
+        files: &Files,
+        own: &ReadOnlyTable<&str, ()>,
+        name: &str,
+        (version, size_bytes, time_ns, tag): Row<'_>,
+    ) -> Result<Option<Missing>, Error> {
+        let own = own.get(name)?.is_some();
+        let found = files.find(name);
+        let missing = !own || found != FileStatus::File(time_ns);
+        Ok(missing.then(|| Missing {
+            name: name.to_owned(),
+            object: Object {
+                path: self.path(name),
+                version,
+                size_bytes,
+                time_ns,
+                tag: tag.to_owned(),
+            },
+            found,
+            own,
+        }))
+    }
+}
+
+impl From<Error> for Exit {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Io(error) => Self::Io(error),
+            error => Self::Failed(format!("the mirror's index: {error}")),
+        }
+    }
+}
+
+fn reach(write: &WriteTransaction, cluster: &str, revision: Revision) -> Result<(), Error> {
+    let reached = format!("{cluster} {revision}");
+    write.open_table(FACTS)?.insert(REACHED, &*reached)?;
+    Ok(())
+}
+
+fn row(object: &Object) -> Row<'_> {
+    (
+        object.version,
+        object.size_bytes,
+        object.time_ns,
+        &object.tag,
+    )
+}
+
+/// Joins lists of paths. An empty list means that there were too many, and stays empty.
+fn join(before: Option<String>, more: &str) -> String {
+    let joined = match before {
+        Some(before) if before.is_empty() || more.is_empty() => String::new(),
+        Some(before) => before + "\n" + more,
+        None => more.to_owned(),
+    };
+    if joined.len() > DUE_BYTES_MAX {
+        return String::new();
+    }
+    joined
+}

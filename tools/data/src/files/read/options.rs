@@ -1,0 +1,82 @@
+//! The options that say how a file is written.
+
+use encoding_rs::Encoding;
+
+use super::bytes::Spelling;
+use super::dates;
+use super::notation::{DateOrder, Decimal, QuotedNull};
+use super::record::Dialect;
+
+/// What is `None` is inferred from the file, or refused if the file does not show it.
+#[derive(Debug, Default)]
+pub struct Options {
+    /// How cells are quoted and escaped.
+    pub dialect: Option<Dialect>,
+    /// The names of the columns, for a file without a header.
+    pub columns: Vec<String>,
+    /// Columns, each with the field that it is read into.
+    pub rename: Vec<(String, String)>,
+    /// Names or numbers of columns that are left out.
+    pub ignore: Vec<String>,
+    /// Numbers of lines that are left out.
+    pub ignore_line: Vec<u64>,
+    /// The encoding, unless it is UTF-8 or UTF-16.
+    pub encoding: Option<&'static Encoding>,
+    /// The character between cells.
+    pub delimiter: Option<u8>,
+    /// The decimal mark.
+    pub decimal: Option<Decimal>,
+    /// The order of day, month and year.
+    pub date_order: Option<DateOrder>,
+    /// The first of the hundred years that two digits stand for.
+    pub years_from: Option<u16>,
+    /// The offset of timestamps that have none, in seconds east of UTC.
+    pub timezone: Option<i64>,
+    /// Texts that stand for an absent value, unless they are in quotes.
+    pub null: Vec<String>,
+    /// What they, and empty text, mean in quotes.
+    pub quoted_null: Option<QuotedNull>,
+    /// How bytes are written.
+    pub bytes: Option<Spelling>,
+    /// Whether spaces around text without quotes are removed.
+    pub trim: bool,
+    /// Whether the apostrophe that an export adds against formulas stays.
+    pub keep_apostrophes: bool,
+    /// Whether it is removed, also if another program has saved the export.
+    pub remove_apostrophes: bool,
+}
+
+impl Options {
+    pub(crate) fn need_csv(&self) -> bool {
+        self.dialect.is_some()
+            || !self.columns.is_empty()
+            || self.quoted_null.is_some()
+            || self.remove_apostrophes
+    }
+}
+
+/// Parses `COLUMN=FIELD`.
+pub fn renaming(text: &str) -> Result<(String, String), &'static str> {
+    let (column, field) = text.rsplit_once('=').ok_or("expected COLUMN=FIELD")?;
+    Ok((column.into(), field.into()))
+}
+
+/// Parses the name of an encoding.
+pub fn encoding(text: &str) -> Result<&'static Encoding, &'static str> {
+    Encoding::for_label_no_replacement(text.as_bytes())
+        .ok_or("expected a name such as utf-8, windows-1252 or shift_jis")
+}
+
+/// Parses one character, or `tab`.
+pub fn delimiter(text: &str) -> Result<u8, &'static str> {
+    match text.as_bytes() {
+        b"tab" | b"\\t" => Ok(b'\t'),
+        [byte] if !b"\"\r\n".contains(byte) => Ok(*byte),
+        _ => Err("expected one ASCII character, or tab"),
+    }
+}
+
+/// Parses `UTC` or an offset, into seconds.
+pub fn zone(text: &str) -> Result<i64, &'static str> {
+    dates::offset_seconds(text).ok_or("expected UTC, or an offset such as +01:00")
+}

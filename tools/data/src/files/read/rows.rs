@@ -1,0 +1,508 @@
+//! Matches a file's columns with a table's fields, and encodes rows. All formats use it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::ops::Range;
+
+use hostd_schema::{Cell, Column, Invalid, Type};
+use serde_json::Value;
+
+use super::bytes::{self, Base64, Spelling};
+use super::cells::Cells;
+use super::findings::{Findings, Stop, excerpt};
+use super::notation::Notation;
+use super::options::Options;
+use crate::files::csv::without_apostrophe;
+
+/// What becomes of a column of the file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Target {
+    Field(usize),
+    Ignored,
+    Unknown,
+}
+
+/// A value as the file has it.
+#[derive(Clone, Copy)]
+pub(crate) enum Given<'a> {
+    Absent,
+    Text(&'a str),
+    Bytes(&'a [u8]),
+    Json(&'a Value),
+}
+
+/// A row in the value encoding.
+pub(crate) struct Row<'a> {
+    pub(crate) line: u64,
+    pub(crate) value: &'a [u8],
+    /// The fields about which the file says nothing, not even that they are absent.
+    pub(crate) omitted: &'a [usize],
+}
+
+/// Who has written the file. An export must come back without options, so it may have values that are ambiguous elsewhere.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// So far, all is written as an export writes it.
+    Export,
+    Other,
+    /// A database file, which needs no text for bytes.
+    Database,
+}
+
+/// What is ambiguous and which options settle it, and then what is done if the file looks like an export.
+pub(super) type Doubt = (&'static str, &'static str);
+
+type Sink<'a> = &'a mut dyn FnMut(Row<'_>, &mut Findings) -> io::Result<()>;
+
+pub(crate) struct Rows<'a> {
+    pub(crate) columns: &'a [Column],
+    /// What messages count: lines, or rows of a database.
+    pub(crate) unit: &'static str,
+    pub(super) options: &'a Options,
+    pub(super) cells: Cells<'a>,
+    pub(super) findings: Findings,
+    pub(super) key: &'a [String],
+    pub(crate) origin: Origin,
+    /// Whether characters beyond ASCII may stand for other bytes than their UTF-8.
+    pub(super) is_transcoded: bool,
+    /// Each ambiguity, with the line, position and field of its first value.
+    doubts: BTreeMap<Doubt, (u64, usize, usize)>,
+    /// For each field.
+    base64: Vec<Base64>,
+    /// The columns and lines that options name, and that the file has not had so far.
+    unused_columns: Vec<(&'static str, &'a str)>,
+    unused_lines: BTreeSet<u64>,
+    sink: Sink<'a>,
+    /// The fields of the current row in the file's order, and where each field of the table is among them.
+    encoded: Vec<u8>,
+    places: Vec<Option<Range<usize>>>,
+    value: Vec<u8>,
+    omitted: Vec<usize>,
+    is_valid: bool,
+}
+
+impl<'a> Rows<'a> {
+    /// `sink` gets each row whose values are valid.
+    pub(crate) fn new(
+        columns: &'a [Column],
+        key: &'a [String],
+        options: &'a Options,
+        notation: &'a mut Notation,
+        sink: Sink<'a>,
+    ) -> Self {
+        notation.dates.resize_with(columns.len(), Default::default);
+        let ignored = options.ignore.iter().map(|it| ("--ignore", it.as_str()));
+        let renamed = options.rename.iter().map(|it| ("--rename", it.0.as_str()));
+        Self {
+            columns,
+            unit: "line",
+            options,
+            cells: Cells::new(options, notation),
+            findings: Findings::default(),
+            key,
+            origin: Origin::Export,
+            is_transcoded: options.encoding.is_some_and(|it| it != encoding_rs::UTF_8),
+            doubts: BTreeMap::new(),
+            base64: vec![Base64::default(); columns.len()],
+            unused_columns: ignored.chain(renamed).collect(),
+            unused_lines: options.ignore_line.iter().copied().collect(),
+            sink,
+            encoded: Vec::new(),
+            places: vec![None; columns.len()],
+            value: Vec::new(),
+            omitted: Vec::new(),
+            is_valid: true,
+        }
+    }
+
+    pub(super) fn field_names(&self) -> String {
+        let names: Vec<_> = self.columns.iter().map(|it| it.name.as_str()).collect();
+        names.join(", ")
+    }
+
+    /// `Unit Price` is the field `unit_price`, unless another field is as similar.
+    pub(super) fn target(&self, name: &str) -> Target {
+        if self.options.ignore.iter().any(|it| is_like(it, name)) {
+            return Target::Ignored;
+        }
+        let renamed = self
+            .options
+            .rename
+            .iter()
+            .find(|(column, _)| is_like(column, name));
+        let name = renamed.map_or(name, |(_, field)| field);
+        let mut similar = self.columns.iter().filter(|it| is_like(&it.name, name));
+        let exact = self.columns.iter().find(|it| it.name == name);
+        let found = exact.or_else(|| similar.next().filter(|_| similar.next().is_none()));
+        found.map_or(Target::Unknown, |column| Target::Field(column.number))
+    }
+
+    /// Notes that the file has this column.
+    pub(super) fn note_column(&mut self, name: &str) {
+        self.unused_columns.retain(|it| !is_like(it.1, name));
+    }
+
+    fn refuse_unused_columns(&mut self) {
+        for (option, name) in self.unused_columns.drain(..) {
+            self.findings.problem(0, || {
+                format!("{option} names the column '{name}', which the file does not have")
+            });
+        }
+    }
+
+    /// At the end of the file: a misspelt option would let in what the user wants left out.
+    pub(crate) fn refuse_unused_options(&mut self) {
+        // An empty JSONL file names no columns.
+        if self.cells.line > 0 {
+            self.refuse_unused_columns();
+        }
+        for line in &self.unused_lines {
+            self.findings.problem(0, || {
+                format!(
+                    "--ignore-line names {} {line}, where no row begins",
+                    self.unit
+                )
+            });
+        }
+    }
+
+    pub(super) fn knows(&self, name: &str) -> bool {
+        self.target(without_apostrophe(name)) != Target::Unknown
+    }
+
+    pub(super) fn has_key(&self, names: &BTreeSet<&str>) -> bool {
+        self.missing_key(|field| {
+            names
+                .iter()
+                .any(|it| self.target(it) == Target::Field(field))
+        })
+        .is_none()
+    }
+
+    fn missing_key(&self, has: impl Fn(usize) -> bool) -> Option<&'a str> {
+        let missing = self
+            .columns
+            .iter()
+            .find(|it| !has(it.number) && self.key.contains(&it.name));
+        missing.map(|column| column.name.as_str())
+    }
+
+    /// Only columns without a name remain [`Target::Unknown`].
+    pub(crate) fn header(&mut self, names: &[&str]) -> Result<Vec<Target>, Stop> {
+        let mut targets = Vec::new();
+        for (position, name) in names.iter().enumerate() {
+            let number = (position + 1).to_string();
+            self.note_column(name);
+            self.unused_columns
+                .retain(|it| *it != ("--ignore", &*number));
+            let target = if self.options.ignore.contains(&number) {
+                Target::Ignored
+            } else {
+                self.target(name)
+            };
+            match target {
+                Target::Unknown if !name.trim().is_empty() => self.unknown(position, name),
+                Target::Field(_) if targets.contains(&target) => {
+                    self.problem(
+                        position,
+                        name,
+                        &format!("the field comes twice; --ignore {number} leaves this one out"),
+                    );
+                }
+                _ => {}
+            }
+            targets.push(target);
+        }
+        self.refuse_unused_columns();
+        match self.missing_key(|field| targets.contains(&Target::Field(field))) {
+            Some(name) => Err(Stop::Refused(format!(
+                "no column has the primary key `{name}`; add one, or use --rename COLUMN={name}"
+            ))),
+            None if self.is_valid => Ok(targets),
+            None => Err(Stop::Refused(format!(
+                "the header must name fields of the table: {}",
+                self.field_names()
+            ))),
+        }
+    }
+
+    /// Begins a row. Returns false if the user wants it left out.
+    pub(crate) fn begin(&mut self, line: u64) -> bool {
+        (self.cells.line, self.is_valid) = (line, true);
+        self.encoded.clear();
+        self.places.fill(None);
+        !self.unused_lines.remove(&line)
+    }
+
+    /// Sets a field from the cell at this position in the file's row.
+    pub(crate) fn set(
+        &mut self,
+        position: usize,
+        field: usize,
+        given: Given<'_>,
+    ) -> Result<(), Stop> {
+        let (column, start) = (&self.columns[field], self.encoded.len());
+        if let Err(problem) = self.encode(position, column, given) {
+            let value = match given {
+                Given::Text(text) if !column.is_secret && !column.has_secret => excerpt(text),
+                _ => "the value".into(),
+            };
+            let advice = match given {
+                Given::Text(
+                    text @ ("NULL"
+                    | "null"
+                    | "\\N"
+                    | "NA"
+                    | "N/A"
+                    | "n/a"
+                    | "#N/A"
+                    | "-"
+                    | ""
+                    | "0000-00-00"
+                    | "0000-00-00 00:00:00"),
+                ) if column.is_optional => {
+                    format!("; if it means no value, use --null '{text}'")
+                }
+                _ if problem == "must be JSON" => match column.ty {
+                    Type::List(_) | Type::Tuple(_) => {
+                        r#", such as ["a", "b"] or [1, 2]; in PostgreSQL, select to_json(COLUMN)"#
+                            .into()
+                    }
+                    _ => r#", such as {"name": "value"}"#.into(),
+                },
+                Given::Text(_) if is_bytes(column) && self.options.bytes.is_none() => {
+                    format!("; {}", bytes::ADVICE)
+                }
+                _ => String::new(),
+            };
+            self.problem(
+                position,
+                &column.name,
+                &format!("{value} {problem}{advice}"),
+            );
+        }
+        if self.places[field]
+            .replace(start..self.encoded.len())
+            .is_some()
+        {
+            self.problem(position, &column.name, "the field comes twice");
+        }
+        let notation = &mut *self.cells.notation;
+        if notation.decimal.take_settled()
+            || notation.quoted_null.take_settled()
+            || notation.dates[field].take_settled()
+        {
+            return Err(Stop::Settled);
+        }
+        Ok(())
+    }
+
+    fn encode(&mut self, position: usize, column: &Column, given: Given<'_>) -> Result<(), String> {
+        let out = &mut self.encoded;
+        let pushed = match given {
+            Given::Absent => column.push(&Cell::Absent, out),
+            // Quotes protect only what can be text.
+            Given::Text(text)
+                if column.ty != Type::Text && self.options.null.iter().any(|it| it == text) =>
+            {
+                column.push(&Cell::Absent, out)
+            }
+            Given::Text(text) if is_bytes(column) && !text.is_empty() => {
+                let shown = text.starts_with("\\x").then_some(Spelling::Hex);
+                match self
+                    .options
+                    .bytes
+                    .or(shown.filter(|_| self.origin != Origin::Database))
+                {
+                    Some(Spelling::Base64) => column.push_text(text, out),
+                    Some(Spelling::Hex) => column.push(
+                        &Cell::Bytes(&bytes::hex(text).ok_or("must be bytes in hex")?),
+                        out,
+                    ),
+                    Some(Spelling::Text) if self.is_transcoded && !text.is_ascii() => {
+                        return Err("is not ASCII, so its bytes are not known; select hex(COLUMN) instead, and use --bytes hex".into());
+                    }
+                    Some(Spelling::Text) => column.push(&Cell::Bytes(text.as_bytes()), out),
+                    None if self.origin == Origin::Database => {
+                        return Err("is text, and no blob".into());
+                    }
+                    None => column.push_text(text, out).inspect(|()| {
+                        // A fixed length tells base64 from the other forms.
+                        if column.ty == Type::Bytes {
+                            self.base64[column.number].add(text, self.cells.line, position);
+                        }
+                    }),
+                }
+            }
+            Given::Bytes(bytes) => column.push(&Cell::Bytes(bytes), out),
+            Given::Json(json) => column.push_json(json, out),
+            Given::Text(text) => match self.cells.read(column, text)? {
+                Some(cell) => column.push(&cell, out),
+                None => column.push_text(text, out),
+            },
+        };
+        pushed.map_err(|Invalid { path, problem }| {
+            if path == column.name {
+                problem
+            } else {
+                format!("is wrong: `{path}` {problem}")
+            }
+        })
+    }
+
+    /// Ends the row, whose fields get their declared order.
+    pub(crate) fn end(&mut self) -> Result<(), Stop> {
+        if !self.is_valid {
+            return Ok(());
+        }
+        self.value.clear();
+        self.omitted.clear();
+        for (field, place) in self.places.iter().enumerate() {
+            match place {
+                Some(range) => self.value.extend_from_slice(&self.encoded[range.clone()]),
+                None => self.omitted.push(field),
+            }
+        }
+        let row = Row {
+            line: self.cells.line,
+            value: &self.value,
+            omitted: &self.omitted,
+        };
+        Ok((self.sink)(row, &mut self.findings)?)
+    }
+
+    pub(super) fn unknown(&mut self, position: usize, name: &str) {
+        if let Some((_, field)) = self.options.rename.iter().find(|it| is_like(&it.0, name)) {
+            return self.problem(
+                position,
+                name,
+                &format!("--rename names the field '{field}', which the table does not have"),
+            );
+        }
+        let name = excerpt(name.trim());
+        self.problem(
+            position,
+            "",
+            &format!("the table has no field {name}; use --rename {name}=FIELD or --ignore {name}"),
+        );
+    }
+
+    pub(super) fn empty_key(&mut self, position: usize, name: &str) {
+        let text = format!(
+            "the primary key is empty; if this is no row, use --ignore-line {}, and for an empty key write \"\"",
+            self.cells.line
+        );
+        self.problem(position, name, &text);
+    }
+
+    pub(crate) fn problem(&mut self, position: usize, name: &str, text: &str) {
+        let (unit, line) = (self.unit, self.cells.line);
+        self.is_valid = false;
+        self.findings
+            .problem(line, || located(unit, line, position, name, text));
+    }
+
+    pub(super) fn warn(&mut self, position: usize, field: usize, text: &'static str) {
+        let name = &self.columns[field].name;
+        self.findings.warn(text, || {
+            located(self.unit, self.cells.line, position, name, text)
+        });
+    }
+
+    pub(super) fn doubt(&mut self, position: usize, field: usize, doubt: Doubt) {
+        self.doubts
+            .entry(doubt)
+            .or_insert((self.cells.line, position, field));
+    }
+
+    /// Only the whole file shows whether it can be an export.
+    fn report_doubts(&mut self) {
+        let is_export = self.origin == Origin::Export;
+        let mut report = |(question, choice): Doubt,
+                          (line, position, field): (u64, usize, usize),
+                          is_likely: bool| {
+            let text = located(
+                self.unit,
+                line,
+                position,
+                &self.columns[field].name,
+                question,
+            );
+            if is_likely {
+                self.findings.warn(question, || {
+                    format!("{text}. The file looks like an export, so {choice}")
+                });
+            } else {
+                self.findings.problem(line, || text);
+            }
+        };
+        for (doubt, place) in &self.doubts {
+            report(*doubt, *place, is_export);
+        }
+        for (field, seen) in self.base64.iter().enumerate() {
+            if let Some((line, position)) = seen.first
+                && !seen.has_padding
+            {
+                report(
+                    (bytes::ADVICE, "they are read as base64"),
+                    (line, position, field),
+                    is_export && !seen.looks_like_hex(),
+                );
+            }
+        }
+    }
+
+    pub(crate) fn finish(mut self) -> Findings {
+        self.report_doubts();
+        let (unit, notation) = (self.unit, &*self.cells.notation);
+        let dates = notation
+            .dates
+            .iter()
+            .zip(self.columns)
+            .filter_map(|(evidence, column)| {
+                let (order, line) = evidence.inferred()?;
+                Some(format!(
+                    "`{}` is read with --date-order {order}, as {unit} {line} shows",
+                    column.name
+                ))
+            });
+        let numbers = notation.decimal.inferred().map(|(mark, line)| {
+            format!("numbers are read with --decimal {mark}, as {unit} {line} shows")
+        });
+        let nulls = notation.quoted_null.inferred().map(|(meaning, line)| {
+            format!("the file is read with --quoted-null {meaning}, as {unit} {line} shows")
+        });
+        let inferred: Vec<_> = dates.chain(numbers).chain(nulls).collect();
+        if !inferred.is_empty() {
+            self.findings.warn("notation", || inferred.join("; "));
+        }
+        self.findings
+    }
+}
+
+fn is_bytes(column: &Column) -> bool {
+    matches!(column.ty, Type::Bytes | Type::FixedBytes(_))
+}
+
+fn is_like(one: &str, other: &str) -> bool {
+    fn letters(name: &str) -> impl Iterator<Item = char> {
+        let counts = |it: &char| !it.is_whitespace() && !"_-\u{feff}".contains(*it);
+        name.chars().filter(counts).flat_map(char::to_lowercase)
+    }
+    letters(one).eq(letters(other))
+}
+
+/// The names of a database's columns are in no row, and have the number 0.
+fn located(unit: &str, line: u64, position: usize, name: &str, text: &str) -> String {
+    let line = if line == 0 {
+        String::new()
+    } else {
+        format!("{unit} {line}, ")
+    };
+    let name = if name.is_empty() {
+        String::new()
+    } else {
+        format!(" ({name})")
+    };
+    format!("{line}column {}{name}: {text}", position + 1)
+}

@@ -1,0 +1,33 @@
+//! The data tools behind `hostctl sql`, `hostctl table` and `hostctl import`.
+//!
+//! | module | its job |
+//! |---|---|
+//! | [`source`] | all tables at one revision, which the next three read |
+//! | [`sql`] | queries over these tables, run by SQLite |
+//! | [`files`] | writes tables to files, and loads files into tables |
+//! | [`postgres`] | keeps a copy of tables in PostgreSQL |
+//! | [`redis`] | copies keys from a running Redis into the plugin `kv` |
+//!
+//! This crate must not know: the parser of the command line, the terminal, signals, exit codes, archives. A tool returns its
+//! result or a [`DataError`], and tells an [`Observer`] what happens meanwhile.
+
+#![cfg_attr(not(test), warn(clippy::unwrap_used))]
+
+mod cuts;
+mod error;
+pub mod files;
+pub mod input;
+mod observer;
+pub mod postgres;
+pub mod redis;
+pub mod source;
+pub mod sql;
+
+pub use cuts::Cuts;
+pub use error::DataError;
+pub use observer::{Observer, Progress};
+
+/// A name in a statement of SQL.
+fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}

@@ -1,0 +1,137 @@
+//! TLS to PostgreSQL, with the meanings that `sslmode` has in `psql`.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use tokio_postgres::config::SslMode;
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+use super::parameters::{Parameters, in_home};
+use crate::DataError;
+use crate::input::{authorities, certificates, private_key, unusable};
+
+/// The mode to try first, the one to try if `pg_hba.conf` refuses that, and the certificates.
+pub(super) fn settings(
+    parameters: &Parameters,
+    is_socket: bool,
+) -> Result<(SslMode, Option<SslMode>, MakeRustlsConnect), DataError> {
+    let is_system = parameters.get("sslrootcert") == Some("system");
+    let name = match parameters.get("sslmode") {
+        _ if is_socket => "disable",
+        Some(name) => name,
+        None if is_system => "verify-full",
+        None => "prefer",
+    };
+    let (mode, fallback) = match name {
+        "disable" => (SslMode::Disable, None),
+        "allow" => (SslMode::Disable, Some(SslMode::Require)),
+        "prefer" => (SslMode::Prefer, Some(SslMode::Disable)),
+        _ => (SslMode::Require, None),
+    };
+    let find = |parameter: &str, default: &str, has_default: bool| {
+        let default = || in_home(&format!(".postgresql/{default}")).filter(|_| has_default);
+        let file = parameters.get(parameter).map(PathBuf::from);
+        file.or_else(default).filter(|_| name != "disable")
+    };
+    // In the weaker modes, `psql` goes on without TLS if the check fails.
+    let root = find("sslrootcert", "root.crt", mode == SslMode::Require);
+    let certificate = find("sslcert", "postgresql.crt", true);
+    let key = find("sslkey", "postgresql.key", certificate.is_some());
+    let file = root.as_deref().filter(|_| !is_system);
+    if let Some(revoked) = find("sslcrl", "root.crl", file.is_some()) {
+        let why = "hostctl cannot check revoked certificates; to connect without that check, run it with another HOME";
+        return Err(unusable(&revoked, why));
+    }
+    let verifies = root.is_some() || name.starts_with("verify-");
+    let provider = hostd_pki::provider();
+    let verifier = Verifier {
+        authorities: verifies.then(|| authorities(file)).transpose()?,
+        pinned: file.map(certificates).transpose()?.unwrap_or_default(),
+        // The system's authorities sign for anybody.
+        checks_name: name == "verify-full" || file.is_none(),
+        algorithms: provider.signature_verification_algorithms,
+    };
+    let config = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .map_err(|error| DataError::Failed(error.to_string()))?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier));
+    let config = match (&certificate, &key) {
+        (Some(certificate), Some(key)) => config
+            .with_client_auth_cert(certificates(certificate)?, private_key(key)?)
+            .map_err(|error| unusable(key, error))?,
+        (None, None) => config.with_no_client_auth(),
+        _ => {
+            return Err(DataError::Usage(
+                "give both sslcert and sslkey, or neither".into(),
+            ));
+        }
+    };
+    Ok((mode, fallback, MakeRustlsConnect::new(config)))
+}
+
+#[derive(Debug)]
+struct Verifier {
+    /// `None` if the mode only encrypts.
+    authorities: Option<RootCertStore>,
+    /// A self-signed certificate is its own authority, which a check of the chain refuses.
+    pinned: Vec<CertificateDer<'static>>,
+    checks_name: bool,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl ServerCertVerifier for Verifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        if let Some(roots) = &self.authorities {
+            let parsed = ParsedCertificate::try_from(certificate)?;
+            if !self.pinned.iter().any(|pinned| **pinned == **certificate) {
+                verify_server_cert_signed_by_trust_anchor(
+                    &parsed,
+                    roots,
+                    intermediates,
+                    now,
+                    self.algorithms.all,
+                )?;
+            }
+            if self.checks_name {
+                verify_server_name(&parsed, name)?;
+            }
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}

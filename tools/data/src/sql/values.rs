@@ -1,0 +1,258 @@
+//! Fields as values of SQLite, which must compare and sort as their keys do.
+//!
+//! SQLite sorts NULL, numbers, text and blobs in this order. It has no NaN and no integers from 2^63 on, so NaN is text, and
+//! such an integer is a blob of 20 characters. Both then sort after all other numbers.
+
+use std::cell::RefCell;
+use std::cmp::Ordering;
+
+use hostd_schema::{Cell, Column, Type};
+use rusqlite::types::ValueRef;
+use serde_json::Value;
+
+use crate::DataError;
+
+/// The collation of timestamps and dates.
+pub(super) const INSTANT: &str = "instant";
+
+pub(super) const NAN: &[u8] = b"NaN";
+
+/// The type of a column in SQL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Boolean,
+    Integer,
+    Duration,
+    Real,
+    Text,
+    Blob,
+    Timestamp,
+    Date,
+    Json,
+}
+
+/// For each kind, its name and then a word that gives it its affinity.
+const DECLARED: [(Kind, &str); 9] = [
+    (Kind::Boolean, "boolean integer"),
+    (Kind::Integer, "integer"),
+    (Kind::Duration, "duration integer"),
+    (Kind::Real, "real"),
+    (Kind::Text, "text"),
+    (Kind::Blob, "blob"),
+    (Kind::Timestamp, "timestamp text"),
+    (Kind::Date, "date text"),
+    (Kind::Json, "json text"),
+];
+
+impl Kind {
+    pub(super) fn of(column: &Column) -> Self {
+        match column.ty {
+            _ if column.is_json() => Self::Json,
+            Type::Bool => Self::Boolean,
+            Type::Duration => Self::Duration,
+            Type::F32 | Type::F64 => Self::Real,
+            Type::Text | Type::Enum(_) => Self::Text,
+            Type::Bytes | Type::FixedBytes(_) => Self::Blob,
+            Type::Time | Type::Timestamp => Self::Timestamp,
+            Type::Date => Self::Date,
+            _ => Self::Integer,
+        }
+    }
+
+    pub(super) fn declared(self) -> &'static str {
+        DECLARED[self as usize].1
+    }
+
+    pub(super) fn declared_as(declared: &str) -> Option<Self> {
+        DECLARED
+            .iter()
+            .find(|it| it.1.eq_ignore_ascii_case(declared))
+            .map(|it| it.0)
+    }
+
+    pub(super) fn name(self) -> &'static str {
+        self.declared().split(' ').next().unwrap_or_default()
+    }
+
+    pub(super) fn collation(self) -> &'static str {
+        match self {
+            Self::Timestamp | Self::Date => INSTANT,
+            _ => "binary",
+        }
+    }
+
+    pub(super) fn refusal(self, column: &str, advice: &str) -> DataError {
+        DataError::invalid(format!(
+            "{column} has the type {}: compare it with {advice}",
+            self.name()
+        ))
+    }
+
+    /// What to write instead, if comparing such a column with this value would mislead.
+    pub(super) fn misfit(self, value: ValueRef<'_>, is_literal: bool) -> Option<&'static str> {
+        const TIME: &str = "a time in quotes, such as '2026-01-31' or '2026-01-31 12:00', or with datetime('now', '-1 day')";
+        let text = text_of(value);
+        let is_word = |text: &str| !text.trim().parse().is_ok_and(f64::is_finite);
+        let is_big = |text: &str| {
+            text.parse::<u64>()
+                .is_ok_and(|it| i64::try_from(it).is_err())
+        };
+        match (self, value) {
+            (Self::Timestamp | Self::Date, ValueRef::Integer(_) | ValueRef::Real(_)) => Some(TIME),
+            (Self::Integer, _) if text.is_some_and(is_big) => Some("digits without quotes"),
+            (Self::Timestamp | Self::Date, _) if !is_word(text?) => Some(TIME),
+            (Self::Boolean, _) if is_word(text?) => Some("true or false, without quotes"),
+            (Self::Duration, _) if is_word(text?) => Some("nanoseconds, or with duration('1h30m')"),
+            _ if !is_literal => None,
+            (Self::Timestamp | Self::Date, _) if Cell::parse_instant(text?).is_none() => Some(TIME),
+            (Self::Integer, ValueRef::Real(number)) if number >= i64::MAX as f64 => {
+                Some("digits, up to 18446744073709551615")
+            }
+            (Self::Integer, _) if is_word(text?) => Some("a number"),
+            (Self::Real, ValueRef::Blob(_)) => Some("a number such as 1e19"),
+            (Self::Real, _) if is_word(text?) && text?.as_bytes() != NAN => {
+                Some("a number, 9e999 for infinity, or 'NaN'")
+            }
+            (Self::Blob, ValueRef::Text(_)) => {
+                Some("x'00ff', unbase64('AP8=') or CAST('text' AS BLOB)")
+            }
+            _ => None,
+        }
+    }
+}
+
+/// A warning if no value of an enum or a list can equal this literal.
+pub(super) fn never_equal(column: &Column, literal: ValueRef<'_>) -> Option<String> {
+    let (name, text) = (&column.name, item_text(literal)?);
+    match &column.ty {
+        Type::List(_) if !text.starts_with('[') => Some(format!(
+            "warning: {name} is a list, which never equals an item; write {name} MATCH 'item'"
+        )),
+        Type::Enum(variants)
+            if !text.starts_with('{') && variants.iter().all(|it| it.name != text) =>
+        {
+            let names: Vec<_> = variants.iter().map(|it| it.name.as_str()).collect();
+            Some(format!(
+                "warning: {name} is compared with a value that it never has; its variants are '{}'",
+                names.join("', '")
+            ))
+        }
+        _ => None,
+    }
+}
+
+pub(super) fn text_of(value: ValueRef<'_>) -> Option<&str> {
+    match value {
+        ValueRef::Text(text) => str::from_utf8(text).ok(),
+        _ => None,
+    }
+}
+
+/// An item of a list, as `MATCH` compares it.
+pub(super) fn item_text(value: ValueRef<'_>) -> Option<String> {
+    match value {
+        ValueRef::Integer(number) => Some(number.to_string()),
+        ValueRef::Blob(digits) => big_integer(digits).map(|it| it.to_string()),
+        _ => text_of(value).map(str::to_owned),
+    }
+}
+
+pub(super) fn big_digits(number: u64) -> String {
+    format!("{number:20}")
+}
+
+/// The reverse of [`big_digits`], for an integer from 2^63 on.
+pub(super) fn big_integer(digits: &[u8]) -> Option<u64> {
+    let number = str::from_utf8(digits).ok()?.trim_start().parse().ok()?;
+    (i64::try_from(number).is_err() && big_digits(number).as_bytes() == digits).then_some(number)
+}
+
+/// Hands `take` the value that SQLite gets for a cell.
+#[inline]
+pub(super) fn to_sql<T>(cell: &Cell<'_>, take: impl FnOnce(ValueRef<'_>) -> T) -> T {
+    let number = match cell {
+        Cell::Integer(number) => *number,
+        Cell::Duration(nanos) => (*nanos).into(),
+        Cell::Bool(value) => (*value).into(),
+        Cell::Absent | Cell::Json(Value::Null) => return take(ValueRef::Null),
+        Cell::Float(number) if number.is_nan() => return take(ValueRef::Text(NAN)),
+        Cell::Float(number) => return take(ValueRef::Real(*number)),
+        Cell::Text(text) => return take(ValueRef::Text(text.as_bytes())),
+        Cell::Json(Value::String(variant)) => return take(ValueRef::Text(variant.as_bytes())),
+        Cell::Bytes(bytes) => return take(ValueRef::Blob(bytes)),
+        Cell::Timestamp(unix_ns) => return take(ValueRef::Text(&Cell::sortable_instant(*unix_ns))),
+        Cell::Date(_) | Cell::Json(_) => return take(ValueRef::Text(cell.to_string().as_bytes())),
+    };
+    match i64::try_from(number) {
+        Ok(number) => take(ValueRef::Integer(number)),
+        Err(_) => take(ValueRef::Blob(big_digits(number as u64).as_bytes())),
+    }
+}
+
+/// A value of the result. An expression has no `kind`.
+pub(super) fn from_sql(value: ValueRef<'_>, kind: Option<Kind>) -> Cell<'_> {
+    match value {
+        ValueRef::Null => Cell::Absent,
+        ValueRef::Integer(number @ (0 | 1)) if kind == Some(Kind::Boolean) => {
+            Cell::Bool(number == 1)
+        }
+        ValueRef::Integer(number) => Cell::Integer(number.into()),
+        ValueRef::Real(number) => Cell::Float(number),
+        ValueRef::Blob(bytes) => match big_integer(bytes) {
+            Some(number) if kind != Some(Kind::Blob) => Cell::Integer(number.into()),
+            _ => Cell::Bytes(bytes),
+        },
+        ValueRef::Text(bytes) => {
+            let Ok(text) = str::from_utf8(bytes) else {
+                return Cell::Bytes(bytes);
+            };
+            let typed = match kind {
+                Some(Kind::Timestamp) if is_sortable(bytes) => {
+                    Cell::parse_instant(text).map(Cell::Timestamp)
+                }
+                Some(Kind::Json) if text.starts_with(['[', '{']) => {
+                    serde_json::from_str(text).ok().map(Cell::Json)
+                }
+                _ => None,
+            };
+            typed.unwrap_or(Cell::Text(text))
+        }
+    }
+}
+
+fn is_sortable(text: &[u8]) -> bool {
+    text.len() == 30 && matches!((text[10], text[28], text[29]), (b'T', b'0'..=b'9', b'Z'))
+}
+
+/// The collation [`INSTANT`]: the order of bytes, once each time has the same form.
+pub(super) fn compare_instants(one: &[u8], other: &[u8]) -> Ordering {
+    if one.len() == 10 && other.len() == 10 {
+        return one.cmp(other);
+    }
+    let forms = [one, other].map(sortable);
+    let [one, other] = [(one, &forms[0]), (other, &forms[1])]
+        .map(|(text, form)| form.as_ref().map_or(text, |it| it));
+    one.cmp(other)
+}
+
+/// The form that timestamps have in rows, if this is a time in another.
+fn sortable(text: &[u8]) -> Option<[u8; 30]> {
+    type Converted = (Vec<u8>, Option<[u8; 30]>);
+    thread_local! {
+        /// A condition compares each row with the same one or two literals.
+        static RECENT: RefCell<[Converted; 2]> = RefCell::default();
+    }
+    if is_sortable(text) {
+        return None;
+    }
+    RECENT.with_borrow_mut(|recent| {
+        if recent[0].0 != text {
+            recent.swap(0, 1);
+        }
+        if recent[0].0 != text {
+            let instant = str::from_utf8(text).ok().and_then(Cell::parse_instant);
+            recent[0] = (text.into(), instant.map(Cell::sortable_instant));
+        }
+        recent[0].1
+    })
+}
