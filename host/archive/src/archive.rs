@@ -144,7 +144,21 @@ impl Archive {
     }
 
     /// Stores an object that was [sealed](crate::seal) for its path, or an empty marker.
+    ///
+    /// # Panics
+    /// If the name cannot be true, or does not fit the content. Objects never change, so the mistake would stay.
     pub fn put(&self, name: &Name, sealed: Bytes) -> Pending<()> {
+        let is_ordered = match name {
+            Name::Log(it) => it.first <= it.last && it.first_time <= it.last_time,
+            Name::Rows { set, .. } => set.first <= Some(set.last),
+            _ => true,
+        };
+        assert!(is_ordered, "{name} ends before it begins");
+        assert_eq!(
+            name.last().is_none(),
+            sealed.is_empty(),
+            "{name}: markers are empty, and no other object is"
+        );
         self.store.put(self.path(name), sealed)
     }
 
@@ -206,5 +220,53 @@ impl Archive {
             let sealed = wait(request).map_err(ReadError::from);
             Some(sealed.and_then(|sealed| self.open(&name, sealed, identities)))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::panic::catch_unwind;
+
+    use super::*;
+    use crate::name::{RowSet, Segment};
+    use crate::store::MemoryStore;
+
+    #[test]
+    fn an_object_is_stored_only_if_its_name_can_be_true() {
+        let is_stored = |name: Name, content: &'static str| {
+            let put = move || {
+                let archive = Archive {
+                    store: Arc::new(MemoryStore::default()),
+                    cluster: "0123456789abcdef".into(),
+                };
+                wait(archive.put(&name, content.into())).unwrap();
+            };
+            catch_unwind(put).is_ok()
+        };
+        let log = |first, last, first_time| {
+            Name::Log(Segment {
+                last,
+                first,
+                first_time,
+                last_time: 9,
+                correction: 0,
+            })
+        };
+        let rows = |first| Name::Rows {
+            set: RowSet {
+                first,
+                last: 5,
+                ..RowSet::default()
+            },
+            part: 0,
+            is_last: true,
+        };
+        for name in [log(5, 5, 9), rows(None), rows(Some(5))] {
+            assert!(is_stored(name.clone(), "x") && !is_stored(name, ""));
+        }
+        for name in [log(6, 5, 9), log(5, 5, 10), rows(Some(6))] {
+            assert!(!is_stored(name, "x"));
+        }
+        assert!(is_stored(Name::Start(1), "") && !is_stored(Name::Start(1), "x"));
     }
 }

@@ -465,7 +465,7 @@ fn versions_are_as_the_tables_say() {
         (
             "snapshot file (backup)",
             "FORMAT",
-            "host/replica/src/inspect/backup/format.rs",
+            "host/backup/src/snapshot/format.rs",
         ),
         (
             "peer protocol",

@@ -68,7 +68,7 @@ impl DataDir {
                 // An interrupted replacement can leave this. It must not take this directory's place when somebody deletes it
                 // later.
                 remove(&successor(&path)).map_err(fail)?;
-                hostd_replica::finish_restore(&path).map_err(fail)?;
+                hostd_backup::finish_restore(&path).map_err(fail)?;
                 Ok(Self { path, _lock: lock })
             }
             Err(TryLockError::WouldBlock) => Err(StartError::DataInUse { path }),

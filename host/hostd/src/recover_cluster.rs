@@ -10,14 +10,15 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
 use hostd_archive::{Access, Identities, Location};
+use hostd_backup::{
+    ArchiveError, ArchiveReader, ArchiveSource, HistoryError, OUTBOX_PAUSED, Survivor,
+    begin_from_survivor,
+};
 use hostd_machine::Engine;
 use hostd_protocol::text::terminal;
 use hostd_protocol::{ALPN_PEER, DEFAULT_ADDRESS, NodeId};
 use hostd_quic::{Ended, Profile};
-use hostd_replica::{
-    ArchiveError, ArchiveReader, ArchiveSource, HistoryError, LOG_FILE, OUTBOX_PAUSED, Survivor,
-    begin_from_survivor,
-};
+use hostd_replica::LOG_FILE;
 use quinn::rustls;
 use thiserror::Error;
 use tokio::net::{TcpStream, lookup_host};

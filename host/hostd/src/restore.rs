@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use hostd_backup::{OUTBOX_PAUSED, Restoration, SnapshotError, SnapshotFile};
 use hostd_machine::Engine;
 use hostd_protocol::NodeId;
-use hostd_replica::{OUTBOX_PAUSED, Restoration, SnapshotError, SnapshotFile};
 
 use crate::config::{Config, ConfigError};
 use crate::data_dir::DataDir;
@@ -39,7 +39,7 @@ pub(crate) fn restore(
     let restoration = restoration(config.node_id, config.address(listening));
     let restored = SnapshotFile::open(file)
         .and_then(|snapshot| {
-            hostd_replica::restore(snapshot, data.path(), Arc::clone(engine), &restoration)
+            hostd_backup::restore(snapshot, data.path(), Arc::clone(engine), &restoration)
         })
         .map_err(refusal)?;
     tracing::info!(
@@ -57,7 +57,7 @@ pub(crate) fn restore(
 /// A node must not bootstrap an empty cluster where its operator expects a restored one. `--join` is no exception: it can
 /// name this node, or others that have no data either.
 pub(crate) fn refuse_interrupted(data: &DataDir) -> Result<(), StartError> {
-    if hostd_replica::has_unfinished_restore(data.path()) {
+    if hostd_backup::has_unfinished_restore(data.path()) {
         return Err(StartError::DataDir {
             path: data.path().into(),
             detail: "a restore into it has not finished; run it again, or remove this directory to start without data".into(),

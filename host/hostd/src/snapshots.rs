@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use hostd_backup::Snapshots;
 use hostd_protocol::{CallError, Failure, FailureCode, Response, SnapshotRequest};
-use hostd_replica::Replica;
 use serde_bytes::ByteBuf;
 use tokio::time::Instant;
 
@@ -11,18 +11,18 @@ use tokio::time::Instant;
 const TAKE_MAX: Duration = Duration::from_mins(10);
 
 pub(crate) async fn answer(
-    replica: &Replica,
+    snapshots: &Snapshots,
     request: SnapshotRequest,
 ) -> Result<Response, CallError> {
     match request {
         SnapshotRequest::Now { timeout_ms } => {
             let timeout = Duration::from_millis(u64::from(timeout_ms)).min(TAKE_MAX);
-            let taken = replica.take_snapshot(Instant::now() + timeout).await?;
+            let taken = snapshots.take_snapshot(Instant::now() + timeout).await?;
             Ok(Response::Snapshots(vec![taken]))
         }
         SnapshotRequest::Alone { timeout_ms } => {
             let timeout = Duration::from_millis(u64::from(timeout_ms)).min(TAKE_MAX);
-            let taken = tokio::time::timeout(timeout, replica.take_snapshot_alone()).await;
+            let taken = tokio::time::timeout(timeout, snapshots.take_snapshot_alone()).await;
             let taken = taken.map_err(|_| {
                 Failure::new(
                     FailureCode::Timeout,
@@ -33,12 +33,12 @@ pub(crate) async fn answer(
         }
         SnapshotRequest::Take { alone, stall_ms } => {
             let stall = Duration::from_millis(stall_ms.into());
-            let taken = replica.take_snapshot_unless_stalled(alone, stall).await?;
+            let taken = snapshots.take_snapshot_unless_stalled(alone, stall).await?;
             Ok(Response::Snapshots(vec![taken]))
         }
-        SnapshotRequest::List => Ok(Response::Snapshots(replica.kept_snapshots()?)),
+        SnapshotRequest::List => Ok(Response::Snapshots(snapshots.kept_snapshots()?)),
         SnapshotRequest::Read { id, from, to } => {
-            let piece = replica.read_snapshot_beside(id, from..to).await?;
+            let piece = snapshots.read_snapshot_beside(id, from..to).await?;
             Ok(Response::SnapshotPiece(ByteBuf::from(piece)))
         }
     }

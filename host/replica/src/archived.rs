@@ -18,10 +18,11 @@ use crate::{
 
 /// The checkpoint that rows are of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Head {
-    pub(crate) position: Position,
+pub struct Head {
+    /// Its log entry.
+    pub position: Position,
     /// Of the whole state.
-    pub(crate) digest: [u8; 32],
+    pub digest: [u8; 32],
 }
 
 /// The hashes of the state before some entries, and after each of them.
@@ -91,7 +92,13 @@ fn frames(mut bytes: &[u8]) -> io::Result<Vec<&[u8]>> {
     Ok(frames)
 }
 
-pub(crate) fn write_entries(entries: &[LogEntry]) -> Vec<u8> {
+/// The content of a segment. Restores and pruning trust its name, so it must have exactly these entries.
+pub(crate) fn write_entries(segment: Segment, entries: &[LogEntry]) -> Vec<u8> {
+    let indexes = entries.iter().map(|entry| entry.log_id.index());
+    assert!(
+        indexes.eq(segment.first..=segment.last),
+        "{segment:?} would have other entries than its name says"
+    );
     let records: Vec<_> = entries.iter().map(Record::new).collect();
     let mut out = Vec::with_capacity(records.iter().map(|it| 4 + it.len()).sum());
     for record in records {
@@ -100,7 +107,8 @@ pub(crate) fn write_entries(entries: &[LogEntry]) -> Vec<u8> {
     out
 }
 
-pub(crate) fn read_entries(segment: Segment, bytes: &[u8]) -> io::Result<Vec<LogEntry>> {
+/// The entries of a segment.
+pub fn read_entries(segment: Segment, bytes: &[u8]) -> io::Result<Vec<LogEntry>> {
     let frames = frames(bytes)?;
     if frames.len() as u64 != segment.last - segment.first + 1 {
         return Err(io::Error::other("it has other entries than its name says"));
@@ -111,12 +119,17 @@ pub(crate) fn read_entries(segment: Segment, bytes: &[u8]) -> io::Result<Vec<Log
         .collect()
 }
 
-pub(crate) fn begin_part(head: Head, out: &mut Vec<u8>) {
+pub(crate) fn begin_part(set: RowSet, head: Head, out: &mut Vec<u8>) {
+    assert_eq!(
+        head.position.index, set.last,
+        "rows would be of another checkpoint than their name says"
+    );
     out.clear();
     frame(out, |out| out.extend(codec::encode(&head)));
 }
 
-pub(crate) fn read_part(set: RowSet, bytes: &[u8]) -> io::Result<(Head, Vec<&[u8]>)> {
+/// The head of a part of rows, and its other frames.
+pub fn read_part(set: RowSet, bytes: &[u8]) -> io::Result<(Head, Vec<&[u8]>)> {
     let frames = frames(bytes)?;
     let head = frames.first().and_then(|it| codec::decode::<Head>(it).ok());
     match head.filter(|head| head.position.index == set.last) {
@@ -124,5 +137,51 @@ pub(crate) fn read_part(set: RowSet, bytes: &[u8]) -> io::Result<(Head, Vec<&[u8
         None => Err(io::Error::other(
             "it is of another checkpoint than its name says",
         )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::log_id;
+
+    fn write(first: u64, last: u64, indexes: &[u64]) -> usize {
+        let segment = Segment {
+            last,
+            first,
+            ..Segment::default()
+        };
+        let blank = |index: &u64| LogEntry {
+            log_id: log_id(1, *index),
+            payload: EntryPayload::Blank,
+        };
+        let entries: Vec<_> = indexes.iter().map(blank).collect();
+        read_entries(segment, &write_entries(segment, &entries))
+            .unwrap()
+            .len()
+    }
+
+    #[test]
+    fn a_segment_is_written_only_with_the_entries_of_its_name() {
+        assert_eq!(write(4, 6, &[4, 5, 6]), 3);
+        for wrong in [&[4, 5][..], &[4, 5, 6, 7], &[4, 6, 7], &[4, 6, 5], &[]] {
+            let panic = std::panic::catch_unwind(|| write(4, 6, wrong)).unwrap_err();
+            assert!(
+                panic
+                    .downcast_ref::<String>()
+                    .unwrap()
+                    .contains("would have other entries")
+            );
+        }
+    }
+
+    #[test]
+    #[should_panic(expected = "another checkpoint")]
+    fn rows_are_not_written_under_the_name_of_another_checkpoint() {
+        let head = Head {
+            position: Position { term: 1, index: 7 },
+            digest: [0; 32],
+        };
+        begin_part(RowSet::default(), head, &mut Vec::new());
     }
 }

@@ -6,25 +6,29 @@
 //! `network` carries it to the followers, who do the same; once a majority has it on disk, `raft::state_machine` hands it
 //! to `raft::apply`, whose thread owns the machine, and the outcome goes back the way the call came.
 //!
-//! A module uses only those below it:
+//! A replica consists of parts. Each owns its fields and is given the parts that it uses, as is each task. A module uses only
+//! those below it:
 //!
 //! ```text
 //! open                                          connects all parts
 //! network                                       the transport, and the answers to other nodes
-//! inspect                                       backups, history, dry runs, verification
+//! replica                                       the handle, which owns the parts
+//! inspect                                       what the crate hostd-backup reads
 //! archiver                                      uploads the continuous backup
-//! archived                                      the content of its objects
-//! tasks                                         what runs beside the requests
-//! membership   prepare   enroll   certificates  what the members do together
-//! issuers                                       whose tokens the members accept
-//! outbox                                        questions for the leader's sender of the outbox
-//! replica                                       the parts, and the requests of this node's clients
+//! tasks                                         checkpoints, purges, timers, and other watchdogs
+//! archived   archiving                          the content of the backup's objects, and its progress
+//! membership   prepare                          what the members do together
+//! outbox   plugin_logs   surveys   verification questions for other members, and the own answers
+//! reads   status   watchers   faults            read barriers, health, watches, this node's first fault
+//! writes                                        forwarding, pipelines, low-disk mode
+//! cluster                                       members, leader, and requests for them
+//! state                                         what this node has applied
 //! proposer                                      calls become entries
 //! raft                                          what openraft needs: log, state machine, lease
 //! clock                                         the cluster's time
 //! peers   refusal                               requests to other nodes, and errors for callers
 //! config   messages   observe                   settings, messages between nodes, trace events
-//! advice  files  measure  pace  types  watch    use nothing of this crate
+//! advice files measure meter pace types watch   use nothing of this crate
 //! ```
 //!
 //! No other shipped crate uses openraft; the fuzz targets do, to build messages of peers. This crate must not know how
@@ -37,16 +41,17 @@
 pub mod advice;
 mod archived;
 mod archiver;
-mod certificates;
+mod archiving;
 mod clock;
+mod cluster;
 mod config;
-mod enroll;
+mod faults;
 mod files;
-mod inspect;
-mod issuers;
+pub mod inspect;
 mod measure;
 mod membership;
 mod messages;
+mod meter;
 pub mod network;
 mod observe;
 mod open;
@@ -55,15 +60,22 @@ mod pace;
 mod peers;
 mod plugin_logs;
 mod prepare;
-mod profile;
 mod proposer;
 mod raft;
+mod reads;
 mod refusal;
 mod replica;
+mod state;
+mod status;
+mod surveys;
 mod tasks;
 pub mod types;
+mod verification;
 mod watch;
+mod watchers;
+mod writes;
 
+pub use cluster::Leadership;
 pub use config::{
     Backup, Bootstrap, CheckpointPolicy, Clock, DiskSpace, Entropy, MeasureDiskSpace,
     ProposeLimits, ReplicaConfig, ReplicaParts, Timing, Uptime,
@@ -72,23 +84,12 @@ pub use files::{
     FileBackend, JOURNAL_FILE, LOG_FILE, LogDisk, MARK_FILE, STATE_FILE, Untouched, once_free,
     open_database,
 };
-pub use inspect::{
-    archive::{
-        ArchiveError, ArchiveProgress, ArchiveReader, ArchiveSource, Depth, Recovery, Verified,
-    },
-    backup::{
-        Checked, OUTBOX_PAUSED, Restoration, Restored, RestoredMoment, SnapshotError, SnapshotFile,
-        SnapshotHeader, Survivor, Syncing, UNFINISHED_RESTORE_FILE, announce_restore,
-        begin_from_survivor, finish_restore, has_unfinished_restore, restore, restore_moment,
-        write_snapshot,
-    },
-    history::{ArchivedPast, Compared, History, HistoryError, NodePast},
-};
 pub use measure::{Distribution, Measures};
 pub use membership::{FormError, Formation};
 pub use messages::{Issuers, OutboxAnswer, OutboxQuestion, Tried};
 pub use network::quic::QuicTransport;
 pub use open::OpenError;
+pub use outbox::OutboxHooks;
 pub use pace::{Pace, Work, WriterMode};
 pub use raft::{
     apply::quarantined,
@@ -96,8 +97,10 @@ pub use raft::{
     log_store::OpenLogError,
     state_machine::{ReceivedSnapshot, SnapshotData},
 };
-pub use replica::{CertificateWarner, Enroller, Leadership, OutboxHooks, Reader, Replica};
+pub use replica::{Enroller, Replica};
+pub use surveys::CertificateWarner;
 pub use watch::{Watching, is_far_ahead};
+pub use writes::Reader;
 
 // Names that the crate `hostd` has released.
 #[doc(hidden)]

@@ -4,10 +4,7 @@
 
 use std::{
     convert::Infallible,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU64},
-    },
+    sync::{Arc, OnceLock, atomic::AtomicU64},
     time::Duration,
 };
 
@@ -19,37 +16,45 @@ use thiserror::Error;
 use tokio::sync::watch;
 
 use crate::{
-    advice, archiver,
+    advice,
+    archiver::{self, Archiver},
+    archiving::Archiving,
     clock::ClusterClock,
+    cluster::Cluster,
     config::{MeasureDiskSpace, ReplicaConfig, ReplicaParts},
+    faults::Faults,
     files::{partial::Incoming, spool},
     measure::Measures,
-    membership,
+    membership::{self, Handover, Joining, MemberChanges},
     network::{Core, Factory, PeerService, Transport, quic::QuicTransport},
+    outbox::OutboxLink,
+    plugin_logs::PluginOutput,
+    prepare::Compiler,
     proposer::{Proposer, Stamp},
     raft::{
         Raft,
         apply::{ApplyFault, ApplyHandle},
-        apply_groups::ApplyGroups,
-        backlog::Backlog,
         lease::Lease,
         log_store::{Fact, LogDatabase, LogStore, LogWriter, OpenLogError},
         pacing::Followers,
         promise::Promise,
         state_machine::StateMachine,
     },
-    replica::{
-        Archiving, Hooks, LeaderContact, Leadership, LowDisk, Outage, Prepared, Replica,
-        ReplicaInner, Rounds, TakingSnapshot, Verification, watch_faults, watch_leadership,
-        watchers,
+    reads::ReadPath,
+    replica::{Replica, ReplicaInner},
+    state::State,
+    status::Status,
+    surveys::Surveys,
+    tasks::{
+        self, checkpointer::Checkpoints, cluster_version::Upgrader, purge::LogRetention,
+        timekeeper::Timekeeper,
     },
-    tasks,
     types::{GROUP, LogId, Node, Standing, position_log_id},
+    verification::StoredRows,
     watch::Hub,
+    watchers::Watches,
+    writes::WritePath,
 };
-
-/// Rounds of the read index that may overlap. A read waits about a sixteenth of a round trip for its round to begin.
-const READ_ROUNDS_MAX: u32 = 16;
 
 /// Pause between two log lines about a slow start.
 const NEWS_PERIOD: Duration = Duration::from_secs(3);
@@ -127,12 +132,12 @@ impl Replica {
         let hub = Hub::new(past, Revision::start_of(next), config.watch_bytes);
         let hub = Arc::new(hub);
         let archiving = backup.map(|settings| {
-            Archiving::new(
+            Arc::new(Archiving::new(
                 settings,
                 machine.keep_changes(),
                 Arc::clone(&disk_space),
                 Arc::clone(&entropy),
-            )
+            ))
         });
         let clock = ClusterClock::new(clock, uptime.clone());
         let plugin_logs = Arc::new(hostd_machine::PluginLogs::new(config.id, {
@@ -142,7 +147,7 @@ impl Replica {
         machine.keep_logs(Arc::clone(&plugin_logs));
         let views = machine.views();
         let replay_source = machine.replay_source();
-        let verification = Verification::new(machine.verifier());
+        let verifier = machine.verifier();
         let (apply, progress) = ApplyHandle::start(
             machine,
             &config.mode,
@@ -208,53 +213,58 @@ impl Replica {
             Arc::clone(&measures),
             progress.mid_batch.clone(),
         );
+        let (low_disk, apply_groups) = (Arc::default(), Arc::default());
+        let incoming = Arc::new(Incoming::new(config.spool.clone()));
+        let restarted = joined.then(tokio::time::Instant::now);
+        let state = State::new(views, progress, &apply, &clock, replay_source);
+        let peers = Arc::<T>::clone(&transport);
+        let cluster = Cluster::new(config, node.clone(), raft.clone(), peers, &state, joined);
+        let writes = WritePath::new(&cluster, proposer.clone(), &low_disk, &apply_groups);
+        let reads = ReadPath::new(&cluster, &writes, &lease, &apply_groups);
+        let status = Status::new(&cluster, &low_disk);
+        let checkpoints =
+            Checkpoints::new(&cluster, &reads, &low_disk, proposer.clone(), log.clone());
+        let outbox = OutboxLink::new(&cluster);
+        let handover = Handover::new(&cluster, &outbox);
         let inner = Arc::new(ReplicaInner {
-            node: node.clone(),
-            raft: raft.clone(),
-            views,
-            hub,
-            changed_keys,
-            plugin_logs,
-            boot,
-            restarted: joined.then(tokio::time::Instant::now),
-            progress,
-            proposer,
-            clock,
-            changing: tokio::sync::Mutex::new(()),
-            checkpointing: tokio::sync::Mutex::default(),
-            low_disk: LowDisk::default(),
-            prepared: Prepared::default(),
-            replay_source,
-            verification,
-            hooks: Hooks::default(),
-            taking_snapshot: TakingSnapshot::default(),
+            faults: Faults::new(&cluster),
+            watches: Watches::new(&cluster, &hub, &changed_keys),
+            retention: LogRetention::new(&cluster, log.clone(), &incoming, archiving.clone()),
+            timekeeper: Timekeeper::new(&cluster, &reads, &status, proposer.clone()),
+            changes: MemberChanges::new(&cluster, &handover),
+            joining: Joining::new(&cluster),
+            compiler: Compiler::new(&cluster, &writes),
+            surveys: Surveys::new(&cluster, boot),
+            output: PluginOutput::new(&cluster, &plugin_logs, boot, restarted),
+            archiver: Archiver::new(
+                &cluster,
+                &reads,
+                &checkpoints,
+                log.clone(),
+                archiving.clone(),
+            ),
+            rows: StoredRows::new(&cluster, verifier),
+            state,
+            cluster,
+            writes,
+            reads,
+            status,
+            checkpoints,
+            handover,
+            outbox,
+            low_disk,
             measures,
-            replaying: tokio::sync::Mutex::default(),
-            reads: Rounds::new(READ_ROUNDS_MAX),
-            ticks: Rounds::new(1),
             log,
-            archiving,
-            backlog: Backlog::default(),
-            apply_groups: ApplyGroups::default(),
-            retention: Mutex::default(),
-            incoming: Incoming::new(config.spool.clone()),
             writer,
-            apply,
-            peers: Arc::<T>::clone(&transport),
-            leader_contact: LeaderContact::default(),
-            outage: Outage::default(),
             lease: Arc::clone(&lease),
             followers,
-            promise,
-            stepped_down: AtomicU64::new(0),
+            apply_groups,
+            incoming,
+            enroller: OnceLock::new(),
             refused_boot: AtomicU64::new(boot),
-            joined: AtomicBool::new(joined),
-            fault: watch::Sender::new(None),
-            leadership: watch::Sender::new(Leadership::default()),
             tasks: Mutex::default(),
-            config,
         });
-        Self::from_inner(Arc::clone(&inner)).start_tasks(disk_space);
+        start_tasks(&inner, proposer, promise, disk_space, archiving.is_some());
         raft.run();
         // After this answer, Raft has published the members and the term that it knows.
         raft.is_initialized()
@@ -262,10 +272,10 @@ impl Replica {
             .map_err(|error| OpenError::Raft(error.to_string()))?;
         // Only started now, because messages of other nodes are checked against the membership.
         transport.start(PeerService::new(Core {
-            id: inner.config.id,
+            id: inner.cluster.config().id,
             node,
             boot,
-            replaces: inner.config.replaces,
+            replaces: inner.cluster.config().replaces,
             raft: raft.clone(),
             replica: Arc::downgrade(&inner),
             lease,
@@ -273,33 +283,68 @@ impl Replica {
         }));
         Ok(Self::new(inner))
     }
+}
 
-    fn start_tasks(&self, disk_space: MeasureDiskSpace) {
-        let inner = self.inner();
-        let mut running = inner.tasks.lock();
-        running.spawn(tasks::divergence::watch(self.clone()));
-        running.spawn(tasks::purge::follow(self.clone(), Arc::clone(&disk_space)).map(drop));
-        if inner.archiving.is_some() {
-            running.spawn(archiver::run(self.clone()));
-        }
-        running.spawn(tasks::clock::keep(self.clone()));
-        running.spawn(tasks::timekeeper::run(self.clone()));
-        running.spawn(tasks::timekeeper::run_work(self.clone()));
-        running.spawn(tasks::checkpointer::run(self.clone()));
-        running.spawn(tasks::cluster_version::keep(self.clone()));
-        running.spawn(membership::keep(self.clone()));
-        running.spawn(membership::keep_elections(self.clone()));
-        running.spawn(membership::keep_majority(self.clone()));
-        running.spawn(membership::note_joined(self.clone()));
-        running.spawn(membership::trace_votes(self.clone()));
-        running.spawn(watch_leadership(self.clone()));
-        running.spawn(watch_faults(self.clone()));
-        running.spawn(tasks::round_trips::watch(self.clone()));
-        running.spawn(tasks::apply_lag::watch(self.clone()));
-        running.spawn(tasks::slow_disk::watch(self.clone()));
-        running.spawn(tasks::disk_pressure::watch(self.clone(), disk_space));
-        running.spawn(watchers::cut_watches(self.clone()));
+/// Starts each task with the parts that it uses. A simulation's course depends on their order.
+fn start_tasks(
+    parts: &ReplicaInner,
+    proposer: Proposer,
+    promise: Promise,
+    disk_space: MeasureDiskSpace,
+    has_backup: bool,
+) {
+    let cluster = || Arc::clone(&parts.cluster);
+    let status = || Arc::clone(&parts.status);
+    let handover = || Arc::clone(&parts.handover);
+    let faults = || Arc::clone(&parts.faults);
+    let lease = || Arc::clone(&parts.lease);
+    let writer = || Arc::clone(&parts.writer);
+    let measures = || Arc::clone(&parts.measures);
+    let upgrader = Upgrader::new(
+        &parts.cluster,
+        &parts.status,
+        &parts.changes,
+        &parts.checkpoints,
+        proposer.clone(),
+    );
+    let mut running = parts.tasks.lock();
+    running.spawn(tasks::divergence::watch(
+        cluster(),
+        handover(),
+        parts.log.clone(),
+    ));
+    running.spawn(
+        Arc::clone(&parts.retention)
+            .follow(Arc::clone(&disk_space))
+            .map(drop),
+    );
+    if has_backup {
+        running.spawn(archiver::run(Arc::clone(&parts.archiver), faults()));
     }
+    running.spawn(tasks::clock::keep(cluster(), proposer));
+    running.spawn(Arc::clone(&parts.timekeeper).run_timers());
+    running.spawn(Arc::clone(&parts.timekeeper).run_work());
+    running.spawn(Arc::clone(&parts.checkpoints).run());
+    running.spawn(upgrader.keep_raising());
+    running.spawn(membership::keep(cluster(), Arc::clone(&parts.changes)));
+    running.spawn(membership::keep_elections(cluster(), promise));
+    running.spawn(membership::keep_majority(cluster(), lease()));
+    running.spawn(membership::note_joined(cluster(), parts.log.clone()));
+    running.spawn(membership::trace_votes(cluster()));
+    running.spawn(cluster().watch_leadership(measures()));
+    running.spawn(faults().watch_faults(writer(), lease()));
+    running.spawn(tasks::round_trips::watch(cluster(), measures()));
+    running.spawn(tasks::apply_lag::watch(cluster(), status(), handover()));
+    running.spawn(tasks::slow_disk::watch(cluster(), handover(), writer()));
+    let low_disk = Arc::clone(&parts.low_disk);
+    running.spawn(tasks::disk_pressure::watch(
+        cluster(),
+        status(),
+        handover(),
+        low_disk,
+        disk_space,
+    ));
+    running.spawn(Arc::clone(&parts.watches).cut_watches());
 }
 
 /// Logs the progress of a slow start.

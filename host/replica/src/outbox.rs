@@ -1,42 +1,59 @@
 //! Connects the replica with the sender of the outbox, which runs at the leader. It must not know how requests are sent.
 
-use futures_util::future::BoxFuture;
-use hostd_machine::{OutboxVersion, VERSION_OUTBOX};
-use tokio::sync::watch;
-
-use crate::{
-    messages::{OutboxAnswer, OutboxQuestion, PeerRequest, PeerResponse},
-    replica::{OutboxHooks, REQUEST_TIMEOUT, Replica},
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
 };
 
-impl Replica {
-    /// The outbox's version in [`Replica::views`]; changes can be awaited. Other entries wake nobody.
-    pub fn outbox_version(&self) -> watch::Receiver<OutboxVersion> {
-        self.inner().progress.outbox.clone()
+use futures_util::future::BoxFuture;
+use hostd_machine::VERSION_OUTBOX;
+
+use crate::{
+    cluster::{Cluster, REQUEST_TIMEOUT},
+    messages::{OutboxAnswer, OutboxQuestion, PeerRequest, PeerResponse},
+    state::State,
+};
+
+/// Functions of the outbox's sender. They must not keep the replica.
+pub struct OutboxHooks {
+    /// Answers with what this node knows as the leader.
+    pub answer: Box<dyn Fn(OutboxQuestion) -> BoxFuture<'static, OutboxAnswer> + Send + Sync>,
+    /// Waits at most so long for the attempts under way, before leadership is handed over. No other begins until the
+    /// result is dropped.
+    pub drain: Box<dyn Fn(Duration) -> BoxFuture<'static, Box<dyn Send>> + Send + Sync>,
+}
+
+/// The way to the leader's sender.
+pub(crate) struct OutboxLink {
+    cluster: Arc<Cluster>,
+    state: Arc<State>,
+    hooks: OnceLock<OutboxHooks>,
+}
+
+impl OutboxLink {
+    pub(crate) fn new(cluster: &Arc<Cluster>) -> Arc<Self> {
+        Arc::new(Self {
+            cluster: Arc::clone(cluster),
+            state: Arc::clone(cluster.state()),
+            hooks: OnceLock::new(),
+        })
     }
 
-    /// Waits until this node has applied all that was in its log when it became leader. Returns whether it has; if not, it
-    /// does not lead, or has no majority.
+    /// Uses these functions of the outbox's sender, from now on.
+    pub(crate) fn answer_outbox(&self, hooks: OutboxHooks) {
+        let _ = self.hooks.set(hooks);
+    }
+
+    /// Asks the leader's sender.
     #[inline(never)]
-    pub fn catch_up_as_leader(&self) -> BoxFuture<'_, bool> {
-        Box::pin(async { self.apply_own_log().await.is_ok() })
-    }
-
-    /// Uses these functions of the outbox's sender, from now on. A second call has no effect.
-    pub fn answer_outbox(&self, hooks: OutboxHooks) {
-        let _ = self.inner().hooks.outbox.set(hooks);
-    }
-
-    /// Asks the leader's sender. The answer is empty if no leader gives one.
-    #[inline(never)]
-    pub fn ask_outbox(&self, question: OutboxQuestion) -> BoxFuture<'_, OutboxAnswer> {
+    pub(crate) fn ask_outbox(&self, question: OutboxQuestion) -> BoxFuture<'_, OutboxAnswer> {
         Box::pin(async move {
             // Members of an older hostd do not know the question.
-            if self.is_leader() || self.views().latest().cluster_version() < VERSION_OUTBOX {
+            if self.cluster.is_leader() || self.state.latest().cluster_version() < VERSION_OUTBOX {
                 return self.own_outbox_answer(question).await;
             }
             let request = PeerRequest::Outbox(question);
-            match self.ask_leader_once(request, REQUEST_TIMEOUT).await {
+            match self.cluster.ask_leader_once(request, REQUEST_TIMEOUT).await {
                 Ok(PeerResponse::Outbox(answer)) => answer,
                 _ => OutboxAnswer::default(),
             }
@@ -44,9 +61,14 @@ impl Replica {
     }
 
     pub(crate) async fn own_outbox_answer(&self, question: OutboxQuestion) -> OutboxAnswer {
-        match self.inner().hooks.outbox.get() {
+        match self.hooks.get() {
             Some(hooks) => (hooks.answer)(question).await,
             None => OutboxAnswer::default(),
         }
+    }
+
+    /// Waits at most so long for the sender's attempts under way. No other begins until the result is dropped.
+    pub(crate) async fn drain(&self, within: Duration) -> Option<Box<dyn Send>> {
+        Some((self.hooks.get()?.drain)(within).await)
     }
 }

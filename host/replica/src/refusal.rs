@@ -61,7 +61,7 @@ fn leader_of(forward: &ForwardToLeader<TypeConfig>) -> Option<(NodeId, String)> 
 }
 
 /// The error when this node stopped while a command was under way.
-pub(crate) fn stopped() -> Refusal {
+pub fn stopped() -> Refusal {
     Refusal::unknown(Failure::new(
         FailureCode::Fault,
         "this node is stopping; the outcome is unknown",

@@ -87,7 +87,7 @@ pub fn term_and_index(log_id: &LogId) -> (u64, u64) {
 }
 
 /// A log id as the machine has it.
-pub(crate) fn position(log_id: &LogId) -> Position {
+pub fn position(log_id: &LogId) -> Position {
     let (term, index) = term_and_index(log_id);
     Position { term, index }
 }
@@ -98,7 +98,7 @@ pub(crate) fn position_log_id(position: Position) -> LogId {
 }
 
 /// The cluster's time at an entry, unless it is one of Raft's own.
-pub(crate) fn time_of(entry: &LogEntry) -> Option<TimeNs> {
+pub fn time_of(entry: &LogEntry) -> Option<TimeNs> {
     let EntryPayload::Normal(payload) = &entry.payload else {
         return None;
     };

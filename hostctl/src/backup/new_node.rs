@@ -5,9 +5,9 @@ use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use hostd_backup::{OUTBOX_PAUSED, Restoration, UNFINISHED_RESTORE_FILE, announce_restore};
 use hostd_machine::Engine;
 use hostd_protocol::{DEFAULT_ADDRESS, NodeId, hex};
-use hostd_replica::{OUTBOX_PAUSED, Restoration, UNFINISHED_RESTORE_FILE, announce_restore};
 use rustix::fs::OFlags;
 use serde_json::{Value, json};
 use tokio::task::spawn_blocking;

@@ -1,8 +1,8 @@
 //! `hostctl backup restore`: a moment of an archive becomes the only node of a new cluster.
 
 use hostd_archive::Location;
+use hostd_backup::{ArchiveError, restore_moment};
 use hostd_protocol::backup::Target;
-use hostd_replica::{ArchiveError, restore_moment};
 use serde_json::json;
 
 use super::source;

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use hostd_backup::{Checked, SnapshotError, SnapshotFile, Syncing, restore};
 use hostd_client::{CallError, Snapshots};
 use hostd_protocol::{NOTHING_NEW_TO_SNAPSHOT, SnapshotInfo, hex};
-use hostd_replica::{Checked, SnapshotError, SnapshotFile, Syncing, restore};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;

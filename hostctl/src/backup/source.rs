@@ -10,12 +10,11 @@ use std::time::{Duration, SystemTime};
 
 use clap::{Arg, Command, builder::TypedValueParser, error::ErrorKind};
 use hostd_archive::{Access, Identities, Location, parse_target};
+use hostd_backup::{ArchiveError, ArchiveReader, ArchiveSource, Recovery};
 use hostd_machine::Engine;
 use hostd_protocol::TimeNs;
 use hostd_protocol::backup::Target;
-use hostd_replica::{
-    ArchiveError, ArchiveReader, ArchiveSource, Recovery, STATE_FILE, open_database,
-};
+use hostd_replica::{STATE_FILE, open_database};
 
 use crate::exit::Exit;
 use crate::output::progress::Progress;

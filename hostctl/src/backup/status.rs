@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hostd_archive::Location;
+use hostd_backup::ArchiveReader;
 use hostd_protocol::NodeId;
 use hostd_protocol::backup::{BackupStatus, MemberBackup};
 use hostd_protocol::json::of_backups;
-use hostd_replica::ArchiveReader;
 
 use super::source;
 use super::timeline::{self, field, span};

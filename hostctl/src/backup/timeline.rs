@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use hostd_backup::ArchiveReader;
 use hostd_protocol::backup::Coverage;
 use hostd_protocol::json::of_coverage;
-use hostd_replica::ArchiveReader;
 use serde_json::{Value, json};
 
 use super::source::date;

@@ -1,7 +1,7 @@
 //! `hostctl backup verify`: restores each timeline of an archive into a temporary file.
 
 use hostd_archive::Location;
-use hostd_replica::{ArchiveReader, Depth};
+use hostd_backup::{ArchiveReader, Depth};
 use serde_json::json;
 
 use super::{source, timeline};

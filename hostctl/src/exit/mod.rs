@@ -7,10 +7,10 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use hostd_archive::ReadError;
+use hostd_backup::ArchiveError;
 use hostd_data::DataError;
 use hostd_pki::PkiError;
 use hostd_protocol::{CallError, Failure, FailureCode, Rejection, RejectionCode};
-use hostd_replica::ArchiveError;
 
 use crate::output;
 

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::mpsc;
 
 use hostd_archive::Location;
+use hostd_backup::{ArchiveSource, ArchivedPast, HistoryError};
 use hostd_client::Client;
 use hostd_protocol::backup::{MemberBackup, Target};
 use hostd_protocol::past::{Answer, HistoryQuery, LogQuery, Question, Secrets};
-use hostd_replica::{ArchiveSource, ArchivedPast, HistoryError};
 use tokio::sync::oneshot;
 
 use super::{STACK_BYTES, Source, unexpected};

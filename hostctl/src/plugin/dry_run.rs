@@ -3,13 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
+use hostd_backup::Compared;
 use hostd_client::Client;
 use hostd_protocol::json::{of_outcome, of_reply};
 use hostd_protocol::text::excerpts;
 use hostd_protocol::{
     Candidate, Difference, DryRun, Outcome, WriteDifference, Written, show_bytes,
 };
-use hostd_replica::Compared;
 use serde_json::{Value, json};
 
 use super::compatibility::{Compatibility, Consent, note_unsupported};

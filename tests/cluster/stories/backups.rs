@@ -8,9 +8,10 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Cluster, WAIT_TIMEOUT};
+use hostd_backup::{Restoration, SnapshotFile, SnapshotHeader, write_snapshot};
 use hostd_client::Snapshots;
 use hostd_machine::{Engine, Machine};
-use hostd_replica::{Restoration, SnapshotFile, SnapshotHeader, open_database, write_snapshot};
+use hostd_replica::open_database;
 use serde_json::Value;
 
 use crate::support::{Load, Resp, connect, reason, runtime, story};
@@ -439,7 +440,7 @@ fn move_to_other_target(file: &Path, directory: &Path) -> Result<()> {
     };
     fs::create_dir(directory)?;
     let snapshot = SnapshotFile::open(file)?;
-    let restored = hostd_replica::restore(snapshot, directory, Arc::clone(&engine), &restoration)?;
+    let restored = hostd_backup::restore(snapshot, directory, Arc::clone(&engine), &restoration)?;
     let state = open_database(&directory.join("state.redb"), true, 1 << 20)?;
     let machine = Machine::open(engine, state)?;
     let reader = machine.snapshot()?.context("there is no checkpoint")?;

@@ -23,6 +23,8 @@ const RULES: &[(&str, &str)] = &[
     ("hostd-gateway", "openraft"),
     ("hostd-gateway", "wasmtime"),
     ("hostd-replica", "hostd-gateway"),
+    ("hostd-replica", "hostd-backup"),
+    ("hostd-backup", "hostd-gateway"),
     ("hostd-client", "openraft"),
     ("hostd-client", "wasmtime"),
     ("hostd-client", "hostd-machine"),

@@ -107,6 +107,15 @@ impl Timeline {
             Name::Gap(index) | Name::Start(index) => *index < start,
             Name::Writer(..) | Name::Retention(..) | Name::Uptime(..) | Name::Parent(..) => false,
         };
-        self.objects.keys().filter(is_obsolete).cloned().collect()
+        let obsolete: Vec<_> = self.objects.keys().filter(is_obsolete).cloned().collect();
+        for name in &obsolete {
+            let is_unfinished =
+                matches!(name, Name::Rows { set, .. } if self.sets[set].total.is_none());
+            assert!(
+                is_unfinished || !name.is_needed_from(start),
+                "{name} would be deleted, but the archive needs it from {start} on"
+            );
+        }
+        obsolete
     }
 }

@@ -7,9 +7,9 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use hostd_archive::{Access, Identities, Location, parse_target};
+use hostd_backup::{ArchiveError, ArchiveSource, Restoration, restore_moment};
 use hostd_machine::Engine;
 use hostd_protocol::backup::Target;
-use hostd_replica::{ArchiveError, ArchiveSource, Restoration, restore_moment};
 use tokio::time::timeout;
 
 use super::print;

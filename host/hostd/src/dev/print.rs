@@ -8,10 +8,10 @@ use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, UNIX_EPOCH};
 
+use hostd_backup::{ArchiveProgress, RestoredMoment};
 use hostd_machine::{CallRecord, Called, Change, NestedCall, RequestRecord, Subject, View};
 use hostd_protocol::text::{one_line, shortened, terminal};
 use hostd_protocol::{Activated, Call, CallError, Outcome, TimeNs, show, show_bytes};
-use hostd_replica::{ArchiveProgress, RestoredMoment};
 use hostd_schema::{Dates, Finding, Schema, Zone};
 
 /// Characters of a value that are shown.

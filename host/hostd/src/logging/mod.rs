@@ -52,6 +52,7 @@ pub fn start(level: LogLevel, format: LogFormat) {
     };
     let own = [
         "hostd",
+        "hostd_backup",
         "hostd_gateway",
         "hostd_machine",
         "hostd_pki",

@@ -58,7 +58,7 @@ impl Service {
     ) -> Result<MigrationDryRun, CallError> {
         self.replica.compile(&component).await?;
         let run = self
-            .replica
+            .replays
             .with_history(move |history| history.dry_run(&component, last as usize, options));
         Ok(run.await?)
     }

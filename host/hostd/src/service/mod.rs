@@ -80,7 +80,10 @@ pub(crate) struct Service {
     /// A [`Serving`].
     serving: Arc<AtomicU8>,
     long_queries: query::LongQueries,
-    past: hostd_replica::NodePast,
+    past: hostd_backup::NodePast,
+    replays: hostd_backup::Replays,
+    snapshots: hostd_backup::Snapshots,
+    verification: hostd_backup::Verification,
     read_snapshots: read_snapshots::ReadSnapshots,
     /// The batch of an import after the one that this node has last proposed.
     next_batch: tokio::sync::watch::Sender<Option<hostd_protocol::rows::write::Step>>,
@@ -131,6 +134,9 @@ impl Service {
         let end_users = EndUsers::start(config.all_jwt_providers(), &replica);
         let warner = certificates::warner(config, credentials.clone(), end_users.clone());
         replica.answer_certificate_warnings(warner);
+        let replays = hostd_backup::Replays::new(&replica);
+        let snapshots = hostd_backup::Snapshots::new(&replica, &replays);
+        let verification = hostd_backup::Verification::new(&replica);
         Self {
             replica,
             live: LiveQueries::new(views.clone(), budget.live),
@@ -153,7 +159,10 @@ impl Service {
             })),
             redirect: config.redirect,
             long_queries,
-            past: hostd_replica::NodePast::default(),
+            past: hostd_backup::NodePast::default(),
+            replays,
+            snapshots,
+            verification,
             read_snapshots: read_snapshots::ReadSnapshots::default(),
             next_batch: tokio::sync::watch::Sender::new(None),
             counting: Arc::default(),

@@ -147,7 +147,7 @@ impl Service {
     ) -> Result<ReadResponse, CallError> {
         let (until, view) = match open.at {
             None => (None, self.current_view().await?),
-            Some(target) => match self.past.state(&self.replica, target).await? {
+            Some(target) => match self.past.state(&self.replays, target).await? {
                 Ok((until, view)) => (Some(until), Arc::new(view)),
                 Err(oldest) => return Ok(ReadResponse::OutOfReach(oldest)),
             },

@@ -163,11 +163,11 @@ impl Service {
                 plugin,
                 count,
             } => {
-                let page = self.past.page(&self.replica, from, plugin, count).await?;
+                let page = self.past.page(&self.replays, from, plugin, count).await?;
                 Ok(Response::Log(page))
             }
             Request::Past(question) => {
-                let answer = self.past.answer(&self.replica, principal, *question);
+                let answer = self.past.answer(&self.replays, principal, *question);
                 Ok(Response::Past(Box::new(answer.await?)))
             }
             Request::Backups => Ok(Response::Backups(self.replica.backups().await)),
@@ -186,17 +186,17 @@ impl Service {
             }
             Request::Verify { timeout_ms } => {
                 let timeout = Duration::from_millis(u64::from(timeout_ms)).min(VERIFY_MAX);
-                let verified = self.replica.verify(Instant::now() + timeout).await?;
+                let verified = self.verification.verify(Instant::now() + timeout).await?;
                 Ok(Response::Verified(Box::new(verified)))
             }
             Request::VerifyUnlessStalled { stall_ms } => {
                 let stall = Duration::from_millis(stall_ms.into());
-                let verified = self.replica.verify_unless_stalled(stall).await?;
+                let verified = self.verification.verify_unless_stalled(stall).await?;
                 Ok(Response::Verified(Box::new(verified)))
             }
             Request::Progress(scan) => Ok(Response::Progress(match scan {
-                FullScan::Snapshot => self.replica.snapshot_progress(),
-                FullScan::Verify => self.replica.verify_progress(),
+                FullScan::Snapshot => self.snapshots.snapshot_progress(),
+                FullScan::Verify => self.verification.verify_progress(),
             })),
             Request::Policy => {
                 let policy = Policy::clone(self.current_view().await?.policy());
@@ -237,7 +237,7 @@ impl Service {
             Request::Outbox(query) => self.outbox_page(query).await,
             Request::ChangeOutbox(change) => self.change_outbox(principal, change).await,
             Request::Token(request) => self.tokens(principal, request).await,
-            Request::Snapshot(request) => crate::snapshots::answer(&self.replica, request).await,
+            Request::Snapshot(request) => crate::snapshots::answer(&self.snapshots, request).await,
             Request::Watch(_) | Request::Live(_) => Err(failure(
                 FailureCode::InvalidArgument,
                 "a watch or a live query must be the first request of its own stream",

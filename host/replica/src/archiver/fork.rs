@@ -20,18 +20,19 @@ const EVIDENCE_FILE: &str = "refused-archive";
 impl Uploader<'_> {
     /// Compares a listing with this node's log. Nothing is uploaded while they contradict each other.
     pub(super) async fn check_history(&self, listed: &Timeline) -> io::Result<()> {
-        let applied = || *self.replica.inner().progress.applied_next.borrow();
+        let applied = || *self.archiver.state.progress().applied_next.borrow();
         if listed.end() > applied() {
             let caught_up = self
-                .replica
+                .archiver
+                .reads
                 .read_barrier(Instant::now() + BARRIER_TIMEOUT)
                 .await;
             caught_up.map_err(|failure| io::Error::other(failure.message))?;
         }
         let file = self
-            .replica
-            .inner()
-            .config
+            .archiver
+            .cluster
+            .config()
             .state_file
             .with_file_name(EVIDENCE_FILE);
         // The evidence comes first: a refused archive is checked every second, and must not be downloaded each time.
@@ -91,7 +92,7 @@ impl Uploader<'_> {
         let Some(segment) = newest else {
             return Ok(false);
         };
-        let reader = self.replica.inner().log.reader();
+        let reader = self.archiver.log.reader();
         let compare = move || {
             let entries = reader.read(segment.first..segment.last + 1, usize::MAX)?;
             let is_whole = entries.len() as u64 == segment.last + 1 - segment.first;

@@ -43,8 +43,7 @@ impl Uploader<'_> {
     /// Uploads the first entries that this node has and the archive lacks. Returns whether more are waiting.
     #[hostd_planted::site("archive-uncommitted")]
     async fn upload_segment(&self) -> io::Result<bool> {
-        let inner = self.replica.inner();
-        let applied = *inner.progress.applied_next.borrow();
+        let applied = *self.archiver.state.progress().applied_next.borrow();
         let first = self.first_entry();
         let logged = self.timeline(|timeline| timeline.logged_around(first));
         let wanted = logged.end..applied.min(self.timeline(|it| it.next_logged(logged.end)));
@@ -54,9 +53,9 @@ impl Uploader<'_> {
         if logged.is_empty() && !self.was_archived_before(first) {
             self.record_gap(first).await?;
         }
-        let (reader, seal) = (inner.log.reader(), self.sealer());
+        let (reader, seal) = (self.archiver.log.reader(), self.sealer());
         let bytes_max = self.archiving.settings.object_bytes;
-        let correction = inner.views.latest().dates().correction();
+        let correction = self.archiver.state.latest().dates().correction();
         let read = self.beside(move || {
             let entries = reader.read(wanted.clone(), bytes_max)?;
             if entries.first().map(|entry| entry.log_id.index()) != Some(wanted.start) {
@@ -70,8 +69,18 @@ impl Uploader<'_> {
                 last_time: times().max().unwrap_or(0),
                 correction,
             };
-            let content = archived::write_entries(&entries);
+            assert!(
+                segment.last < wanted.end,
+                "{segment:?} reaches beyond the applied entries that the archive lacks"
+            );
+            let content = archived::write_entries(segment, &entries);
             let hashes = archived::hashes(archived::hash_before(&reader, wanted.start)?, &entries);
+            // Readers count the hashes from the last one.
+            assert_eq!(
+                hashes.0.len(),
+                entries.len() + 1,
+                "a segment has a hash for each state"
+            );
             Ok(Some((
                 segment,
                 seal(&Name::Log(segment), &content, &hashes)?,

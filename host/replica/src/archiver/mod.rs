@@ -14,25 +14,45 @@ mod record;
 mod retention;
 mod role;
 mod rows;
-mod status;
+
 mod uploader;
 
-use std::{collections::VecDeque, io, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    io,
+    panic::{AssertUnwindSafe, resume_unwind},
+    sync::Arc,
+    time::Duration,
+};
 
-use futures_util::future::BoxFuture;
+use futures_util::{
+    FutureExt as _,
+    future::{BoxFuture, join_all},
+};
 use hostd_archive::Archive;
 use hostd_machine::VERSION_BACKUP;
+use hostd_protocol::{
+    NodeId,
+    backup::{BackupStatus, MemberBackup},
+};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
 };
 
-pub(crate) use self::record::Record;
 use self::uploader::{POLL, Uploader};
 use crate::{
-    replica::{Archiving, Replica},
-    tasks::purge,
+    archiving::Archiving,
+    cluster::{Cluster, REQUEST_TIMEOUT},
+    faults::Faults,
+    messages::{BackupReport, Destination, PeerRequest, PeerResponse},
+    raft::log_store::LogStore,
+    reads::ReadPath,
+    state::State,
+    tasks::{checkpointer::Checkpoints, purge},
 };
+
+pub(crate) use self::record::Record;
 
 /// The most samples from which the lag is computed. In a long outage they get coarser.
 const SAMPLES_MAX: usize = 1024;
@@ -40,23 +60,158 @@ const SAMPLES_MAX: usize = 1024;
 /// An uploader that is behind and stores nothing for so long counts as failing. A store that hangs reports no error.
 const STALL: Duration = Duration::from_secs(10);
 
-/// Runs until the replica stops.
-pub(crate) async fn run(replica: Replica) {
-    if let Some(archiving) = &replica.inner().archiving {
-        tokio::join!(
-            measure(&replica, archiving),
-            retention::measure_uptime(&replica, archiving),
-            Box::pin(take_part(&replica, archiving))
-        );
+/// The fault of a node whose archiver has panicked.
+const PANICKED: &str = "the backup has stopped at an assertion, which is printed above. This is a bug in hostd: please \
+    report it, and start this node again";
+
+/// This node's share of the continuous backup.
+pub(crate) struct Archiver {
+    cluster: Arc<Cluster>,
+    state: Arc<State>,
+    reads: Arc<ReadPath>,
+    checkpoints: Arc<Checkpoints>,
+    log: LogStore,
+    archiving: Option<Arc<Archiving>>,
+}
+
+impl Archiver {
+    pub(crate) fn new(
+        cluster: &Arc<Cluster>,
+        reads: &Arc<ReadPath>,
+        checkpoints: &Arc<Checkpoints>,
+        log: LogStore,
+        archiving: Option<Arc<Archiving>>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            cluster: Arc::clone(cluster),
+            state: Arc::clone(cluster.state()),
+            reads: Arc::clone(reads),
+            checkpoints: Arc::clone(checkpoints),
+            log,
+            archiving,
+        })
+    }
+
+    /// If this node uploads the backup, waits at most so long until it has uploaded what it has now.
+    #[inline(never)]
+    pub(crate) fn archive_before_stop(&self, within: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let Some(archiving) = &self.archiving else {
+                return;
+            };
+            archiving.state.lock().is_stopping = true;
+            let applied = *self.state.progress().applied_next.borrow();
+            let durable = uploader::durable_end(&self.state);
+            let is_done = || {
+                let has_changes = archiving
+                    .changes
+                    .first()
+                    .is_some_and(|it| it.first < durable);
+                let report = &archiving.state.lock().report;
+                report.status.uploader != Some(self.cluster.id())
+                    || report.archived.log.end >= applied && !has_changes
+            };
+            let drain = async {
+                while !is_done() {
+                    archiving.hurry.notify_one();
+                    sleep(POLL / 10).await;
+                }
+            };
+            if timeout(within, drain).await.is_err() {
+                tracing::info!(
+                    "not waiting for the backup; another node or the next start uploads the rest"
+                );
+            }
+        })
+    }
+
+    /// This node's backup; `None` if it has none.
+    pub(crate) fn backup_status(&self) -> Option<BackupStatus> {
+        self.backup_report().map(|report| report.status)
+    }
+
+    pub(crate) fn backup_report(&self) -> Option<BackupReport> {
+        let state = self.archiving.as_ref()?.state.lock();
+        let mut report = state.report.clone();
+        let stalled = state.stalled.map(|time| format!(
+            "nothing was uploaded for {} s: the store is slow, or no majority confirms the checkpoint", time.as_secs()));
+        report.status.error = state.errors.values().next().cloned().or(stalled);
+        report.is_quarantined = self.state.quarantined();
+        Some(report)
+    }
+
+    /// The backups of all members, by their numbers.
+    #[inline(never)]
+    pub(crate) fn backups(&self) -> BoxFuture<'_, Vec<(NodeId, MemberBackup)>> {
+        Box::pin(async {
+            let mut reports = self.ask_backups(REQUEST_TIMEOUT).await;
+            reports.insert(self.cluster.id(), self.backup_report());
+            let members = self
+                .cluster
+                .nodes()
+                .into_keys()
+                .map(|id| match reports.remove(&id) {
+                    None => (id, MemberBackup::Unreachable),
+                    Some(None) => (id, MemberBackup::Off),
+                    Some(Some(report)) => (id, MemberBackup::On(Box::new(report.status))),
+                });
+            members.collect()
+        })
+    }
+
+    /// The reports of the other members that answer.
+    pub(crate) async fn ask_backups(
+        &self,
+        within: Duration,
+    ) -> BTreeMap<NodeId, Option<BackupReport>> {
+        // Members of an older hostd do not know the question.
+        if self.state.latest().cluster_version() < VERSION_BACKUP {
+            return BTreeMap::new();
+        }
+        let others = self
+            .cluster
+            .nodes()
+            .into_iter()
+            .filter(|(id, _)| *id != self.cluster.id());
+        let answers = others.map(|(id, node)| async move {
+            match self
+                .cluster
+                .ask(Destination::Member(id, node), PeerRequest::Backup, within)
+                .await
+            {
+                Ok(PeerResponse::Backup(report)) => Some((id, report.map(|it| *it))),
+                _ => None,
+            }
+        });
+        join_all(answers).await.into_iter().flatten().collect()
     }
 }
 
-async fn take_part(replica: &Replica, archiving: &Archiving) {
+/// Runs until the replica stops. A panic stops the node: it must neither go on without a backup, nor try again to upload what
+/// has failed an assertion.
+pub(crate) async fn run(archiver: Arc<Archiver>, faults: Arc<Faults>) {
+    let Some(archiving) = &archiver.archiving else {
+        return;
+    };
+    let work = async {
+        tokio::join!(
+            measure(&archiver, archiving),
+            retention::measure_uptime(&archiver, archiving),
+            Box::pin(take_part(&archiver, archiving))
+        )
+    };
+    if let Err(panic) = AssertUnwindSafe(work).catch_unwind().await {
+        faults.give_up(&PANICKED).await;
+        resume_unwind(panic);
+    }
+}
+
+async fn take_part(archiver: &Archiver, archiving: &Archiving) {
     let archive = Archive {
-        cluster: replica.bootstrapped().await.into(),
+        cluster: archiver.state.bootstrapped().await.into(),
         store: archiving.settings.store.clone(),
     };
-    while replica.views().latest().cluster_version() < VERSION_BACKUP {
+    while archiver.state.latest().cluster_version() < VERSION_BACKUP {
         let reason = format!("it needs cluster version {VERSION_BACKUP}; upgrade all nodes");
         archiving.note::<()>("begin", Err(io::Error::other(reason)));
         sleep(Duration::from_secs(1)).await;
@@ -66,7 +221,7 @@ async fn take_part(replica: &Replica, archiving: &Archiving) {
     let upload_in_turn = async {
         while uploads.wait_for(|uploads| *uploads).await.is_ok() {
             tracing::info!(to = %archive.store, "this node uploads the backup");
-            let it = Uploader::new(replica, archiving, archive.clone());
+            let it = Uploader::new(archiver, archiving, archive.clone());
             let work = async {
                 tokio::join!(
                     it.upload_log(),
@@ -87,23 +242,23 @@ async fn take_part(replica: &Replica, archiving: &Archiving) {
         }
     };
     tokio::join!(
-        record::keep(replica, archiving, &archive),
-        role::announce(replica, archiving, &archive),
-        role::decide(replica, archiving, &archive, decided),
+        record::keep(archiver, archiving, &archive),
+        role::announce(archiver, archiving, &archive),
+        role::decide(archiver, archiving, &archive, decided),
         upload_in_turn
     );
 }
 
 /// Computes lag and backlog, and releases changed rows. It never waits for the store.
-async fn measure(replica: &Replica, archiving: &Archiving) {
+async fn measure(archiver: &Archiver, archiving: &Archiving) {
     // When this node was first seen to have applied the entries before an index.
     let mut samples = VecDeque::<(u64, Instant)>::new();
-    let (inner, changes) = (replica.inner(), &archiving.changes);
+    let changes = &archiving.changes;
     // The uploaded bytes, and when they last grew or did not have to.
     let mut advanced = (0, Instant::now());
     loop {
         sleep(POLL).await;
-        let applied = *inner.progress.applied_next.borrow();
+        let applied = *archiver.state.progress().applied_next.borrow();
         if samples.back().is_none_or(|(end, _)| *end < applied) {
             samples.push_back((applied, Instant::now()));
         }
@@ -119,11 +274,11 @@ async fn measure(replica: &Replica, archiving: &Archiving) {
         let log_start = archived
             .log
             .end
-            .max(inner.log.reader().first().unwrap_or(0));
-        let backlog = changes.bytes() + inner.log.bytes_of(log_start.min(applied)..applied);
+            .max(archiver.log.reader().first().unwrap_or(0));
+        let backlog = changes.bytes() + archiver.log.bytes_of(log_start.min(applied)..applied);
         // They go before the log does: a snapshot replaces them, and no moment is lost.
         let fits = || {
-            purge::budget(replica, &archiving.disk_space)
+            purge::budget(&archiver.state, &archiving.disk_space)
                 .allows_backlog(backlog, archiving.settings.backlog_bytes)
         };
         if changes.first().is_some() && !fits() {
@@ -136,47 +291,11 @@ async fn measure(replica: &Replica, archiving: &Archiving) {
             .front()
             .map_or(0, |(_, at)| at.elapsed().as_millis() as u64);
         if samples.is_empty()
-            || status.uploader != Some(replica.id())
+            || status.uploader != Some(archiver.cluster.id())
             || status.uploaded_bytes != advanced.0
         {
             advanced = (status.uploaded_bytes, Instant::now());
         }
         state.stalled = Some(advanced.1.elapsed()).filter(|time| *time >= STALL);
-    }
-}
-
-impl Replica {
-    /// If this node uploads the backup, waits at most so long until it has uploaded what it has now. From here on it goes
-    /// on uploading after a handover, since the next leader may stop too.
-    #[inline(never)]
-    pub fn archive_before_stop(&self, within: Duration) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            let Some(archiving) = &self.inner().archiving else {
-                return;
-            };
-            archiving.state.lock().is_stopping = true;
-            let applied = *self.inner().progress.applied_next.borrow();
-            let durable = uploader::durable_end(self);
-            let is_done = || {
-                let has_changes = archiving
-                    .changes
-                    .first()
-                    .is_some_and(|it| it.first < durable);
-                let report = &archiving.state.lock().report;
-                report.status.uploader != Some(self.id())
-                    || report.archived.log.end >= applied && !has_changes
-            };
-            let drain = async {
-                while !is_done() {
-                    archiving.hurry.notify_one();
-                    sleep(POLL / 10).await;
-                }
-            };
-            if timeout(within, drain).await.is_err() {
-                tracing::info!(
-                    "not waiting for the backup; another node or the next start uploads the rest"
-                );
-            }
-        })
     }
 }

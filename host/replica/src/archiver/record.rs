@@ -8,8 +8,8 @@ use hostd_protocol::backup::Coverage;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use super::uploader::POLL;
-use crate::replica::{Archiving, Replica};
+use super::{Archiver, uploader::POLL};
+use crate::archiving::Archiving;
 
 const FILE: &str = "archive.json";
 
@@ -52,9 +52,8 @@ impl Record {
 }
 
 /// Keeps the record current. The first poll loads it, so that has to come before any upload.
-pub(super) async fn keep(replica: &Replica, archiving: &Archiving, archive: &Archive) {
-    let inner = replica.inner();
-    let file = inner.config.state_file.with_file_name(FILE);
+pub(super) async fn keep(archiver: &Archiver, archiving: &Archiving, archive: &Archive) {
+    let file = archiver.cluster.config().state_file.with_file_name(FILE);
     let mut saved = file.parent().and_then(Record::read).unwrap_or_default();
     let (location, cluster) = (archive.store.to_string(), archive.cluster.to_string());
     if saved.location != location || saved.cluster != cluster {
@@ -74,13 +73,13 @@ pub(super) async fn keep(replica: &Replica, archiving: &Archiving, archive: &Arc
             (state.seen_start, state.seen_entries) = (record.start, record.entries.clone());
         }
         // Entries that the log still has can be uploaded again, so their loss need not be known.
-        let is_purged = inner.log.reader().first() > Some(saved.entries.end);
+        let is_purged = archiver.log.reader().first() > Some(saved.entries.end);
         if record != saved && (is_purged || record.start != saved.start || saved.cluster.is_empty())
         {
             let (file, new) = (file.clone(), record.clone());
             let write =
                 move || hostd_files::replace_file(&file, &serde_json::to_string(&new)?, 0o600);
-            if let Some(written) = inner.config.mode.beside(write).await
+            if let Some(written) = archiver.cluster.config().mode.beside(write).await
                 && archiving.note("write archive.json", written).is_some()
             {
                 saved = record.clone();

@@ -8,8 +8,11 @@ use hostd_archive::{Name, RowSet};
 use hostd_protocol::{NodeId, TimeNs};
 use tokio::time::{Instant, sleep};
 
-use super::uploader::{POLL, RETRY, Uploader};
-use crate::replica::{Archiving, Replica};
+use super::{
+    Archiver,
+    uploader::{POLL, RETRY, Uploader},
+};
+use crate::archiving::Archiving;
 
 /// A period that no member asks for any more still counts for so long, or for the new period if that is less. That leaves
 /// time to correct a wrong flag, or to replace a member.
@@ -30,11 +33,11 @@ pub(super) struct Retention {
 }
 
 /// Follows the cluster's clock. Every node does, so that a failover loses no uptime.
-pub(super) async fn measure_uptime(replica: &Replica, archiving: &Archiving) {
+pub(super) async fn measure_uptime(archiver: &Archiver, archiving: &Archiving) {
     loop {
         let begun = Instant::now();
         sleep(POLL).await;
-        if let Some(now) = replica.inner().clock.now() {
+        if let Some(now) = archiver.state.clock().now() {
             let uptime = &mut archiving.state.lock().uptime;
             if Duration::from_nanos(now.abs_diff(uptime.end)) > begun.elapsed() + LEAP {
                 uptime.start = now;
@@ -57,16 +60,22 @@ impl Uploader<'_> {
 
     /// Takes the longest period that a member names, or has recorded before it fell silent.
     pub(super) async fn update_retention(&self, retention: &mut Retention) {
-        let mut reports = self.replica.ask_backups(RETRY).await;
-        reports.insert(self.replica.id(), self.replica.backup_report());
-        let (members, location) = (self.replica.nodes(), self.archive.store.to_string());
+        let mut reports = self.archiver.ask_backups(RETRY).await;
+        reports.insert(self.archiver.cluster.id(), self.archiver.backup_report());
+        let (members, location) = (
+            self.archiver.cluster.nodes(),
+            self.archive.store.to_string(),
+        );
         let (current, outdated): (Vec<_>, Vec<_>) = self.timeline(|timeline| {
             timeline
                 .retentions()
                 .partition(|(id, ms)| match reports.get(id) {
                     Some(report) => report.as_ref().is_some_and(|it| it.status.keep_ms == *ms),
                     // A node that has just started or joined does not know the members yet.
-                    None => members.contains_key(id) || !members.contains_key(&self.replica.id()),
+                    None => {
+                        members.contains_key(id)
+                            || !members.contains_key(&self.archiver.cluster.id())
+                    }
                 })
         });
         let statuses = reports

@@ -14,10 +14,8 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use crate::{
-    messages::BackupReport,
-    replica::{Archiving, Replica},
-};
+use super::Archiver;
+use crate::{archiving::Archiving, messages::BackupReport};
 
 pub(super) const ANNOUNCE: &str = "write to the archive";
 
@@ -31,12 +29,12 @@ const MARKER_CHECK: Duration = Duration::from_mins(1);
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Keeps this process's marker in the archive. That also shows wrong credentials before the node has to upload.
-pub(super) async fn announce(replica: &Replica, archiving: &Archiving, archive: &Archive) {
+pub(super) async fn announce(archiver: &Archiver, archiving: &Archiving, archive: &Archive) {
     let process = archiving.random();
     loop {
         let stored = archiving.note(
             ANNOUNCE,
-            store_markers(replica, archiving, archive, process).await,
+            store_markers(archiver, archiving, archive, process).await,
         );
         if stored.is_some() {
             archiving.state.lock().report.process = Some(process);
@@ -51,12 +49,12 @@ pub(super) async fn announce(replica: &Replica, archiving: &Archiving, archive: 
 }
 
 async fn store_markers(
-    replica: &Replica,
+    archiver: &Archiver,
     archiving: &Archiving,
     archive: &Archive,
     process: u64,
 ) -> io::Result<()> {
-    let own = Name::Writer(replica.id(), process);
+    let own = Name::Writer(archiver.cluster.id(), process);
     let writers = archive.list_writers().await?;
     if writers.size_of(&own).is_some() {
         return Ok(());
@@ -67,9 +65,12 @@ async fn store_markers(
         state.report.status.keep_ms
     };
     archive
-        .put(&Name::Retention(replica.id(), keep_ms), Bytes::new())
+        .put(
+            &Name::Retention(archiver.cluster.id(), keep_ms),
+            Bytes::new(),
+        )
         .await?;
-    let parent = replica.inner().replay_source.parent();
+    let parent = archiver.state.replay_source().parent();
     if let Some((cluster, index)) = parent.map_err(io::Error::other)? {
         archive
             .put(&Name::Parent(cluster, index), Bytes::new())
@@ -77,7 +78,8 @@ async fn store_markers(
     }
     archive.put(&own, Bytes::new()).await?;
     let names = writers.objects().map(|(name, _)| name.clone());
-    let earlier = names.filter(|name| matches!(name, Name::Writer(id, _) if *id == replica.id()));
+    let earlier =
+        names.filter(|name| matches!(name, Name::Writer(id, _) if *id == archiver.cluster.id()));
     // They do no harm in a store that forbids deleting.
     drop(archive.delete(&earlier.collect::<Vec<_>>()).await);
     Ok(())
@@ -85,19 +87,19 @@ async fn store_markers(
 
 /// Tells `uploads` whether this node has to, and otherwise takes over the progress of the node that does.
 pub(super) async fn decide(
-    replica: &Replica,
+    archiver: &Archiver,
     archiving: &Archiving,
     archive: &Archive,
     uploads: watch::Sender<bool>,
 ) {
     let mut role = Role {
-        replica,
+        archiver,
         archiving,
         archive,
         markers: BTreeMap::new(),
         relieved_at: Instant::now(),
     };
-    let mut leadership = replica.leadership();
+    let mut leadership = archiver.cluster.leadership();
     loop {
         let leader = leadership
             .borrow_and_update()
@@ -107,14 +109,17 @@ pub(super) async fn decide(
         let round = async {
             let goes_on = archiving.state.lock().is_stopping && *uploads.borrow();
             let uploader = match leader {
-                _ if replica.quarantined() => {
-                    role.choose(leader).await.filter(|id| *id != replica.id())
+                _ if archiver.state.quarantined() => role
+                    .choose(leader)
+                    .await
+                    .filter(|id| *id != archiver.cluster.id()),
+                _ if goes_on || leader == Some(archiver.cluster.id()) => {
+                    Some(archiver.cluster.id())
                 }
-                _ if goes_on || leader == Some(replica.id()) => Some(replica.id()),
                 _ => role.choose(leader).await,
             };
             archiving.state.lock().report.status.uploader = uploader;
-            uploads.send_replace(uploader == Some(replica.id()));
+            uploads.send_replace(uploader == Some(archiver.cluster.id()));
             sleep(ROUND).await;
         };
         tokio::select! {
@@ -126,7 +131,7 @@ pub(super) async fn decide(
 }
 
 struct Role<'a> {
-    replica: &'a Replica,
+    archiver: &'a Archiver,
     archiving: &'a Archiving,
     archive: &'a Archive,
     /// For each member: its process, whether that one's marker is in this node's archive, and when this was seen.
@@ -138,8 +143,8 @@ struct Role<'a> {
 impl Role<'_> {
     /// The uploader for a node that does not lead: the leader if possible, else the member with the lowest number.
     async fn choose(&mut self, leader: Option<NodeId>) -> Option<NodeId> {
-        let own = self.replica.id();
-        let reports = self.replica.ask_backups(ROUND).await;
+        let own = self.archiver.cluster.id();
+        let reports = self.archiver.ask_backups(ROUND).await;
         let lower = reports.keys().copied().filter(|id| *id < own);
         let mut is_certain = true;
         for id in leader.into_iter().chain(lower) {
@@ -181,7 +186,7 @@ impl Role<'_> {
 
     /// Takes over an uploader's progress. Returns false if this node has entries that the other has had to skip.
     fn follow(&self, uploader: &BackupReport) -> bool {
-        let first = self.replica.inner().log.reader().first();
+        let first = self.archiver.log.reader().first();
         let own = &mut self.archiving.state.lock().report;
         let next = first.map(|first| first.max(own.archived.log.end));
         if next.is_some_and(|next| next < uploader.archived.log.start) {

@@ -63,8 +63,9 @@ impl Uploader<'_> {
         until(|| self.known.lock().is_listed).await;
         let mut rest_until = Instant::now();
         loop {
-            let (now, keep) = (self.replica.now(), self.archiving.settings.keep);
-            let state_bytes = purge::budget(self.replica, &self.archiving.disk_space).state_bytes;
+            let (now, keep) = (self.archiver.state.now(), self.archiving.settings.keep);
+            let state_bytes =
+                purge::budget(&self.archiver.state, &self.archiving.disk_space).state_bytes;
             let is_broken = self.is_chain_broken();
             if is_broken || self.timeline(|it| it.wants_snapshot(now, keep, state_bytes)) {
                 if Instant::now() >= rest_until
@@ -91,9 +92,10 @@ impl Uploader<'_> {
         let inherited = self.timeline(Timeline::end);
         loop {
             sleep(RENEW_AFTER.min(settings.keep / 2).max(RETRY)).await;
-            if durable_end(self.replica) > inherited
+            if durable_end(&self.archiver.state) > inherited
                 || self
-                    .replica
+                    .archiver
+                    .checkpoints
                     .checkpoint(Instant::now() + ORDER_TIMEOUT)
                     .await
                     .is_ok()
@@ -106,7 +108,7 @@ impl Uploader<'_> {
     /// Whether no changed rows lead from the archive to this node's checkpoint.
     fn is_chain_broken(&self) -> bool {
         // In this order: rows are kept before their checkpoint counts as durable.
-        let durable = durable_end(self.replica);
+        let durable = durable_end(&self.archiver.state);
         let oldest = self.archiving.changes.first();
         let base = oldest.map_or(durable, |rows| rows.first);
         self.timeline(|it| it.checkpoints(base..u64::MAX).next().is_none())
@@ -114,7 +116,7 @@ impl Uploader<'_> {
 
     /// Returns how long the upload took, if it succeeded.
     async fn upload_snapshot(&self, is_broken: bool) -> Option<Duration> {
-        let source = self.replica.inner().replay_source.clone();
+        let source = self.archiver.state.replay_source().clone();
         let read = self.beside(move || source.snapshot().map_err(io::Error::other));
         let (reader, time) = match read.await {
             Ok(Some(snapshot)) => snapshot,
@@ -181,10 +183,10 @@ impl Uploader<'_> {
     #[hostd_planted::site("archive-unconfirmed-rows")]
     async fn is_confirmed(&self, head: Head) -> bool {
         let (changes, index) = (&self.archiving.changes, head.position.index);
-        let is_newest = *self.replica.inner().progress.checkpoint.borrow() == index;
+        let is_newest = *self.archiver.state.progress().checkpoint.borrow() == index;
         if is_newest
             && changes.agreed(index).is_none()
-            && let Some(agreed) = divergence::agreed(self.replica, &|| {}).await
+            && let Some(agreed) = divergence::agreed(&self.archiver.cluster, &|| {}).await
         {
             changes.agree(agreed);
         }
@@ -231,7 +233,7 @@ impl Uploader<'_> {
         stored: &mut Vec<Name>,
     ) -> io::Result<()> {
         let bytes_max = self.archiving.settings.object_bytes;
-        let log = self.replica.inner().log.reader();
+        let log = self.archiver.log.reader();
         let hash = self
             .beside(move || archived::hash_before(&log, set.end()))
             .await?;
@@ -247,7 +249,7 @@ impl Uploader<'_> {
             }
             let seal = self.sealer();
             let next = self.beside(move || {
-                archived::begin_part(head, &mut content);
+                archived::begin_part(set, head, &mut content);
                 let is_last = fill(&mut content, bytes_max).map_err(io::Error::other)?;
                 let sealed = seal(
                     &Name::Rows { set, part, is_last },

@@ -1,6 +1,11 @@
 //! What the tasks of the uploading node share: the archive, and its list of objects.
 
-use std::{collections::BTreeSet, io, time::Duration};
+use std::{
+    collections::BTreeSet,
+    io,
+    panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use hostd_archive::{Archive, Hashes, Name, ReadError, Segment, Timeline};
@@ -8,7 +13,8 @@ use hostd_machine::VERSION_LINKED_BACKUP;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::replica::{Archiving, Replica};
+use super::Archiver;
+use crate::{archiving::Archiving, pace::WriterMode, state::State};
 
 /// Pause between two looks for work.
 pub(super) const POLL: Duration = Duration::from_millis(200);
@@ -17,7 +23,7 @@ pub(super) const POLL: Duration = Duration::from_millis(200);
 pub(super) const RETRY: Duration = Duration::from_secs(1);
 
 pub(super) struct Uploader<'a> {
-    pub(super) replica: &'a Replica,
+    pub(super) archiver: &'a Archiver,
     pub(super) archiving: &'a Archiving,
     pub(super) archive: Archive,
     pub(super) known: Mutex<Known>,
@@ -48,9 +54,19 @@ impl Known {
 }
 
 /// Index of the first entry after the checkpoint on this node's disk.
-pub(super) fn durable_end(replica: &Replica) -> u64 {
-    let position = replica.inner().progress.durable.borrow().position;
+pub(super) fn durable_end(state: &State) -> u64 {
+    let position = state.progress().durable.borrow().position;
     position.map_or(0, |position| position.index + 1)
+}
+
+/// Runs blocking work. A panic continues in the caller, so that a failed assertion is never retried as a failed upload.
+async fn beside<T: Send + 'static>(
+    mode: &WriterMode,
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    let done = mode.beside(|| catch_unwind(AssertUnwindSafe(work))).await;
+    let done = done.ok_or_else(|| io::Error::other("the node is stopping"))?;
+    done.unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 pub(super) async fn until(is_met: impl Fn() -> bool) {
@@ -60,9 +76,9 @@ pub(super) async fn until(is_met: impl Fn() -> bool) {
 }
 
 impl<'a> Uploader<'a> {
-    pub(super) fn new(replica: &'a Replica, archiving: &'a Archiving, archive: Archive) -> Self {
+    pub(super) fn new(archiver: &'a Archiver, archiving: &'a Archiving, archive: Archive) -> Self {
         Self {
-            replica,
+            archiver,
             archiving,
             archive,
             known: Mutex::default(),
@@ -78,8 +94,7 @@ impl<'a> Uploader<'a> {
         &self,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        let done = self.replica.inner().config.mode.beside(work).await;
-        done.ok_or_else(|| io::Error::other("the node is stopping"))?
+        beside(&self.archiver.cluster.config().mode, work).await
     }
 
     /// A function that compresses and encrypts the content of an object.
@@ -88,7 +103,7 @@ impl<'a> Uploader<'a> {
     ) -> impl Fn(&Name, &[u8], &Hashes) -> io::Result<Bytes> + Send + use<> {
         let archive = self.archive.clone();
         let recipients = self.archiving.settings.recipients.clone();
-        let is_linked = self.replica.views().latest().cluster_version() >= VERSION_LINKED_BACKUP;
+        let is_linked = self.archiver.state.latest().cluster_version() >= VERSION_LINKED_BACKUP;
         move |name, content, hashes| {
             hostd_archive::seal(
                 &archive.path(name),
@@ -108,7 +123,7 @@ impl<'a> Uploader<'a> {
 
     /// Fails if this node must not change the archive.
     pub(super) fn check_allowed(&self) -> io::Result<()> {
-        let reason = if self.replica.quarantined() {
+        let reason = if self.archiver.state.quarantined() {
             "this node's state differs from the majority's"
         } else if self.known.lock().is_forked {
             "the archive has entries that this cluster lacks, so its data directories were copied or rolled back. Stop \
@@ -132,7 +147,7 @@ impl<'a> Uploader<'a> {
 
     /// Index of the first entry that this node has and the archive is to keep.
     pub(super) fn first_entry(&self) -> u64 {
-        let first = self.replica.inner().log.reader().first();
+        let first = self.archiver.log.reader().first();
         first.unwrap_or(0).max(self.timeline(Timeline::start))
     }
 
@@ -166,5 +181,16 @@ impl<'a> Uploader<'a> {
             archived.restorable_end = log.end;
         }
         archived.log = log;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    #[should_panic(expected = "an assertion")]
+    async fn a_panic_on_another_thread_is_not_a_failed_upload() {
+        drop(beside::<()>(&WriterMode::Thread, || panic!("an assertion")).await);
     }
 }

@@ -6,7 +6,8 @@ use super::spool::CHUNK_BYTES_MAX;
 
 const ZSTD_LEVEL: i32 = 1;
 
-pub(crate) fn compress(chunk: &[u8]) -> io::Result<Vec<u8>> {
+/// Makes one frame of a chunk.
+pub fn compress(chunk: &[u8]) -> io::Result<Vec<u8>> {
     let mut frame = zstd::bulk::compress(chunk, ZSTD_LEVEL)?;
     // It has the capacity of the whole chunk, and a sender limits the frames that it keeps by their lengths.
     frame.shrink_to_fit();
@@ -14,7 +15,7 @@ pub(crate) fn compress(chunk: &[u8]) -> io::Result<Vec<u8>> {
 }
 
 /// Decompresses in one pass, so zstd needs no window, and writes no more than the stated size.
-pub(crate) fn decompress(frame: &[u8]) -> io::Result<Vec<u8>> {
+pub fn decompress(frame: &[u8]) -> io::Result<Vec<u8>> {
     let size = zstd::zstd_safe::get_frame_content_size(frame)
         .ok()
         .flatten();

@@ -8,7 +8,7 @@ use std::{
 };
 
 /// Largest chunk that is accepted. A single row may be as large as a component.
-pub(crate) const CHUNK_BYTES_MAX: usize = 64 << 20;
+pub const CHUNK_BYTES_MAX: usize = 64 << 20;
 
 /// Size of the length before each chunk.
 pub(super) const LENGTH_BYTES: usize = 4;
@@ -18,7 +18,7 @@ const FREED_BYTES: u64 = 32 << 20;
 
 /// A filled file; removed when dropped.
 #[derive(Debug)]
-pub(crate) struct SpoolFile(PathBuf);
+pub struct SpoolFile(PathBuf);
 
 fn new_path(directory: &Path) -> PathBuf {
     static NUMBER: AtomicU64 = AtomicU64::new(0);
@@ -28,7 +28,7 @@ fn new_path(directory: &Path) -> PathBuf {
 
 impl SpoolFile {
     /// A path in `directory` for a new file.
-    pub(crate) fn to_make(directory: &Path) -> Self {
+    pub fn to_make(directory: &Path) -> Self {
         Self::at(new_path(directory))
     }
 
@@ -37,7 +37,7 @@ impl SpoolFile {
     }
 
     /// Where it is.
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.0
     }
 }

@@ -25,31 +25,24 @@
 //! A node that has heard from a leader neither votes nor stands for election for some time. Raft forgets that when the
 //! process ends. So this node begins as if it had heard from its leader just before ([`crate::raft::promise`]).
 
+use std::sync::Arc;
+
 use openraft::async_runtime::WatchReceiver;
 
-use crate::replica::Replica;
-
-impl Replica {
-    /// Whether this node may stand for election and take over leadership.
-    #[hostd_planted::site("stand-for-another")]
-    pub(crate) fn may_lead(&self) -> bool {
-        self.member_as_of().is_some() && !self.quarantined()
-    }
-}
+use crate::{cluster::Cluster, raft::promise::Promise};
 
 /// Switches openraft's elections on and off. Runs until the replica stops.
-pub(crate) async fn keep_elections(replica: Replica) {
-    let inner = replica.inner();
-    let mut server = inner.raft.server_metrics();
-    let mut diverged = inner.progress.diverged.clone();
+pub(crate) async fn keep_elections(cluster: Arc<Cluster>, promise: Promise) {
+    let mut server = cluster.raft().server_metrics();
+    let mut diverged = cluster.state().progress().diverged.clone();
     loop {
-        let bound = inner.promise.holds();
-        let may_stand = !bound && replica.may_lead();
-        inner.raft.runtime_config().elect(may_stand);
+        let bound = promise.holds();
+        let may_stand = !bound && cluster.may_lead();
+        cluster.raft().runtime_config().elect(may_stand);
         let changed = tokio::select! {
             changed = server.changed() => changed.is_ok(),
             changed = diverged.changed() => changed.is_ok(),
-            () = inner.promise.ended(), if bound => true,
+            () = promise.ended(), if bound => true,
         };
         if !changed {
             return;

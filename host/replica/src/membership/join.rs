@@ -2,8 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::future::BoxFuture;
-use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use hostd_protocol::{Failure, FailureCode};
 use openraft::errors::{InitializeError, RaftError};
 use thiserror::Error;
@@ -11,10 +10,11 @@ use tokio::time::Instant;
 
 use super::propose::{CHECK_INTERVAL, OWN_CHANGE_TIMEOUT};
 use crate::{
-    messages::{Destination, Joiner, NodeInfo, OTHER_CLUSTER, PeerRequest, PeerResponse},
+    cluster::{Cluster, REQUEST_TIMEOUT},
+    messages::{Destination, Joiner, OTHER_CLUSTER, PeerRequest},
     observe,
-    raft::log_store::Fact,
-    replica::{REQUEST_TIMEOUT, Replica},
+    raft::log_store::{Fact, LogStore},
+    state::State,
     types::{Node, Nodes, Standing},
 };
 
@@ -55,18 +55,30 @@ pub enum FormError {
     Stopped,
 }
 
-impl Replica {
-    /// Makes this node a member of a cluster, unless it is or was one. Waits for as long as that takes, and logs the
-    /// reasons for waiting.
+/// Makes this node a member, and finds out whether it still is one.
+pub(crate) struct Joining {
+    cluster: Arc<Cluster>,
+    state: Arc<State>,
+}
+
+impl Joining {
+    pub(crate) fn new(cluster: &Arc<Cluster>) -> Arc<Self> {
+        Arc::new(Self {
+            cluster: Arc::clone(cluster),
+            state: Arc::clone(cluster.state()),
+        })
+    }
+
+    /// Makes this node a member of a cluster, unless it is or was one.
     #[inline(never)]
-    pub fn form(&self, formation: Formation) -> BoxFuture<'_, Result<(), FormError>> {
+    pub(crate) fn form(&self, formation: Formation) -> BoxFuture<'_, Result<(), FormError>> {
         Box::pin(async move {
             let begun = match formation {
                 // Its log does not tell: a leader may have sent entries to it, and then lost the one that made it a
                 // member.
-                Formation::Join { .. } => self.has_joined(),
-                Formation::Expect { .. } if self.replaces() => self.has_joined(),
-                Formation::Alone | Formation::Expect { .. } => self.is_initialized(),
+                Formation::Join { .. } => self.cluster.has_joined(),
+                Formation::Expect { .. } if self.cluster.replaces() => self.cluster.has_joined(),
+                Formation::Alone | Formation::Expect { .. } => self.cluster.is_initialized(),
             };
             if begun {
                 return match formation {
@@ -78,7 +90,7 @@ impl Replica {
             }
             match formation {
                 Formation::Alone => {
-                    let own = (self.id(), self.inner().node.clone());
+                    let own = (self.cluster.id(), self.cluster.node().clone());
                     self.initialize(Nodes::from([own])).await
                 }
                 Formation::Join { through, learner } => self.join(through, learner).await,
@@ -91,16 +103,16 @@ impl Replica {
     /// no error: all of them may be starting.
     async fn confirm(&self, through: &[String]) -> Result<(), FormError> {
         // The cluster's identity may still have to be read from the log.
-        let mut applied = self.inner().progress.applied_next.clone();
-        let known = applied.wait_for(|_| self.cluster().is_some());
+        let mut applied = self.state.progress().applied_next.clone();
+        let known = applied.wait_for(|_| self.state.cluster_id().is_some());
         drop(tokio::time::timeout(REQUEST_TIMEOUT, known).await);
         let mut answers: FuturesUnordered<_> = through
             .iter()
-            .map(|address| async move { (address, self.identify(address).await) })
+            .map(|address| async move { (address, self.cluster.identify(address).await) })
             .collect();
         while let Some((address, answer)) = answers.next().await {
             match answer {
-                Ok(info) if info.id != self.id() => return Ok(()),
+                Ok(info) if info.id != self.cluster.id() => return Ok(()),
                 Err(failure) if failure.code == FailureCode::InvalidArgument => {
                     return Err(FormError::Refused(format!(
                         "this node cannot join through {address}: {}",
@@ -114,7 +126,7 @@ impl Replica {
     }
 
     async fn initialize(&self, nodes: Nodes) -> Result<(), FormError> {
-        match self.inner().raft.initialize(nodes).await {
+        match self.cluster.raft().initialize(nodes).await {
             // Not allowed: another node has bootstrapped the cluster meanwhile.
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(RaftError::APIError(error)) => Err(FormError::Refused(error.to_string())),
@@ -124,29 +136,30 @@ impl Replica {
 
     async fn join(&self, through: Vec<String>, learner: bool) -> Result<(), FormError> {
         let joiner = Joiner {
-            id: self.id(),
+            id: self.cluster.id(),
             node: Node {
                 standing: if learner {
                     Standing::Learner
                 } else {
                     Standing::Voter
                 },
-                ..self.inner().node.clone()
+                ..self.cluster.node().clone()
             },
-            replaces: self.replaces(),
-            honours: self.supported_versions(),
+            replaces: self.cluster.replaces(),
+            honours: self.state.supported_versions(),
         };
         let mut complaints = Complaints::new();
         let mut addresses = through.clone();
         let mut hints: Vec<String> = Vec::new();
         loop {
-            if self.has_joined() {
+            if self.cluster.has_joined() {
                 return Ok(());
             }
             let mut reason = String::new();
             let tried = std::mem::take(&mut hints);
             for address in std::mem::take(&mut addresses) {
                 let asked = self
+                    .cluster
                     .ask(
                         Destination::Address(address.clone()),
                         PeerRequest::Join(joiner.clone()),
@@ -154,10 +167,12 @@ impl Replica {
                     )
                     .await;
                 match asked {
-                    Ok(_) => match tokio::time::timeout(ASK_AGAIN, self.until_joined()).await {
-                        Ok(joined) => return joined,
-                        Err(_) => reason = "the log has not arrived yet".into(),
-                    },
+                    Ok(_) => {
+                        match tokio::time::timeout(ASK_AGAIN, self.cluster.until_joined()).await {
+                            Ok(joined) => return joined,
+                            Err(_) => reason = "the log has not arrived yet".into(),
+                        }
+                    }
                     Err(refusal)
                         if matches!(
                             refusal.failure.code,
@@ -178,9 +193,9 @@ impl Replica {
                     }
                 }
             }
-            if self.committed_index() > self.applied_index() {
+            if self.cluster.committed_index() > self.state.applied_index() {
                 reason += "; this node is catching up";
-            } else if self.replaces() {
+            } else if self.cluster.replaces() {
                 reason += "; a node that comes back with an empty directory needs a majority of the voters without itself";
             }
             complaints.complain("joining", &reason);
@@ -192,50 +207,41 @@ impl Replica {
         }
     }
 
-    /// Waits until this node has applied a membership that names it. A leader's answer alone is not enough, because the
-    /// leader may be replaced before its entry is committed.
-    pub async fn until_joined(&self) -> Result<(), FormError> {
-        let mut membership = self.membership();
-        match membership.wait_for(|now| self.is_in(now)).await {
-            Ok(_) => Ok(()),
-            Err(_) => Err(FormError::Stopped),
-        }
-    }
-
-    /// Whether the cluster has removed this node, or given its number to another directory. Asks the known members, and
-    /// the nodes at `addresses`. One is enough that has applied a membership without this node which is not older than
-    /// the one that this node knows. If none answers, the result is `false`.
+    /// Whether the cluster has removed this node, or given its number to another directory.
     #[inline(never)]
-    pub fn is_removed(&self, mut addresses: Vec<String>) -> BoxFuture<'_, bool> {
+    pub(crate) fn is_removed(&self, mut addresses: Vec<String>) -> BoxFuture<'_, bool> {
         Box::pin(async move {
-            if !self.has_joined() {
+            if !self.cluster.has_joined() {
                 return false;
             }
-            addresses.extend(self.nodes().into_values().map(|node| node.address));
+            addresses.extend(self.cluster.nodes().into_values().map(|node| node.address));
             addresses.sort();
             addresses.dedup();
-            let answers = addresses.iter().map(|address| self.identify(address));
+            let answers = addresses
+                .iter()
+                .map(|address| self.cluster.identify(address));
             let answers = futures_util::future::join_all(answers).await;
             answers.into_iter().flatten().any(|info| {
-                let member = info.members.get(&self.id());
-                info.id != self.id()
+                let member = info.members.get(&self.cluster.id());
+                info.id != self.cluster.id()
                     && info.membership.is_some()
-                    && info.membership >= self.membership_index()
-                    && member.is_none_or(|member| member.incarnation != self.incarnation())
+                    && info.membership >= self.cluster.membership_index()
+                    && member.is_none_or(|member| member.incarnation != self.cluster.incarnation())
             })
         })
     }
 
-    /// Addresses where nodes of another cluster answer. Empty if any node of this one answers. Asks the known members,
-    /// and the nodes at `addresses`.
+    /// Addresses where nodes of another cluster answer.
     #[inline(never)]
-    pub fn superseded_by(&self, mut addresses: Vec<String>) -> BoxFuture<'_, Vec<String>> {
+    pub(crate) fn superseded_by(&self, mut addresses: Vec<String>) -> BoxFuture<'_, Vec<String>> {
         Box::pin(async move {
-            addresses.extend(self.nodes().into_values().map(|node| node.address));
+            addresses.extend(self.cluster.nodes().into_values().map(|node| node.address));
             addresses.sort();
             addresses.dedup();
-            addresses.retain(|address| *address != self.inner().node.address);
-            let answers = addresses.iter().map(|address| self.identify(address));
+            addresses.retain(|address| *address != self.cluster.node().address);
+            let answers = addresses
+                .iter()
+                .map(|address| self.cluster.identify(address));
             let answers = futures_util::future::join_all(answers).await;
             if answers.iter().any(Result::is_ok) {
                 return Vec::new();
@@ -254,12 +260,12 @@ impl Replica {
     async fn expect(&self, through: Vec<String>, count: usize) -> Result<(), FormError> {
         let mut complaints = Complaints::new();
         loop {
-            let mut met = Nodes::from([(self.id(), self.inner().node.clone())]);
+            let mut met = Nodes::from([(self.cluster.id(), self.cluster.node().clone())]);
             let mut begun = false;
             let mut reason = String::new();
             for address in &through {
-                match self.identify(address).await {
-                    Ok(info) if info.initialized && info.id != self.id() => {
+                match self.cluster.identify(address).await {
+                    Ok(info) if info.initialized && info.id != self.cluster.id() => {
                         begun = true;
                     }
                     Ok(info) => {
@@ -277,10 +283,10 @@ impl Replica {
                     Err(failure) => reason = format!("{address}: {}", failure.message),
                 }
             }
-            if begun && self.replaces() {
+            if begun && self.cluster.replaces() {
                 return self.join(through, false).await;
             }
-            if self.is_initialized() {
+            if self.cluster.is_initialized() {
                 return Ok(());
             }
             if begun {
@@ -291,7 +297,7 @@ impl Replica {
                         .into();
             } else if met.len() == count {
                 let first = met.keys().next().copied();
-                if first == Some(self.id()) {
+                if first == Some(self.cluster.id()) {
                     return self.initialize(met).await;
                 }
                 reason = format!("node {} founds the cluster", first.unwrap_or_default());
@@ -306,37 +312,25 @@ impl Replica {
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
-
-    pub(crate) async fn identify(&self, address: &str) -> Result<NodeInfo, Failure> {
-        let destination = Destination::Address(address.to_owned());
-        match self
-            .ask(destination, PeerRequest::Identify, REQUEST_TIMEOUT)
-            .await
-        {
-            Ok(PeerResponse::Identity(info)) => Ok(info),
-            Ok(_) => Err(Failure::new(FailureCode::Fault, "it gave another answer")),
-            Err(refusal) => Err(refusal.failure),
-        }
-    }
 }
 
 /// Saves that this node was a member, so that a removed node does not ask to join again at its next start. Runs until
 /// that is done, or the replica stops.
-pub(crate) async fn note_joined(replica: Replica) {
-    if replica.until_joined().await.is_ok()
-        && let Err(error) = replica.inner().log.note(Fact::Joined, true).await
+pub(crate) async fn note_joined(cluster: Arc<Cluster>, log: LogStore) {
+    if cluster.until_joined().await.is_ok()
+        && let Err(error) = log.note(Fact::Joined, true).await
     {
         tracing::error!(%error, "this node cannot save that it is a member of its cluster");
     }
 }
 
 /// Logs when this node becomes a voter. Runs until the replica stops.
-pub(crate) async fn trace_votes(replica: Replica) {
-    let mut membership = replica.membership();
+pub(crate) async fn trace_votes(cluster: Arc<Cluster>) {
+    let mut membership = cluster.state().membership();
     let mut logged = false;
     loop {
         let now = Arc::clone(&membership.borrow_and_update());
-        let votes = replica.is_in(&now) && replica.counts(replica.id());
+        let votes = cluster.is_in(&now) && cluster.state().counts(cluster.id());
         if votes && !logged {
             observe::votes();
         }

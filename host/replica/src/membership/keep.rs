@@ -1,29 +1,29 @@
 //! Completes changes of the membership: a learner that is meant to vote becomes a voter once it is in sync, and a node
 //! that is leaving is removed.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use hostd_protocol::NodeId;
 use openraft::{ChangeMembers, async_runtime::WatchReceiver};
 use tokio::time::Instant;
 
 use super::{
-    change::take_in,
+    change::MemberChanges,
     members::{has_caught_up, in_sync},
-    propose::{CHECK_INTERVAL, OWN_CHANGE_TIMEOUT, propose, turn, under_way},
+    propose::{CHECK_INTERVAL, OWN_CHANGE_TIMEOUT, propose, under_way},
 };
 use crate::{
+    cluster::{Cluster, REQUEST_TIMEOUT},
     messages::{Destination, Joiner, PeerRequest},
-    replica::{REQUEST_TIMEOUT, Replica},
     types::{Membership, Node, Standing},
 };
 
 /// Brings each node to its intended role. Runs until the replica stops. Only the leader changes anything; every node
 /// announces its own address.
-pub(crate) async fn keep(replica: Replica) {
-    let mut server = replica.inner().raft.server_metrics();
+pub(crate) async fn keep(cluster: Arc<Cluster>, changes: Arc<MemberChanges>) {
+    let mut server = cluster.raft().server_metrics();
     loop {
-        let unfinished = keep_once(&replica).await;
+        let unfinished = keep_once(&cluster, &changes).await;
         let changed = server.changed();
         let alive = if unfinished {
             tokio::time::timeout(CHECK_INTERVAL, changed)
@@ -40,34 +40,34 @@ pub(crate) async fn keep(replica: Replica) {
 }
 
 /// Returns whether something remains to be done.
-async fn keep_once(replica: &Replica) -> bool {
-    let own = replica.id();
-    let moved = replica
+async fn keep_once(cluster: &Cluster, changes: &MemberChanges) -> bool {
+    let own = cluster.id();
+    let moved = cluster
         .member(own)
-        .is_some_and(|known| known.address != replica.inner().node.address);
+        .is_some_and(|known| known.address != cluster.node().address);
     if moved {
-        announce(replica).await;
+        announce(cluster, changes).await;
     }
-    if !replica.is_leader() {
+    if !cluster.is_leader() {
         return moved;
     }
-    let ready = ready_learners(replica).await;
-    match intended(replica, &ready) {
+    let ready = ready_learners(cluster).await;
+    match intended(cluster, &ready) {
         None => return moved,
         Some(Intended::Later) => return true,
         Some(Intended::Now(_)) => {}
     }
     let deadline = Instant::now() + OWN_CHANGE_TIMEOUT;
-    if let Ok(_turn) = turn(replica, deadline).await
+    if let Ok(_turn) = changes.turn( deadline).await
         // Another task may have done it while this one waited for its turn.
-        && let Some(Intended::Now(change)) = intended(replica, &ready)
+        && let Some(Intended::Now(change)) = intended(cluster, &ready)
     {
         if let ChangeMembers::AddVoterIds(ids) = &change
             && let Some(&node) = ids.first()
         {
             tracing::info!(node, "a learner is in sync and becomes a voter");
         }
-        if let Err(refusal) = propose(replica, change, deadline).await {
+        if let Err(refusal) = propose(cluster, change, deadline).await {
             tracing::debug!(reason = %refusal.failure, "cannot change the membership yet");
         }
     }
@@ -75,18 +75,18 @@ async fn keep_once(replica: &Replica) -> bool {
 }
 
 /// Tells the leader this node's new address.
-async fn announce(replica: &Replica) {
+async fn announce(cluster: &Cluster, changes: &MemberChanges) {
     let joiner = Joiner {
-        id: replica.id(),
-        node: replica.inner().node.clone(),
+        id: cluster.id(),
+        node: cluster.node().clone(),
         replaces: false,
-        honours: replica.supported_versions(),
+        honours: cluster.state().supported_versions(),
     };
-    let leader = replica.leadership().borrow().clone();
+    let leader = cluster.leadership().borrow().clone();
     let response = match leader.leader {
-        _ if leader.here => take_in(replica, joiner).await,
-        Some((id, _)) => match replica.member(id) {
-            Some(node) => replica
+        _ if leader.here => changes.take_in(joiner).await,
+        Some((id, _)) => match cluster.member(id) {
+            Some(node) => cluster
                 .ask(
                     Destination::Member(id, node),
                     PeerRequest::Join(joiner),
@@ -104,12 +104,12 @@ async fn announce(replica: &Replica) {
 }
 
 /// The learners that are meant to vote, and can.
-async fn ready_learners(replica: &Replica) -> Vec<NodeId> {
-    let learners: Vec<NodeId> = replica.members_known(|members| members.learner_ids().collect());
+async fn ready_learners(cluster: &Cluster) -> Vec<NodeId> {
+    let learners: Vec<NodeId> = cluster.members_known(|members| members.learner_ids().collect());
     let mut ready = Vec::new();
     for id in learners {
-        let standing = replica.member(id).map(|node| node.standing);
-        if standing == Some(Standing::Voter) && has_caught_up(replica, id).await {
+        let standing = cluster.member(id).map(|node| node.standing);
+        if standing == Some(Standing::Voter) && has_caught_up(cluster, id).await {
             ready.push(id);
         }
     }
@@ -124,11 +124,11 @@ enum Intended {
 }
 
 /// The next change that brings a node to its intended role.
-fn intended(replica: &Replica, ready: &[NodeId]) -> Option<Intended> {
-    if under_way(replica) {
+fn intended(cluster: &Cluster, ready: &[NodeId]) -> Option<Intended> {
+    if under_way(cluster) {
         return Some(Intended::Later);
     }
-    let members = replica.members_known(Membership::clone);
+    let members = cluster.members_known(Membership::clone);
     if members.get_joint_config().len() > 1 {
         // An earlier leader stopped between the two steps of a change, so this one takes the second step. If a change
         // is under way here, it completes by itself.
@@ -141,7 +141,7 @@ fn intended(replica: &Replica, ready: &[NodeId]) -> Option<Intended> {
             Some(Standing::Leaving) => {
                 return Some(Intended::Now(ChangeMembers::RemoveNodes([id].into())));
             }
-            Some(Standing::Voter) if ready.contains(&id) && in_sync(replica, id) => {
+            Some(Standing::Voter) if ready.contains(&id) && in_sync(cluster, id) => {
                 return Some(Intended::Now(ChangeMembers::AddVoterIds([id].into())));
             }
             Some(Standing::Voter) => later = true,

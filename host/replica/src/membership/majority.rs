@@ -8,37 +8,38 @@
 //! So this leader acts as if it was asked to hand leadership over. It names another voter, which takes over at once if
 //! it receives the message. Then it votes for that node in the next term, and is a follower.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use hostd_protocol::NodeId;
 use openraft::{ServerState, async_runtime::WatchReceiver, raft::VoteRequest};
 use tokio::time::Instant;
 
 use crate::{
-    replica::Replica,
+    cluster::Cluster,
+    raft::lease::Lease,
     types::{LogId, Vote},
 };
 
 /// Checks whether a majority answers, as long as the replica runs.
-pub(crate) async fn keep_majority(replica: Replica) {
-    let timing = replica.inner().config.timing;
+pub(crate) async fn keep_majority(cluster: Arc<Cluster>, lease: Arc<Lease>) {
+    let timing = cluster.config().timing;
     // An answer to the last heartbeat may still come.
     let time_limit = timing.election_max + timing.heartbeat;
-    let mut server = replica.inner().raft.server_metrics();
+    let mut server = cluster.raft().server_metrics();
     let mut leads: Option<(u64, Instant)> = None;
     loop {
-        let term = leads_others(&replica);
+        let term = leads_others(&cluster);
         leads = term.map(|term| match leads {
             Some(known) if known.0 == term => known,
             _ => (term, Instant::now()),
         });
         let left = leads.map_or(Duration::MAX, |(_, since)| {
-            let silence = replica.majority_silence().unwrap_or(Duration::MAX);
+            let silence = cluster.majority_silence().unwrap_or(Duration::MAX);
             // Nodes that have just voted for it may not have answered yet.
             time_limit.saturating_sub(silence.min(since.elapsed()))
         });
         if let (Some((term, _)), Duration::ZERO) = (leads, left) {
-            if !step_down(&replica, term).await {
+            if !step_down(&cluster, &lease, term).await {
                 return;
             }
             continue;
@@ -51,18 +52,17 @@ pub(crate) async fn keep_majority(replica: Replica) {
 }
 
 /// The term in which this node leads, if it needs other nodes for that.
-fn leads_others(replica: &Replica) -> Option<u64> {
-    replica.known(|known| {
+fn leads_others(cluster: &Cluster) -> Option<u64> {
+    cluster.known(|known| {
         let mut voters = known.membership_config.membership().voter_ids();
-        let has_others = voters.any(|voter| voter != replica.id());
+        let has_others = voters.any(|voter| voter != cluster.id());
         (known.state == ServerState::Leader && has_others).then(|| known.vote.leader_id().term)
     })
 }
 
 /// Returns whether Raft still runs.
-async fn step_down(replica: &Replica, term: u64) -> bool {
-    let inner = replica.inner();
-    let Some(successor) = successor(replica) else {
+async fn step_down(cluster: &Cluster, lease: &Lease, term: u64) -> bool {
+    let Some(successor) = successor(cluster) else {
         return true;
     };
     tracing::warn!(
@@ -70,36 +70,34 @@ async fn step_down(replica: &Replica, term: u64) -> bool {
         "no majority of the members answers this node; it no longer leads"
     );
     // From here on, reads must not rely on the lease.
-    inner.lease.end_before(term + 1);
-    let trigger = inner.raft.trigger();
+    lease.end_before(term + 1);
+    let trigger = cluster.raft().trigger();
     if trigger.transfer_leader(successor).await.is_err() {
         return false;
     }
-    tokio::time::sleep(inner.config.timing.heartbeat).await;
-    if leads_others(replica) != Some(term) {
+    tokio::time::sleep(cluster.config().timing.heartbeat).await;
+    if leads_others(cluster) != Some(term) {
         return true;
     }
-    let last_log_id: Option<LogId> = inner.raft.data_metrics().borrow_watched().last_log;
+    let last_log_id: Option<LogId> = cluster.raft().data_metrics().borrow_watched().last_log;
     let request = VoteRequest {
         vote: Vote::new(term + 1, successor),
         last_log_id,
         leadership_transfer: true,
     };
-    let Ok(answer) = inner.raft.vote(request).await else {
+    let Ok(answer) = cluster.raft().vote(request).await else {
         return false;
     };
     if answer.vote_granted {
-        // Until now, the leader was this node itself.
-        inner.leader_contact.now();
-        inner.stepped_down.store(term + 1, Ordering::Relaxed);
+        cluster.note_stepped_down(term + 1);
     }
     true
 }
 
 /// The other voter whose log is most complete.
-fn successor(replica: &Replica) -> Option<NodeId> {
-    let others = replica.others_voting();
-    let data = replica.inner().raft.data_metrics();
+fn successor(cluster: &Cluster) -> Option<NodeId> {
+    let others = cluster.others_voting();
+    let data = cluster.raft().data_metrics();
     let data = data.borrow_watched();
     let matched = |voter: &NodeId| {
         let matched = data.replication.as_ref()?.get(voter)?.as_ref();

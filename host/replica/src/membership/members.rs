@@ -4,8 +4,8 @@ use hostd_protocol::{Failure, FailureCode, NodeId};
 use openraft::{Instant as _, async_runtime::WatchReceiver};
 
 use crate::{
+    cluster::Cluster,
     messages::{Destination, PeerRequest, PeerResponse, Refusal},
-    replica::Replica,
     types::Node,
 };
 
@@ -20,29 +20,29 @@ pub(super) fn invalid(message: String) -> Refusal {
     Refusal::untouched(Failure::new(FailureCode::InvalidArgument, message))
 }
 
-pub(super) fn known(replica: &Replica, id: NodeId) -> Result<Node, Refusal> {
-    replica
+pub(super) fn known(cluster: &Cluster, id: NodeId) -> Result<Node, Refusal> {
+    cluster
         .member(id)
         .ok_or_else(|| invalid(format!("node {id} is not a member")))
 }
 
-pub(super) fn is_voter(replica: &Replica, id: NodeId) -> bool {
-    replica.members_known(|members| members.voter_ids().any(|voter| voter == id))
+pub(super) fn is_voter(cluster: &Cluster, id: NodeId) -> bool {
+    cluster.members_known(|members| members.voter_ids().any(|voter| voter == id))
 }
 
-pub(super) fn keep_a_voter(replica: &Replica, id: NodeId) -> Result<(), Refusal> {
-    if replica.members_known(|members| members.voter_ids().all(|voter| voter == id)) {
+pub(super) fn keep_a_voter(cluster: &Cluster, id: NodeId) -> Result<(), Refusal> {
+    if cluster.members_known(|members| members.voter_ids().all(|voter| voter == id)) {
         return Err(invalid(format!("node {id} is the only voter")));
     }
     Ok(())
 }
 
 /// The number of entries that a node lacks; `None` if it did not answer lately.
-pub(super) fn lag(replica: &Replica, id: NodeId) -> Option<u64> {
-    let data = replica.inner().raft.data_metrics();
+pub(super) fn lag(cluster: &Cluster, id: NodeId) -> Option<u64> {
+    let data = cluster.raft().data_metrics();
     let data = data.borrow_watched();
     let heard = data.heartbeat.as_ref()?.get(&id)?.as_ref()?;
-    if heard.into_inner().elapsed() > replica.inner().config.timing.election_max {
+    if heard.into_inner().elapsed() > cluster.config().timing.election_max {
         return None;
     }
     let matched = data.replication.as_ref()?.get(&id)?.as_ref()?.index();
@@ -50,43 +50,45 @@ pub(super) fn lag(replica: &Replica, id: NodeId) -> Option<u64> {
     Some(last.saturating_sub(matched))
 }
 
-pub(super) fn in_sync(replica: &Replica, id: NodeId) -> bool {
-    lag(replica, id).is_some_and(|lag| lag <= IN_SYNC_ENTRIES)
+pub(super) fn in_sync(cluster: &Cluster, id: NodeId) -> bool {
+    lag(cluster, id).is_some_and(|lag| lag <= IN_SYNC_ENTRIES)
 }
 
 /// Whether a node has the log, and has applied most of it. After a long absence, applying takes far longer than receiving.
-pub(super) async fn has_caught_up(replica: &Replica, id: NodeId) -> bool {
-    in_sync(replica, id) && has_applied(replica, id).await
+pub(super) async fn has_caught_up(cluster: &Cluster, id: NodeId) -> bool {
+    in_sync(cluster, id) && has_applied(cluster, id).await
 }
 
-async fn has_applied(replica: &Replica, id: NodeId) -> bool {
-    let Some(node) = replica.member(id) else {
+async fn has_applied(cluster: &Cluster, id: NodeId) -> bool {
+    let Some(node) = cluster.member(id) else {
         return false;
     };
-    let committed = replica.committed_index().max(replica.applied_index());
+    let committed = cluster
+        .committed_index()
+        .max(cluster.state().applied_index());
     let Some(needed) = committed.checked_sub(UNAPPLIED_ENTRIES_MAX) else {
         return true;
     };
-    let within = 2 * replica.inner().config.timing.election_max;
-    let asked = replica.ask(Destination::Member(id, node), PeerRequest::Status, within);
+    let within = 2 * cluster.config().timing.election_max;
+    let asked = cluster.ask(Destination::Member(id, node), PeerRequest::Status, within);
     matches!(asked.await, Ok(PeerResponse::Status(status)) if status.applied >= needed)
 }
 
 /// The other voters that have answered lately, from the most complete log to the least.
-fn voters_by_log(replica: &Replica) -> Vec<NodeId> {
-    let mut voters: Vec<_> = replica
+fn voters_by_log(cluster: &Cluster) -> Vec<NodeId> {
+    let mut voters: Vec<_> = cluster
         .others_voting()
         .into_iter()
-        .filter_map(|voter| Some((lag(replica, voter)?, voter)))
+        .filter_map(|voter| Some((lag(cluster, voter)?, voter)))
         .collect();
     voters.sort_unstable();
     voters.into_iter().map(|(_, voter)| voter).collect()
 }
 
 /// Of the other voters that have applied most of the log, the one whose log is most complete.
-pub(crate) async fn caught_up_voter(replica: &Replica) -> Option<NodeId> {
-    for voter in voters_by_log(replica) {
-        if has_applied(replica, voter).await {
+pub(crate) async fn caught_up_voter(cluster: &Cluster) -> Option<NodeId> {
+    for voter in voters_by_log(cluster) {
+        if has_applied(cluster, voter).await {
             return Some(voter);
         }
     }
@@ -95,14 +97,14 @@ pub(crate) async fn caught_up_voter(replica: &Replica) -> Option<NodeId> {
 
 /// The voter that should lead after this node.
 pub(super) async fn best_voter(
-    replica: &Replica,
+    cluster: &Cluster,
     deadline: tokio::time::Instant,
 ) -> Option<NodeId> {
     // A voter that has just died must not use up the time for the handover.
     let within = deadline.saturating_duration_since(tokio::time::Instant::now()) / 4;
-    let caught_up = tokio::time::timeout(within, caught_up_voter(replica))
+    let caught_up = tokio::time::timeout(within, caught_up_voter(cluster))
         .await
         .ok()
         .flatten();
-    caught_up.or_else(|| voters_by_log(replica).first().copied())
+    caught_up.or_else(|| voters_by_log(cluster).first().copied())
 }

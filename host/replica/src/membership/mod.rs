@@ -18,13 +18,12 @@ mod transfer;
 
 pub use self::join::{FormError, Formation};
 pub(crate) use self::{
-    change::{change, take_in},
+    change::MemberChanges,
     elections::keep_elections,
-    join::{note_joined, trace_votes},
+    join::{Joining, note_joined, trace_votes},
     keep::keep,
     majority::keep_majority,
     members::caught_up_voter,
-    propose::turn,
     replace::number_in_use,
-    transfer::transfer,
+    transfer::Handover,
 };

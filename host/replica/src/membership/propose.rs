@@ -10,9 +10,9 @@ use openraft::{
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
+    cluster::Cluster,
     messages::Refusal,
     refusal::{no_quorum, refusal, stopped},
-    replica::Replica,
     types::Node,
 };
 
@@ -21,17 +21,7 @@ pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Time limit of a change that no client waits for.
 pub(super) const OWN_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Waits until no other change is under way.
-pub(crate) async fn turn(
-    replica: &Replica,
-    deadline: Instant,
-) -> Result<tokio::sync::MutexGuard<'_, ()>, Refusal> {
-    timeout_at(deadline, replica.inner().changing.lock())
-        .await
-        .map_err(|_| another_is_under_way())
-}
-
-fn another_is_under_way() -> Refusal {
+pub(super) fn another_is_under_way() -> Refusal {
     Refusal::untouched(Failure::new(
         FailureCode::Timeout,
         "another change of the membership is under way; try again in a moment",
@@ -40,18 +30,18 @@ fn another_is_under_way() -> Refusal {
 
 /// Logs a change. If it needs two steps, it logs both.
 pub(super) async fn propose(
-    replica: &Replica,
+    cluster: &Cluster,
     change: ChangeMembers<NodeId, Node>,
     deadline: Instant,
 ) -> Result<(), Refusal> {
-    let raft = &replica.inner().raft;
+    let raft = cluster.raft();
     loop {
-        while under_way(replica) && Instant::now() + CHECK_INTERVAL < deadline {
+        while under_way(cluster) && Instant::now() + CHECK_INTERVAL < deadline {
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
         let result = timeout_at(deadline, raft.change_membership(change.clone(), true)).await;
         let error = match result {
-            Err(_) if replica.has_quorum() => {
+            Err(_) if cluster.has_quorum() => {
                 return Err(Refusal::unknown(Failure::new(
                     FailureCode::Timeout,
                     "the change was not confirmed in time; look at the members before trying again",
@@ -91,8 +81,8 @@ pub(super) async fn propose(
 
 /// Whether the last change is not committed yet, as far as this node has applied the log. Raft
 /// makes one change at a time.
-pub(super) fn under_way(replica: &Replica) -> bool {
-    let newest = replica.membership_index();
-    let applied = replica.applied_membership();
+pub(super) fn under_way(cluster: &Cluster) -> bool {
+    let newest = cluster.membership_index();
+    let applied = cluster.state().applied_membership();
     newest > applied.log_id().as_ref().map(openraft::LogId::index)
 }

@@ -30,8 +30,8 @@ use super::{
     propose::{CHECK_INTERVAL, propose},
 };
 use crate::{
+    cluster::Cluster,
     messages::Refusal,
-    replica::Replica,
     types::{Node, Standing},
 };
 
@@ -42,13 +42,13 @@ const GONE_AFTER_ELECTIONS: u32 = 4;
 /// is continued: the members show how far it came.
 #[hostd_planted::site("keep-old-vote")]
 pub(super) async fn replace(
-    replica: &Replica,
+    cluster: &Cluster,
     id: NodeId,
     old: Node,
     node: Node,
     deadline: Instant,
 ) -> Result<(), Refusal> {
-    await_gone(replica, id, &old, deadline).await?;
+    await_gone(cluster, id, &old, deadline).await?;
     tracing::info!(
         node = id,
         address = node.address,
@@ -59,10 +59,10 @@ pub(super) async fn replace(
         Standing::Voter | Standing::Leaving => Standing::Voter,
     };
     let node = Node { standing, ..node };
-    remove_vote(replica, id, old, deadline).await?;
-    propose(replica, ChangeMembers::RemoveNodes([id].into()), deadline).await?;
+    remove_vote(cluster, id, old, deadline).await?;
+    propose(cluster, ChangeMembers::RemoveNodes([id].into()), deadline).await?;
     propose(
-        replica,
+        cluster,
         ChangeMembers::AddNodes([(id, node)].into()),
         deadline,
     )
@@ -71,15 +71,15 @@ pub(super) async fn replace(
 
 /// Makes a voter a learner.
 pub(super) async fn remove_vote(
-    replica: &Replica,
+    cluster: &Cluster,
     id: NodeId,
     node: Node,
     deadline: Instant,
 ) -> Result<(), Refusal> {
-    if !is_voter(replica, id) {
+    if !is_voter(cluster, id) {
         return Ok(());
     }
-    keep_a_voter(replica, id)?;
+    keep_a_voter(cluster, id)?;
     let leaving = Node {
         standing: Standing::Leaving,
         ..node
@@ -88,20 +88,20 @@ pub(super) async fn remove_vote(
         ChangeMembers::SetNodes([(id, leaving)].into()),
         ChangeMembers::RemoveVoters([id].into()),
     ];
-    propose(replica, ChangeMembers::Batch(changes), deadline).await
+    propose(cluster, ChangeMembers::Batch(changes), deadline).await
 }
 
 /// Waits until the old member does not answer any more. If it still answers after that time, two machines have the same
 /// number.
 async fn await_gone(
-    replica: &Replica,
+    cluster: &Cluster,
     id: NodeId,
     old: &Node,
     deadline: Instant,
 ) -> Result<(), Refusal> {
-    let time_limit = replica.inner().config.timing.election_max * GONE_AFTER_ELECTIONS;
+    let time_limit = cluster.config().timing.election_max * GONE_AFTER_ELECTIONS;
     let deadline = deadline.min(Instant::now() + time_limit);
-    while id == replica.id() || lag(replica, id).is_some() {
+    while id == cluster.id() || lag(cluster, id).is_some() {
         if Instant::now() + CHECK_INTERVAL >= deadline {
             return Err(invalid(format!(
                 "{}, which still answers: stop that one first, or take another number",

@@ -1,6 +1,6 @@
 //! Hands leadership to another voter.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
 use hostd_protocol::{Failure, FailureCode, NodeId};
@@ -10,81 +10,93 @@ use super::{
     members::{best_voter, has_caught_up, in_sync, invalid, is_voter, known},
     propose::CHECK_INTERVAL,
 };
-use crate::{messages::Refusal, refusal::stopped, replica::Replica};
+use crate::{cluster::Cluster, messages::Refusal, outbox::OutboxLink, refusal::stopped};
 
-impl Replica {
-    /// Hands leadership to another voter, if this node has it, and waits until another leads or
-    /// `within` has passed. Returns whether this node does not lead.
+/// Hands leadership over, after the outbox's attempts under way.
+pub(crate) struct Handover {
+    cluster: Arc<Cluster>,
+    outbox: Arc<OutboxLink>,
+}
+
+impl Handover {
+    pub(crate) fn new(cluster: &Arc<Cluster>, outbox: &Arc<OutboxLink>) -> Arc<Self> {
+        Arc::new(Self {
+            cluster: Arc::clone(cluster),
+            outbox: Arc::clone(outbox),
+        })
+    }
+
+    /// Hands leadership to another voter, if this node has it, and waits until another leads or `within` has passed.
     #[inline(never)]
-    pub fn hand_over(&self, within: Duration) -> BoxFuture<'_, bool> {
+    pub(crate) fn hand_over(&self, within: Duration) -> BoxFuture<'_, bool> {
         Box::pin(async move {
-            if !self.is_leader() {
+            if !self.cluster.is_leader() {
                 return true;
             }
             let deadline = Instant::now() + within;
-            if let Err(refusal) = transfer(self, None, deadline).await {
+            if let Err(refusal) = self.transfer(None, deadline).await {
                 tracing::info!(reason = %refusal.failure, "leadership was not handed over");
             }
-            !self.is_leader()
+            !self.cluster.is_leader()
         })
     }
-}
 
-/// Hands leadership to a voter, or to the best one, and waits until it leads.
-pub(crate) async fn transfer(
-    replica: &Replica,
-    to: Option<NodeId>,
-    deadline: Instant,
-) -> Result<(), Refusal> {
-    if to == Some(replica.id()) {
-        return Ok(());
-    }
-    // A transfer that is refused does not hold up the outbox.
-    ready_voter(replica, to, deadline).await?;
-    let _hold = drain_outbox(replica, replica.id(), deadline).await;
-    transfer_drained(replica, to, deadline).await
-}
-
-/// If `leaving` is this node, waits for the outbox's attempts under way, which the next leader would repeat. No other begins
-/// until the result is dropped. Most of the time is left for the handover, so an urgent one hardly waits.
-pub(super) async fn drain_outbox(
-    replica: &Replica,
-    leaving: NodeId,
-    deadline: Instant,
-) -> Option<Box<dyn Send>> {
-    if leaving != replica.id() {
-        return None;
-    }
-    let outbox = replica.inner().hooks.outbox.get()?;
-    let left = deadline.saturating_duration_since(Instant::now());
-    Some((outbox.drain)(left / 4).await)
-}
-
-/// As [`transfer`], after [`drain_outbox`].
-pub(super) async fn transfer_drained(
-    replica: &Replica,
-    to: Option<NodeId>,
-    deadline: Instant,
-) -> Result<(), Refusal> {
-    loop {
-        let target = ready_voter(replica, to, deadline).await?;
-        let Some(target) = target else {
-            return Ok(());
-        };
-        // A node that is about to stop does not take over. Then another one may.
-        let time_limit = replica.inner().config.timing.election_max * 3;
-        let attempt = match to {
-            Some(_) => deadline,
-            None => deadline.min(Instant::now() + time_limit),
-        };
-        if hand_to(replica, target, attempt).await? {
+    /// Hands leadership to a voter, or to the best one, and waits until it leads.
+    pub(crate) async fn transfer(
+        &self,
+        to: Option<NodeId>,
+        deadline: Instant,
+    ) -> Result<(), Refusal> {
+        if to == Some(self.cluster.id()) {
             return Ok(());
         }
-        if Instant::now() >= deadline {
-            return Err(Refusal::unknown(Failure::new(
-                FailureCode::Timeout,
-                format!("node {target} has not taken over in time"),
-            )));
+        // A transfer that is refused does not hold up the outbox.
+        ready_voter(&self.cluster, to, deadline).await?;
+        let _hold = self.drain_outbox(self.cluster.id(), deadline).await;
+        self.transfer_drained(to, deadline).await
+    }
+
+    /// If `leaving` is this node, waits for the outbox's attempts under way, which the next leader would repeat. No other begins
+    /// until the result is dropped. Most of the time is left for the handover, so an urgent one hardly waits.
+    pub(super) async fn drain_outbox(
+        &self,
+        leaving: NodeId,
+        deadline: Instant,
+    ) -> Option<Box<dyn Send>> {
+        if leaving != self.cluster.id() {
+            return None;
+        }
+
+        let left = deadline.saturating_duration_since(Instant::now());
+        self.outbox.drain(left / 4).await
+    }
+
+    /// As [`transfer`], after [`drain_outbox`].
+    pub(super) async fn transfer_drained(
+        &self,
+        to: Option<NodeId>,
+        deadline: Instant,
+    ) -> Result<(), Refusal> {
+        loop {
+            let target = ready_voter(&self.cluster, to, deadline).await?;
+            let Some(target) = target else {
+                return Ok(());
+            };
+            // A node that is about to stop does not take over. Then another one may.
+            let time_limit = self.cluster.config().timing.election_max * 3;
+            let attempt = match to {
+                Some(_) => deadline,
+                None => deadline.min(Instant::now() + time_limit),
+            };
+            if hand_to(&self.cluster, target, attempt).await? {
+                return Ok(());
+            }
+            if Instant::now() >= deadline {
+                return Err(Refusal::unknown(Failure::new(
+                    FailureCode::Timeout,
+                    format!("node {target} has not taken over in time"),
+                )));
+            }
         }
     }
 }
@@ -92,30 +104,30 @@ pub(super) async fn transfer_drained(
 /// The voter to hand leadership to, once it has all entries. One without them would refuse, and the
 /// cluster would have no leader for a while. `None` if this node does not lead any more.
 async fn ready_voter(
-    replica: &Replica,
+    cluster: &Cluster,
     to: Option<NodeId>,
     deadline: Instant,
 ) -> Result<Option<NodeId>, Refusal> {
     loop {
-        if !replica.is_leader() {
+        if !cluster.is_leader() {
             return Ok(None);
         }
         let target = match to {
             Some(id) => {
-                known(replica, id)?;
-                if !is_voter(replica, id) {
+                known(cluster, id)?;
+                if !is_voter(cluster, id) {
                     return Err(invalid(format!("node {id} is not a voter")));
                 }
                 id
             }
-            None => best_voter(replica, deadline)
+            None => best_voter(cluster, deadline)
                 .await
                 .ok_or_else(|| invalid("there is no other voter that can be reached".into()))?,
         };
         let is_ready = match to {
-            Some(_) => timeout_at(deadline, has_caught_up(replica, target)).await == Ok(true),
+            Some(_) => timeout_at(deadline, has_caught_up(cluster, target)).await == Ok(true),
             // If all are behind in applying, one of them is better than no leader.
-            None => in_sync(replica, target),
+            None => in_sync(cluster, target),
         };
         if is_ready {
             return Ok(Some(target));
@@ -130,9 +142,9 @@ async fn ready_voter(
 }
 
 /// Returns whether another node leads now.
-async fn hand_to(replica: &Replica, target: NodeId, until: Instant) -> Result<bool, Refusal> {
-    let mut leadership = replica.leadership();
-    let raft = &replica.inner().raft;
+async fn hand_to(cluster: &Cluster, target: NodeId, until: Instant) -> Result<bool, Refusal> {
+    let mut leadership = cluster.leadership();
+    let raft = cluster.raft();
     raft.trigger()
         .transfer_leader(target)
         .await

@@ -38,7 +38,7 @@ pub(crate) async fn refuse(
 ) -> Result<(), String> {
     let inner = replica.inner();
     let mut contradicted = None;
-    if replica.is_alone() {
+    if replica.inner().cluster.is_alone() {
         // Raft commits what the only voter logs before the log store is informed.
         let last = inner.log.know_all_committed();
         let last = last.map_err(|error| error.to_string())?;
@@ -53,7 +53,7 @@ pub(crate) async fn refuse(
     let Some(committed) = contradicted else {
         return check_only_voter(replica, from).await;
     };
-    let membership = replica.applied_membership();
+    let membership = replica.inner().state.applied_membership();
     if from.member_as_of < membership.log_id().as_ref().map(LogId::index) {
         // The other node repeats this many times a second, so it is logged once for each start of that node.
         if inner.refused_boot.swap(from.boot, Ordering::Relaxed) != from.boot {
@@ -86,19 +86,27 @@ struct NotAlone(NodeId);
 ///
 /// A healthy node may lack a membership that is not committed. Its refusal does no harm, because it elects itself.
 pub(crate) async fn check_only_voter(replica: &Replica, from: &Hello) -> Result<(), String> {
-    let own = replica.membership_index();
-    if from.member_as_of <= own || !replica.is_alone() {
+    let own = replica.inner().cluster.membership_index();
+    if from.member_as_of <= own || !replica.inner().cluster.is_alone() {
         return Ok(());
     }
-    if let Ok(other) = replica.identify(&from.identity.address).await
+    if let Ok(other) = replica
+        .inner()
+        .cluster
+        .identify(&from.identity.address)
+        .await
         && other.node.incarnation == from.identity.incarnation
         && other.membership > own
     {
         // This node may have logged that membership meanwhile. Raft's metrics would show it too late.
-        let unchanged = replica.inner().raft.with_raft_state(move |state| {
-            let newest = state.membership_state.effective().log_id();
-            newest.as_ref().map(LogId::index) == own
-        });
+        let unchanged = replica
+            .inner()
+            .cluster
+            .raft()
+            .with_raft_state(move |state| {
+                let newest = state.membership_state.effective().log_id();
+                newest.as_ref().map(LogId::index) == own
+            });
         if unchanged.await.map_err(|error| error.to_string())? {
             return Err(stop(replica, from, &NotAlone(from.node)).await);
         }
@@ -137,6 +145,6 @@ async fn stop(replica: &Replica, from: &Hello, reason: &impl Display) -> String 
     if let Err(error) = replica.inner().log.note(Fact::Contradicted, true).await {
         tracing::error!(%error, "this node cannot save that its log contradicts the leader's");
     }
-    replica.give_up(reason).await;
+    replica.inner().faults.give_up(reason).await;
     reason.to_string()
 }

@@ -47,7 +47,7 @@ impl SnapshotReceiver {
         let index = head.meta.last_log_id.as_ref().map_or(0, LogId::index);
         let mut receiver = Self {
             replica: Arc::downgrade(&inner),
-            mode: inner.config.mode.clone(),
+            mode: inner.cluster.config().mode.clone(),
             head,
             turn: None,
             is_compressed: false,
@@ -58,10 +58,10 @@ impl SnapshotReceiver {
             return Ok(receiver);
         }
         let mut turn = inner.incoming.turn().await;
-        if *inner.progress.applied_next.borrow() > index {
+        if *inner.state.progress().applied_next.borrow() > index {
             return Ok(receiver);
         }
-        let (known, directory) = (turn.partial.take(), inner.config.spool.clone());
+        let (known, directory) = (turn.partial.take(), inner.cluster.config().spool.clone());
         drop(inner);
         let opened = receiver.mode.beside(move || {
             let known = known.filter(|known| known.index == index);
@@ -168,7 +168,13 @@ impl SnapshotReceiver {
             None => SnapshotData::Named,
         };
         let meta = self.head.meta;
-        let raft = self.replica.upgrade().ok_or(STOPPING)?.raft.clone();
+        let raft = self
+            .replica
+            .upgrade()
+            .ok_or(STOPPING)?
+            .cluster
+            .raft()
+            .clone();
         let answer = raft.install_full_snapshot(self.head.vote, Snapshot { meta, snapshot });
         let answer = answer.await.map_err(|error| error.to_string())?;
         // openraft 0.10.0-alpha.37 answers at once if this node knows the snapshot's entries to be committed, although

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use hostd_protocol::{Failure, FailureCode, NodeId, Outcome, Reply};
+use hostd_protocol::{EnrollRequest, Failure, FailureCode, NodeId, Outcome, Reply};
 use tokio::time::Instant;
 
 use crate::{
-    membership,
     messages::{NodeInfo, Outcomes, PeerRequest, PeerResponse, RESPONSE_BYTES_MAX, Refusal},
     refusal::stopped,
     replica::Replica,
@@ -19,65 +18,69 @@ const OUTCOMES_BYTES_MAX: usize = RESPONSE_BYTES_MAX - (16 << 20);
 const ASKED_MAX: Duration = Duration::from_mins(10);
 
 impl Replica {
-    /// Takes over a connection that a peer has made. `node` is the number in its certificate.
-    pub fn accept_peer(&self, node: NodeId, connection: quinn::Connection) {
-        self.inner().peers.accept(node, connection);
-    }
-
     /// Answers another replica. `from` is the number in its certificate.
     pub(super) async fn serve(
         &self,
         from: NodeId,
         request: PeerRequest,
     ) -> Result<PeerResponse, Refusal> {
+        let parts = self.inner();
         match request {
             PeerRequest::Identify => Ok(PeerResponse::Identity(self.info())),
-            PeerRequest::Status => Ok(PeerResponse::Status(Box::new(self.own_status()))),
+            PeerRequest::Status => Ok(PeerResponse::Status(Box::new(parts.status.own_status()))),
             PeerRequest::Prepare { digest, within } => {
-                self.prepare_here(digest, until(within)).await?;
+                parts.compiler.prepare_here(digest, until(within)).await?;
                 Ok(PeerResponse::Done)
             }
             PeerRequest::Rows {
                 checkpoint,
                 question,
                 within,
-            } => self.rows_here(checkpoint, question, until(within)).await,
+            } => {
+                parts
+                    .rows
+                    .rows_here(checkpoint, question, until(within))
+                    .await
+            }
             PeerRequest::RowsWhilePolled {
                 checkpoint,
                 question,
                 reach_within,
             } => {
-                self.rows_while_polled(checkpoint, question, until(reach_within))
+                parts
+                    .rows
+                    .rows_while_polled(checkpoint, question, until(reach_within))
                     .await
             }
-            PeerRequest::RowsRead { checkpoint } => Ok(self.rows_read(checkpoint)),
+            PeerRequest::RowsRead { checkpoint } => Ok(parts.rows.rows_read(checkpoint)),
             PeerRequest::Enroll(request) => self.enroll_here(*request).await,
-            PeerRequest::Certificates => {
-                Ok(PeerResponse::Certificates(self.own_certificate_warnings()))
-            }
-            PeerRequest::Backup => Ok(PeerResponse::Backup(self.backup_report().map(Box::new))),
+            PeerRequest::Certificates => Ok(PeerResponse::Certificates(
+                parts.surveys.own_certificate_warnings(),
+            )),
+            PeerRequest::Backup => Ok(PeerResponse::Backup(
+                parts.archiver.backup_report().map(Box::new),
+            )),
             PeerRequest::PluginLogs(question) => Ok(PeerResponse::PluginLogs(Box::new(
-                self.logs_report(&question),
+                parts.output.logs_report(&question),
             ))),
-            PeerRequest::Profile => Ok(PeerResponse::Profile(Box::new(self.own_profile()))),
-            PeerRequest::Issuers => {
-                let own = self.inner().hooks.issuers.get();
-                Ok(PeerResponse::Issuers(own.cloned().unwrap_or_default()))
+            PeerRequest::Profile => {
+                Ok(PeerResponse::Profile(Box::new(parts.surveys.own_profile())))
             }
+            PeerRequest::Issuers => Ok(PeerResponse::Issuers(parts.surveys.own_issuers())),
             // The following requests are for the leader. If they were passed on again, they could go round in circles.
-            leaders if !self.is_leader() => {
+            leaders if !parts.cluster.is_leader() => {
                 drop(leaders);
-                Err(Refusal::untouched(self.with_leader(Failure::new(
+                Err(Refusal::untouched(parts.cluster.with_leader(Failure::new(
                     FailureCode::NoLeader,
                     "this node is not the leader",
                 ))))
             }
             PeerRequest::Join(joiner) => {
-                membership::take_in(self, joiner).await?;
+                parts.changes.take_in(joiner).await?;
                 Ok(PeerResponse::Done)
             }
             // A removed node does not learn of changed access rules, so requests of its clients cannot be trusted.
-            from_non_member if self.member(from).is_none() => {
+            from_non_member if parts.cluster.member(from).is_none() => {
                 drop(from_non_member);
                 Err(Refusal::untouched(Failure::new(
                     FailureCode::NoLeader,
@@ -88,14 +91,16 @@ impl Replica {
                 )))
             }
             PeerRequest::Write { command, within } => {
-                let outcomes = self
+                let outcomes = parts
+                    .writes
                     .propose_as_leader(&[*command], None, until(within))
                     .await?;
                 let outcome = outcomes.into_iter().next().ok_or_else(stopped)??;
                 Ok(PeerResponse::Outcome(outcome))
             }
             PeerRequest::Writes { commands, within } => {
-                let outcomes = self
+                let outcomes = parts
+                    .writes
                     .propose_as_leader(&commands, None, until(within))
                     .await?;
                 Ok(PeerResponse::Outcomes(fitting(
@@ -108,49 +113,72 @@ impl Replica {
                 visitor,
                 within,
             } => {
-                let outcomes = self.propose_as_leader(&commands, Some(visitor), until(within));
+                let outcomes =
+                    parts
+                        .writes
+                        .propose_as_leader(&commands, Some(visitor), until(within));
                 let outcomes = fitting(outcomes.await?, OUTCOMES_BYTES_MAX);
                 Ok(PeerResponse::Outcomes(outcomes))
             }
             PeerRequest::ReadIndex => {
-                self.inner().followers.reads_at(from);
-                let deadline = Instant::now() + self.inner().config.timing.election_max * 2;
-                self.read_index_once(deadline)
+                parts.followers.reads_at(from);
+                let deadline = Instant::now() + parts.cluster.config().timing.election_max * 2;
+                parts
+                    .reads
+                    .read_index_once(deadline)
                     .await
                     .map(PeerResponse::ReadIndex)
             }
             PeerRequest::Change { change, within } => {
-                membership::change(self, change, until(within)).await?;
+                parts.changes.change(change, until(within)).await?;
                 Ok(PeerResponse::Done)
             }
             PeerRequest::Clock { wall, time } => {
-                let trips = self.inner().peers.round_trips();
+                let trips = parts.cluster.peers().round_trips();
                 let trip = trips.into_iter().find(|(member, _)| *member == from);
                 // The sender's clock has continued while the request was on its way.
                 let way = trip.map_or(0, |(_, took)| took.as_nanos() as u64 / 2);
-                Ok(self
-                    .inner()
-                    .clock
+                Ok(parts
+                    .state
+                    .clock()
                     .answer(from, wall.saturating_add(way), time))
             }
-            PeerRequest::Outbox(question) => {
-                Ok(PeerResponse::Outbox(self.own_outbox_answer(question).await))
-            }
-            PeerRequest::Checkpoint => self.checkpoint_here().await.map(PeerResponse::Checkpoint),
+            PeerRequest::Outbox(question) => Ok(PeerResponse::Outbox(
+                parts.outbox.own_outbox_answer(question).await,
+            )),
+            PeerRequest::Checkpoint => parts
+                .checkpoints
+                .checkpoint_here()
+                .await
+                .map(PeerResponse::Checkpoint),
+        }
+    }
+
+    async fn enroll_here(&self, request: EnrollRequest) -> Result<PeerResponse, Refusal> {
+        let Some(enroller) = self.inner().enroller.get() else {
+            return Err(Refusal::untouched(Failure::new(
+                FailureCode::Unsupported,
+                "this node does not accept new nodes",
+            )));
+        };
+        match enroller(self.clone(), request).await {
+            Ok(enrolled) => Ok(PeerResponse::Enrolled(Box::new(enrolled))),
+            Err(failure) => Err(Refusal::unknown(failure)),
         }
     }
 
     fn info(&self) -> NodeInfo {
-        let applied = self.applied_membership();
+        let parts = self.inner();
+        let applied = parts.state.applied_membership();
         let nodes = applied.membership().nodes();
         NodeInfo {
-            id: self.id(),
-            node: self.inner().node.clone(),
-            initialized: self.is_initialized(),
-            joined: self.has_joined(),
+            id: parts.cluster.id(),
+            node: parts.cluster.node().clone(),
+            initialized: parts.cluster.is_initialized(),
+            joined: parts.cluster.has_joined(),
             members: nodes.map(|(id, node)| (*id, node.clone())).collect(),
             membership: applied.log_id().as_ref().map(openraft::LogId::index),
-            honours: self.supported_versions(),
+            honours: parts.state.supported_versions(),
         }
     }
 }

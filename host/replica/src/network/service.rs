@@ -70,7 +70,7 @@ impl PeerService {
             identity: core.node.clone(),
             boot: core.boot,
             cluster: self.replica()?.cluster(),
-            member_as_of: self.replica()?.member_as_of(),
+            member_as_of: self.replica()?.inner().cluster.member_as_of(),
             replaces: core.replaces,
         })
     }
@@ -111,10 +111,10 @@ impl PeerService {
             )));
         }
         // A node that replaces a member is not known here before the leader has added it.
-        if hello.replaces || hello.member_as_of > replica.membership_index() {
+        if hello.replaces || hello.member_as_of > replica.inner().cluster.membership_index() {
             return Ok(());
         }
-        match replica.member(hello.node) {
+        match replica.inner().cluster.member(hello.node) {
             Some(known) if known.incarnation != hello.identity.incarnation => Err(
                 HelloRejection::permanent(number_in_use(hello.node, &known.address)),
             ),
@@ -127,13 +127,15 @@ impl PeerService {
         let member = self
             .replica()
             .ok()
-            .and_then(|replica| replica.member(hello.node));
+            .and_then(|replica| replica.inner().cluster.member(hello.node));
         member.is_none_or(|member| member.incarnation == hello.identity.incarnation)
     }
 
     /// The members, without this node.
     pub(crate) fn other_members(&self) -> Nodes {
-        let nodes = self.replica().map(|replica| replica.nodes());
+        let nodes = self
+            .replica()
+            .map(|replica| replica.inner().cluster.nodes());
         let mut nodes = nodes.unwrap_or_default();
         nodes.remove(&self.0.id);
         nodes
@@ -166,7 +168,7 @@ impl PeerService {
         }
         let answered = raft.append_entries(request).await;
         if let (Ok(_), Some(replica)) = (&answered, self.0.replica.upgrade()) {
-            replica.leader_contact.now();
+            replica.cluster.hear_leader();
             self.0.lease.end_before(term);
         }
         answered.map_err(|error| error.to_string())
@@ -176,9 +178,9 @@ impl PeerService {
     /// gets one in their place. It can only delay an election, so no guarantee depends on it.
     pub(crate) async fn still_hears(&self, node: NodeId) {
         let Ok(replica) = self.replica() else { return };
-        let heartbeat = replica.inner().config.timing.heartbeat;
-        let heard = replica.inner().leader_contact.since();
-        let vote = replica.known(|known| known.vote);
+        let heartbeat = replica.inner().cluster.config().timing.heartbeat;
+        let heard = replica.inner().cluster.leader_silence();
+        let vote = replica.inner().cluster.known(|known| known.vote);
         let leads = vote.is_committed() && vote.leader_id().voted_for == node;
         if leads && heard.is_some_and(|since| since > heartbeat) {
             let request = AppendEntriesRequest {
@@ -188,7 +190,7 @@ impl PeerService {
                 leader_commit: None,
             };
             if self.0.raft.append_entries(request).await.is_ok() {
-                replica.inner().leader_contact.now();
+                replica.inner().cluster.hear_leader();
             }
         }
     }
@@ -235,7 +237,7 @@ impl PeerService {
                     .map(ControlResponse::Vote)
                     .map_err(|error| error.to_string())
             }
-            ControlRequest::Transfer(_) if !self.replica()?.may_lead() => {
+            ControlRequest::Transfer(_) if !self.replica()?.inner().cluster.may_lead() => {
                 Err("this node must not lead: it is not a member, or its state is wrong".into())
             }
             ControlRequest::Transfer(request) => raft
@@ -288,13 +290,13 @@ impl PeerService {
     pub(super) fn snapshot_settings(&self) -> Result<(WriterMode, bool), String> {
         let replica = self.replica()?;
         let resumes = replica.views().latest().cluster_version() >= VERSION_RESUMED_SNAPSHOTS;
-        Ok((replica.inner().config.mode.clone(), resumes))
+        Ok((replica.inner().cluster.config().mode.clone(), resumes))
     }
 
     /// Keeps the log after the snapshot at `index` for the member that gets it. Returns false if it is too late.
     pub(super) fn keep_log_after(&self, member: NodeId, index: u64) -> bool {
         let replica = self.0.replica.upgrade();
-        replica.is_some_and(|replica| replica.retention.lock().keep_after(member, index))
+        replica.is_some_and(|replica| replica.retention.keep_after(member, index))
     }
 }
 
@@ -303,9 +305,14 @@ fn admitted_commit(replica: &Replica, request: &AppendEntriesRequest<TypeConfig>
     let inner = replica.inner();
     let last_entry = request.entries.last().map(|entry| entry.log_id);
     // A node that is being removed may get no further message.
-    let applied_members = replica.applied_membership().log_id().map(|it| it.index());
-    if applied_members == replica.membership_index()
-        && inner.hub.watchers() == 0
+    let applied_members = replica
+        .inner()
+        .state
+        .applied_membership()
+        .log_id()
+        .map(|it| it.index());
+    if applied_members == replica.inner().cluster.membership_index()
+        && replica.watchers() == 0
         && inner.apply_groups.defers(request.leader_commit, last_entry)
     {
         observe::commit_deferred();
@@ -313,5 +320,5 @@ fn admitted_commit(replica: &Replica, request: &AppendEntriesRequest<TypeConfig>
     }
     let queued_upto = inner.log.reader().committed_index();
     let queued = queued_upto.saturating_sub(replica.applied_index());
-    inner.backlog.admit(request.leader_commit, queued)
+    inner.cluster.backlog().admit(request.leader_commit, queued)
 }

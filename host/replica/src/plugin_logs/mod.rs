@@ -4,35 +4,70 @@
 
 mod merge;
 
+use std::sync::Arc;
+
 use futures_util::future::join_all;
-use hostd_machine::Ring;
-use hostd_protocol::plugin_logs::{Logs, LogsQuery};
-use hostd_protocol::{Failure, FailureCode};
+use hostd_machine::{PluginLogs, Ring};
+use hostd_protocol::{
+    Failure, FailureCode,
+    plugin_logs::{Logs, LogsQuery},
+};
+use tokio::time::Instant;
 
 use self::merge::{Cursor, merge};
-use crate::messages::{Destination, LogsPart, LogsQuestion, LogsReport, PeerRequest, PeerResponse};
-use crate::replica::{REQUEST_TIMEOUT, Replica};
+use crate::{
+    cluster::{Cluster, REQUEST_TIMEOUT},
+    messages::{Destination, LogsPart, LogsQuestion, LogsReport, PeerRequest, PeerResponse},
+    state::State,
+};
 
-impl Replica {
-    /// The lines that the members have, each once. They must run cluster version 13.
-    pub async fn plugin_logs(&self, mut query: LogsQuery) -> Result<Logs, Failure> {
-        let cluster = self.views().latest().bootstrapped().unwrap_or(0);
+/// The lines that plugins have written here, and the way to those of the other members.
+pub(crate) struct PluginOutput {
+    cluster: Arc<Cluster>,
+    state: Arc<State>,
+    plugin_logs: Arc<PluginLogs>,
+    /// Random number of this process.
+    boot: u64,
+    /// When this process started, if the node was a member before.
+    restarted: Option<Instant>,
+}
+
+impl PluginOutput {
+    pub(crate) fn new(
+        cluster: &Arc<Cluster>,
+        plugin_logs: &Arc<PluginLogs>,
+        boot: u64,
+        restarted: Option<Instant>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            cluster: Arc::clone(cluster),
+            state: Arc::clone(cluster.state()),
+            plugin_logs: Arc::clone(plugin_logs),
+            boot,
+            restarted,
+        })
+    }
+
+    /// The lines that the members have, each once.
+    pub(crate) async fn plugin_logs(&self, mut query: LogsQuery) -> Result<Logs, Failure> {
+        let cluster = self.state.latest().bootstrapped().unwrap_or(0);
         let cursor = Cursor::parse(cluster, query.after.take().as_deref()).ok_or_else(|| {
             let message = "`after` must be the cursor of an earlier answer";
             Failure::new(FailureCode::InvalidArgument, message)
         })?;
-        let reports = self.nodes().into_iter().map(|(id, node)| {
+        let reports = self.cluster.nodes().into_iter().map(|(id, node)| {
             let question = LogsQuestion {
                 query: query.clone(),
                 writes_from: cursor.writes,
                 reads_from: cursor.reads.get(&id).copied(),
             };
             async move {
-                if id == self.id() {
+                if id == self.cluster.id() {
                     return (id, Some(self.logs_report(&question)));
                 }
                 let request = PeerRequest::PluginLogs(Box::new(question));
                 match self
+                    .cluster
                     .ask(Destination::Member(id, node), request, 2 * REQUEST_TIMEOUT)
                     .await
                 {
@@ -47,17 +82,16 @@ impl Replica {
 
     /// This node's part of the answer.
     pub(crate) fn logs_report(&self, question: &LogsQuestion) -> LogsReport {
-        let inner = self.inner();
         // Read before the lines, so that no entry is reported with half of its lines.
-        let applied = inner.views.latest().position();
+        let applied = self.state.latest().position();
         let writes_end = applied.map_or(0, |position| position.index + 1);
-        let kept = inner.plugin_logs.of(&question.query.plugin);
-        let reads_from = question.reads_from.filter(|(boot, _)| *boot == inner.boot);
+        let kept = self.plugin_logs.of(&question.query.plugin);
+        let reads_from = question.reads_from.filter(|(boot, _)| *boot == self.boot);
         let reads_from = reads_from.map_or(0, |(_, number)| number);
-        let uptime = inner.restarted.map(|at| at.elapsed().as_nanos() as u64);
+        let uptime = self.restarted.map(|at| at.elapsed().as_nanos() as u64);
         LogsReport {
-            boot: inner.boot,
-            restarted: uptime.map(|uptime| self.date().saturating_sub(uptime)),
+            boot: self.boot,
+            restarted: uptime.map(|uptime| self.state.date().saturating_sub(uptime)),
             writes: part(
                 &kept.writes,
                 question.writes_from..writes_end,

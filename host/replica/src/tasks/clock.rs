@@ -13,9 +13,10 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     clock::{comparison, majority_ahead},
+    cluster::{Cluster, REQUEST_TIMEOUT},
     messages::{PeerRequest, PeerResponse},
     observe,
-    replica::{REQUEST_TIMEOUT, Replica},
+    proposer::Proposer,
 };
 
 /// How often the clocks are compared.
@@ -45,25 +46,25 @@ const LASTING_NS: TimeNs = 60_000_000_000;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs until the replica stops.
-pub(crate) async fn keep(replica: Replica) {
-    let clock = &replica.inner().clock;
+pub(crate) async fn keep(cluster: Arc<Cluster>, proposer: Proposer) {
+    let clock = cluster.state().clock();
     if clock.is_manual() {
-        replica.inner().proposer.open();
+        proposer.open();
         return;
     }
-    let mut leadership = replica.leadership();
+    let mut leadership = cluster.leadership();
     let mut keeper = Keeper::default();
     loop {
         let pause = if leadership.borrow_and_update().here {
-            keeper.lead(&replica).await
+            keeper.lead(&cluster, &proposer).await
         } else {
-            keeper.follow(&replica).await
+            keeper.follow(&cluster).await
         };
         if clock.now().is_some() {
-            replica.inner().proposer.open();
+            proposer.open();
             // Saving may block on the disk, and Raft needs this thread.
             let clock = Arc::clone(clock);
-            let mode = &replica.inner().config.mode;
+            let mode = &cluster.config().mode;
             let _ = mode.beside(move || clock.save()).await;
         }
         tokio::select! {
@@ -85,12 +86,12 @@ struct Keeper {
 }
 
 impl Keeper {
-    async fn lead(&mut self, replica: &Replica) -> Duration {
-        let clock = &replica.inner().clock;
-        let view = replica.views().latest();
-        clock.hear(replica.id(), clock.wall(), clock.now());
+    async fn lead(&mut self, cluster: &Cluster, proposer: &Proposer) -> Duration {
+        let clock = cluster.state().clock();
+        let view = cluster.state().latest();
+        clock.hear(cluster.id(), clock.wall(), clock.now());
         if clock.now().is_none() {
-            let Some(time) = self.first_time(replica, &view) else {
+            let Some(time) = self.first_time(cluster, &view) else {
                 return RETRY;
             };
             clock.begin(time);
@@ -99,7 +100,7 @@ impl Keeper {
             return RETRY;
         };
         let correction = view.dates().correction();
-        let voters = replica.voters();
+        let voters = cluster.state().voters();
         let off = majority_off(&ahead, &voters, correction);
         let can_correct = view.cluster_version() >= VERSION_DATES;
         let is_small = off.unwrap_or(0).unsigned_abs() <= STEERED_MAX_NS;
@@ -119,14 +120,14 @@ impl Keeper {
         if is_small || !can_correct {
             self.off = None;
         } else if self.has_lasted(off, clock.uptime()) {
-            correct_dates(replica, right, off).await;
+            correct_dates(proposer, right, off).await;
         }
         CHECK_INTERVAL
     }
 
     /// The time at which a cluster continues after all its nodes were off; `None` while too little is known.
-    fn first_time(&mut self, replica: &Replica, view: &View) -> Option<TimeNs> {
-        let clock = &replica.inner().clock;
+    fn first_time(&mut self, cluster: &Cluster, view: &View) -> Option<TimeNs> {
+        let clock = cluster.state().clock();
         let applied = view.time();
         // Members of an older hostd cannot be asked.
         if view.cluster_version() < VERSION_DATES {
@@ -139,7 +140,7 @@ impl Keeper {
             return Some(known.max(applied));
         }
         let correction = view.dates().correction();
-        if let Some(off) = majority_off(&ahead, &replica.voters(), correction) {
+        if let Some(off) = majority_off(&ahead, &cluster.state().voters(), correction) {
             observe::clock_begins(false);
             return Some(applied.saturating_add(off.try_into().unwrap_or(0)));
         }
@@ -161,10 +162,10 @@ impl Keeper {
         uptime.saturating_sub(since) >= LASTING_NS
     }
 
-    async fn follow(&mut self, replica: &Replica) -> Duration {
-        let clock = &replica.inner().clock;
+    async fn follow(&mut self, cluster: &Cluster) -> Duration {
+        let clock = cluster.state().clock();
         (self.unknown_since, self.off) = (None, None);
-        let view = replica.views().latest();
+        let view = cluster.state().latest();
         if view.cluster_version() < VERSION_DATES {
             // The leader may be of an older hostd, which cannot be asked. A new node does not know yet.
             if clock.now().is_none() && view.runs().is_some() {
@@ -177,7 +178,7 @@ impl Keeper {
             wall: clock.wall(),
             time: clock.now(),
         };
-        match replica.ask_leader_once(request, REQUEST_TIMEOUT).await {
+        match cluster.ask_leader_once(request, REQUEST_TIMEOUT).await {
             Ok(PeerResponse::Clock {
                 time: Some(time),
                 compared,
@@ -187,7 +188,7 @@ impl Keeper {
                     return RETRY;
                 }
                 clock.follow(asked, time);
-                self.named.name(&compared, |member| member == replica.id());
+                self.named.name(&compared, |member| member == cluster.id());
                 clock.set_compared(compared);
                 // After a slow answer the time is uncertain, so this node asks again soon.
                 if took < PROMPT_NS {
@@ -216,17 +217,13 @@ fn majority_off(
 }
 
 /// Logs the correction that makes the dates right.
-async fn correct_dates(replica: &Replica, correction: i64, off: i64) {
+async fn correct_dates(proposer: &Proposer, correction: i64, off: i64) {
     tracing::warn!(
         "the cluster's dates are {}. They are corrected within a minute; deadlines are not affected",
         show_apart(off.saturating_neg())
     );
     let command = Command::Dates { correction };
-    let Ok(mut proposal) = replica
-        .inner()
-        .proposer
-        .enqueue(&[&command], Vec::new(), None)
-    else {
+    let Ok(mut proposal) = proposer.enqueue(&[&command], Vec::new(), None) else {
         return;
     };
     // If this fails, the next comparison finds the dates wrong again.

@@ -5,14 +5,17 @@
 //! member that does not answer delays the change, even a learner. Nothing happens for a few seconds after the
 //! membership or the leader has changed, because a member that is being replaced is missing for a moment.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use hostd_protocol::{Command, EngineIdentity};
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Instant, timeout};
 
-use super::checkpointer;
-use crate::{membership::turn, messages::Refusal, replica::Replica};
+use super::checkpointer::Checkpoints;
+use crate::{
+    cluster::Cluster, membership::MemberChanges, messages::Refusal, proposer::Proposer,
+    state::State, status::Status,
+};
 
 /// Pause between two checks of the members' supported versions, while this node leads.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -22,85 +25,112 @@ const SETTLED: Duration = Duration::from_secs(3);
 /// How long the change may take before other changes of the membership continue.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Runs until the replica stops. Only the leader does anything.
-pub(crate) async fn keep(replica: Replica) {
-    let mut server = replica.inner().raft.server_metrics();
-    let mut known = term_and_membership(&replica);
-    let mut since = Instant::now();
-    loop {
-        let now = term_and_membership(&replica);
-        if now != known {
-            (known, since) = (now, Instant::now());
-        }
-        let alive = if replica.is_leader() {
-            if since.elapsed() >= SETTLED
-                && let Err(refusal) = raise(&replica, known).await
-            {
-                tracing::debug!(reason = %refusal.failure, "the cluster version cannot rise yet");
+/// Raises the cluster version.
+pub(crate) struct Upgrader {
+    cluster: Arc<Cluster>,
+    state: Arc<State>,
+    status: Arc<Status>,
+    changes: Arc<MemberChanges>,
+    checkpoints: Arc<Checkpoints>,
+    proposer: Proposer,
+}
+
+impl Upgrader {
+    pub(crate) fn new(
+        cluster: &Arc<Cluster>,
+        status: &Arc<Status>,
+        changes: &Arc<MemberChanges>,
+        checkpoints: &Arc<Checkpoints>,
+        proposer: Proposer,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            cluster: Arc::clone(cluster),
+            state: Arc::clone(cluster.state()),
+            status: Arc::clone(status),
+            changes: Arc::clone(changes),
+            checkpoints: Arc::clone(checkpoints),
+            proposer,
+        })
+    }
+
+    /// Runs until the replica stops. Only the leader does anything.
+    pub(crate) async fn keep_raising(self: Arc<Self>) {
+        let mut server = self.cluster.raft().server_metrics();
+        let mut known = self.term_and_membership();
+        let mut since = Instant::now();
+        loop {
+            let now = self.term_and_membership();
+            if now != known {
+                (known, since) = (now, Instant::now());
             }
-            timeout(CHECK_INTERVAL, server.changed())
-                .await
-                .map_or(true, |changed| changed.is_ok())
-        } else {
-            server.changed().await.is_ok()
-        };
-        if !alive {
-            return;
+            let alive = if self.cluster.is_leader() {
+                if since.elapsed() >= SETTLED
+                    && let Err(refusal) = self.raise(known).await
+                {
+                    tracing::debug!(reason = %refusal.failure, "the cluster version cannot rise yet");
+                }
+                timeout(CHECK_INTERVAL, server.changed())
+                    .await
+                    .map_or(true, |changed| changed.is_ok())
+            } else {
+                server.changed().await.is_ok()
+            };
+            if !alive {
+                return;
+            }
         }
     }
-}
 
-/// The term, and the index of the entry that made the membership.
-fn term_and_membership(replica: &Replica) -> (u64, Option<u64>) {
-    let term = replica.leadership().borrow().term;
-    (term, replica.membership_index())
-}
+    /// The term, and the index of the entry that made the membership.
+    fn term_and_membership(&self) -> (u64, Option<u64>) {
+        let term = self.cluster.leadership().borrow().term;
+        (term, self.cluster.membership_index())
+    }
 
-/// Logs the change to the newest version that all members support, if the current one is older. Does nothing if term
-/// or membership differ from `known`.
-async fn raise(replica: &Replica, known: (u64, Option<u64>)) -> Result<(), Refusal> {
-    let Some(engine) = next(replica).await else {
-        return Ok(());
-    };
-    // Checks again, now that no node can join or be replaced meanwhile.
-    let changing = turn(replica, Instant::now() + CHECK_INTERVAL).await?;
-    if next(replica).await.as_ref() != Some(&engine) || term_and_membership(replica) != known {
-        return Ok(());
+    /// Logs the change to the newest version that all members support, if the current one is older. Does nothing if term
+    /// or membership differ from `known`.
+    async fn raise(&self, known: (u64, Option<u64>)) -> Result<(), Refusal> {
+        let Some(engine) = self.next().await else {
+            return Ok(());
+        };
+        // Checks again, now that no node can join or be replaced meanwhile.
+        let changing = self.changes.turn(Instant::now() + CHECK_INTERVAL).await?;
+        if self.next().await.as_ref() != Some(&engine) || self.term_and_membership() != known {
+            return Ok(());
+        }
+        tracing::info!(%engine, "all members support a newer cluster version: the cluster changes to it");
+        let mut proposal =
+            self.proposer
+                .enqueue(&[&Command::Engine { engine }], Vec::new(), None)?;
+        // Changes of the membership wait for this one, but not if a majority cannot be reached.
+        match timeout(ANSWER_TIMEOUT, proposal.applied()).await {
+            Ok(answer) => drop(answer?),
+            Err(_) => return Ok(()),
+        }
+        drop(changing);
+        // So a hostd that no longer supports the old version can start from the state on disk.
+        self.checkpoints.make_checkpoint().await
     }
-    tracing::info!(%engine, "all members support a newer cluster version: the cluster changes to it");
-    let mut proposal =
-        replica
-            .inner()
-            .proposer
-            .enqueue(&[&Command::Engine { engine }], Vec::new(), None)?;
-    // Changes of the membership wait for this one, but not if a majority cannot be reached.
-    match timeout(ANSWER_TIMEOUT, proposal.applied()).await {
-        Ok(answer) => drop(answer?),
-        Err(_) => return Ok(()),
-    }
-    drop(changing);
-    // So a hostd that no longer supports the old version can start from the state on disk.
-    checkpointer::make_checkpoint(replica).await
-}
 
-/// The newest version that all members support, if the current one is older.
-#[hostd_planted::site("rules-unasked")]
-async fn next(replica: &Replica) -> Option<EngineIdentity> {
-    let newer: Vec<EngineIdentity> = {
-        let view = replica.views().latest();
-        let runs = view.runs()?.rules;
-        let honours = view.honours().iter().rev();
-        honours
-            .take_while(|known| known.rules > runs)
-            .cloned()
-            .collect()
-    };
-    if newer.is_empty() {
-        return None;
+    /// The newest version that all members support, if the current one is older.
+    #[hostd_planted::site("rules-unasked")]
+    async fn next(&self) -> Option<EngineIdentity> {
+        let newer: Vec<EngineIdentity> = {
+            let view = self.state.latest();
+            let runs = view.runs()?.rules;
+            let honours = view.honours().iter().rev();
+            honours
+                .take_while(|known| known.rules > runs)
+                .cloned()
+                .collect()
+        };
+        if newer.is_empty() {
+            return None;
+        }
+        let members = self.status.status(true).await;
+        newer.into_iter().find(|engine| {
+            let mut members = members.iter();
+            members.all(|member| member.honours.contains(engine))
+        })
     }
-    let members = replica.status(true).await;
-    newer.into_iter().find(|engine| {
-        let mut members = members.iter();
-        members.all(|member| member.honours.contains(engine))
-    })
 }

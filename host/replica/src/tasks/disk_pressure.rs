@@ -1,16 +1,18 @@
 //! Disk pressure. A leader whose disk is almost full hands over to a voter that has free space. If there is none, clients can
-//! only free space and take access away ([`crate::replica::LowDisk`]). So there is still space for what keeps the cluster
+//! only free space and take access away ([`LowDisk`]). So there is still space for what keeps the cluster
 //! going: elections, membership, and the checkpoints that let the log be purged.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use hostd_protocol::Health;
 use tokio::time::Instant;
 
 use crate::{
+    cluster::Cluster,
     config::{DiskSpace, MeasureDiskSpace},
-    membership,
-    replica::Replica,
+    membership::Handover,
+    status::Status,
+    writes::LowDisk,
 };
 
 /// Free space that clients must leave.
@@ -37,10 +39,15 @@ impl DiskSpace {
 }
 
 /// Checks the free space as long as the replica runs.
-pub(crate) async fn watch(replica: Replica, measure: MeasureDiskSpace) {
+pub(crate) async fn watch(
+    cluster: Arc<Cluster>,
+    status: Arc<Status>,
+    handover: Arc<Handover>,
+    low_disk: Arc<LowDisk>,
+    measure: MeasureDiskSpace,
+) {
     let mut handed_over: Option<Instant> = None;
     loop {
-        let low_disk = &replica.inner().low_disk;
         let was_short = low_disk.is_on();
         // If it cannot be measured, the disk does not count as full.
         let space = measure();
@@ -58,26 +65,26 @@ pub(crate) async fn watch(replica: Replica, measure: MeasureDiskSpace) {
             }
         }
         let may = handed_over.is_none_or(|last| last.elapsed() >= HAND_OVER);
-        if short && may && replica.is_leader() {
+        if short && may && cluster.is_leader() {
             handed_over = Some(Instant::now());
-            hand_over(&replica).await;
+            hand_over(&cluster, &status, &handover).await;
         }
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
 /// Hands leadership to a voter that reports that it is healthy.
-async fn hand_over(replica: &Replica) {
-    let own = replica.id();
-    let statuses = replica.status(true).await;
+async fn hand_over(cluster: &Cluster, status: &Status, handover: &Handover) {
+    let own = cluster.id();
+    let statuses = status.status(true).await;
     let well = |status: &&hostd_protocol::NodeStatus| {
-        status.id != own && status.health == Health::Ok && replica.counts(status.id)
+        status.id != own && status.health == Health::Ok && cluster.state().counts(status.id)
     };
     let Some(other) = statuses.iter().find(well) else {
         return;
     };
     let deadline = Instant::now() + HAND_OVER;
-    if let Err(refusal) = membership::transfer(replica, Some(other.id), deadline).await {
+    if let Err(refusal) = handover.transfer(Some(other.id), deadline).await {
         tracing::info!(reason = %refusal.failure, "leadership was not handed over");
     }
 }

@@ -6,17 +6,17 @@
 //! minority itself. Either way that node quarantines itself: it serves no reads, does not lead,
 //! and stays so over restarts until a snapshot replaces its state.
 
-use std::{collections::HashMap, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use hostd_protocol::{Health, NodeId, entry::CheckpointDigest, hex};
 use tokio::time::Instant;
 
 use crate::{
-    membership,
+    cluster::Cluster,
+    membership::Handover,
     messages::{Destination, PeerRequest, PeerResponse},
-    raft::log_store::Fact,
-    replica::Replica,
+    raft::log_store::{Fact, LogStore},
     types::Node,
 };
 
@@ -57,7 +57,7 @@ fn judge<'a>(own: &str, others: impl Iterator<Item = &'a str>, voters: usize) ->
 
 /// A voter's digest of the checkpoint at `index`. Calls `on_lag` if it has to wait for the voter's disk.
 async fn report(
-    replica: &Replica,
+    cluster: &Cluster,
     (id, node): (NodeId, Node),
     index: u64,
     on_lag: &(dyn Fn() + Sync),
@@ -65,7 +65,7 @@ async fn report(
     let deadline = Instant::now() + LAG_TIMEOUT;
     loop {
         let asked = Destination::Member(id, node.clone());
-        let answer = replica
+        let answer = cluster
             .ask(asked, PeerRequest::Status, REPORT_TIMEOUT)
             .await;
         let Ok(PeerResponse::Status(status)) = answer else {
@@ -86,27 +86,26 @@ async fn report(
 /// The digest of this node's last checkpoint, if a majority of the voters has the same. It waits until they have
 /// written it, and calls `on_lag` if followers keep it waiting.
 pub(crate) async fn agreed(
-    replica: &Replica,
+    cluster: &Cluster,
     on_lag: &(dyn Fn() + Sync),
 ) -> Option<CheckpointDigest> {
-    let inner = replica.inner();
-    let applied = *inner.progress.checkpoint.borrow();
-    let durable = inner.progress.durable_at(applied).await?;
+    let applied = *cluster.state().progress().checkpoint.borrow();
+    let durable = cluster.state().progress().durable_at(applied).await?;
     let index = durable.position?.index;
     let own = hex(&durable.digest);
 
-    let voters = replica.voters();
-    let mut reports: FuturesUnordered<_> = replica
+    let voters = cluster.state().voters();
+    let mut reports: FuturesUnordered<_> = cluster
         .nodes()
         .into_iter()
-        .filter(|(id, _)| *id != replica.id() && voters.contains(id))
-        .map(|voter| report(replica, voter, index, on_lag))
+        .filter(|(id, _)| *id != cluster.id() && voters.contains(id))
+        .map(|voter| report(cluster, voter, index, on_lag))
         .collect();
     let mut digests: Vec<String> = Vec::new();
     let judge_all = |digests: &[String]| {
         let others = digests.iter().map(String::as_str);
         // A learner's own digest counts too, so it needs one more for a majority.
-        let extra = 2 * usize::from(!voters.contains(&replica.id()) && !replica.is_leader());
+        let extra = 2 * usize::from(!voters.contains(&cluster.id()) && !cluster.is_leader());
         judge(&own, others, voters.len() + extra)
     };
     let mut verdict = judge_all(&digests);
@@ -126,7 +125,7 @@ pub(crate) async fn agreed(
                 index,
                 "this node's state differs from the majority's at the last checkpoint"
             );
-            inner.quarantine().await;
+            cluster.state().quarantine().await;
             None
         }
         Verdict::Unknown => {
@@ -143,17 +142,16 @@ pub(crate) async fn agreed(
 
 /// Keeps a node whose state is wrong from leading, and remembers that it is. Runs until the
 /// replica stops.
-pub(crate) async fn watch(replica: Replica) {
-    let inner = replica.inner();
-    let mut diverged = inner.progress.diverged.clone();
+pub(crate) async fn watch(cluster: Arc<Cluster>, handover: Arc<Handover>, log: LogStore) {
+    let mut diverged = cluster.state().progress().diverged.clone();
     loop {
         let wrong = *diverged.borrow_and_update();
-        if let Err(error) = inner.log.note(Fact::Quarantined, wrong).await {
+        if let Err(error) = log.note(Fact::Quarantined, wrong).await {
             tracing::error!(%error, "this node cannot save whether it is quarantined");
         }
-        let changed = if wrong && replica.is_leader() {
+        let changed = if wrong && cluster.is_leader() {
             let deadline = Instant::now() + HAND_OVER_TIMEOUT;
-            if let Err(refusal) = membership::transfer(&replica, None, deadline).await {
+            if let Err(refusal) = handover.transfer(None, deadline).await {
                 tracing::warn!(reason = %refusal.failure, "a quarantined leader could not hand leadership over");
             }
             tokio::time::timeout(REPORT_TIMEOUT, diverged.changed())

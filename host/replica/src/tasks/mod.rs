@@ -1,6 +1,6 @@
-//! Tasks that run beside the requests, as long as the replica does. Each looks at the replica and decides what is due.
+//! Tasks that run beside the requests, as long as the replica does. Each gets the parts that it looks at, and decides what is due.
 //!
-//! No request waits for a task, and this module must not know what clients ask for.
+//! This module must not know what clients ask for.
 
 pub(crate) mod apply_lag;
 pub(crate) mod checkpointer;

@@ -1,8 +1,8 @@
 //! Records the round trips to the other members, and warns if they are too long for the election timeout.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use crate::replica::Replica;
+use crate::{cluster::Cluster, measure::Measures};
 
 /// How often they are recorded.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -10,14 +10,14 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const TOO_LONG_TIMES: u32 = 30;
 
 /// Records the round trips to peers as long as the replica runs.
-pub(crate) async fn watch(replica: Replica) {
-    let timeout = replica.inner().config.timing.election_timeout();
+pub(crate) async fn watch(cluster: Arc<Cluster>, measures: Arc<Measures>) {
+    let timeout = cluster.config().timing.election_timeout();
     let mut too_long = BTreeMap::<_, u32>::new();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let round_trips = replica.inner().peers.round_trips();
-        let members = replica.nodes();
-        let mut peers = replica.inner().measures.round_trips.lock();
+        let round_trips = cluster.peers().round_trips();
+        let members = cluster.nodes();
+        let mut peers = measures.round_trips.lock();
         peers.retain(|peer, _| members.contains_key(peer));
         for (peer, took) in round_trips {
             if members.contains_key(&peer) {

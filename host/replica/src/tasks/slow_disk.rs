@@ -1,9 +1,9 @@
 //! Hands leadership over if the leader's disk is slow. While the other voters are a majority, no write waits for this
 //! disk. But if one of them failed, all would.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use crate::replica::Replica;
+use crate::{cluster::Cluster, membership::Handover, raft::log_store::LogWriter};
 
 /// Pause between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -11,20 +11,20 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const HAND_OVER: Duration = Duration::from_secs(5);
 
 /// Checks the log's writer as long as the replica runs.
-pub(crate) async fn watch(replica: Replica) {
-    let time_limit = replica.inner().config.timing.election_max * 2;
-    let mut applied = replica.applied_index();
+pub(crate) async fn watch(cluster: Arc<Cluster>, handover: Arc<Handover>, writer: Arc<LogWriter>) {
+    let time_limit = cluster.config().timing.election_max * 2;
+    let mut applied = cluster.state().applied_index();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let before = std::mem::replace(&mut applied, replica.applied_index());
-        let waits = replica.inner().writer.waits();
+        let before = std::mem::replace(&mut applied, cluster.state().applied_index());
+        let waits = writer.waits();
         // The other nodes have written more entries to their disks, while this one is still busy.
         let outrun = waits.is_some_and(|waits| waits >= time_limit) && applied > before;
-        if !outrun || !replica.is_leader() {
+        if !outrun || !cluster.is_leader() {
             continue;
         }
         tracing::warn!("this node's disk is slow; leadership goes to a node whose disk is not");
-        replica.hand_over(HAND_OVER).await;
+        handover.hand_over(HAND_OVER).await;
         tokio::time::sleep(HAND_OVER).await;
     }
 }

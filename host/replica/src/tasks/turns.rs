@@ -5,7 +5,7 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use tokio::{sync::watch, time::Instant};
 
-use crate::{messages::Refusal, replica::Replica};
+use crate::{cluster::Cluster, messages::Refusal};
 
 /// The shortest pause between two checks of the state, even if many entries are applied.
 pub(super) const REST: Duration = Duration::from_millis(5);
@@ -15,14 +15,14 @@ pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_millis(200);
 
 pub(super) struct Turns<'a> {
-    replica: &'a Replica,
+    cluster: &'a Cluster,
     applied: watch::Receiver<u64>,
 }
 
 impl<'a> Turns<'a> {
-    pub(super) fn new(replica: &'a Replica) -> Self {
-        let applied = replica.applied();
-        Self { replica, applied }
+    pub(super) fn new(cluster: &'a Cluster) -> Self {
+        let applied = cluster.state().applied();
+        Self { cluster, applied }
     }
 
     /// Waits until this node leads and knows the cluster's time. Returns `false` if the replica has stopped.
@@ -30,7 +30,7 @@ impl<'a> Turns<'a> {
         if !self.until_leader_is(true).await {
             return false;
         }
-        self.replica.inner().clock.known().await;
+        self.cluster.state().clock().known().await;
         true
     }
 
@@ -47,8 +47,8 @@ impl<'a> Turns<'a> {
 
     /// Waits until the leader is `here`, or is not. Returns `false` if the replica has stopped.
     pub(super) async fn until_leader_is(&self, here: bool) -> bool {
-        let mut server = self.replica.inner().raft.server_metrics();
-        while self.replica.is_leader() != here {
+        let mut server = self.cluster.raft().server_metrics();
+        while self.cluster.is_leader() != here {
             if server.changed().await.is_err() {
                 return false;
             }

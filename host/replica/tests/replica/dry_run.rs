@@ -36,9 +36,9 @@ async fn a_dry_run_says_how_the_present_state_is_taken_over() {
         component: fixture("tally"),
     };
     replica.write(install, soon()).await.unwrap().unwrap();
-    let next = fixture("tally-steps");
+    let (next, replays) = (fixture("tally-steps"), hostd_backup::Replays::new(&replica));
     let dry_run = async |next: Vec<u8>| {
-        let run = replica.with_history(move |history| {
+        let run = replays.with_history(move |history| {
             Ok(history
                 .dry_run(&next, 100, UpgradeOptions::default())?
                 .calls

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use hostd_archive::{Identities, MemoryStore, Name};
+use hostd_backup::{ArchiveSource, ArchivedPast, NodePast, Recovery, Replays};
 use hostd_protocol::backup::Target;
 use hostd_protocol::past::{
     Answer, Detail, HistoryQuery, LogExcerpt, LogQuery, Period, Question, RowChange, RowHistory,
@@ -12,7 +13,7 @@ use hostd_protocol::{
     Call, CallError, Command, Consistency, LogLine, Logged, PluginChange, Revision, TableQuery,
     json::of_reply,
 };
-use hostd_replica::{ArchiveSource, ArchivedPast, Backup, Formation, NodePast, Recovery, Replica};
+use hostd_replica::{Backup, Formation, Replica};
 use redb::backends::InMemoryBackend;
 use tokio::task::block_in_place;
 
@@ -22,6 +23,7 @@ use crate::support::{Clocks, config, engine, equal_states, parts, soon, until};
 
 struct Past {
     replica: Replica,
+    replays: Replays,
     node: NodePast,
     source: ArchiveSource,
     archive: ArchivedPast,
@@ -102,13 +104,14 @@ impl Past {
         Self {
             archive: open(&source, None),
             node: NodePast::default(),
+            replays: Replays::new(&replica),
             replica,
             source,
         }
     }
 
     async fn ask_node(&self, question: Question) -> Result<Answer, CallError> {
-        self.node.answer(&self.replica, "test", question).await
+        self.node.answer(&self.replays, "test", question).await
     }
 
     async fn ask(&mut self, question: Question) -> Result<Answer, CallError> {
@@ -349,7 +352,7 @@ async fn costly_outcomes_are_computed_only_on_request(past: &Past) {
     assert!(line.outcome.is_none() && cheap.reach.notes[0].contains("--outcomes"));
     let page = past
         .node
-        .page(&past.replica, line.index, None, 1)
+        .page(&past.replays, line.index, None, 1)
         .await
         .unwrap();
     assert_eq!(page.lines[0].logged, line.logged);
@@ -528,12 +531,13 @@ async fn a_version_in_a_gap_has_no_writer(past: &Past, paid: &LogLine) {
 async fn commands_of_one_entry_are_told_apart_and_pages_lose_none() {
     let cluster = Cluster::new();
     let (replica, node) = (cluster.start(1).await, NodePast::default());
+    let replays = Replays::new(&replica);
     replica.form(Formation::Alone).await.unwrap();
     activate(&replica, fixture("orders"), false).await;
     call(&replica, "place", &["ada", "5"]).await.unwrap();
     let log = async |query| {
         as_log(
-            node.answer(&replica, "test", Question::Log(query))
+            node.answer(&replays, "test", Question::Log(query))
                 .await
                 .unwrap(),
         )
@@ -558,7 +562,7 @@ async fn commands_of_one_entry_are_told_apart_and_pages_lose_none() {
     let second = log(last(1, Detail::Rows)).await.commands.remove(0);
     assert_eq!(words(&second.rows.unwrap()[0]), r#"updated email:"a">"b""#);
     let between = first_row(Target::Before(revision(&second.lines[0])));
-    let between = node.answer(&replica, "test", between).await;
+    let between = node.answer(&replays, "test", between).await;
     assert!(matches!(between, Ok(Answer::Rows(page)) if page.rows[0].contains(r#""email":"a""#)));
 
     let close = |session| Command::CloseSession {
@@ -589,7 +593,7 @@ async fn a_restore_refuses_an_unconfirmed_replay_and_an_ambiguous_date() {
         let mut recovery = Recovery::new(reader(), engine, InMemoryBackend::new())?;
         let mut machine = block_in_place(|| recovery.machine_before(Revision::start_of(end)))?;
         machine.save()?;
-        Ok::<_, hostd_replica::ArchiveError>(machine.durable().digest)
+        Ok::<_, hostd_backup::ArchiveError>(machine.durable().digest)
     };
     let other = engine().with_target_name("sparc64-unknown-linux-gnu");
     let (last, time) = reader()

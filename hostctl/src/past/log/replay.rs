@@ -6,10 +6,11 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use hostd_backup::History;
 use hostd_client::ARGUMENTS_BYTES_MAX;
 use hostd_machine::{Budget, View};
 use hostd_protocol::{CallError, text};
-use hostd_replica::{History, JOURNAL_FILE, LOG_FILE, LogDisk, STATE_FILE, open_database};
+use hostd_replica::{JOURNAL_FILE, LOG_FILE, LogDisk, STATE_FILE, open_database};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::args::{Format, Global, node_id};

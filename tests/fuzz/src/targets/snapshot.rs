@@ -6,9 +6,9 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use arbitrary::Unstructured;
+use hostd_backup::{SnapshotFile, SnapshotHeader, write_snapshot};
 use hostd_machine::{Fault, InstallError, Position};
 use hostd_protocol::{Batch, Command, Entry, Limits, Once};
-use hostd_replica::{SnapshotFile, SnapshotHeader, write_snapshot};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 

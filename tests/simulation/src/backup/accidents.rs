@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use hostd_archive::Name;
-use hostd_replica::{ArchiveReader, Backup, Depth, Recovery};
+use hostd_backup::{ArchiveReader, Depth, Recovery};
+use hostd_replica::Backup;
 
 use super::moments;
 use super::reference::scratch;

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use hostd_archive::{Identities, MemoryStore};
+use hostd_backup::{ArchiveError, ArchiveReader, ArchiveSource, Depth, Recovery};
 use hostd_machine::Engine;
 use hostd_protocol::backup::Target;
 use hostd_protocol::{Command, Revision};
-use hostd_replica::{ArchiveError, ArchiveReader, ArchiveSource, Depth, Recovery};
 
 use super::reference::{Log, Logged, State, scratch};
 use crate::chance::Chance;

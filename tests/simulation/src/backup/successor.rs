@@ -6,8 +6,9 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use hostd::Formation;
 use hostd_archive::Name;
+use hostd_backup::{ArchiveReader, Restoration, restore_moment};
 use hostd_protocol::backup::Target;
-use hostd_replica::{ArchiveReader, CheckpointPolicy, Restoration, restore_moment};
+use hostd_replica::CheckpointPolicy;
 
 use super::moments;
 use crate::chance::Chance;

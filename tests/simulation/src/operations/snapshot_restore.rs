@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use hostd_backup::{Restoration, SnapshotFile, restore};
 use hostd_machine::{Machine, check_snapshot};
-use hostd_replica::{Restoration, STATE_FILE, SnapshotFile, open_database, restore};
+use hostd_replica::{STATE_FILE, open_database};
 
 use super::snapshot_save::Saved;
 use crate::chance::Chance;

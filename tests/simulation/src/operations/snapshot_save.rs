@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use hostd_replica::SnapshotFile;
+use hostd_backup::SnapshotFile;
 
 use crate::chance::Chance;
 use crate::faults::Fault;

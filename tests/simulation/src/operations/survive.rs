@@ -4,8 +4,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use hostd_backup::{Restoration, Survivor, begin_from_survivor};
 use hostd_machine::{Machine, check_snapshot};
-use hostd_replica::{Restoration, STATE_FILE, Survivor, begin_from_survivor, open_database};
+use hostd_replica::{STATE_FILE, open_database};
 
 use crate::chance::Chance;
 use crate::faults::Fault;

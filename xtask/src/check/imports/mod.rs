@@ -19,8 +19,9 @@ use cluster_tests::workspace_root;
 use source::Module;
 
 /// Crates whose modules are layers. The first lines of each module say what it must not know.
-const LAYERED: [&str; 5] = [
+const LAYERED: [&str; 6] = [
     "host/archive",
+    "host/backup",
     "host/gateway",
     "host/hostd",
     "host/machine",

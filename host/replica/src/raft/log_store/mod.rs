@@ -34,10 +34,10 @@ use openraft::{
 use tokio::sync::oneshot;
 
 pub use self::error::OpenLogError;
+pub use self::reader::LogReader;
 pub(crate) use self::{
     database::{Change, LogDatabase},
     error::Contradiction,
-    reader::LogReader,
     record::Fact,
     record::{Record, read_entry},
     writer::LogWriter,

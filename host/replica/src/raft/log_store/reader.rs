@@ -20,7 +20,7 @@ const READ_BYTES_MAX: usize = 1 << 20;
 
 /// Reads one group's log. Any number may read at the same time.
 #[derive(Clone)]
-pub(crate) struct LogReader {
+pub struct LogReader {
     group: Arc<Group>,
 }
 
@@ -40,26 +40,26 @@ impl LogReader {
     }
 
     /// Index of the last entry that is known to be committed; 0 when there is none.
-    pub(crate) fn committed_index(&self) -> u64 {
+    pub fn committed_index(&self) -> u64 {
         let committed = self.group.read().map_or(None, |state| state.committed);
         committed.as_ref().map_or(0, LogId::index)
     }
 
     /// Index of the last entry; 0 when there is none.
-    pub(crate) fn last_index(&self) -> u64 {
+    pub fn last_index(&self) -> u64 {
         let last = self.group.read().map_or(None, |state| state.last);
         last.as_ref().map_or(0, LogId::index)
     }
 
     /// Index of the first entry that is there, if there is one.
-    pub(crate) fn first(&self) -> Option<u64> {
+    pub fn first(&self) -> Option<u64> {
         let state = self.group.read().ok()?;
         state.last.as_ref().map(|_| state.first)
     }
 
     /// The entries of `indexes` that the log holds, in order, stopping after `bytes_max` bytes
     /// but never before the first.
-    pub(crate) fn read(&self, indexes: Range<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
+    pub fn read(&self, indexes: Range<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
         self.group
             .database
             .guarded(|| self.read_unguarded(indexes, bytes_max))

@@ -1,0 +1,260 @@
+//! Tries a new version of a plugin: runs the last calls that reach it again, on the version that is installed and on the new
+//! one, and reports the differences. All plugins are replayed, so callers and callees have the state that they had. Logged
+//! responses run their handlers; nothing is sent.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+};
+
+use hostd_machine::{Called, Catalogue, Replay};
+use hostd_protocol::{
+    Command, DryRun, Entry,
+    migration::{MigrationDryRun, UpgradeOptions},
+    rows::write::Part,
+};
+use hostd_replica::types::{LogEntry, position};
+use hostd_schema::Dates;
+
+use super::{
+    Content, History, HistoryError, apply, content,
+    inner::involves,
+    request_ids::{CallPosition, RequestIds, logged_position},
+    run::{Comparison, Run},
+};
+
+/// The most differences that are reported. All are counted.
+const DIFFERENCES_MAX: usize = 100;
+
+impl History {
+    /// Replays the last `last` calls of a plugin on another version of it.
+    #[hostd_planted::site("try-late")]
+    pub fn dry_run(
+        &self,
+        component: &[u8],
+        last: usize,
+        mut options: UpgradeOptions,
+    ) -> Result<MigrationDryRun, HistoryError> {
+        let mut present = self.replay_source.begin(0)?;
+        let checkpoint = present.position().map_or(0, |position| position.index);
+        let described = present
+            .describe(component)?
+            .map_err(|rejection| HistoryError::Absent(rejection.message))?;
+        let name = described.name.clone();
+        let mut available = 0;
+        let mut calls: VecDeque<Run> = VecDeque::new();
+        let mut ids = RequestIds::default();
+        // The runs before the first call, in its entry. Those of timers do not come in the order of their positions.
+        let mut earlier: BTreeSet<CallPosition> = BTreeSet::new();
+        self.play(&mut present, self.last, |entry, replay| {
+            for run in runs_of(replay, entry, &content(entry)?)? {
+                ids.note_logged(&run.record);
+                if !involves(&run.record, &name) {
+                    continue;
+                }
+                available += 1;
+                calls.push_back(run);
+                if calls.len() > last
+                    && let Some(Run { record, .. }) = calls.pop_front()
+                {
+                    if earlier.first().is_some_and(|it| it.0 < record.index) {
+                        earlier.clear();
+                    }
+                    earlier.insert(logged_position(&record));
+                }
+            }
+            Ok(true)
+        })?;
+        let plugins = present.catalogue();
+        let dates = present.view().schema_dates();
+        let Some((running, layout)) = plugins.version(&name) else {
+            return Err(HistoryError::Absent(format!(
+                "no plugin named '{name}' runs; add it with `hostctl plugin install`"
+            )));
+        };
+        let mut report = DryRun {
+            plugin: name.clone(),
+            present: running,
+            candidate: described.version,
+            same_layout: described.state_version == layout,
+            checkpoint,
+            available,
+            calls: calls.len() as u64,
+            takes_over: String::new(),
+            differing: 0,
+            differences: Vec::new(),
+            fuel_present: calls.iter().map(|run| run.fuel_of(&name)).sum(),
+            fuel_candidate: 0,
+        };
+        // An upgrade takes over the state as it is now.
+        let taken = take_over(&mut present, component, options, &report);
+        let migration = present.report.take();
+        drop(present);
+        let done = |calls| {
+            Ok(MigrationDryRun {
+                report: migration,
+                calls,
+            })
+        };
+        report.takes_over = match taken {
+            Err(refused @ HistoryError::Absent(_)) => return done(Err(refused.into())),
+            taken => taken?,
+        };
+        let Some(first) = calls.front() else {
+            return done(Ok(report));
+        };
+
+        // To repeat the calls, the other version takes over the state as it was before the first of them.
+        let start = first.record.index;
+        let mut candidate = self.replay_source.begin(0)?;
+        let now = candidate.position().map_or(0, |position| position.index);
+        if now != checkpoint {
+            return Err(HistoryError::Moved);
+        }
+        self.play(&mut candidate, start.saturating_sub(1), |entry, replay| {
+            apply(replay, entry)?;
+            Ok(true)
+        })?;
+        // What it would have lost then says nothing about the upgrade.
+        options.keep_old_values |= !options.allow_data_loss;
+        options.allow_data_loss = true;
+        candidate.reset_misread_settings(component)?;
+        take_over(&mut candidate, component, options, &report)?;
+        ids.begin_at(start);
+        let mut others = self.repeat(&mut candidate, (&name, &plugins), &calls, ids)?;
+        others.retain(|at, _| !earlier.contains(at));
+        compare(&mut report, &calls, others, dates);
+        done(Ok(report))
+    }
+
+    /// Plays the rest of the log on the candidate. Returns its runs of the calls, and later ones that reach the plugin.
+    fn repeat(
+        &self,
+        candidate: &mut Replay,
+        (plugin, running): (&str, &Catalogue),
+        calls: &VecDeque<Run>,
+        mut ids: RequestIds,
+    ) -> Result<BTreeMap<CallPosition, Run>, HistoryError> {
+        let wanted: BTreeSet<_> = calls
+            .iter()
+            .map(|run| logged_position(&run.record))
+            .collect();
+        // Others come before the first call that is compared, in the same entry.
+        let first = calls.front().map(|run| logged_position(&run.record));
+        let mut others = BTreeMap::new();
+        self.play(candidate, self.last, |entry, replay| {
+            let mut content = content(entry)?;
+            if let Content::Entry(entry) = &mut content {
+                ids.translate(entry);
+                retype(entry, [running, &replay.catalogue()]);
+            }
+            for run in runs_of(replay, entry, &content)? {
+                ids.note_candidate(&run.record);
+                let at = ids.candidate_position(&run.record);
+                let is_wanted = wanted.contains(&at) && run.record.plugin.is_some();
+                if is_wanted || (involves(&run.record, plugin) && Some(&at) >= first.as_ref()) {
+                    others.insert(at, run);
+                }
+            }
+            Ok(true)
+        })?;
+        Ok(others)
+    }
+}
+
+/// Lets the candidate take the rows that admins have written for the running version, unless it migrates.
+fn retype(entry: &mut Entry, versions: [&Catalogue; 2]) {
+    let Entry::Batch(batch) = entry else { return };
+    let retype = |part: &mut Part| {
+        let [old, new] = versions.map(|it| it.schema(&part.plugin));
+        let (old, new) = old
+            .zip(new)
+            .filter(|(old, new)| old.state_version == new.state_version)?;
+        let (old_table, table) = old.table(&part.table).zip(new.table(&part.table))?;
+        if let Some(keep) = &mut part.keep {
+            let given = old
+                .row_fields(old_table)
+                .iter()
+                .zip(0..)
+                .filter(|it| !keep.fields.contains(&it.1));
+            let given: BTreeSet<_> = given.map(|it| &it.0.name).collect();
+            let kept = new
+                .row_fields(table)
+                .iter()
+                .zip(0..)
+                .filter(|it| !given.contains(&it.0.name));
+            keep.fields = kept.map(|it| it.1).collect();
+        }
+        (part.row_type == old.row_type(old_table)).then(|| new.row_type(table))
+    };
+    for command in &mut batch.commands {
+        let Command::Rows { write, .. } = command else {
+            continue;
+        };
+        for part in &mut write.parts {
+            part.row_type = retype(part).unwrap_or(part.row_type);
+        }
+    }
+}
+
+/// Applies an entry with this content, and returns what it ran.
+fn runs_of(
+    replay: &mut Replay,
+    entry: &LogEntry,
+    content: &Content,
+) -> Result<Vec<Run>, HistoryError> {
+    let plugins = replay.catalogue();
+    let (_, records) = replay.apply(position(&entry.log_id), content.input())?;
+    let calls = records
+        .into_iter()
+        .filter(|it| !matches!(it.called, Called::Rows { .. }));
+    let runs = calls.map(|record| Run {
+        record,
+        term: entry.log_id.committed_leader_id().term,
+        plugins: Arc::clone(&plugins),
+    });
+    Ok(runs.collect())
+}
+
+/// Adds the differences and the candidate's fuel to the report.
+fn compare(
+    report: &mut DryRun,
+    calls: &VecDeque<Run>,
+    mut others: BTreeMap<CallPosition, Run>,
+    dates: Dates,
+) {
+    let plugin = &report.plugin;
+    let comparison = Comparison {
+        ignored: (!report.same_layout).then_some(plugin),
+        dates,
+    };
+    report.fuel_candidate = others.values().map(|run| run.fuel_of(plugin)).sum();
+    let mut note = |runs: [Option<&Run>; 2]| {
+        if let Some(difference) = comparison.difference(runs) {
+            report.differing += 1;
+            if report.differences.len() < DIFFERENCES_MAX {
+                report.differences.push(difference);
+            }
+        }
+    };
+    for run in calls {
+        let other = others.remove(&logged_position(&run.record));
+        note([Some(run), other.as_ref()]);
+    }
+    for run in others.values() {
+        note([None, Some(run)]);
+    }
+}
+
+/// Lets the other version take over the state of a replay. Returns a text that says what was done.
+fn take_over(
+    replay: &mut Replay,
+    component: &[u8],
+    options: UpgradeOptions,
+    run: &DryRun,
+) -> Result<String, HistoryError> {
+    replay.take_over(component, options)?.map_err(|rejection| {
+        let (name, version, reason) = (&run.plugin, &run.candidate, rejection.message);
+        HistoryError::Absent(format!("{name} {version} cannot take over: {reason}"))
+    })
+}

@@ -1,0 +1,209 @@
+//! The past that an archive has. Everything here blocks.
+
+use std::{
+    ops::Range,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+use hostd_machine::{Catalogue, ChangedRows, Replay, View};
+use hostd_protocol::{
+    Revision, TimeNs,
+    backup::Target,
+    past::{Answer, LogExcerpt, Question, RowHistory, Secrets},
+};
+use hostd_replica::{
+    inspect::EntryPayload,
+    types::{LogEntry, time_of},
+};
+
+use super::{
+    inquiry::{Cache, Inquiry},
+    source::{Extent, Result, Source, Touch},
+};
+use crate::{
+    archive::{ArchiveError, Recovery},
+    history::HistoryError,
+};
+
+/// Bytes of entries that are read at once. The objects that were fetched ahead are fetched again afterwards.
+const READ_BYTES: usize = 64 << 20;
+
+/// Answers questions from an archive.
+pub struct ArchivedPast {
+    recovery: Recovery,
+    secrets: Option<Secrets>,
+    cache: Cache,
+}
+
+impl ArchivedPast {
+    /// `now` is what the running cluster declares secret. Without it, the archive's newest state is built to learn that.
+    pub fn new(recovery: Recovery, now: Option<Secrets>) -> Self {
+        Self {
+            recovery,
+            secrets: now,
+            cache: Cache::default(),
+        }
+    }
+
+    /// The objects that are missing, or were found damaged so far.
+    pub fn problems(&self) -> Vec<String> {
+        self.recovery.reader.problems()
+    }
+
+    /// The answer, which is never [`Answer::OutOfReach`]. A query sees `identity` as its caller.
+    pub fn answer(&mut self, identity: &str, question: &Question) -> Result<Answer> {
+        loop {
+            let problems = self.problems().len();
+            match self.attempt(identity, question) {
+                Ok(Answer::OutOfReach(_)) => {
+                    return Err(self.recovery.reader.unavailable(0).into());
+                }
+                // A damaged object is a gap from now on.
+                Err(HistoryError::Archive(_)) if self.problems().len() > problems => {}
+                Ok(mut answer) => {
+                    if let Answer::History(RowHistory { reach, .. })
+                    | Answer::Log(LogExcerpt { reach, .. }) = &mut answer
+                        && !reach.is_complete
+                    {
+                        reach.notes.extend(self.recovery.reader.parent_advice());
+                    }
+                    return Ok(answer);
+                }
+                error => return error,
+            }
+        }
+    }
+
+    /// The first revision that the state at a target lacks, and that state. It can be read while `self` is kept.
+    pub fn state(&mut self, target: Target) -> Result<(Revision, View)> {
+        // This gets around damaged objects, and leaves the state in the cache.
+        let target = match self.answer(hostd_protocol::ROOT, &Question::Moment(target))? {
+            Answer::Moment(moment) => moment.target,
+            _ => target,
+        };
+        let secrets = self.secrets.get_or_insert_default();
+        let state = Inquiry::new(&mut self.recovery, secrets, &mut self.cache)?.state(target)?;
+        state.map_err(|_| self.recovery.reader.unavailable(0).into())
+    }
+
+    fn attempt(&mut self, identity: &str, question: &Question) -> Result<Answer> {
+        if self.secrets.is_none() {
+            self.secrets = Some(self.newest_secrets()?);
+        }
+        let secrets = self.secrets.get_or_insert_default();
+        Inquiry::new(&mut self.recovery, secrets, &mut self.cache)?.answer(identity, question)
+    }
+
+    fn newest_secrets(&mut self) -> Result<Secrets> {
+        let none = Secrets::new();
+        let mut inquiry = Inquiry::new(&mut self.recovery, &none, &mut self.cache)?;
+        let last = inquiry.extent.interval_of(u64::MAX).unwrap_or_default();
+        let mut player = inquiry.play(inquiry.extent.until_gap(last))?;
+        while inquiry.step(&mut player)?.is_some() {}
+        Ok(player.replay.catalogue().secret_names())
+    }
+}
+
+impl Source for Recovery {
+    fn extent(&self) -> Result<Extent> {
+        let timeline = self.reader.timeline();
+        let (mut logged, mut next) = (Vec::new(), timeline.start());
+        while next < timeline.end() {
+            let end = timeline.logged_around(next).end;
+            logged.extend((next < end).then_some(next..end));
+            next = timeline.next_logged(end + 1);
+        }
+        // The empty state counts only if something follows it.
+        let has_beginning = timeline.logged_around(0).end > 0 || timeline.changes_from(0).is_some();
+        let first = u64::from(!has_beginning);
+        let checkpoints: Vec<_> = timeline.checkpoints(first..u64::MAX).collect();
+        if checkpoints.is_empty() {
+            return Err(self.reader.unavailable(0).into());
+        }
+        Ok(Extent {
+            checkpoints,
+            logged,
+            end: timeline.end(),
+            correction: timeline.correction(),
+            is_node: false,
+        })
+    }
+
+    fn read(&mut self, entries: Range<u64>) -> Result<Vec<LogEntry>> {
+        // A search may end with its first entries, so it must not wait for thousands of small objects.
+        let last = self.reader.timeline().segments_of(entries.clone()).nth(256);
+        let end = last.map_or(entries.end, |it| entries.end.min(it.last + 1));
+        let (mut read, mut bytes) = (Vec::new(), 0);
+        self.reader.walk(entries.start..end, |entry| {
+            if let EntryPayload::Normal(payload) = &entry.payload {
+                bytes += payload.bytes().len();
+            }
+            read.push(entry.clone());
+            Ok::<_, ArchiveError>(bytes < READ_BYTES)
+        })?;
+        Ok(read)
+    }
+
+    fn end_at(&mut self, time: TimeNs) -> Result<u64> {
+        let all = self.reader.timeline().segments_from(0);
+        let Some(segment) = all.filter(|it| (1..=time).contains(&it.first_time)).last() else {
+            return Ok(0);
+        };
+        let mut end = 0;
+        self.reader.walk(segment.first..segment.last + 1, |entry| {
+            if time_of(entry).is_some_and(|it| it <= time) {
+                end = entry.log_id.index() + 1;
+            }
+            Ok::<_, ArchiveError>(true)
+        })?;
+        Ok(end)
+    }
+
+    fn begin(&mut self, end: u64) -> Result<Replay> {
+        self.seek(end)?;
+        if self.rows.end() != end {
+            return Err(self.reader.unavailable(end).into());
+        }
+        Ok(self.rows.replay_source()?.begin(end)?)
+    }
+
+    fn is_reproduced(&mut self) -> Result<bool> {
+        Ok(self.replay_interval()?)
+    }
+
+    fn count_replayed(&self) {
+        self.reader.source.progress.replayed.fetch_add(1, Relaxed);
+    }
+
+    fn touches(&mut self, interval: Range<u64>, keys: [&[u8]; 2]) -> Result<Option<[Touch; 2]>> {
+        let set = self.reader.timeline().changes_from(interval.start);
+        let Some(set) = set.filter(|set| set.end() == interval.end) else {
+            return Ok(None);
+        };
+        let mut touches = [Touch::Same; 2];
+        let read = self.reader.parts(&[set]).try_for_each(|part| {
+            for frame in part?.frames {
+                ChangedRows::decode(&frame, |key, row| {
+                    if let Some(found) = keys.iter().position(|it| *it == key) {
+                        touches[found] = row.map_or(Touch::Removed, |_| Touch::Written);
+                    }
+                })?;
+            }
+            Ok::<_, ArchiveError>(())
+        });
+        if let Err(error) = read {
+            self.reader.exclude([error])?;
+            return Err(self.reader.unavailable(interval.end).into());
+        }
+        Ok(Some(touches))
+    }
+
+    fn plugins_at(&mut self, _: u64) -> Result<Option<Arc<Catalogue>>> {
+        Ok(None)
+    }
+
+    fn state_at(&mut self, target: Target) -> Result<Option<(Revision, Arc<View>)>> {
+        let until = self.reader.resolve(target)?;
+        Ok(Some((until, self.machine_before(until)?.views().latest())))
+    }
+}

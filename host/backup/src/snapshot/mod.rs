@@ -1,0 +1,27 @@
+//! Backups: a snapshot is a file with the state at a durable checkpoint. It can be copied and checked,
+//! and a new cluster can be restored from it.
+//!
+//! `format` reads and writes the file, `directory` manages the snapshots that a node keeps, `take` makes
+//! one, and `restore` makes a new cluster from one.
+//! `survivor` makes a new cluster from a node's own files, and `point_in_time` from an archive.
+//! Permissions are checked by the callers.
+
+mod directory;
+mod error;
+mod format;
+mod point_in_time;
+mod restore;
+mod survivor;
+mod take;
+
+pub use self::{
+    error::SnapshotError,
+    format::{Checked, SnapshotFile, SnapshotHeader, Syncing, write as write_snapshot},
+    point_in_time::{RestoredMoment, restore_moment},
+    restore::{
+        OUTBOX_PAUSED, Restored, UNFINISHED_RESTORE_FILE, announce_restore, finish_restore,
+        has_unfinished_restore, restore,
+    },
+    survivor::{Survivor, begin_from_survivor},
+    take::Snapshots,
+};

@@ -1,0 +1,301 @@
+//! Takes a snapshot for people: makes a checkpoint and writes it to a file in the background.
+//!
+//! A node without a majority takes its last checkpoint instead, with everything applied that it has applied since.
+
+use std::{io, ops::Range, sync::Arc};
+
+use futures_util::future::BoxFuture;
+use hostd_machine::{Fault, Machine, SnapshotReader};
+use hostd_protocol::{
+    Failure, FailureCode, NO_SUCH_SNAPSHOT, NOTHING_NEW_TO_SNAPSHOT, SNAPSHOT_IN_PROGRESS,
+    SnapshotInfo, operation::PROGRESS,
+};
+use hostd_replica::{
+    Replica,
+    inspect::{Inspector, Meter, SpoolFile, stopped},
+    open_database, quarantined,
+};
+use parking_lot::Mutex;
+use tokio::{
+    sync::OwnedMutexGuard,
+    time::{Duration, Instant},
+};
+
+use super::{
+    directory::SnapshotDirectory,
+    error::SnapshotError,
+    format::{FORMAT, UNCOMPRESSED},
+    restore::STATE_GROWTH_BYTES,
+    survivor::apply_rest,
+};
+use crate::history::{History, HistoryError, Replays};
+
+/// Takes and keeps the snapshots of a running node, one at a time. Clones share their turn.
+#[derive(Clone)]
+pub struct Snapshots {
+    replica: Replica,
+    inspector: Inspector,
+    replays: Replays,
+    turn: Arc<tokio::sync::Mutex<()>>,
+    /// Bytes of the state that were read for the newest one.
+    read: Meter,
+}
+
+impl Snapshots {
+    /// A node must have only one.
+    pub fn new(replica: &Replica, replays: &Replays) -> Self {
+        Self {
+            replica: replica.clone(),
+            inspector: replica.inspector(),
+            replays: replays.clone(),
+            turn: Arc::default(),
+            read: Meter::default(),
+        }
+    }
+
+    /// Takes a snapshot of everything that is acknowledged now, and keeps its file here. The cluster
+    /// goes on meanwhile. The file is not compressed, so that every client can check it.
+    ///
+    /// # Errors
+    /// `overloaded` while one is being taken here, `invalid_argument` when nothing has changed since
+    /// the newest.
+    #[inline(never)]
+    pub fn take_snapshot(&self, deadline: Instant) -> BoxFuture<'_, Result<SnapshotInfo, Failure>> {
+        Box::pin(async move {
+            let turn = self.prepare_snapshot(UNCOMPRESSED, deadline).await?;
+            self.keep_durable(UNCOMPRESSED, turn).await
+        })
+    }
+
+    /// As [`Self::take_snapshot`] or [`Self::take_snapshot_alone`], in the newest format that all members can restore.
+    ///
+    /// # Errors
+    /// Also `timeout`, when it has made no progress for `stall`.
+    #[inline(never)]
+    pub fn take_snapshot_unless_stalled(
+        &self,
+        alone: bool,
+        stall: Duration,
+    ) -> BoxFuture<'_, Result<SnapshotInfo, Failure>> {
+        Box::pin(async move {
+            let is_old = self.replica.views().latest().cluster_version() < PROGRESS.version;
+            let format = if is_old { UNCOMPRESSED } else { FORMAT };
+            let write = if alone {
+                self.keep_applied(format)
+            } else {
+                let turn = self
+                    .prepare_snapshot(format, Instant::now() + stall)
+                    .await?;
+                Box::pin(self.keep_durable(format, turn))
+            };
+            self.read
+                .unless_stalled(stall, write)
+                .await
+                .ok_or_else(|| {
+                    let message = format!(
+                        "the snapshot has made no progress for {stall:?}; look at the node's disk"
+                    );
+                    Failure::new(FailureCode::Timeout, message)
+                })?
+        })
+    }
+
+    /// Bytes of the state that were read for the newest snapshot.
+    pub fn snapshot_progress(&self) -> u64 {
+        self.read.get()
+    }
+
+    /// Brings everything that is acknowledged now into a durable checkpoint.
+    async fn prepare_snapshot(
+        &self,
+        format: u32,
+        deadline: Instant,
+    ) -> Result<OwnedMutexGuard<()>, Failure> {
+        let turn = self.one_snapshot()?;
+        self.inspector.check_space()?;
+        let newest = self.snapshot_directory().newest_index(format);
+        self.replica.read_barrier(deadline).await?;
+        if newest.is_some_and(|newest| self.inspector.is_unchanged_since(newest)) {
+            return Err(nothing_new());
+        }
+        let index = self.replica.checkpoint(deadline).await?;
+        self.inspector.wait_durable(index, deadline).await?;
+        Ok(turn)
+    }
+
+    /// Counts a chunk as progress. Fails once the replica stops.
+    fn count_chunk(&self, chunk: Result<Vec<u8>, Fault>) -> io::Result<Vec<u8>> {
+        if self.inspector.is_stopping() {
+            return Err(io::Error::other("the node is stopping"));
+        }
+        let chunk = chunk.map_err(io::Error::other)?;
+        self.read.add(chunk.len() as u64);
+        Ok(chunk)
+    }
+
+    /// Only one snapshot is taken at a time, and none if this node's state is wrong. The thread that writes the file must
+    /// own the guard, because it outlives a request that is given up.
+    fn one_snapshot(&self) -> Result<OwnedMutexGuard<()>, Failure> {
+        let one = Arc::clone(&self.turn).try_lock_owned().map_err(|_| {
+            Failure::new(
+                FailureCode::Overloaded,
+                format!(
+                    "{SNAPSHOT_IN_PROGRESS}: this node is taking one; ask again when it is done"
+                ),
+            )
+        })?;
+        if self.replica.quarantined() {
+            return Err(quarantined());
+        }
+        self.read.reset();
+        Ok(one)
+    }
+
+    async fn keep_durable(
+        &self,
+        format: u32,
+        turn: OwnedMutexGuard<()>,
+    ) -> Result<SnapshotInfo, Failure> {
+        let Some(reader) = self.inspector.durable_state().await? else {
+            return Err(Failure::new(
+                FailureCode::InvalidArgument,
+                "this node has no checkpoint on disk yet",
+            ));
+        };
+        let cluster = self.replica.cluster().unwrap_or_default();
+        let time = self.replica.date();
+        let snapshots = self.snapshot_directory();
+        let this = self.clone();
+        let add = move || {
+            let _turn = turn;
+            snapshots.add(&cluster, time, reader, format, |chunk| {
+                // The rest of the disk is for the clients' writes.
+                if this.inspector.check_space().is_err() {
+                    return Err(io::ErrorKind::StorageFull.into());
+                }
+                this.count_chunk(chunk)
+            })
+        };
+        let added = self.inspector.config().mode.beside(add).await;
+        let added = added.ok_or_else(|| stopped().failure)?;
+        let info = added.map_err(|error| failed(&error))?;
+        tracing::info!(id = info.id, bytes = info.size_bytes, "snapshot taken");
+        Ok(info)
+    }
+
+    /// Keeps a snapshot of everything that this node has applied, without asking the others. It lacks
+    /// what only they have, though that may have been acknowledged.
+    ///
+    /// # Errors
+    /// As [`Self::take_snapshot`].
+    #[inline(never)]
+    pub fn take_snapshot_alone(&self) -> BoxFuture<'_, Result<SnapshotInfo, Failure>> {
+        self.keep_applied(UNCOMPRESSED)
+    }
+
+    fn keep_applied(&self, format: u32) -> BoxFuture<'_, Result<SnapshotInfo, Failure>> {
+        Box::pin(async move {
+            let turn = self.one_snapshot()?;
+            let newest = self.snapshot_directory().newest_index(format);
+            // It is as of an entry behind the last one.
+            if newest.is_some_and(|newest| newest > self.replica.applied_index()) {
+                return Err(nothing_new());
+            }
+            let checkpoint = Mutex::new(Some(self.inspector.durable_state().await?));
+            let engine = self.inspector.replay_source().engine();
+            let scratch = SpoolFile::to_make(&self.inspector.config().spool);
+            let cluster = self.replica.cluster().unwrap_or_default();
+            let time = self.replica.date();
+            let snapshots = self.snapshot_directory();
+            let this = self.clone();
+            self.replays
+                .with_history(move |history| {
+                    let _turn = &turn;
+                    let mut checkpoint = checkpoint.lock();
+                    let checkpoint = checkpoint.take().ok_or(HistoryError::Moved)?;
+                    let state = open_database(scratch.path(), false, STATE_GROWTH_BYTES)?;
+                    let mut machine = Machine::open(engine.clone(), state)?;
+                    let reader = play(&this, history, &mut machine, checkpoint)?;
+                    let added = snapshots
+                        .add(&cluster, time, reader, format, |chunk| {
+                            this.count_chunk(chunk)
+                        })
+                        .map_err(io::Error::other);
+                    Ok(added?)
+                })
+                .await
+        })
+    }
+
+    /// The snapshots that this node keeps, oldest first.
+    pub fn kept_snapshots(&self) -> Result<Vec<SnapshotInfo>, Failure> {
+        self.snapshot_directory()
+            .list()
+            .map_err(|error| failed(&error))
+    }
+
+    /// A part of a kept snapshot's file: shorter where the file ends, or more than may be had at once
+    /// is asked for.
+    pub fn read_snapshot(&self, id: &str, range: Range<u64>) -> Result<Vec<u8>, Failure> {
+        let found = self.snapshot_directory().read(id, range);
+        found.map_err(|error| failed(&error))?.ok_or_else(|| {
+            // An id is a client's text, so it is not repeated.
+            Failure::new(
+                FailureCode::InvalidArgument,
+                format!(
+                    "{NO_SUCH_SNAPSHOT} on this node: `snapshot list` shows those that it keeps"
+                ),
+            )
+        })
+    }
+
+    /// As [`Self::read_snapshot`], on a thread that serves no clients.
+    pub async fn read_snapshot_beside(
+        &self,
+        id: String,
+        range: Range<u64>,
+    ) -> Result<Vec<u8>, Failure> {
+        let this = self.clone();
+        let read = move || this.read_snapshot(&id, range);
+        let piece = self.inspector.config().mode.beside(read).await;
+        piece.ok_or_else(|| stopped().failure)?
+    }
+
+    fn snapshot_directory(&self) -> SnapshotDirectory {
+        SnapshotDirectory::new(self.inspector.config().snapshots.clone())
+    }
+}
+
+fn nothing_new() -> Failure {
+    Failure::new(
+        FailureCode::InvalidArgument,
+        format!("{NOTHING_NEW_TO_SNAPSHOT}: `snapshot list` shows the newest one"),
+    )
+}
+
+fn failed(error: &SnapshotError) -> Failure {
+    let code = match error {
+        SnapshotError::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull => {
+            FailureCode::NoSpace
+        }
+        _ => FailureCode::Fault,
+    };
+    Failure::new(code, error.to_string())
+}
+
+/// Brings an empty machine to where this node is, and reads it.
+fn play(
+    snapshots: &Snapshots,
+    history: &History,
+    machine: &mut Machine,
+    checkpoint: Option<SnapshotReader>,
+) -> Result<SnapshotReader, HistoryError> {
+    if let Some(reader) = checkpoint {
+        let chunks = reader.position();
+        let installed = machine.install(chunks, reader.map(|chunk| snapshots.count_chunk(chunk)));
+        installed.map_err(io::Error::other)?;
+    }
+    apply_rest(history, machine)?;
+    let reader = machine.snapshot()?;
+    reader.ok_or_else(|| HistoryError::Absent("this node has applied nothing".into()))
+}

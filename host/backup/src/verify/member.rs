@@ -1,0 +1,185 @@
+//! Asks one member about its rows, and follows its progress.
+
+use hostd_machine::{RowsAnswer, RowsQuestion, Sum};
+use hostd_protocol::NodeId;
+use hostd_replica::{
+    inspect::{Inspector, Meter},
+    network::{Destination, PeerRequest, PeerResponse, Refusal},
+    types::Node,
+};
+use tokio::time::{Duration, Instant};
+
+use super::search::{self, Lost, Rows};
+
+/// The longest pause between two questions about progress.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The transport's timeout for a request that has none.
+const FOREVER: Duration = Duration::from_hours(365 * 24);
+
+/// When a member counts as silent.
+#[derive(Clone, Copy)]
+pub(super) enum Limit {
+    /// At this time.
+    Deadline(Instant),
+    /// When it has read no row for so long. Needs cluster version 13.
+    Stall(Duration),
+}
+
+impl Limit {
+    /// The deadline of a step that begins now, and has no progress to show.
+    pub(super) fn deadline(self) -> Instant {
+        match self {
+            Self::Deadline(deadline) => deadline,
+            Self::Stall(stall) => Instant::now() + stall,
+        }
+    }
+}
+
+/// How long a node may take to show that it is reachable.
+const REACH_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The rows of a member, here or on another node.
+pub(super) struct Member<'a> {
+    here: &'a Inspector,
+    pub(super) id: NodeId,
+    pub(super) node: Node,
+    checkpoint: u64,
+    limit: Limit,
+    /// Rows that it has reported as read.
+    read: Meter,
+}
+
+/// The sums of a member's rows.
+pub(super) struct Tables {
+    pub(super) kept: [u8; 32],
+    pub(super) all: Sum,
+    pub(super) each: Vec<(u8, Sum)>,
+}
+
+impl Rows for Member<'_> {
+    async fn ask(&self, question: RowsQuestion) -> Result<RowsAnswer, Lost> {
+        let response = match self.limit {
+            Limit::Deadline(deadline) => self.ask_until(question, deadline).await,
+            Limit::Stall(stall) => {
+                let asked = self.ask_while_polled(question, stall);
+                let response = self.read.unless_stalled(stall, asked).await;
+                response.ok_or_else(|| Lost::Silent(format!("it has read no row for {stall:?}")))?
+            }
+        };
+        match response {
+            Ok(PeerResponse::Rows(answer)) => Ok(*answer),
+            Ok(PeerResponse::Passed) => Err(Lost::Passed),
+            Ok(PeerResponse::Damaged(reason)) => Err(Lost::Damaged(reason)),
+            Ok(_) => Err(Lost::Silent("it gave an unexpected answer".into())),
+            Err(refusal) => Err(Lost::Silent(refusal.failure.message)),
+        }
+    }
+}
+
+impl<'a> Member<'a> {
+    /// All members of this node's cluster.
+    pub(super) fn all(here: &'a Inspector, checkpoint: u64, limit: Limit) -> Vec<Self> {
+        let member = |(id, node)| Self {
+            here,
+            id,
+            node,
+            checkpoint,
+            limit,
+            read: Meter::default(),
+        };
+        here.nodes().into_iter().map(member).collect()
+    }
+
+    /// Follows its progress, and never returns. So the member also keeps the checkpoint while slower ones read.
+    pub(super) async fn poll(&self, read_by_all: &Meter) {
+        let Limit::Stall(stall) = self.limit else {
+            return std::future::pending().await;
+        };
+        let (checkpoint, mut last) = (self.checkpoint, None);
+        loop {
+            let response = if self.id == self.here.config().id {
+                Ok(self.here.rows().rows_read(checkpoint))
+            } else {
+                self.send(PeerRequest::RowsRead { checkpoint }, REACH_TIMEOUT)
+                    .await
+            };
+            if let Ok(PeerResponse::RowsRead(now)) = response {
+                let new = now.saturating_sub(last.replace(now).unwrap_or(now));
+                self.read.add(new);
+                read_by_all.add(new);
+            }
+            tokio::time::sleep(POLL_INTERVAL.min(stall / 4)).await;
+        }
+    }
+
+    async fn ask_until(
+        &self,
+        question: RowsQuestion,
+        deadline: Instant,
+    ) -> Result<PeerResponse, Refusal> {
+        let (checkpoint, within) = (
+            self.checkpoint,
+            deadline.saturating_duration_since(Instant::now()),
+        );
+        if self.id == self.here.config().id {
+            return self
+                .here
+                .rows()
+                .rows_here(checkpoint, question, deadline)
+                .await;
+        }
+        let request = PeerRequest::Rows {
+            checkpoint,
+            question,
+            within,
+        };
+        self.send(request, within).await
+    }
+
+    async fn ask_while_polled(
+        &self,
+        question: RowsQuestion,
+        reach_within: Duration,
+    ) -> Result<PeerResponse, Refusal> {
+        let checkpoint = self.checkpoint;
+        if self.id == self.here.config().id {
+            let reach_by = Instant::now() + reach_within;
+            return self
+                .here
+                .rows()
+                .rows_while_polled(checkpoint, question, reach_by)
+                .await;
+        }
+        let request = PeerRequest::RowsWhilePolled {
+            checkpoint,
+            question,
+            reach_within,
+        };
+        self.send(request, FOREVER).await
+    }
+
+    async fn send(&self, request: PeerRequest, within: Duration) -> Result<PeerResponse, Refusal> {
+        let whom = Destination::Member(self.id, self.node.clone());
+        self.here.ask(whom, request, within).await
+    }
+
+    pub(super) async fn tables(&self) -> Result<Tables, Lost> {
+        if self.id != self.here.config().id {
+            // A quick question first: reading all rows may take long, and a member that is down must not be waited for
+            // as long as that.
+            let reached = self.send(PeerRequest::Status, REACH_TIMEOUT);
+            if let Err(refusal) = reached.await {
+                return Err(Lost::Unreachable(refusal.failure.message));
+            }
+        }
+        match self.ask(RowsQuestion::Tables).await? {
+            RowsAnswer::Tables { kept, all, tables } => Ok(Tables {
+                kept,
+                all,
+                each: tables,
+            }),
+            _ => Err(search::astray()),
+        }
+    }
+}

@@ -1,0 +1,586 @@
+//! What this node knows of its cluster: the members, the leader, and whether a majority answers.
+//!
+//! A request for the leader is done here if this node leads. Otherwise it is sent to the leader, and repeated while that is
+//! safe. This module must not know what is requested.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use hostd_protocol::{Failure, FailureCode, Member, NodeId};
+use openraft::{
+    Instant as _, ServerState, async_runtime::WatchReceiver, metrics::RaftServerMetrics,
+};
+use parking_lot::Mutex;
+use tokio::{sync::watch, time::Instant};
+
+use crate::{
+    config::ReplicaConfig,
+    measure::Measures,
+    membership::FormError,
+    messages::{Destination, NodeInfo, PeerRequest, PeerResponse, Refusal},
+    observe,
+    peers::Peers,
+    raft::{Raft, backlog::Backlog},
+    refusal::{NO_LEADER, no_quorum},
+    state::State,
+    types::{LogId, Membership, Node, Nodes, Standing, StoredMembership, TypeConfig, Vote},
+};
+
+/// Time limit for asking a node for its identity or status.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The cluster as this node sees it, and the way to its other members.
+pub(crate) struct Cluster {
+    config: ReplicaConfig,
+    node: Node,
+    raft: Raft,
+    peers: Arc<dyn Peers>,
+    state: Arc<State>,
+    /// This node is or was a member of its cluster.
+    joined: AtomicBool,
+    leadership: watch::Sender<Leadership>,
+    /// The moment of the leader's last message.
+    leader_contact: Mutex<Option<Instant>>,
+    /// The term in which this node votes since it stepped down because no majority answered; 0 for none.
+    stepped_down: AtomicU64,
+    backlog: Backlog,
+}
+
+impl Cluster {
+    pub(crate) fn new(
+        config: ReplicaConfig,
+        node: Node,
+        raft: Raft,
+        peers: Arc<dyn Peers>,
+        state: &Arc<State>,
+        joined: bool,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            config,
+            node,
+            raft,
+            peers,
+            state: Arc::clone(state),
+            joined: AtomicBool::new(joined),
+            leadership: watch::Sender::new(Leadership::default()),
+            leader_contact: Mutex::default(),
+            stepped_down: AtomicU64::new(0),
+            backlog: Backlog::default(),
+        })
+    }
+
+    /// This node's number.
+    pub(crate) fn id(&self) -> NodeId {
+        self.config.id
+    }
+
+    /// Random number of this node's data directory.
+    pub(crate) fn incarnation(&self) -> u64 {
+        self.node.incarnation
+    }
+
+    /// Who leads; changes can be awaited.
+    pub(crate) fn leadership(&self) -> watch::Receiver<Leadership> {
+        self.leadership.subscribe()
+    }
+
+    /// Reads what Raft knows now: role, vote, leader, and the newest membership, committed or not.
+    pub(crate) fn known<T>(&self, read: impl FnOnce(&RaftServerMetrics<TypeConfig>) -> T) -> T {
+        read(&self.raft.server_metrics().borrow_watched())
+    }
+
+    /// Reads the newest membership that Raft knows, committed or not.
+    pub(crate) fn members_known<T>(&self, read: impl FnOnce(&Membership) -> T) -> T {
+        self.known(|known| read(known.membership_config.membership()))
+    }
+
+    /// Whether this node has the beginning of a cluster's log.
+    pub(crate) fn is_initialized(&self) -> bool {
+        self.known(|known| known.membership_config.log_id().is_some())
+    }
+
+    /// Whether this node leads, as far as it knows.
+    pub(crate) fn is_leader(&self) -> bool {
+        self.known(|known| known.state == ServerState::Leader)
+    }
+
+    /// Whether this node is or was a member of the cluster whose log it has.
+    pub(crate) fn has_joined(&self) -> bool {
+        let joined = &self.joined;
+        joined.load(Ordering::Relaxed) || {
+            let named = self.is_in(&self.state.applied_membership());
+            joined.fetch_or(named, Ordering::Relaxed) || named
+        }
+    }
+
+    /// Whether a membership names this node with this directory, and not with an older one of the same number.
+    pub(crate) fn is_in(&self, membership: &StoredMembership) -> bool {
+        let node = membership.membership().get_node(&self.id());
+        node.is_some_and(|node| node.incarnation == self.incarnation())
+    }
+
+    /// What the membership says about a node.
+    pub(crate) fn member(&self, id: NodeId) -> Option<Node> {
+        self.members_known(|members| members.get_node(&id).cloned())
+    }
+
+    /// Whether this node replaces a member that had its number.
+    pub(crate) fn replaces(&self) -> bool {
+        self.config.replaces
+    }
+
+    /// Log index of the newest membership that this node knows, committed or not.
+    pub(crate) fn membership_index(&self) -> Option<u64> {
+        self.known(|known| known.membership_config.log_id().as_ref().map(LogId::index))
+    }
+
+    /// The same, if that membership names this directory.
+    pub(crate) fn member_as_of(&self) -> Option<u64> {
+        let own = self.member(self.id())?;
+        (own.incarnation == self.incarnation())
+            .then(|| self.membership_index())
+            .flatten()
+    }
+
+    /// Whether this directory is the only voter, as far as its log shows.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.members_known(|members| members.voter_ids().eq([self.id()]))
+            && self.member_as_of().is_some()
+    }
+
+    /// The other voters.
+    pub(crate) fn others_voting(&self) -> Vec<NodeId> {
+        self.members_known(|members| {
+            let others = members.voter_ids().filter(|voter| *voter != self.id());
+            others.collect()
+        })
+    }
+
+    /// All members.
+    pub(crate) fn nodes(&self) -> Nodes {
+        self.members_known(|members| {
+            let nodes = members.nodes();
+            nodes.map(|(id, node)| (*id, node.clone())).collect()
+        })
+    }
+
+    /// Asks another node.
+    pub(crate) async fn ask(
+        &self,
+        whom: Destination,
+        request: PeerRequest,
+        within: Duration,
+    ) -> Result<PeerResponse, Refusal> {
+        self.peers.ask(whom, request, within).await
+    }
+
+    /// Asks the leader, if that is another node.
+    pub(crate) async fn ask_leader_once(
+        &self,
+        request: PeerRequest,
+        within: Duration,
+    ) -> Result<PeerResponse, Refusal> {
+        match self.other_leader()? {
+            Some(leader) => {
+                self.ask_leader(leader, request, Instant::now() + within)
+                    .await
+            }
+            None => Err(Refusal::untouched(no_leader_elsewhere())),
+        }
+    }
+
+    /// Begins the attempts at a request. If it is `repeatable`, an attempt of unknown outcome is repeated too.
+    pub(crate) fn retry(&self, deadline: Instant, repeatable: bool) -> Retry<'_> {
+        Retry {
+            cluster: self,
+            deadline: deadline.min(Instant::now() + self.config.unavailable_after),
+            repeatable,
+            unknown: None,
+        }
+    }
+
+    pub(crate) fn with_leader(&self, mut failure: Failure) -> Failure {
+        if failure.leader.is_none() {
+            failure.leader.clone_from(&self.leadership.borrow().leader);
+        }
+        failure
+    }
+
+    /// The leader, if it is another node, and `None` if this node leads. An error if no leader is known.
+    pub(crate) fn other_leader(&self) -> Result<Option<Leader>, Refusal> {
+        let server = self.raft.server_metrics();
+        let server = server.borrow_watched();
+        if server.state == ServerState::Leader {
+            return Ok(None);
+        }
+        let leader = server.current_leader.filter(|leader| *leader != self.id());
+        let leader = leader.and_then(|id| {
+            let node = server.membership_config.membership().get_node(&id)?;
+            Some(Leader {
+                id,
+                node: node.clone(),
+                term: server.vote.leader_id().term,
+            })
+        });
+        if leader.is_some() {
+            return Ok(leader);
+        }
+        Err(Refusal::untouched(if self.has_stepped_down(&server.vote) {
+            no_quorum()
+        } else {
+            no_leader()
+        }))
+    }
+
+    /// Whether this node stepped down because no majority answered, and has not voted since.
+    pub(crate) fn has_stepped_down(&self, vote: &Vote) -> bool {
+        let term = self.stepped_down.load(Ordering::Relaxed);
+        term == vote.leader_id().term && term > 0 && !vote.is_committed()
+    }
+
+    /// Whether this node, as a leader, has heard from a majority lately.
+    pub(crate) fn has_quorum(&self) -> bool {
+        if !self.is_leader() {
+            return false;
+        }
+        let alone = self.members_known(|members| members.voter_ids().eq([self.id()]));
+        let heard = self.majority_silence();
+        alone || heard.is_some_and(|heard| heard < self.config.timing.election_max)
+    }
+
+    /// How long ago this leader sent the newest message that a majority has answered; `None` while there is none.
+    pub(crate) fn majority_silence(&self) -> Option<Duration> {
+        let data = self.raft.data_metrics();
+        let sent = data.borrow_watched().last_quorum_acked;
+        sent.map(|sent| sent.into_inner().elapsed())
+    }
+
+    pub(crate) async fn ask_leader(
+        &self,
+        leader: Leader,
+        request: PeerRequest,
+        deadline: Instant,
+    ) -> Result<PeerResponse, Refusal> {
+        let Leader { id, node, term } = leader;
+        let response = self.ask(Destination::Member(id, node), request, remaining(deadline));
+        let mut leadership = self.leadership();
+        let deposed = async {
+            let another = |now: &Leadership| {
+                now.term >= term && now.leader.as_ref().is_some_and(|(leader, _)| *leader != id)
+            };
+            // Ends only with this replica.
+            if leadership.wait_for(another).await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        };
+        // A leader that crashed sends no message, and its connection is closed only after some time.
+        tokio::select! {
+            response = response => response.map_err(without_leader),
+            () = deposed => Err(Refusal::unknown(Failure::new(
+                FailureCode::Timeout,
+                "another node became leader while the request was under way; its outcome is unknown",
+            ))),
+        }
+    }
+
+    /// Why this node can neither write nor do linearizable reads at present, as far as it knows; `None` if it can.
+    pub(crate) fn indecision(&self) -> Option<Failure> {
+        if self.is_leader() {
+            return (!self.has_quorum()).then(no_quorum);
+        }
+        if self.heard_leader().is_some() {
+            return None;
+        }
+        let vote = self.known(|known| known.vote);
+        if self.has_stepped_down(&vote) {
+            return Some(no_quorum());
+        }
+        let message = match (self.leader_silence(), self.has_joined()) {
+            _ if self.knows_of_removal() => {
+                "this node was removed from its cluster. Stop it; to bring it back, start it \
+                 with --recover"
+                    .to_owned()
+            }
+            // A removed learner does not learn of its removal.
+            (Some(since), true) => format!(
+                "this node has not heard from a leader for {} s. If it was removed from its cluster, stop it \
+                 (`hostctl -s ADDRESS status` with the address of another node shows the members)",
+                since.as_secs()
+            ),
+            _ => "this node knows no leader".to_owned(),
+        };
+        Some(Failure::new(FailureCode::NoLeader, message))
+    }
+
+    /// Whether this node knows that it was removed from its cluster. A voter first loses its vote, and then learns the
+    /// reason.
+    pub(crate) fn knows_of_removal(&self) -> bool {
+        let own = self.member(self.id());
+        own.is_some_and(|own| own.standing == Standing::Leaving) && self.heard_leader().is_none()
+    }
+
+    /// Index of the first entry that is still in this node's log.
+    pub(crate) fn log_begins_at(&self) -> u64 {
+        let data = self.raft.data_metrics();
+        let data = data.borrow_watched();
+        data.purged.as_ref().map_or(0, |purged| purged.index() + 1)
+    }
+
+    /// The members as this node knows them, sorted by number.
+    pub(crate) fn members(&self) -> Vec<Member> {
+        let leader = self.heard_leader().map(|(id, _)| id);
+        let member = |(id, node): (NodeId, Node)| Member {
+            id,
+            address: node.address,
+            voter: self.state.counts(id),
+            leader: leader == Some(id),
+        };
+        self.nodes().into_iter().map(member).collect()
+    }
+
+    /// The leader and its address, if this node leads or has heard from it lately.
+    pub(crate) fn heard_leader(&self) -> Option<(NodeId, String)> {
+        let leadership = self.leadership();
+        let leadership = leadership.borrow();
+        let lately = || {
+            let since = self.leader_silence();
+            since.is_some_and(|since| since < 2 * self.config.timing.election_max)
+        };
+        let leader = leadership.leader.as_ref();
+        leader.filter(|_| leadership.here || lately()).cloned()
+    }
+
+    /// Log index of the last entry that is known to be committed.
+    pub(crate) fn committed_index(&self) -> u64 {
+        let data = self.raft.data_metrics();
+        let data = data.borrow_watched();
+        data.cluster_committed
+            .as_ref()
+            .map_or(0, openraft::LogId::index)
+            .max(self.backlog.withheld_index())
+    }
+
+    /// Whether this node may stand for election and take over leadership.
+    #[hostd_planted::site("stand-for-another")]
+    pub(crate) fn may_lead(&self) -> bool {
+        self.member_as_of().is_some() && !self.state.quarantined()
+    }
+
+    /// Waits until this node has applied a membership that names it.
+    pub(crate) async fn until_joined(&self) -> Result<(), FormError> {
+        let mut membership = self.state.membership();
+        match membership.wait_for(|now| self.is_in(now)).await {
+            Ok(_) => Ok(()),
+            Err(_) => Err(FormError::Stopped),
+        }
+    }
+
+    pub(crate) async fn identify(&self, address: &str) -> Result<NodeInfo, Failure> {
+        let destination = Destination::Address(address.to_owned());
+        match self
+            .ask(destination, PeerRequest::Identify, REQUEST_TIMEOUT)
+            .await
+        {
+            Ok(PeerResponse::Identity(info)) => Ok(info),
+            Ok(_) => Err(Failure::new(FailureCode::Fault, "it gave another answer")),
+            Err(refusal) => Err(refusal.failure),
+        }
+    }
+
+    /// Publishes which node leads, and passes the members to the transport.
+    pub(crate) async fn watch_leadership(self: Arc<Self>, measures: Arc<Measures>) {
+        let mut server = self.raft.server_metrics();
+        let mut nodes = Nodes::new();
+        loop {
+            let now = self.nodes();
+            if now != nodes {
+                self.peers.members_changed(&now);
+                nodes = now;
+            }
+            let leadership = {
+                let server = server.borrow_and_update();
+                let leader = server.current_leader.map(|leader| {
+                    let node = server.membership_config.membership().get_node(&leader);
+                    (
+                        leader,
+                        node.map_or_else(String::new, |node| node.address.clone()),
+                    )
+                });
+                Leadership {
+                    leader,
+                    here: server.state == ServerState::Leader,
+                    term: server.vote.leader_id().term,
+                }
+            };
+            self.leadership.send_if_modified(|known| {
+                let changed = *known != leadership;
+                let another = known.leader.as_ref().map(|(id, _)| id)
+                    != leadership.leader.as_ref().map(|(id, _)| id);
+                if another && leadership.leader.is_some() {
+                    measures.leader_changed();
+                }
+                if changed && leadership.here {
+                    observe::leads(leadership.term, self.incarnation());
+                }
+                *known = leadership;
+                changed
+            });
+            if server.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    pub(crate) fn config(&self) -> &ReplicaConfig {
+        &self.config
+    }
+
+    pub(crate) fn node(&self) -> &Node {
+        &self.node
+    }
+
+    pub(crate) fn raft(&self) -> &Raft {
+        &self.raft
+    }
+
+    pub(crate) fn peers(&self) -> &dyn Peers {
+        &*self.peers
+    }
+
+    pub(crate) fn state(&self) -> &Arc<State> {
+        &self.state
+    }
+
+    pub(crate) fn backlog(&self) -> &Backlog {
+        &self.backlog
+    }
+
+    /// Saves that the leader was heard now.
+    pub(crate) fn hear_leader(&self) {
+        *self.leader_contact.lock() = Some(Instant::now());
+    }
+
+    /// The time since the leader's last message; `None` if there was none yet.
+    pub(crate) fn leader_silence(&self) -> Option<Duration> {
+        let heard = *self.leader_contact.lock();
+        heard.map(|heard| heard.elapsed())
+    }
+
+    /// Saves that this node has stepped down for want of a majority, and has voted in this term.
+    pub(crate) fn note_stepped_down(&self, term: u64) {
+        // Until now, the leader was this node itself.
+        self.hear_leader();
+        self.stepped_down.store(term, Ordering::Relaxed);
+    }
+}
+
+/// Pause between two attempts at a request that needs a leader. A change of the leader ends it early.
+const ATTEMPT_PAUSE: Duration = Duration::from_millis(25);
+/// The least time that an attempt must have.
+const ATTEMPT_MIN: Duration = Duration::from_millis(50);
+
+/// Decides whether a request for the leader gets another attempt.
+pub(crate) struct Retry<'a> {
+    cluster: &'a Cluster,
+    deadline: Instant,
+    repeatable: bool,
+    /// An attempt of unknown outcome. A later attempt that certainly did nothing does not make it certain.
+    unknown: Option<Failure>,
+}
+
+impl Retry<'_> {
+    /// Waits until the next attempt is due. Returns the request's error if there must be none.
+    #[hostd_planted::site("forget-open")]
+    pub(crate) async fn back_off(&mut self, refusal: Refusal) -> Result<(), Failure> {
+        let is_transient = matches!(
+            refusal.failure.code,
+            FailureCode::NoLeader | FailureCode::NoQuorum
+        ) || (self.repeatable && refusal.failure.code == FailureCode::Timeout);
+        // An attempt without enough time for an answer would only turn a certain refusal into an unknown outcome.
+        let in_time = || Instant::now() + ATTEMPT_MIN < self.deadline;
+        let again = is_transient && (refusal.untouched || self.repeatable) && in_time();
+        if again {
+            let mut leadership = self.cluster.leadership();
+            leadership.mark_unchanged();
+            // A new leader ends the pause.
+            drop(tokio::time::timeout(ATTEMPT_PAUSE, leadership.changed()).await);
+        }
+        if !refusal.untouched {
+            self.unknown = Some(refusal.failure.clone());
+        }
+        if again && in_time() {
+            return Ok(());
+        }
+        let failure = self.unknown.take().unwrap_or(refusal.failure);
+        Err(self.cluster.with_leader(failure))
+    }
+
+    /// Repeats an attempt until it succeeds, cannot succeed, or the time is over.
+    pub(crate) async fn run<T, F>(mut self, mut attempt: impl FnMut() -> F) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, Refusal>>,
+    {
+        loop {
+            let refusal = match attempt().await {
+                Ok(value) => return Ok(value),
+                Err(refusal) => refusal,
+            };
+            self.back_off(refusal).await?;
+        }
+    }
+}
+
+/// The error for a client whose request did not reach the leader. Raft names a leader that crashed until another is elected,
+/// so there may be none.
+fn without_leader(refusal: Refusal) -> Refusal {
+    if !refusal.unreached {
+        return refusal;
+    }
+    tracing::debug!(reason = refusal.failure.message, "the leader was not asked");
+    Refusal::untouched(no_leader())
+}
+
+fn no_leader() -> Failure {
+    Failure::new(FailureCode::NoLeader, NO_LEADER)
+}
+
+/// Another node that leads.
+pub(crate) struct Leader {
+    id: NodeId,
+    node: Node,
+    term: u64,
+}
+
+/// The time until a deadline.
+pub(crate) fn remaining(deadline: Instant) -> Duration {
+    deadline.saturating_duration_since(Instant::now())
+}
+
+/// The error for a request to the leader when this node leads.
+fn no_leader_elsewhere() -> Failure {
+    Failure::new(FailureCode::NoLeader, "this node leads itself")
+}
+
+/// The error when a node answers another request than the one that it was asked.
+pub(crate) fn misunderstood() -> Refusal {
+    Refusal::unknown(Failure::new(
+        FailureCode::Fault,
+        "the other node gave an unexpected answer",
+    ))
+}
+
+/// The leader, as this node knows it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Leadership {
+    /// The leader and its address.
+    pub leader: Option<(NodeId, String)>,
+    /// Whether it is this node.
+    pub here: bool,
+    /// The term.
+    pub term: u64,
+}

@@ -1,0 +1,222 @@
+//! All that the crate `hostd-backup` needs beyond a replica's public methods: the entries of a log, the durable state, questions
+//! to members, and the first files of a restored node.
+//!
+//! Nothing here changes a running node. This module must not know what is done with what it reads.
+
+use std::{
+    cell::Cell,
+    collections::BTreeSet,
+    hash::{BuildHasher, Hasher, RandomState},
+    io,
+    path::Path,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use hostd_machine::{Position, ReplaySource, SnapshotReader};
+use hostd_protocol::{Failure, FailureCode, NodeId, codec};
+pub use openraft::EntryPayload;
+use tokio::time::{Instant, timeout_at};
+
+pub use crate::{
+    archived::{Head, read_entries, read_part},
+    files::{
+        compression::{compress, decompress},
+        spool::{CHUNK_BYTES_MAX, SpoolFile},
+    },
+    meter::Meter,
+    raft::log_store::LogReader,
+    refusal::stopped,
+    verification::StoredRows,
+};
+use crate::{
+    archiver::Record,
+    cluster::Cluster,
+    config::ReplicaConfig,
+    files::LogDisk,
+    messages::{Destination, PeerRequest, PeerResponse, Refusal},
+    raft::log_store::{Change, Fact, LogDatabase, OpenLogError},
+    types::{GROUP, Membership, Node, Nodes, Standing, StoredMembership, Vote, position_log_id},
+    writes::{LowDisk, no_space},
+};
+
+/// Reads a running node. Cloning is cheap, and does not keep the node running.
+#[derive(Clone)]
+pub struct Inspector {
+    cluster: Arc<Cluster>,
+    rows: Arc<StoredRows>,
+    low_disk: Arc<LowDisk>,
+    log: LogReader,
+}
+
+impl Inspector {
+    pub(crate) fn new(
+        cluster: &Arc<Cluster>,
+        rows: &Arc<StoredRows>,
+        low_disk: &Arc<LowDisk>,
+        log: LogReader,
+    ) -> Self {
+        Self {
+            cluster: Arc::clone(cluster),
+            rows: Arc::clone(rows),
+            low_disk: Arc::clone(low_disk),
+            log,
+        }
+    }
+
+    /// The node's settings.
+    pub fn config(&self) -> &ReplicaConfig {
+        self.cluster.config()
+    }
+
+    /// The node's log.
+    pub fn log(&self) -> LogReader {
+        self.log.clone()
+    }
+
+    /// The checkpoints from which the log can be replayed.
+    pub fn replay_source(&self) -> &ReplaySource {
+        self.cluster.state().replay_source()
+    }
+
+    /// The rows on the node's disk.
+    pub fn rows(&self) -> &StoredRows {
+        &self.rows
+    }
+
+    /// All members.
+    pub fn nodes(&self) -> Nodes {
+        self.cluster.nodes()
+    }
+
+    /// Asks another node.
+    pub async fn ask(
+        &self,
+        whom: Destination,
+        request: PeerRequest,
+        within: Duration,
+    ) -> Result<PeerResponse, Refusal> {
+        self.cluster.ask(whom, request, within).await
+    }
+
+    /// Fails while the node's disk is almost full.
+    pub fn check_space(&self) -> Result<(), Failure> {
+        if self.low_disk.is_on() {
+            return Err(no_space(self.config()));
+        }
+        Ok(())
+    }
+
+    /// Whether the node stops. Long work must end then.
+    pub fn is_stopping(&self) -> bool {
+        self.cluster.state().is_stopping()
+    }
+
+    /// The state at the last durable checkpoint, if there is one.
+    pub async fn durable_state(&self) -> Result<Option<SnapshotReader>, Failure> {
+        let apply = self.cluster.state().apply();
+        let durable = apply.run(|applier| applier.snapshot()).await;
+        let durable = durable
+            .map_err(io::Error::from)
+            .and_then(|durable| durable)
+            .map_err(|error| Failure::new(FailureCode::Fault, error.to_string()))?;
+        Ok(durable.map(|(reader, _)| reader))
+    }
+
+    /// Whether there are no entries after the checkpoint at `index`.
+    pub fn is_unchanged_since(&self, index: u64) -> bool {
+        let progress = self.cluster.state().progress();
+        *progress.checkpoint.borrow() == index && !progress.dirty.load(Ordering::Relaxed)
+    }
+
+    /// Waits until the checkpoint at `index` is on this node's disk, or a newer one.
+    pub async fn wait_durable(&self, index: u64, deadline: Instant) -> Result<(), Failure> {
+        let reached = self.cluster.state().progress().durable_at(index);
+        match timeout_at(deadline, reached).await {
+            Ok(Some(_)) => Ok(()),
+            Ok(None) => Err(stopped().failure),
+            Err(_) => Err(Failure::new(
+                FailureCode::Timeout,
+                "the checkpoint is not on this node's disk yet; ask again, or with a longer timeout",
+            )),
+        }
+    }
+}
+
+/// Opens the log of a stopped node for reading. It keeps `tail_bytes` of entries in memory.
+pub fn read_log<E: From<OpenLogError> + From<io::Error>>(
+    disk: LogDisk,
+    node: NodeId,
+    tail_bytes: usize,
+) -> Result<LogReader, E> {
+    let database = Arc::new(LogDatabase::open_read_only(disk, node)?);
+    Ok(LogReader::open(&database, GROUP, tail_bytes)?)
+}
+
+/// The last `--backup-to` of the node in a directory, if it has recorded one.
+pub fn recorded_archive(directory: &Path) -> Option<String> {
+    Record::read(directory).map(|record| record.location)
+}
+
+/// Who the new cluster is.
+#[derive(Clone, Debug)]
+pub struct Restoration {
+    /// Number of its only node.
+    pub node: NodeId,
+    /// `host:port` that others dial. A node that listens elsewhere corrects it.
+    pub address: String,
+    /// The cluster's identity, which nobody else has.
+    pub cluster: String,
+    /// Random number of the node's directory.
+    pub incarnation: u64,
+}
+
+impl Restoration {
+    /// The membership of the new cluster, encoded: its only node, as of the entry at `begin`.
+    pub fn membership(&self, begin: Position) -> io::Result<Vec<u8>> {
+        let node = Node {
+            address: self.address.clone(),
+            incarnation: self.incarnation,
+            standing: Standing::Voter,
+        };
+        let membership = Membership::new(
+            vec![BTreeSet::from([self.node])],
+            Nodes::from([(self.node, node)]),
+        )
+        .map_err(io::Error::other)?;
+        let stored = StoredMembership::new(Some(position_log_id(begin)), membership);
+        Ok(codec::encode(&stored))
+    }
+
+    /// Makes a log in which everything up to `begin` is purged, in a term that no other leader of it
+    /// had: the node stands for the next.
+    pub fn begin_log(&self, disk: LogDisk, begin: Position) -> io::Result<()> {
+        // The first number becomes the incarnation, which others know. The journal's key is to stay a secret.
+        let incarnation = Cell::new(Some(self.incarnation));
+        let random = || {
+            let secret = || RandomState::new().build_hasher().finish();
+            incarnation.take().unwrap_or_else(secret)
+        };
+        let log = LogDatabase::open(disk, self.node, random);
+        let log_id = position_log_id(begin);
+        log.map_err(io::Error::other)?.commit(vec![
+            Change::Vote {
+                group: GROUP,
+                vote: Vote::new(begin.term, self.node),
+            },
+            Change::Purge {
+                group: GROUP,
+                purged: log_id,
+            },
+            Change::Committed {
+                group: GROUP,
+                committed: Some(log_id),
+            },
+            Change::Note {
+                group: GROUP,
+                fact: Fact::Joined,
+                on: true,
+            },
+        ])
+    }
+}

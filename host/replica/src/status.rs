@@ -1,0 +1,210 @@
+//! Status of this node and of the members: role, progress, health.
+
+use std::{os::unix::fs::MetadataExt, sync::Arc, time::Duration};
+
+use futures_util::future::BoxFuture;
+use hostd_protocol::{Health, NodeId, NodeStatus, PluginStatus, RaftInfo, Role, hex};
+use openraft::{ServerState, async_runtime::WatchReceiver};
+
+use crate::{
+    cluster::{Cluster, REQUEST_TIMEOUT},
+    files::JOURNAL_FILE,
+    messages::{Destination, PeerRequest, PeerResponse},
+    state::State,
+    types::{Node, term_and_index},
+    writes::LowDisk,
+};
+
+/// The unit of [`MetadataExt::blocks`].
+const BLOCK_BYTES: u64 = 512;
+
+/// A node that has so many committed entries to apply is behind.
+const LAGGING_ENTRIES: u64 = 1_000;
+
+/// Reports health and progress.
+pub(crate) struct Status {
+    cluster: Arc<Cluster>,
+    state: Arc<State>,
+    low_disk: Arc<LowDisk>,
+}
+
+impl Status {
+    pub(crate) fn new(cluster: &Arc<Cluster>, low_disk: &Arc<LowDisk>) -> Arc<Self> {
+        Arc::new(Self {
+            cluster: Arc::clone(cluster),
+            state: Arc::clone(cluster.state()),
+            low_disk: Arc::clone(low_disk),
+        })
+    }
+
+    /// This node's row; or with `all`, a row for every member.
+    #[inline(never)]
+    pub(crate) fn status(&self, all: bool) -> BoxFuture<'_, Vec<NodeStatus>> {
+        Box::pin(async move {
+            if all {
+                self.statuses().await
+            } else {
+                vec![self.own_status()]
+            }
+        })
+    }
+
+    /// Whether this node can do its own part.
+    pub(crate) fn health(&self) -> Health {
+        if self.state.quarantined() {
+            Health::Quarantined
+        } else if self
+            .cluster
+            .committed_index()
+            .saturating_sub(self.state.applied_index())
+            > LAGGING_ENTRIES
+        {
+            Health::Lagging
+        } else if self.low_disk.is_on() {
+            Health::NoSpace
+        } else {
+            Health::Ok
+        }
+    }
+
+    /// This node's row.
+    pub(crate) fn own_status(&self) -> NodeStatus {
+        let server = self.cluster.known(Clone::clone);
+        let data = self.cluster.raft().data_metrics().borrow_watched().clone();
+        let durable = self.state.progress().durable.borrow().clone();
+        let applied = self.state.applied_index();
+        let view = self.state.latest();
+        let config = self.cluster.config();
+        let journal_file = config.log_file.with_file_name(JOURNAL_FILE);
+        NodeStatus {
+            id: self.cluster.id(),
+            address: config.address.clone(),
+            version: env!("CARGO_PKG_VERSION").into(),
+            role: self.role(server.state),
+            leader: server.state == ServerState::Leader,
+            term: server.vote.leader_id().term,
+            first_log: data.purged.as_ref().map_or(0, |purged| purged.index() + 1),
+            last_log: data.last_log.as_ref().map_or(0, openraft::LogId::index),
+            applied,
+            checkpoint: durable.position.map_or(0, |position| position.index),
+            digest: match durable.position {
+                Some(_) => hex(&durable.digest),
+                None => String::new(),
+            },
+            engine: view.runs().cloned(),
+            honours: self.state.supported_versions(),
+            data_bytes: [&config.state_file, &config.log_file, &journal_file]
+                .into_iter()
+                .filter_map(|file| std::fs::metadata(file).ok())
+                .map(|metadata| metadata.len().min(metadata.blocks() * BLOCK_BYTES))
+                .sum(),
+            health: match self.health() {
+                // Without a leader, it cannot know which entries it lacks.
+                Health::Ok if self.cluster.indecision().is_some() => Health::Lagging,
+                health => health,
+            },
+            reachable: true,
+            plugins: view
+                .catalogue()
+                .plugins()
+                .map(|(description, digest)| PluginStatus {
+                    name: description.name.clone(),
+                    version: description.version.clone(),
+                    digest: hex(&digest),
+                })
+                .collect(),
+        }
+    }
+
+    /// A row for every member, asked at the same time, sorted by number. A member that does not
+    /// answer is listed as unreachable.
+    async fn statuses(&self) -> Vec<NodeStatus> {
+        let own = self.cluster.id();
+        let others = self
+            .cluster
+            .nodes()
+            .into_iter()
+            .filter(|(id, _)| *id != own)
+            .map(|(id, node)| async move {
+                let answer = self
+                    .cluster
+                    .ask(
+                        Destination::Member(id, node.clone()),
+                        PeerRequest::Status,
+                        REQUEST_TIMEOUT,
+                    )
+                    .await;
+                match answer {
+                    Ok(PeerResponse::Status(status)) => *status,
+                    _ => unreachable_status(id, &node),
+                }
+            });
+        let mut all = futures_util::future::join_all(others).await;
+        all.push(self.own_status());
+        all.sort_by_key(|status| status.id);
+        all
+    }
+
+    /// This node's view of Raft.
+    pub(crate) fn raft_info(&self) -> RaftInfo {
+        let server = self.cluster.known(Clone::clone);
+        let data = self.cluster.raft().data_metrics().borrow_watched().clone();
+        let durable = self.state.progress().durable.borrow().clone();
+        let snapshot = durable.position;
+        let contact = if server.state == ServerState::Leader {
+            Some(Duration::ZERO)
+        } else {
+            self.cluster.leader_silence()
+        };
+        RaftInfo {
+            id: self.cluster.id(),
+            address: self.cluster.config().address.clone(),
+            role: self.role(server.state),
+            voter: self.state.counts(self.cluster.id()),
+            leader: self.cluster.heard_leader(),
+            term: server.vote.leader_id().term,
+            last_log: data.last_log.as_ref().map_or((0, 0), term_and_index),
+            committed: self.cluster.committed_index(),
+            applied: self.state.applied_index(),
+            snapshot: snapshot.map_or((0, 0), |position| (position.term, position.index)),
+            members: self.cluster.members(),
+            last_contact_ms: contact.map(|contact| contact.as_millis() as u64),
+        }
+    }
+
+    fn role(&self, state: ServerState) -> Role {
+        match state {
+            ServerState::Shutdown => Role::Unknown,
+            ServerState::Leader => Role::Leader,
+            ServerState::Candidate => Role::Candidate,
+            _ if self.cluster.knows_of_removal() => Role::Unknown,
+            ServerState::Follower if !self.state.counts(self.cluster.id()) => Role::Learner,
+            // In Raft, a node first asks the others whether it would win, and becomes a candidate later.
+            ServerState::Follower if self.cluster.heard_leader().is_none() => Role::Candidate,
+            ServerState::Follower => Role::Follower,
+            ServerState::Learner => Role::Learner,
+        }
+    }
+}
+
+fn unreachable_status(id: NodeId, node: &Node) -> NodeStatus {
+    NodeStatus {
+        id,
+        address: node.address.clone(),
+        version: String::new(),
+        role: Role::Unknown,
+        leader: false,
+        term: 0,
+        first_log: 0,
+        last_log: 0,
+        applied: 0,
+        checkpoint: 0,
+        digest: String::new(),
+        engine: None,
+        honours: Vec::new(),
+        data_bytes: 0,
+        health: Health::Unreachable,
+        reachable: false,
+        plugins: Vec::new(),
+    }
+}

@@ -1,0 +1,236 @@
+//! Questions that a node asks the other members on behalf of its own program: which certificates need an operator, whose tokens
+//! they accept, what their plugins have used, and who can enrol a new node.
+//!
+//! This module must not know what is in a certificate or a token, what follows from an answer, or who may read it.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use futures_util::future::{BoxFuture, join_all};
+use hostd_machine::{VERSION_CERTIFICATES, VERSION_PROVIDERS};
+use hostd_protocol::{
+    CertificateWarning, EnrollRequest, Enrolled, Failure, FailureCode, NodeId,
+    profile::{NodeProfile, Profiles},
+};
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    cluster::{Cluster, REQUEST_TIMEOUT, remaining},
+    messages::{Destination, Issuers, PeerRequest, PeerResponse},
+    state::State,
+};
+
+/// Pause between two rounds of questions.
+const PAUSE: Duration = Duration::from_secs(2);
+/// The pause before the first report, for which logins wait.
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+
+/// Tells which of this node's certificates need an operator.
+pub type CertificateWarner = Arc<dyn Fn() -> Vec<CertificateWarning> + Send + Sync>;
+
+/// Asks the other members, and has this node's own answers.
+pub(crate) struct Surveys {
+    cluster: Arc<Cluster>,
+    state: Arc<State>,
+    /// Random number of this process.
+    boot: u64,
+    certificate_warner: OnceLock<CertificateWarner>,
+    issuers: OnceLock<Issuers>,
+}
+
+impl Surveys {
+    pub(crate) fn new(cluster: &Arc<Cluster>, boot: u64) -> Arc<Self> {
+        Arc::new(Self {
+            cluster: Arc::clone(cluster),
+            state: Arc::clone(cluster.state()),
+            boot,
+            certificate_warner: OnceLock::new(),
+            issuers: OnceLock::new(),
+        })
+    }
+
+    /// The certificates of these members that need an operator.
+    #[inline(never)]
+    pub(crate) fn certificate_warnings(
+        &self,
+        nodes: &[NodeId],
+    ) -> BoxFuture<'_, BTreeMap<NodeId, Vec<CertificateWarning>>> {
+        let (own, mut members) = (self.cluster.id(), self.cluster.nodes());
+        members.retain(|id, _| *id != own && nodes.contains(id));
+        let is_asked = nodes.contains(&own);
+        // Members of an older hostd do not know the question.
+        if self.state.latest().cluster_version() < VERSION_CERTIFICATES {
+            members.clear();
+        }
+        Box::pin(async move {
+            let others = members.into_iter().map(|(id, node)| async move {
+                let member = Destination::Member(id, node);
+                match self
+                    .cluster
+                    .ask(member, PeerRequest::Certificates, REQUEST_TIMEOUT)
+                    .await
+                {
+                    Ok(PeerResponse::Certificates(warnings)) => (id, warnings),
+                    _ => (id, Vec::new()),
+                }
+            });
+            let mut all: BTreeMap<_, _> = join_all(others).await.into_iter().collect();
+            if is_asked {
+                all.insert(own, self.own_certificate_warnings());
+            }
+            all.retain(|_, warnings| !warnings.is_empty());
+            all
+        })
+    }
+
+    pub(crate) fn own_certificate_warnings(&self) -> Vec<CertificateWarning> {
+        let warner = self.certificate_warner.get();
+        warner.map_or_else(Vec::new, |warner| warner())
+    }
+
+    async fn ask_issuers(&self, others: &mut BTreeMap<NodeId, Issuers>) {
+        let mut members = self.cluster.nodes();
+        members.remove(&self.cluster.id());
+        others.retain(|id, _| members.contains_key(id));
+        let answers = members.into_iter().map(|(id, node)| async move {
+            let member = Destination::Member(id, node);
+            match self
+                .cluster
+                .ask(member, PeerRequest::Issuers, REQUEST_TIMEOUT)
+                .await
+            {
+                Ok(PeerResponse::Issuers(issuers)) => Some((id, issuers)),
+                _ => None,
+            }
+        });
+        others.extend(join_all(answers).await.into_iter().flatten());
+    }
+
+    /// The counters of each member.
+    pub(crate) async fn profiles(&self) -> Profiles {
+        let asked = self
+            .cluster
+            .nodes()
+            .into_iter()
+            .map(|(id, node)| async move {
+                if id == self.cluster.id() {
+                    return (id, Some(self.own_profile()));
+                }
+                let member = Destination::Member(id, node);
+                match self
+                    .cluster
+                    .ask(member, PeerRequest::Profile, 2 * REQUEST_TIMEOUT)
+                    .await
+                {
+                    Ok(PeerResponse::Profile(profile)) => (id, Some(*profile)),
+                    _ => (id, None),
+                }
+            });
+        join_all(asked).await.into_iter().collect()
+    }
+
+    pub(crate) fn own_profile(&self) -> NodeProfile {
+        let view = self.state.latest();
+        let plugins = view.catalogue().usage_metrics();
+        let plugins = plugins.map(|(name, usage)| (name.to_owned(), usage.profile()));
+        NodeProfile {
+            boot: self.boot,
+            is_leader: self.cluster.is_leader(),
+            plugins: plugins.collect(),
+        }
+    }
+
+    /// Passes a request on to the other nodes, until one can answer it.
+    #[inline(never)]
+    pub(crate) fn enroll_elsewhere(
+        &self,
+        request: EnrollRequest,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<Enrolled, Failure>> {
+        Box::pin(async move {
+            let mut unreached = Vec::new();
+            for (id, node) in self.cluster.nodes() {
+                if id == self.cluster.id() {
+                    continue;
+                }
+                let request = PeerRequest::Enroll(Box::new(request.clone()));
+                let destination = Destination::Member(id, node);
+                match self
+                    .cluster
+                    .ask(destination, request, remaining(deadline))
+                    .await
+                {
+                    Ok(PeerResponse::Enrolled(enrolled)) => return Ok(*enrolled),
+                    Ok(_) => {}
+                    Err(refusal) if refusal.failure.code == FailureCode::Unsupported => {}
+                    // If the node did nothing, another one may answer. Otherwise the token may be used up.
+                    Err(refusal) if refusal.untouched && is_passing(&refusal.failure) => {
+                        unreached.push(format!("node {id}: {}", refusal.failure.message));
+                    }
+                    Err(refusal) => return Err(refusal.failure),
+                }
+            }
+            if unreached.is_empty() {
+                return Err(Failure::new(
+                    FailureCode::Unsupported,
+                    "no node of the cluster has the authority's key: run `hostctl pki issue --node N` where \
+                 ca-key.pem is, and copy ca.pem and the new pair to the new node",
+                ));
+            }
+            Err(Failure::new(
+                FailureCode::Overloaded,
+                format!(
+                    "none of the nodes that can be reached has the authority's key; {}",
+                    unreached.join("; ")
+                ),
+            ))
+        })
+    }
+
+    /// Asks this function about this node's certificates, from now on.
+    pub(crate) fn answer_certificate_warnings(&self, warner: CertificateWarner) {
+        let _ = self.certificate_warner.set(warner);
+    }
+
+    /// Tells other members these issuers, from now on. A second call has no effect.
+    pub(crate) fn answer_issuers(&self, own: Issuers) {
+        let _ = self.issuers.set(own);
+    }
+
+    pub(crate) fn own_issuers(&self) -> Issuers {
+        self.issuers.get().cloned().unwrap_or_default()
+    }
+
+    /// Reports the issuers of the other members, until the replica stops.
+    pub(crate) async fn report_issuers(
+        self: Arc<Self>,
+        report: impl Fn(&BTreeMap<NodeId, Issuers>),
+    ) {
+        let (mut others, mut pause) = (BTreeMap::new(), FIRST_PAUSE);
+        loop {
+            // Members of an older hostd do not know the question.
+            if self.state.latest().cluster_version() >= VERSION_PROVIDERS {
+                self.ask_issuers(&mut others).await;
+                if !others.is_empty() || self.cluster.is_leader() {
+                    report(&others);
+                    pause = PAUSE;
+                }
+            }
+            sleep(pause).await;
+        }
+    }
+}
+
+fn is_passing(failure: &Failure) -> bool {
+    matches!(
+        failure.code,
+        FailureCode::NoLeader
+            | FailureCode::NoQuorum
+            | FailureCode::Timeout
+            | FailureCode::Overloaded
+            | FailureCode::Fault
+    )
+}
