@@ -94,8 +94,8 @@ impl Watches {
         self.hub.watchers()
     }
 
-    /// Ends all watches whenever [`Self::check_following`] fails, as long as the replica runs. So it also ends those that began just as
-    /// the check started to fail.
+    /// Ends all watches whenever [`Self::check_following`] fails, as long as the replica runs. So it also ends those
+    /// that began just as the check started to fail.
     #[hostd_planted::site("cut-watches-once")]
     pub(crate) async fn cut_watches(self: Arc<Self>) {
         loop {
