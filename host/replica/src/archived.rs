@@ -29,7 +29,7 @@ pub struct Head {
 ///
 /// An entry of hostd has a random seed or a time in nanoseconds, so it is in one history only, and its hash stands for all
 /// entries before it. Raft's own entries can be equal in two histories, so their hashes include the one before.
-pub(crate) fn hashes(before: u64, entries: &[LogEntry]) -> Hashes {
+pub fn hashes(before: u64, entries: &[LogEntry]) -> Hashes {
     let mut hashes = vec![before];
     let mut last = before;
     for entry in entries {

@@ -19,7 +19,7 @@ pub use openraft::EntryPayload;
 use tokio::time::{Instant, timeout_at};
 
 pub use crate::{
-    archived::{Head, read_entries, read_part},
+    archived::{Head, hashes, read_entries, read_part},
     files::{
         compression::{compress, decompress},
         spool::{CHUNK_BYTES_MAX, SpoolFile},

@@ -413,7 +413,7 @@ impl Replica {
     /// Answers pipelined reads with this function, from now on; without one they are logged. A second call has no
     /// effect.
     pub fn answer_reads(&self, reader: Reader) {
-        self.inner.writes.answer_reads(reader)
+        self.inner.writes.answer_reads(reader);
     }
 
     /// Waits until everything acknowledged before this call, anywhere in the cluster, is visible
@@ -541,12 +541,12 @@ impl Replica {
 
     /// Asks this function about this node's certificates, from now on. A second call has no effect.
     pub fn answer_certificate_warnings(&self, warner: CertificateWarner) {
-        self.inner.surveys.answer_certificate_warnings(warner)
+        self.inner.surveys.answer_certificate_warnings(warner);
     }
 
     /// Uses these functions of the outbox's sender, from now on. A second call has no effect.
     pub fn answer_outbox(&self, hooks: OutboxHooks) {
-        self.inner.outbox.answer_outbox(hooks)
+        self.inner.outbox.answer_outbox(hooks);
     }
 
     /// Asks the leader's sender. The answer is empty if no leader gives one.
@@ -574,7 +574,7 @@ impl Replica {
 
     /// Lets a [manual clock](crate::Uptime::for_manual_clock) run from where it is, or holds it there.
     pub fn run_clock(&self, runs: bool) {
-        self.inner.timekeeper.run_clock(runs)
+        self.inner.timekeeper.run_clock(runs);
     }
 
     /// Moves a manual clock forward and holds it there. It stops at the timers on its way and fires them, so one that

@@ -17,11 +17,12 @@ use hostd_replica::types::{LogEntry, position};
 use hostd_schema::Dates;
 
 use super::{
-    Content, History, HistoryError, apply, content,
+    History, HistoryError, apply,
     inner::involves,
     request_ids::{CallPosition, RequestIds, logged_position},
     run::{Comparison, Run},
 };
+use crate::entry::{Content, content};
 
 /// The most differences that are reported. All are counted.
 const DIFFERENCES_MAX: usize = 100;

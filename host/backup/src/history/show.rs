@@ -5,10 +5,11 @@ use hostd_protocol::{Command, Entry, LogLine, Logged, TimeNs, database};
 use hostd_replica::{inspect::EntryPayload, types::LogEntry};
 
 use super::{
-    Content, HistoryError, content, inner,
+    HistoryError, inner,
     secrets::without_secrets,
     words::{holds_secret, logged, makes_calls, members, own, shown_outcome},
 };
+use crate::entry::{Content, content};
 
 /// What one command of an entry has run.
 pub(super) fn of_command(records: &[CallRecord], offset: u32) -> &[CallRecord] {

@@ -119,7 +119,7 @@ pub(super) fn shortened(mut bytes: ByteBuf) -> ByteBuf {
     bytes
 }
 
-pub(super) fn members(membership: &crate::types::Membership) -> String {
+pub(super) fn members(membership: &hostd_replica::types::Membership) -> String {
     let voters: Vec<String> = membership.voter_ids().map(|id| id.to_string()).collect();
     let learners: Vec<String> = membership.learner_ids().map(|id| id.to_string()).collect();
     if learners.is_empty() {

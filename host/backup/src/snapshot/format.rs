@@ -18,7 +18,7 @@ use std::{
 
 use hostd_machine::{InstallError, Position, SnapshotReader, check_snapshot};
 use hostd_protocol::{TimeNs, codec};
-use hostd_replica::inspect::{CHUNK_BYTES_MAX, compress, decompress};
+use hostd_replica::inspect::{self, CHUNK_BYTES_MAX, compress};
 use serde::{Deserialize, Serialize};
 
 use super::error::SnapshotError;
@@ -279,7 +279,7 @@ impl SnapshotFile {
 }
 
 fn decompress(frame: &[u8]) -> io::Result<Vec<u8>> {
-    decompress(frame).map_err(|error| altered(&format!("it is altered: {error}")))
+    inspect::decompress(frame).map_err(|error| altered(&format!("it is altered: {error}")))
 }
 
 fn read_header(input: &mut Input) -> io::Result<SnapshotHeader> {
