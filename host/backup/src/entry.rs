@@ -1,4 +1,6 @@
 //! A log entry as the input of a replay, and where a replay can end within it.
+//!
+//! This module must not know where entries come from.
 
 use std::io;
 

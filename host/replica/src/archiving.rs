@@ -1,4 +1,6 @@
 //! How far this node's backup is. The archiver writes it; purges, metrics and other members read it.
+//!
+//! This module must not know how objects are uploaded.
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 

@@ -21,7 +21,6 @@ use tokio::{sync::watch, time::Instant};
 use crate::{
     config::ReplicaConfig,
     measure::Measures,
-    membership::FormError,
     messages::{Destination, NodeInfo, PeerRequest, PeerResponse, Refusal},
     observe,
     peers::Peers,
@@ -369,15 +368,6 @@ impl Cluster {
     #[hostd_planted::site("stand-for-another")]
     pub(crate) fn may_lead(&self) -> bool {
         self.member_as_of().is_some() && !self.state.quarantined()
-    }
-
-    /// Waits until this node has applied a membership that names it.
-    pub(crate) async fn until_joined(&self) -> Result<(), FormError> {
-        let mut membership = self.state.membership();
-        match membership.wait_for(|now| self.is_in(now)).await {
-            Ok(_) => Ok(()),
-            Err(_) => Err(FormError::Stopped),
-        }
     }
 
     pub(crate) async fn identify(&self, address: &str) -> Result<NodeInfo, Failure> {

@@ -1,4 +1,6 @@
 //! Counts the progress of long work, so that it fails when it stalls and not after a fixed time.
+//!
+//! This module must not know the work.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

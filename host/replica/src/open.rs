@@ -329,7 +329,10 @@ fn start_tasks(
     running.spawn(membership::keep(cluster(), Arc::clone(&parts.changes)));
     running.spawn(membership::keep_elections(cluster(), promise));
     running.spawn(membership::keep_majority(cluster(), lease()));
-    running.spawn(membership::note_joined(cluster(), parts.log.clone()));
+    running.spawn(membership::note_joined(
+        Arc::clone(&parts.joining),
+        parts.log.clone(),
+    ));
     running.spawn(membership::trace_votes(cluster()));
     running.spawn(cluster().watch_leadership(measures()));
     running.spawn(faults().watch_faults(writer(), lease()));

@@ -1,6 +1,8 @@
 //! The handle of a replica. It owns the parts, passes each public request to the one that answers it, and stops them.
 //!
 //! No part knows the handle, so neither a part nor a task keeps a dropped replica running.
+//!
+//! This module must not know how a part does its work, or how messages travel.
 
 use std::{
     collections::BTreeMap,
@@ -351,7 +353,7 @@ impl Replica {
     /// Waits until this node has applied a membership that names it. A leader's answer alone is not enough, because the
     /// leader may be replaced before its entry is committed.
     pub async fn until_joined(&self) -> Result<(), FormError> {
-        self.inner.cluster.until_joined().await
+        self.inner.joining.until_joined().await
     }
 
     /// Waits until this node has a fault of its own, and returns the reason. From then on nothing is acknowledged. The
@@ -486,7 +488,7 @@ impl Replica {
     /// have done so, and these are a quorum.
     ///
     /// # Errors
-    /// `invalid_argument` with what is wrong with the component; `overloaded` with [`STILL_COMPILING`].
+    /// `invalid_argument` with what is wrong with the component; `overloaded` with [`STILL_COMPILING`](hostd_protocol::STILL_COMPILING).
     pub fn prepare(
         &self,
         digest: [u8; 32],

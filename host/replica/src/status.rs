@@ -1,4 +1,6 @@
 //! Status of this node and of the members: role, progress, health.
+//!
+//! This module must not know what is done about bad health.
 
 use std::{os::unix::fs::MetadataExt, sync::Arc, time::Duration};
 

@@ -1,5 +1,7 @@
 //! Starts watches. A node that gets no changes while other nodes may ends its watches, and refuses new ones until it
 //! gets changes again.
+//!
+//! This module must not know how changes reach a client.
 
 use std::{sync::Arc, time::Duration};
 

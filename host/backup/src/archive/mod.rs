@@ -2,6 +2,8 @@
 //!
 //! `timelines` chooses one, in which `reader` finds a moment and reads objects. `recovery` builds the state of a moment from
 //! them, and `verify` all states. A damaged object counts as missing from then on, and both look for a way without it.
+//!
+//! This module must not know which node has uploaded an object, or what a restored state is for.
 
 mod error;
 mod reader;

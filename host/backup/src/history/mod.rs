@@ -2,6 +2,8 @@
 //! A copy of the machine does that, from one of the last checkpoints on. The node's own state is not touched.
 //!
 //! `dry_run` adds what it does to [`History`]. `past` answers questions about the past, from it or from an archive.
+//!
+//! This module must not know how entries are committed.
 
 mod dry_run;
 mod effects;

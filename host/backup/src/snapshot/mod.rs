@@ -2,9 +2,10 @@
 //! and a new cluster can be restored from it.
 //!
 //! `format` reads and writes the file, `directory` manages the snapshots that a node keeps, `take` makes
-//! one, and `restore` makes a new cluster from one.
-//! `survivor` makes a new cluster from a node's own files, and `point_in_time` from an archive.
-//! Permissions are checked by the callers.
+//! one, and `restore` makes a new cluster from one. `survivor` makes it from a node's own files, and
+//! `point_in_time` from an archive. Permissions are checked by the callers.
+//!
+//! This module must not know how rows are stored.
 
 mod directory;
 mod error;

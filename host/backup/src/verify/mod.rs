@@ -1,5 +1,7 @@
 //! Compares the states of all members at one checkpoint, on demand. It reads the rows on their disks instead of trusting
 //! the digests that they keep. The first difference is found by halving the rows until one key is left.
+//!
+//! This module must not know how a member reads its rows.
 
 mod judge;
 mod member;

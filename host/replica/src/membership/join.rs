@@ -167,12 +167,10 @@ impl Joining {
                     )
                     .await;
                 match asked {
-                    Ok(_) => {
-                        match tokio::time::timeout(ASK_AGAIN, self.cluster.until_joined()).await {
-                            Ok(joined) => return joined,
-                            Err(_) => reason = "the log has not arrived yet".into(),
-                        }
-                    }
+                    Ok(_) => match tokio::time::timeout(ASK_AGAIN, self.until_joined()).await {
+                        Ok(joined) => return joined,
+                        Err(_) => reason = "the log has not arrived yet".into(),
+                    },
                     Err(refusal)
                         if matches!(
                             refusal.failure.code,
@@ -204,6 +202,15 @@ impl Joining {
                 tokio::time::sleep(JOIN_PAUSE).await;
             }
             addresses.extend(hints.iter().chain(&through).cloned());
+        }
+    }
+
+    /// Waits until this node has applied a membership that names it.
+    pub(crate) async fn until_joined(&self) -> Result<(), FormError> {
+        let mut membership = self.state.membership();
+        match membership.wait_for(|now| self.cluster.is_in(now)).await {
+            Ok(_) => Ok(()),
+            Err(_) => Err(FormError::Stopped),
         }
     }
 
@@ -316,8 +323,8 @@ impl Joining {
 
 /// Saves that this node was a member, so that a removed node does not ask to join again at its next start. Runs until
 /// that is done, or the replica stops.
-pub(crate) async fn note_joined(cluster: Arc<Cluster>, log: LogStore) {
-    if cluster.until_joined().await.is_ok()
+pub(crate) async fn note_joined(joining: Arc<Joining>, log: LogStore) {
+    if joining.until_joined().await.is_ok()
         && let Err(error) = log.note(Fact::Joined, true).await
     {
         tracing::error!(%error, "this node cannot save that it is a member of its cluster");

@@ -71,7 +71,7 @@ impl Handover {
         self.outbox.drain(left / 4).await
     }
 
-    /// As [`transfer`], after [`drain_outbox`].
+    /// As [`Self::transfer`], after [`Self::drain_outbox`].
     pub(super) async fn transfer_drained(
         &self,
         to: Option<NodeId>,

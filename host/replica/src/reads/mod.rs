@@ -1,4 +1,6 @@
 //! What a read must see: everything that was acknowledged anywhere before it began.
+//!
+//! This module must not know what is read.
 
 mod rounds;
 

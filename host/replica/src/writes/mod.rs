@@ -3,6 +3,8 @@
 //! [`WritePath::propose`] forwards commands to the leader, or runs them here if this node leads. Either way they reach
 //! [`WritePath::propose_as_leader`], which queues them at the [`proposer`](crate::proposer) and waits until they are
 //! committed and applied.
+//!
+//! This module must not know how messages travel, or which tasks write.
 
 mod low_disk;
 mod pipeline;
