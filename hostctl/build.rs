@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// `hostd-sdk`, `hostd-testing`, and all crates of this workspace that they depend on.
-const CRATES: [&str; 9] = [
+const CRATES: [&str; 10] = [
     "guest-sdk",
     "guest-sdk/build",
     "guest-sdk/macros",
@@ -16,6 +16,7 @@ const CRATES: [&str; 9] = [
     "host/planted/macros",
     "host/protocol",
     "host/schema",
+    "host/store",
 ];
 
 /// What is taken of each crate, if it exists.

@@ -456,11 +456,11 @@ fn versions_are_as_the_tables_say() {
     let formats = table("## Formats and versions");
     for (format, constant, file) in [
         ("log", "FORMAT", "host/replica/src/raft/log_store/record.rs"),
-        ("state", "FORMAT", "host/machine/src/store/record.rs"),
+        ("state", "FORMAT", "host/store/src/database/record.rs"),
         (
             "snapshot between nodes",
             "FORMAT",
-            "host/machine/src/store/snapshot.rs",
+            "host/store/src/checkpoint/snapshot.rs",
         ),
         (
             "snapshot file (backup)",

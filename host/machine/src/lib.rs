@@ -9,65 +9,39 @@
 //! work that may run elsewhere ([`FlushJob`], [`Maintenance`], queries on a [`View`]) is handed out as values. Only compiled code is
 //! kept in files of its own ([`Engine::keep_compiled`]): nothing depends on whether they are there.
 //!
-//! Each module uses only modules of the lines above it, or of its own line, never in a circle:
+//! The rows are kept by [`hostd_store`]. A feature's folder has its rows, and up to two modules with fixed names: `commands`
+//! has the methods of [`Machine`] that change them, and `reads` has those of [`View`]. These two count as parts of `machine` and
+//! `view`. With that, each module uses only modules of the lines above it, or of its own line, never in a circle:
 //!
 //! | modules | what they are |
 //! |---|---|
-//! | `fault`, `position`, `moment`, `dates`, `cluster_version` | plain types |
-//! | `store` | the rows of the state, in memory and on disk |
-//! | `backoffs`, `failed_timers`, `timers`, `jobs`, `zones`, `settings`, `schedules`, `tables`, `indexes`, `outbox`, `sessions`, `deliveries`, `uploads`, `policy`, `revoked`, `tokens` | parts of the state that need no plugin |
-//! | `sandbox` | compiles plugins and runs their code |
-//! | `callees`, `catalogue`, `edits`, `migrations`, `plugin_logs`, `removals`, `system`, `watched`, `writers` | parts of the state that know plugins |
-//! | `state`, `view` | all parts together; the same for readers |
-//! | `verification`, `machine` | sums of the rows; applies log entries |
-//! | `replay`, `rebuild`, `restore` | uses of a machine that is not the node's own |
+//! | `cluster_version`, `time` | which behaviour is in force, and when a command runs |
+//! | `keyspace`, `tables`, `timers`, `outbox`, `settings`, `sessions` | features whose rows need no plugin |
+//! | `sandbox` | compiles plugins and runs their code; `imports` has a file for each interface in `wit/` |
+//! | `plugins`, `access`, `watch` | features that know plugins |
+//! | `state` | all parts together |
+//! | `view`, each `reads` | answers queries |
+//! | `machine`, each `commands` | applies log entries |
 
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
-mod backoffs;
-mod callees;
-mod catalogue;
+mod access;
 mod cluster_version;
-mod databases;
-mod dates;
-mod deliveries;
-mod edits;
-mod failed_timers;
-mod fault;
-mod indexes;
-mod jobs;
+mod keyspace;
 mod machine;
-mod migrations;
-mod moment;
 mod outbox;
-mod panics;
-mod plugin_logs;
-pub mod policy;
-mod position;
-mod prefetch;
-mod rebuild;
-mod removals;
-mod replay;
-mod restore;
-mod revoked;
+mod plugins;
 mod sandbox;
-mod schedules;
 mod sessions;
 mod settings;
 mod state;
-mod store;
-mod system;
 mod tables;
+mod time;
 mod timers;
-mod tokens;
-mod uploads;
-mod verification;
 mod view;
-mod watched;
-mod writers;
-mod zones;
+mod watch;
 
-pub use catalogue::Catalogue;
+pub use access::policy;
 pub use cluster_version::{
     VERSION_ACCOUNTING, VERSION_ATTEMPTS, VERSION_BACKUP, VERSION_CALLS, VERSION_CERTIFICATES,
     VERSION_DATABASES, VERSION_DATES, VERSION_DELIVERY_IDS, VERSION_END_USERS,
@@ -76,32 +50,30 @@ pub use cluster_version::{
     VERSION_TRANSACTION_EFFECTS, VERSION_TRIGGERS, VERSION_UNHANDLED_TIMERS,
     VERSION_VISITOR_WRITES, arguments_max,
 };
-pub use dates::{CORRECTION_NS, Dates};
-pub use fault::{Fault, OpenError};
 pub use machine::{Applied, Durable, Input, Machine, turn_is_over};
 pub use machine::{CallRecord, Called, Change, NestedCall, Sink, Subject};
+pub use machine::{Rebuild, Replay, ReplaySource};
+pub use machine::{SnapshotSum, check_snapshot, restore};
+pub use outbox::reads::{PluginBacklog, ReadyRequest};
 pub use outbox::{OutboxVersion, RequestRecord};
-pub use panics::{catch_panic, is_panic_of_redb};
-pub use plugin_logs::{Kept, PluginLogs, Ring};
-pub use position::Position;
-pub use rebuild::Rebuild;
-pub use replay::{Replay, ReplaySource};
-pub use restore::{SnapshotSum, check_snapshot, restore};
+pub use plugins::catalogue::Catalogue;
+pub use plugins::logs::{Kept, PluginLogs, Ring};
 pub use sandbox::{
     CALL_DEPTH_MAX, CompileError, Engine, Event, Inspection, Plugin, PluginError, UsageMetrics,
     is_name,
 };
-pub use store::{CacheMetrics, Maintenance, RangeCount, StateFile, StoreMetrics, StoreOptions};
-pub use store::{ChangedCursor, ChangedRows, KeptChanges};
-pub use store::{FlushJob, Flushed, Frozen, InstallError, SnapshotReader, set_row_cache_bytes};
-pub use store::{ReadIndex, ReadSet, WriteSet, WrittenKeys};
-pub use verification::{
+pub use state::verification::{
     FoundRow, Names, Piece, RowLocation, Rows, RowsAnswer, RowsQuestion, Sum, Verifier,
 };
-pub use view::{
-    Budget, Dependencies, InitialSnapshotCursor, InitialSnapshotPage, PluginBacklog, Query,
-    QueryTime, ReadyRequest, View, Views,
-};
-pub use watched::{ChangedKeys, LazyChanged, Past};
+pub use time::dates::{CORRECTION_NS, Dates};
+pub use view::{Budget, Dependencies, Query, QueryTime, View, Views};
+pub use watch::reads::initial_snapshot::{InitialSnapshotCursor, InitialSnapshotPage};
+pub use watch::{ChangedKeys, LazyChanged, Past};
 
 pub use hostd_protocol::Revision;
+pub use hostd_store::{
+    CacheMetrics, ChangedCursor, ChangedRows, Fault, FlushJob, Flushed, Frozen, InstallError,
+    KeptChanges, Maintenance, OpenError, Position, RangeCount, ReadIndex, ReadSet, SnapshotReader,
+    StateFile, StoreMetrics, StoreOptions, WriteSet, WrittenKeys, catch_panic, is_panic_of_redb,
+    set_row_cache_bytes,
+};

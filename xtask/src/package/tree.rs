@@ -34,7 +34,7 @@ const FILES: [(&str, &str); 11] = [
 ];
 
 /// The SDK, and the real machine for its tests. Crates that hostctl 0.2.0 made depend on them by their installed path.
-const SDK: [&str; 8] = [
+const SDK: [&str; 9] = [
     "Cargo.toml",
     "Cargo.lock",
     "guest-sdk",
@@ -42,6 +42,7 @@ const SDK: [&str; 8] = [
     "host/planted",
     "host/protocol",
     "host/schema",
+    "host/store",
     "wit",
 ];
 

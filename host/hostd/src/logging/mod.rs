@@ -57,6 +57,7 @@ pub fn start(level: LogLevel, format: LogFormat) {
         "hostd_machine",
         "hostd_pki",
         "hostd_replica",
+        "hostd_store",
         "plugin",
         "audit",
     ];

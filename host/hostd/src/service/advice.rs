@@ -216,7 +216,7 @@ mod tests {
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../machine/src");
         let files = [
             "../../schema/src/call/mod.rs",
-            "machine/plugins.rs",
+            "plugins/commands/mod.rs",
             "sandbox/imports/events.rs",
             "sandbox/imports/state.rs",
             "sandbox/imports/timer.rs",
@@ -229,7 +229,7 @@ mod tests {
             assert!(Limits::info(limit).is_some(), "{limit}");
         }
         let quota = "the plugin may have {max} {what}; remove some";
-        assert!(read("store/usage.rs").contains(quota));
+        assert!(read("keyspace/usage.rs").contains(quota));
         for (_, limit) in QUOTAS {
             assert!(Limits::info(limit).is_some(), "{limit}");
         }

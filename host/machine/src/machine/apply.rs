@@ -14,12 +14,13 @@ use hostd_protocol::{
 
 use super::call::Call;
 use super::{Applied, Input, Machine, transaction};
+use crate::access::policy::{self, Action};
+use crate::access::tokens;
 use crate::cluster_version::{VERSION_DATES, VERSION_SKIPPED_SESSIONS};
-use crate::moment::Moment;
-use crate::policy::{self, Action};
 use crate::sandbox::{Engine, Event, ReplyBudget};
-use crate::system::{Bootstrap, System};
-use crate::{Fault, Position, tokens};
+use crate::state::system::{Bootstrap, System};
+use crate::time::moment::Moment;
+use crate::{Fault, Position};
 
 /// Limit for all replies of one batch together, and the size up to which a reply is always accepted. Fixed by the
 /// cluster version.
@@ -273,7 +274,7 @@ impl Machine {
         operation.needs.map_or(Ok(()), |it| self.require(it))
     }
 
-    pub(super) fn judge(&self, principal: &str, action: Action<'_>) -> Result<(), Rejection> {
+    pub(crate) fn judge(&self, principal: &str, action: Action<'_>) -> Result<(), Rejection> {
         policy::judge(
             &self.state.policy,
             self.cluster_version(),
@@ -282,7 +283,7 @@ impl Machine {
         )
     }
 
-    pub(super) fn require(&self, Feature { version, lack }: Feature) -> Result<(), Rejection> {
+    pub(crate) fn require(&self, Feature { version, lack }: Feature) -> Result<(), Rejection> {
         if self.cluster_version() >= version {
             return Ok(());
         }

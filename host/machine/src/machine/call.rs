@@ -14,60 +14,61 @@ use serde_bytes::ByteBuf;
 use super::commit::Ran;
 use super::logs::Cause;
 use super::{Called, Machine};
-use crate::callees::Callees;
-use crate::catalogue::{Catalogue, Installed, Target};
+use crate::Fault;
+use crate::access::callees::Callees;
+use crate::access::policy;
 use crate::cluster_version::{VERSION_REQUEST_SCOPE, VERSION_SCHEMA};
-use crate::databases::{Database, Selection};
-use crate::moment::Moment;
+use crate::keyspace::databases::{Database, Selection};
 use crate::outbox::Source;
+use crate::plugins::catalogue::{Catalogue, Installed, Target};
 use crate::sandbox::{
     Blueprint, CommandTime, Counters, Event, Finished, Generator, Instance, Instances, Messages,
     Nesting, Plugin, Published, Purpose, Task, Writer, out_of_fuel,
 };
 use crate::sessions::{Admission, CallIdentity};
 use crate::state::State;
-use crate::{Fault, policy};
+use crate::time::moment::Moment;
 
 /// A call, as it is in the log.
-pub(super) struct Call<'a> {
+pub(crate) struct Call<'a> {
     /// The identity alone. Sessions and idempotency keys belong to it, whatever the claims are.
-    pub(super) principal: &'a str,
-    pub(super) claims: Option<&'a str>,
-    pub(super) plugin: Option<&'a str>,
-    pub(super) command: &'a str,
-    pub(super) arguments: Cow<'a, [ByteBuf]>,
+    pub(crate) principal: &'a str,
+    pub(crate) claims: Option<&'a str>,
+    pub(crate) plugin: Option<&'a str>,
+    pub(crate) command: &'a str,
+    pub(crate) arguments: Cow<'a, [ByteBuf]>,
 }
 
 /// Which code runs, and on what.
-pub(super) struct Code<'a> {
+pub(crate) struct Code<'a> {
     /// The databases that it sees. There is an instance for the key space of the first one.
-    pub(super) databases: Arc<[Database]>,
-    pub(super) origin: Origin<'a>,
-    pub(super) plugin: &'a Plugin,
+    pub(crate) databases: Arc<[Database]>,
+    pub(crate) origin: Origin<'a>,
+    pub(crate) plugin: &'a Plugin,
     /// Whether it migrates a state of an older schema version.
-    pub(super) migrating: bool,
+    pub(crate) migrating: bool,
 }
 
 /// Where a command comes from.
 #[derive(Clone, Copy)]
-pub(super) struct Origin<'a> {
-    pub(super) cause: Cause<'a>,
+pub(crate) struct Origin<'a> {
+    pub(crate) cause: Cause<'a>,
     /// Its row of the plugin's profile.
-    pub(super) counters: &'a Counters,
+    pub(crate) counters: &'a Counters,
     /// 0 for a call, and the timer's number for a timer.
-    pub(super) step: u32,
+    pub(crate) step: u32,
     /// The database in which it begins.
-    pub(super) database: u32,
+    pub(crate) database: u32,
     /// Empty unless it is a call.
-    pub(super) principal: &'a str,
+    pub(crate) principal: &'a str,
     /// Of an end user's call.
-    pub(super) claims: Option<&'a str>,
+    pub(crate) claims: Option<&'a str>,
 }
 
 impl Machine {
     /// The outcome of a call. A retry gets the outcome of the first attempt.
     #[hostd_planted::site("forget-attempt")]
-    pub(super) fn call(
+    pub(crate) fn call(
         &mut self,
         moment: &Moment<'_>,
         call: Call<'_>,
@@ -129,7 +130,7 @@ impl Machine {
     }
 
     /// Runs a call that is no retry, and reports it to the recorder if this machine has one.
-    pub(super) fn call_and_record(
+    pub(crate) fn call_and_record(
         &mut self,
         moment: &Moment<'_>,
         call: Call<'_>,
@@ -213,7 +214,7 @@ impl Machine {
 
     /// The outcome of a call that does not reach its plugin. That of a delivery is kept in the plugin's logs.
     #[cold]
-    pub(super) fn refuse_call(
+    pub(crate) fn refuse_call(
         &self,
         moment: &Moment<'_>,
         call: &Call<'_>,
@@ -230,7 +231,7 @@ impl Machine {
     }
 
     /// Runs guest code as one atomic command.
-    pub(super) fn run(
+    pub(crate) fn run(
         &mut self,
         moment: &Moment<'_>,
         origin: Origin<'_>,
@@ -263,7 +264,7 @@ impl Machine {
     }
 
     /// Runs guest code. What it wrote is not part of the state yet.
-    pub(super) fn run_guest(
+    pub(crate) fn run_guest(
         &mut self,
         moment: &Moment<'_>,
         installed: &Installed,

@@ -3,21 +3,21 @@
 use std::sync::Arc;
 
 use hostd_protocol::{EngineIdentity, Revision};
-
-use super::{Durable, Machine};
-use crate::cluster_version::{VERSION_BACKUP, VERSION_RUNS};
-use crate::deliveries::{self, SWEPT_BY_CHECKPOINT};
-use crate::outbox::endpoints::Pauses;
-use crate::state::State;
-use crate::store::{
+use hostd_store::{
     Checkpoint, FlushJob, Flushed, Format, Frozen, InstallError, Key, Row, SnapshotReader, Table,
     decode,
 };
-use crate::system::{BOOTSTRAP, Bootstrap, ENGINE, PARENT};
+
+use super::{Durable, Machine};
+use crate::cluster_version::{VERSION_BACKUP, VERSION_RUNS};
+use crate::outbox::endpoints::Pauses;
+use crate::sessions::deliveries::{self, SWEPT_BY_CHECKPOINT};
+use crate::state::State;
+use crate::state::system::{BOOTSTRAP, Bootstrap, ENGINE, PARENT};
 use crate::{Fault, Position};
 
 impl Durable {
-    pub(super) fn new(checkpoint: &Checkpoint, membership: Option<Vec<u8>>) -> Self {
+    pub(crate) fn new(checkpoint: &Checkpoint, membership: Option<Vec<u8>>) -> Self {
         Self {
             position: checkpoint.position,
             membership,
@@ -207,8 +207,8 @@ mod tests {
 
     use super::*;
     use crate::sandbox::Engine;
-    use crate::store::{Layers, Store};
-    use crate::system::System;
+    use crate::state::system::System;
+    use hostd_store::{Layers, Store};
 
     /// A state that another build of hostd wrote is not opened.
     #[test]

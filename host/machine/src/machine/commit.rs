@@ -5,27 +5,28 @@ use std::sync::Arc;
 
 use hostd_protocol::{Outcome, Rejection, RejectionCode};
 use hostd_schema::Dates;
+use hostd_store::{Table, Writes, space_prefix, writes_bytes};
 
 use super::Machine;
 use super::logs::Cause;
-use crate::catalogue::{Catalogue, Installed};
+use crate::Fault;
 use crate::cluster_version::VERSION_SCHEMA;
-use crate::databases::{Database, Selection};
-use crate::moment::Moment;
+use crate::keyspace::databases::{Database, Selection};
+use crate::plugins::catalogue::{Catalogue, Installed};
+use crate::plugins::writers;
 use crate::sandbox::{Event, Writer};
 use crate::state::Counted;
-use crate::store::{Table, Writes, space_prefix, writes_bytes};
-use crate::system::Dropping;
-use crate::{Fault, writers};
+use crate::state::system::Dropping;
+use crate::time::moment::Moment;
 
 /// The result of guest code, before any of it is part of the state.
-pub(super) struct Ran {
-    pub(super) outcome: Outcome,
+pub(crate) struct Ran {
+    pub(crate) outcome: Outcome,
     /// `None` unless the outcome is ok and the command has replaced a database of its own plugin.
-    pub(super) databases: Option<Selection>,
+    pub(crate) databases: Option<Selection>,
     /// With those of nested calls. Empty unless the outcome is ok.
-    pub(super) writes: Writes,
-    pub(super) events: Vec<Event>,
+    pub(crate) writes: Writes,
+    pub(crate) events: Vec<Event>,
     /// The plugins whose write commands it has called. Empty unless the outcome is ok.
     pub(super) callees: Vec<Writer>,
 }
@@ -66,7 +67,7 @@ impl<'a> Part<'a> {
 impl Machine {
     /// Commits a command's write set and events. If they exceed a limit, nothing takes effect and the outcome is a
     /// rejection.
-    pub(super) fn commit(
+    pub(crate) fn commit(
         &mut self,
         moment: &Moment<'_>,
         cause: Cause<'_>,
@@ -100,7 +101,7 @@ impl Machine {
     }
 
     /// Commits what an admin writes to the tables of these plugins.
-    pub(super) fn commit_rows(
+    pub(crate) fn commit_rows(
         &mut self,
         moment: &Moment<'_>,
         plugins: &[&Installed],
@@ -289,7 +290,7 @@ fn decode_payloads(catalogue: &Catalogue, events: &mut [Event], dates: Dates) {
     }
 }
 
-pub(super) fn overlay_is_full() -> Rejection {
+pub(crate) fn overlay_is_full() -> Rejection {
     Rejection::new(
         RejectionCode::NoSpace,
         "too much was changed since the last checkpoint; try again after the next one",

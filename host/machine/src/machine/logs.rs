@@ -8,18 +8,18 @@ use hostd_protocol::{Rejection, TimeNs};
 use hostd_schema::{Dates, Schema};
 
 use super::Machine;
-use crate::jobs::name_and_key;
-use crate::moment::Moment;
 use crate::outbox::Source;
-use crate::plugin_logs::PluginLogs;
+use crate::plugins::logs::PluginLogs;
 use crate::sandbox::{Message, end_run, is_failure};
+use crate::time::moment::Moment;
+use crate::timers::jobs::name_and_key;
 
 /// Characters of a timer's name that are kept with each line.
 const NAME_CHARS_MAX: usize = 200;
 
 /// Why a plugin's code runs.
 #[derive(Clone, Copy)]
-pub(super) enum Cause<'a> {
+pub(crate) enum Cause<'a> {
     Command(&'a str),
     /// Of a webhook, with the name of its command.
     Delivery(&'a str),
@@ -71,7 +71,7 @@ impl Machine {
 
     /// Keeps the messages of a run, and its rejection if that is a failure.
     #[cold]
-    pub(super) fn log_run(
+    pub(crate) fn log_run(
         &self,
         moment: &Moment<'_>,
         (plugin, cause, caller): (&Arc<str>, Cause<'_>, &str),

@@ -8,56 +8,45 @@
 //! | `call` | a call is checked, and the plugin's code runs, with that of the plugins that it calls |
 //! | `commit` | its write set becomes part of the state, unless it exceeds a limit |
 //!
-//! `wake` runs the handlers of due timers through `call`, `retry` lets failed ones run again, and `cancel` ends jobs.
-//! `turns` bounds what timers, handlers and migrations take of one entry. `transaction`
-//! decides whether a group of calls runs. `plugins`, `schemas` and `migrate` change plugins and their states, with
-//! `convert` for each row and `account` for the report. `checkpoint` hands the state to the disk and takes it from there.
+//! `transaction` decides whether a group of calls runs, and `turns` bounds what timers, handlers and migrations take of one
+//! entry. `checkpoint` hands the state to the disk and takes it from there. `logs` and `record` keep what calls did.
+//! The commands of a feature are in its folder, such as `timers::commands`.
 //!
-//! `respond` ends requests of the outbox and runs their handlers, and `outbox` has the operators' commands for it.
-//! `rows` has their writes to tables, which also end in `commit`, and `settings` their changes of settings.
-//! `logs` keeps the output and the failures of plugins. `deliver` runs the call of a webhook once.
+//! `replay`, `rebuild` and `restore` use a machine that is not the node's own.
 //!
 //! It must not know: consensus, clients, what reads the state.
 
-mod account;
 mod apply;
-mod call;
-mod cancel;
+pub(crate) mod call;
 mod checkpoint;
-mod commit;
-mod convert;
-mod deliver;
-mod logs;
-mod migrate;
-mod outbox;
-mod plugins;
-mod record;
-mod respond;
-mod retry;
-mod rows;
-mod schedules;
-mod schemas;
-mod settings;
+pub(crate) mod commit;
+pub(crate) mod logs;
+mod rebuild;
+pub(crate) mod record;
+mod replay;
+mod restore;
 mod transaction;
-mod turns;
-mod wake;
+pub(crate) mod turns;
 
 use std::sync::Arc;
 
 use hostd_protocol::{Batch, Entry, Outcome, Policy, Revision, TimeNs};
+use hostd_store::{Checkpoint, FlushJob, KeptChanges, Maintenance, Store, StoreOptions};
 use redb::StorageBackend;
 
+pub use rebuild::Rebuild;
 pub use record::{CallRecord, Called, Change, NestedCall, Sink, Subject};
+pub use replay::{Replay, ReplaySource};
+pub use restore::{SnapshotSum, check_snapshot, restore};
 pub use turns::turn_is_over;
 
-use crate::moment::Moment;
-use crate::plugin_logs::PluginLogs;
+use crate::plugins::logs::PluginLogs;
 use crate::sandbox::{Engine, Event, LogInstances};
 use crate::state::State;
-use crate::store::{Checkpoint, FlushJob, KeptChanges, Maintenance, Store, StoreOptions};
-use crate::verification::Verifier;
+use crate::state::verification::Verifier;
+use crate::time::moment::Moment;
 use crate::view::{View, Views};
-use crate::watched::{self, Collector, LazyChanged, Past};
+use crate::watch::{self, Collector, LazyChanged, Past};
 use crate::{Fault, OpenError, Position};
 use record::Recorder;
 
@@ -114,7 +103,7 @@ pub struct Machine {
     pub(crate) store: Store,
     pub(crate) state: State,
     /// Instances for log commands, by key space. Dropped at every checkpoint.
-    instances: LogInstances,
+    pub(crate) instances: LogInstances,
     /// Size of the replies of the batch that is being applied.
     batch_reply_bytes: usize,
     /// Fuel that the remaining calls of the running transaction can use together.
@@ -125,7 +114,7 @@ pub struct Machine {
     frozen_membership: Option<Vec<u8>>,
     views: Views,
     /// Receives a record of each call, for `hostd dev` and `hostctl log show`.
-    recorder: Option<Recorder>,
+    pub(crate) recorder: Option<Recorder>,
     /// What plugins write, for `hostctl plugin logs`.
     logs: Option<Arc<PluginLogs>>,
     /// What commands change, for watchers.
@@ -163,10 +152,8 @@ impl Machine {
         engine: Arc<Engine>,
         backend: impl StorageBackend,
     ) -> Result<Self, OpenError> {
-        let options = StoreOptions {
-            compacts: true,
-            ..StoreOptions::default()
-        };
+        let mut options = StoreOptions::default();
+        options.compacts = true;
         Self::open_with(engine, backend, options)
     }
 
@@ -214,7 +201,7 @@ impl Machine {
     /// checkpoints have saved. Call it before anything is applied.
     pub fn keep_past(&mut self, bytes_max: usize) -> Result<Past, Fault> {
         let past = match self.state.checkpoint {
-            Some(index) => self.store.read_beside(|it| watched::load(it, index))?,
+            Some(index) => self.store.read_beside(|it| watch::load(it, index))?,
             None => Past::default(),
         };
         let from = self.state.checkpoint.map_or(0, |index| index + 1);
@@ -223,7 +210,7 @@ impl Machine {
     }
 
     /// Keeps the keys of the rows that were changed last, up to this size. Call it before anything is applied.
-    pub fn keep_keys(&mut self, bytes_max: usize) -> Result<Arc<watched::ChangedKeys>, Fault> {
+    pub fn keep_keys(&mut self, bytes_max: usize) -> Result<Arc<watch::ChangedKeys>, Fault> {
         let (collector, checkpoint) = (&mut self.collector, self.state.checkpoint);
         self.store
             .read_beside(|it| collector.keep_keys(it, checkpoint, bytes_max))

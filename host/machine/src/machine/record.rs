@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use hostd_protocol::outbox::RequestId;
 use hostd_protocol::{Outcome, TimeNs, database};
+use hostd_store::{Table, Writes};
 use serde_bytes::ByteBuf;
 
 use super::Machine;
-use crate::catalogue::{Catalogue, Installed};
-use crate::moment::Moment;
 use crate::outbox::{self, RequestRecord};
+use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::sandbox::Traced;
-use crate::store::{Table, Writes};
+use crate::time::moment::Moment;
 
 /// One run of a command, or of a timer's handler.
 #[derive(Clone, Debug, PartialEq)]
@@ -125,10 +125,10 @@ pub enum Subject {
 /// Receives the records.
 pub type Sink = Box<dyn FnMut(CallRecord) + Send>;
 
-pub(super) struct Recorder {
+pub(crate) struct Recorder {
     sink: Sink,
     /// What the call that runs has written.
-    pub(super) changes: Vec<Change>,
+    pub(crate) changes: Vec<Change>,
     requests: Vec<RequestRecord>,
     /// Its nested calls.
     pub(super) trace: Vec<Traced>,
@@ -158,7 +158,7 @@ impl Machine {
     }
 
     /// Passes a finished call to the recorder's sink.
-    pub(super) fn record_call(
+    pub(crate) fn record_call(
         &mut self,
         moment: &Moment<'_>,
         principal: &str,
@@ -215,7 +215,7 @@ fn nested_calls(catalogue: &Catalogue, trace: Vec<Traced>, outcome: &Outcome) ->
 }
 
 /// The changes as the plugin made them, without the copies that a running migration makes.
-pub(super) fn changes(installed: &Installed, writes: &Writes) -> Vec<Change> {
+pub(crate) fn changes(installed: &Installed, writes: &Writes) -> Vec<Change> {
     let own_timer = |row_key: &[u8]| {
         let mut databases = installed.databases.iter().enumerate();
         databases.find_map(|(number, database)| {

@@ -4,18 +4,18 @@
 //! others still take effect, as in Redis (<https://redis.io/docs/latest/develop/using-commands/transactions/>).
 
 use hostd_protocol::{Access, Command, Outcome, Rejection, RejectionCode, Reply, SeenKey};
+use hostd_store::space_prefix;
 
 use super::Machine;
 use super::commit::overlay_is_full;
 use crate::Fault;
-use crate::callees::can_reach_migration;
+use crate::access::callees::can_reach_migration;
+use crate::access::policy::{self, Action};
 use crate::cluster_version::{VERSION_CALLS, VERSION_WHOLE_TRANSACTIONS};
-use crate::databases::Database;
-use crate::moment::Moment;
-use crate::policy::{self, Action};
+use crate::keyspace::databases::Database;
 use crate::sandbox::{Event, busy};
 use crate::state::State;
-use crate::store::space_prefix;
+use crate::time::moment::Moment;
 
 /// All calls of a transaction together may use this many times the fuel of a command. No node applies anything else
 /// meanwhile.

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use hostd_protocol::{Outcome, Rejection, RejectionCode};
 
 use super::Machine;
-use crate::backoffs::{Kind, TURN_FUEL};
 use crate::cluster_version::VERSION_TURNS;
-use crate::moment::Moment;
+use crate::state::backoffs::{Kind, TURN_FUEL};
+use crate::time::moment::Moment;
 
 /// Background work that shares the fuel of a turn. Work that comes first in each entry cannot starve another sort.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Work {
+pub(crate) enum Work {
     /// With jobs and schedules.
     Timers,
     /// With the filling of indexes.
@@ -32,17 +32,17 @@ pub fn turn_is_over() -> Rejection {
 impl Machine {
     /// Whether another step of this work may begin in this entry.
     #[hostd_planted::site("endless-turn")]
-    pub(super) fn has_turn(&self, work: Work) -> bool {
+    pub(crate) fn has_turn(&self, work: Work) -> bool {
         self.cluster_version() < VERSION_TURNS
             || self.turns.get(&work).is_none_or(|used| *used < TURN_FUEL)
     }
 
-    pub(super) fn charge_turn(&mut self, work: Work, fuel: u64) {
+    pub(crate) fn charge_turn(&mut self, work: Work, fuel: u64) {
         *self.turns.entry(work).or_default() += fuel;
     }
 
     /// Counts a step of a plugin that has used this fuel, for its turn and for its backoff.
-    pub(super) fn count_run(
+    pub(crate) fn count_run(
         &mut self,
         moment: &Moment<'_>,
         (work, plugin, kind): (Work, u32, Kind<'_>),
@@ -68,7 +68,7 @@ impl Machine {
     }
 
     /// Lets all steps of a plugin run again, because it may have been fixed.
-    pub(super) fn end_backoffs(&mut self, moment: &Moment<'_>, plugin: u32) {
+    pub(crate) fn end_backoffs(&mut self, moment: &Moment<'_>, plugin: u32) {
         if self.state.backoffs.forget(plugin) {
             let state = &mut self.state;
             state.backoffs.save(&mut state.layers, moment.revision);

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use hostd_protocol::outbox::{ENDPOINTS_MAX, Endpoint, EndpointOptions, Pause, shown};
 use hostd_protocol::{Rejection, RejectionCode};
+use hostd_store::{Key, Layers, Revision, Table, Writes, decode, decode_with, encode_with};
 use serde::{Deserialize, Serialize};
 
 use super::Queue;
 use super::rows::{self, Backlog, endpoint_key};
 use crate::Fault;
-use crate::store::{Key, Layers, Revision, Table, Writes, decode, decode_with, encode_with};
 
 /// The name of the row with the [`Pauses`]. They belong to the cluster and not to its data: a restore replaces them.
 pub(crate) const PAUSES: &[u8] = b"outbox pauses";

@@ -3,12 +3,12 @@
 //! A request's [`Source`] decides its flow. All of this is fixed by the cluster version.
 
 use hostd_protocol::outbox::RequestId;
+use hostd_store::{Layers, Table, Writes};
 use serde::{Deserialize, Serialize};
 
 use super::rows::{self, damaged, flow_request_key, numbered_key};
 use super::source::Source;
 use crate::Fault;
-use crate::store::{Layers, Table, Writes};
 
 /// Stands for the requests that became ready before cluster version 14, which are in no flow.
 pub(crate) const UNSORTED: u64 = 0;

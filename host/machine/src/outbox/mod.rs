@@ -7,22 +7,25 @@
 //! | `queue` | adds and ends requests, and keeps those with one ordering key in order |
 //! | `source`, `flows` | sort the ready requests by what has made them, so that the leader can be fair |
 //! | `endpoints` | settings and pauses |
+//! | `commands`, `reads` | responses and operators' changes; what the leader and operators read |
 //!
-//! It must not know: how a request is sent, what a handler does, and who may change what.
+//! Except for `commands` and `reads`, it must not know: how a request is sent, what a handler does, and who may change what.
 
+mod commands;
 pub(crate) mod endpoints;
 pub(crate) mod flows;
 mod queue;
+pub(crate) mod reads;
 pub(crate) mod rows;
 mod source;
 
 use hostd_protocol::outbox::{Header, RequestId};
+use hostd_store::{Layers, Table, Writes, decode};
 
 pub(crate) use queue::Queue;
 pub(crate) use source::Source;
 
 use crate::Fault;
-use crate::store::{Layers, Table, Writes, decode};
 use rows::Request;
 
 /// Tells cheaply whether the outbox needs another look.

@@ -5,6 +5,7 @@
 
 use hostd_protocol::outbox::{RequestId, shown};
 use hostd_protocol::{Rejection, RejectionCode};
+use hostd_store::{Key, Layers, Span, Table, Writes, decode_with};
 use serde::de::DeserializeOwned;
 
 use super::OutboxVersion;
@@ -13,7 +14,6 @@ use super::rows::{self, Backlog, Failed, Lane, Request, Sender, damaged};
 use super::source::Source;
 use crate::Fault;
 use crate::cluster_version::VERSION_FAIR_OUTBOX;
-use crate::store::{Key, Layers, Span, Table, Writes, decode_with};
 
 /// The requests of one endpoint, as a command sees and changes them.
 pub(crate) struct Queue<'a> {

@@ -18,15 +18,15 @@
 
 use hostd_protocol::TimeNs;
 use hostd_protocol::outbox::{HttpRequest, HttpResponse, RequestId};
+use hostd_store::{
+    Key, Layers, Row, Span, Table, Writes, decode, decode_with, encode, encode_with,
+};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use super::source::Source;
 use crate::Fault;
-use crate::store::{
-    Key, Layers, Row, Span, Table, Writes, decode, decode_with, encode, encode_with,
-};
 
 /// What a request takes beside its texts and bytes: its rows' keys and numbers, roughly.
 const REQUEST_BYTES: usize = 128;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use hostd_protocol::{Access, Limits, Outcome, Rejection, RejectionCode, Reply, Revision, TimeNs};
 use hostd_schema::{Layouts, Settings};
+use hostd_store::{Key, Layers, Span, Writes, space_prefix};
 use wasmtime::{ResourceLimiter, StoreContextMut};
 
 use super::errors::{out_of_fuel, out_of_memory, trapped};
@@ -14,13 +15,13 @@ use super::random::Generator;
 use super::reply::ReplyBudget;
 use super::shared_buffer::SharedBuffer;
 use super::target::Named;
+use crate::Fault;
 use crate::cluster_version::VERSION_FREE_TOMBSTONES;
-use crate::databases::Selection;
-use crate::dates::Dates;
+use crate::keyspace::databases::Selection;
+use crate::keyspace::prefetch;
 use crate::outbox::Source;
-use crate::store::{Key, Layers, Span, Writes, space_prefix};
 use crate::tables::Scratch;
-use crate::{Fault, prefetch};
+use crate::time::dates::Dates;
 
 /// Fuel of each host call, in addition to its bytes. It corresponds to the call's time, at one unit for each
 /// instruction. Fixed by the cluster version: see [`hostd_protocol::EngineIdentity`].

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hostd_protocol::outbox::{self, HttpResponse};
 use hostd_protocol::{Access, Outcome, PluginDescription, Rejection, RejectionCode, Reply};
+use hostd_store::{Layers, Writes};
 use serde_bytes::ByteBuf;
 use wasmtime::Store;
 use wasmtime::component::{
@@ -28,9 +29,8 @@ use crate::Fault;
 use crate::cluster_version::{
     VERSION_PACKED_CALLS, VERSION_RESET, VERSION_SHARED_BUFFER, VERSION_TRAP_FUEL,
 };
-use crate::databases::Selection;
-use crate::prefetch::KeyPatterns;
-use crate::store::{Layers, Writes};
+use crate::keyspace::databases::Selection;
+use crate::keyspace::prefetch::KeyPatterns;
 use crate::tables::Scratch;
 
 /// Bytes that may be copied out of a guest for one call, so that a list whose items all point at

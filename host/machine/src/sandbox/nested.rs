@@ -4,13 +4,14 @@
 //! succeeds, its writes and events become its caller's; otherwise they are dropped. So a call costs what it writes, however
 //! much was written before it.
 //!
-//! [`Layers::callers`]: crate::store::Layers::callers
+//! [`Layers::callers`]: hostd_store::Layers::callers
 
 use std::any::Any;
 use std::sync::Arc;
 
 use hostd_protocol::{Access, Limits, Outcome, Rejection, RejectionCode, Reply, database};
 use hostd_schema::{CommandSpec, Dates};
+use hostd_store::Writes;
 use serde_bytes::ByteBuf;
 
 use super::engine::WASM_STACK_BYTES;
@@ -21,9 +22,8 @@ use super::instances::{Blueprint, Instances};
 use super::output::{end_run, is_failure};
 use super::target::Named;
 use super::{CommandUsage, ReplyBudget};
-use crate::databases::{Database, Selection};
-use crate::prefetch::KeyPatterns;
-use crate::store::Writes;
+use crate::keyspace::databases::{Database, Selection};
+use crate::keyspace::prefetch::KeyPatterns;
 
 /// How many calls can be inside each other, below the command itself. Fixed by the cluster version.
 pub const CALL_DEPTH_MAX: usize = 4;

@@ -1,8 +1,7 @@
 //! The shapes in which a version of a plugin stores rows: one for each table and each kind of jobs.
 
 use hostd_schema::Schema;
-
-use crate::store::Value;
+use hostd_store::Value;
 
 /// How a version stores one table or one kind of jobs. The state keeps it, so its JSON is part of the cluster version.
 #[derive(Clone)]

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hostd_store::{Key, Layers, Revision, Table, Writes, decode, encode};
+
 use super::{Holder, OnceKey, Ran, Session, Sessions};
 use crate::Fault;
-use crate::store::{Key, Layers, Revision, Table, Writes, decode, encode};
 
 impl Sessions {
     pub(crate) fn load(layers: &Layers) -> Result<Self, Fault> {

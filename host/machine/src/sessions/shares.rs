@@ -113,7 +113,7 @@ mod tests {
 
     use super::*;
     use crate::sessions::{Admission, Sessions};
-    use crate::store::{Layers, Revision, Store};
+    use hostd_store::{Layers, Revision, Store};
 
     /// Sessions of a cluster with end users, and a clock.
     struct Crowd {

@@ -1,9 +1,9 @@
 //! Tests of sessions without a machine.
 
 use hostd_protocol::{Limits, Once, Outcome, Rejection, RejectionCode, Reply, TimeNs};
+use hostd_store::{Layers, Revision};
 
 use super::{Admission, Sessions};
-use crate::store::{Layers, Revision};
 
 const LIMITS: fn() -> Limits = || Limits {
     session_idle_ns_max: 1_000,
@@ -218,7 +218,7 @@ fn keys_and_acknowledgements_are_checked() {
 
 #[test]
 fn commands_acknowledged_before_a_checkpoint_have_no_row() {
-    let store = crate::store::Store::in_memory();
+    let store = hostd_store::Store::in_memory();
     let mut layers = Layers::new(store.base());
     let mut sessions = opened();
     for sequence in 1..=100 {
@@ -279,7 +279,7 @@ fn the_same_outcomes_are_forgotten_whenever_they_are_indexed() {
         ..Limits::default()
     };
     let states = |is_eager: bool, restarts: bool| {
-        let store = crate::store::Store::in_memory();
+        let store = hostd_store::Store::in_memory();
         let mut layers = Layers::new(store.base());
         let mut sessions = Sessions::default();
         for number in 0..3 {

@@ -2,10 +2,10 @@
 
 use hostd_protocol::{Limits, Rejection};
 use hostd_schema::{Fields, Layout};
+use hostd_store::{Key, KeyHashes, Layers, Value, Writes};
 
 use super::refusals;
 use crate::Fault;
-use crate::store::{Key, KeyHashes, Layers, Value, Writes};
 
 /// Fuel of finding or writing one key, on top of the bytes of key and value. Fixed by the cluster version.
 pub(super) const KEY_FUEL: usize = 300;

@@ -1,9 +1,14 @@
 //! Reads and writes the rows of tables, with their indexes and sequences: for plugins, and for operators.
 //!
-//! Its fuel follows from the rows alone, never from where a node has them. It must not know: WebAssembly, the log, who asks.
+//! Its fuel follows from the rows alone, never from where a node has them.
+//!
+//! Except for `commands` and `reads`, it must not know: WebAssembly, the log, who asks.
 
 mod access;
+mod commands;
+pub(crate) mod indexes;
 mod query;
+pub(crate) mod reads;
 pub(crate) mod refusals;
 mod write;
 

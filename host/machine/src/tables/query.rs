@@ -2,10 +2,10 @@
 
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::{Layout, Selection, project};
+use hostd_store::{Key, Layers, Scan, Span, Step, Value, Writes};
 
 use super::access::{KEY_FUEL, Scratch, Stop, Tables, spend};
 use super::refusals;
-use crate::store::{Key, Layers, Scan, Span, Step, Value, Writes};
 
 /// Size from which a batch of a query is handed over. Fixed by the cluster version, as the fuel is.
 const BATCH_BYTES: usize = 64 << 10;

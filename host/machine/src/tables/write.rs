@@ -2,10 +2,10 @@
 
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::Layout;
+use hostd_store::{Key, Value};
 
 use super::access::{KEY_FUEL, Scratch, Stop, Tables, spend};
 use super::refusals;
-use crate::store::{Key, Value};
 
 /// So many steps of a row's check cost one unit of fuel. Fixed by the cluster version.
 const STEPS_PER_FUEL: usize = 8;

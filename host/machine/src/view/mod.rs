@@ -4,32 +4,16 @@
 //! |---|---|
 //! | `mod` | what the cluster is, which commands there are, who may call them |
 //! | `query` | a plugin's read command |
-//! | `plugins` | `hostctl plugin list` |
-//! | `initial_snapshot` | the keys that watchers begin with |
 //! | `rows` | join tokens, uploads, versions of keys |
-//! | `table` | `hostctl data`: the rows of a declared table |
-//! | `read`, `feed`, `sizes`, `edit` | the data tools: scans, changed rows, sizes of tables, trials of writes |
 //! | `past` | what admins read of an earlier state |
-//! | `timers` | pending and failed timers |
-//! | `outbox` | endpoints and their requests |
-//! | `settings` | the settings of a plugin |
+//!
+//! The reads of a feature are in its folder, such as `timers::reads`.
 //!
 //! It must not know: the machine, and where entries come from.
 
-mod edit;
-mod feed;
-mod initial_snapshot;
-mod outbox;
 mod past;
-mod plugins;
 mod query;
-mod read;
 mod rows;
-mod settings;
-mod sizes;
-mod table;
-mod timers;
-mod zones;
 
 use std::fmt;
 use std::sync::Arc;
@@ -38,56 +22,55 @@ use std::sync::atomic::AtomicU64;
 use arc_swap::ArcSwap;
 use hostd_protocol::migration::UpgradeOptions;
 use hostd_protocol::{
-    Access, Command, CommandDescription, EngineIdentity, Limits, PluginDescription, PluginInfo,
-    Policy, Rejection, TimeNs,
+    Access, Command, CommandDescription, EngineIdentity, Limits, PluginDescription, Policy,
+    Rejection, TimeNs,
 };
 use hostd_schema::{CommandSpec, Report};
+use hostd_store::{Layers, WriteSet};
 use parking_lot::Mutex;
 use serde_bytes::ByteBuf;
 
-pub use initial_snapshot::{InitialSnapshotCursor, InitialSnapshotPage};
-pub use outbox::{PluginBacklog, ReadyRequest};
 pub use query::{Budget, Dependencies, Query, QueryTime};
 
-use crate::backoffs::Backoffs;
-use crate::catalogue::Catalogue;
-use crate::dates::Dates;
-use crate::failed_timers::Groups;
-use crate::indexes::Indexes;
-use crate::migrations::Migrations;
+use crate::access::policy;
+use crate::keyspace::usage::Usages;
 use crate::outbox::OutboxVersion;
-use crate::plugin_logs::PluginLogs;
-use crate::policy;
+use crate::plugins::catalogue::Catalogue;
+use crate::plugins::logs::PluginLogs;
+use crate::plugins::migrations::Migrations;
+use crate::plugins::{uploads, writers};
 use crate::sandbox::{Engine, Plugin};
 use crate::state::State;
-use crate::store::usage::Usages;
-use crate::store::{Layers, WriteSet};
-use crate::system::System;
-use crate::{Fault, Position, uploads, writers};
+use crate::state::backoffs::Backoffs;
+use crate::state::system::System;
+use crate::tables::indexes::Indexes;
+use crate::time::dates::Dates;
+use crate::timers::failed::Groups;
+use crate::{Fault, Position};
 
 /// The state after some entry, frozen.
 pub struct View {
     engine: Arc<Engine>,
-    position: Option<Position>,
+    pub(crate) position: Option<Position>,
     /// Log index of the last checkpoint, durable or not.
-    checkpoint: Option<u64>,
-    time: TimeNs,
-    dates: Dates,
-    first_timer: Option<TimeNs>,
+    pub(crate) checkpoint: Option<u64>,
+    pub(crate) time: TimeNs,
+    pub(crate) dates: Dates,
+    pub(crate) first_timer: Option<TimeNs>,
     next_timer: Option<TimeNs>,
-    backoffs: Backoffs,
-    failed: Groups,
-    outbox: OutboxVersion,
-    layers: Layers,
-    catalogue: Arc<Catalogue>,
-    limits: Arc<Limits>,
-    policy: Arc<Policy>,
-    migrations: Arc<Migrations>,
-    usage: Usages,
-    sizes: crate::store::Sizes,
+    pub(crate) backoffs: Backoffs,
+    pub(crate) failed: Groups,
+    pub(crate) outbox: OutboxVersion,
+    pub(crate) layers: Layers,
+    pub(crate) catalogue: Arc<Catalogue>,
+    pub(crate) limits: Arc<Limits>,
+    pub(crate) policy: Arc<Policy>,
+    pub(crate) migrations: Arc<Migrations>,
+    pub(crate) usage: Usages,
+    pub(crate) sizes: hostd_store::Sizes,
     /// Whether rows of a removed state or of a dropped index are still to be deleted.
     dropping: bool,
-    cluster: Option<String>,
+    pub(crate) cluster: Option<String>,
     bootstrapped: Option<TimeNs>,
     /// The engine in force.
     runs: Option<Arc<EngineIdentity>>,
@@ -366,11 +349,6 @@ impl View {
     /// Whether there is work for [`hostd_protocol::Command::Work`].
     pub fn has_work(&self) -> bool {
         self.dropping || !self.migrations.is_empty() || self.sweeps_timers()
-    }
-
-    /// Every plugin with its versions, sorted by name.
-    pub fn plugins(&self) -> Vec<PluginInfo> {
-        plugins::describe(self)
     }
 
     /// The bytes of a component that is kept or uploaded.

@@ -5,12 +5,12 @@ use std::sync::atomic::AtomicU64;
 
 use hostd_protocol::past::Secrets;
 use hostd_protocol::{Revision, TimeNs, database};
+use hostd_store::{Table, space_prefix};
 
 use super::View;
 use crate::Fault;
-use crate::catalogue::Catalogue;
-use crate::dates::Dates;
-use crate::store::{Table, space_prefix};
+use crate::plugins::catalogue::Catalogue;
+use crate::time::dates::Dates;
 
 impl View {
     /// The same state with more secrets, another correction of dates, and a clock that shows at least `time`.

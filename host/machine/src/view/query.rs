@@ -4,20 +4,20 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use hostd_protocol::{Access, Call, Outcome, Rejection, RejectionCode, Revision, TimeNs};
+use hostd_store::ReadSet;
 use serde_bytes::ByteBuf;
 
 use super::View;
 use crate::Fault;
-use crate::callees::Callees;
-use crate::catalogue::{QUERY_FUEL_TIMES, Target};
-use crate::databases::Selection;
+use crate::access::callees::Callees;
+use crate::access::policy::{self, Action};
+use crate::keyspace::databases::Selection;
 use crate::outbox::Source;
-use crate::policy::{self, Action};
+use crate::plugins::catalogue::{QUERY_FUEL_TIMES, Target};
 use crate::sandbox::{
     CommandTime, Counters, Generator, Instances, Message, Messages, Nesting, Published,
     QueryInstances, ReplyBudget, Task, TimeUse, end_run, is_failure,
 };
-use crate::store::ReadSet;
 
 /// How long a query may run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,6 +7,8 @@
 //! - A name that a module only imports or re-exports counts as a use of that module and of the one it comes from. So
 //!   `super::Page` uses the sibling `page` if `mod.rs` says `use page::Page`. Glob imports are not followed.
 //! - A parent and its children are one unit: a child may use what its parent's `mod.rs` defines, and the parent its children.
+//! - A module that only adds methods to a type of another module counts as a child of that one, if [`PARTS`] says so. So a
+//!   feature's folder can have its rows, which the machine uses, and its commands, which use the machine.
 //! - Method calls name no module, so they are not seen. Tests may import what they like.
 
 mod source;
@@ -29,15 +31,22 @@ const LAYERED: [&str; 6] = [
 ];
 
 /// Crates whose first lines say it for all of their modules.
-const FLAT: [&str; 8] = [
+const FLAT: [&str; 9] = [
     "client",
     "host/pki",
     "host/protocol",
     "host/quic",
+    "host/store",
     "hostctl",
     "tests/history",
     "tools/codegen",
     "tools/data",
+];
+
+/// (crate, child, owner): in this crate, `feature::child` counts as `owner::feature`.
+const PARTS: [(&str, &str, &str); 2] = [
+    ("host/machine", "commands", "machine"),
+    ("host/machine", "reads", "view"),
 ];
 
 /// Checks all crates, and says which files close a circle.
@@ -45,7 +54,7 @@ pub(super) fn check() -> Result<()> {
     let mut broken = 0;
     for name in LAYERED.into_iter().chain(FLAT) {
         let directory = workspace_root().join(name).join("src");
-        let graph = Graph::of(&source::read(&directory)?);
+        let graph = Graph::of(name, &source::read(&directory)?);
         ensure!(!graph.uses.is_empty(), "{name} has no modules");
         let circles = graph.circles();
         if circles.is_empty() {
@@ -102,6 +111,17 @@ fn resolve<'a>(path: &[String], modules: &BTreeMap<&[String], &'a Module>) -> Ve
     }
 }
 
+/// Where a module of a crate stands in the order: at its own path, unless it is one of [`PARTS`].
+fn place(of_crate: &str, path: &[String]) -> Vec<String> {
+    let [feature, child, rest @ ..] = path else {
+        return path.to_vec();
+    };
+    match PARTS.iter().find(|it| it.0 == of_crate && it.1 == child) {
+        Some((_, _, owner)) => [&[(*owner).to_owned(), feature.clone()], rest].concat(),
+        None => path.to_vec(),
+    }
+}
+
 /// The two children of one folder that contain these modules. `None` if one of the modules contains the other.
 fn siblings(user: &[String], used: &[String]) -> Option<(String, String)> {
     let fork = user.iter().zip(used).position(|(a, b)| a != b)?;
@@ -109,7 +129,7 @@ fn siblings(user: &[String], used: &[String]) -> Option<(String, String)> {
 }
 
 impl Graph {
-    fn of(modules: &[Module]) -> Self {
+    fn of(of_crate: &str, modules: &[Module]) -> Self {
         let by_path = modules.iter().map(|one| (one.path.as_slice(), one));
         let by_path: BTreeMap<_, _> = by_path.collect();
         let mut graph = Self {
@@ -117,12 +137,14 @@ impl Graph {
             about: BTreeMap::new(),
         };
         for module in modules.iter().filter(|module| !module.path.is_empty()) {
-            let name = module.path.join("::");
+            let own = place(of_crate, &module.path);
+            let name = own.join("::");
             graph.about.insert(name.clone(), module.about.clone());
             graph.uses.entry(name).or_default();
             for path in &module.imports {
                 let passed = resolve(path, &by_path).into_iter();
-                for (user, used) in passed.filter_map(|used| siblings(&module.path, used)) {
+                let passed = passed.map(|used| place(of_crate, used));
+                for (user, used) in passed.filter_map(|used| siblings(&own, &used)) {
                     let uses = graph.uses.entry(user).or_default();
                     uses.entry(used).or_default().push(Use {
                         file: module.file.clone(),
@@ -205,7 +227,7 @@ mod tests {
             std::fs::create_dir_all(file.parent().unwrap()).unwrap();
             std::fs::write(file, text).unwrap();
         }
-        let graph = Graph::of(&source::read(directory.path()).unwrap());
+        let graph = Graph::of("host/machine", &source::read(directory.path()).unwrap());
         (graph, directory)
     }
 
@@ -236,6 +258,24 @@ mod tests {
             ("disk/page.rs", "use super::Disk;"),
         ]);
         assert!(graph.circles().is_empty());
+    }
+
+    #[test]
+    fn commands_of_a_feature_may_use_the_machine_and_its_rows_may_not() {
+        let circles = |timers| {
+            let (graph, _) = graph_of(&[
+                ("lib.rs", "mod machine; mod timers;"),
+                ("machine.rs", "use crate::timers::Timer;"),
+                ("timers/mod.rs", timers),
+                (
+                    "timers/commands.rs",
+                    "use crate::machine::Machine; use super::Timer;",
+                ),
+            ]);
+            graph.circles().len()
+        };
+        assert_eq!(circles("mod commands;"), 0);
+        assert_eq!(circles("mod commands; use crate::machine::Machine;"), 1);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The import `wit/databases.wit`. What a command changes here takes effect with its writes, or not at all.
 
+use hostd_store::{Key, Span, Step, Table, prefix_end, space_prefix};
 use wasmtime::StoreContextMut;
 use wasmtime::component::Linker;
 
@@ -7,7 +8,6 @@ use super::state::{REMOVED_FUEL, ROW_FUEL};
 use super::timer::changeable;
 use crate::sandbox::errors::trapped;
 use crate::sandbox::host::{HostState, Meter, Scope, Task, charge, metered};
-use crate::store::{Key, Span, Step, Table, prefix_end, space_prefix};
 use crate::timers;
 
 pub(in crate::sandbox) const INTERFACE: &str = "hostd:plugin/databases@0.1.0";

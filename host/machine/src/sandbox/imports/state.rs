@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use hostd_protocol::Rejection;
+use hostd_store::{Key, Row, Span, Step, Value, data_key, prefix_end, space_prefix};
 use wasmtime::StoreContextMut;
 use wasmtime::component::{ComponentType, Lift, Linker, WasmList};
 
@@ -11,7 +12,6 @@ use crate::cluster_version::VERSION_TABLES;
 use crate::sandbox::errors::too_large;
 use crate::sandbox::host::{HostState, Meter, Scope, charge, charge_bytes, metered};
 use crate::sandbox::types::pack;
-use crate::store::{Key, Row, Span, Step, Value, data_key, prefix_end, space_prefix};
 use crate::tables::refusals;
 
 pub(super) const INTERFACE: &str = "hostd:plugin/state@0.1.0";

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use hostd_protocol::Access::{self, Read, Write};
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::Layout;
+use hostd_store::{Value, space_prefix};
 use wasmtime::StoreContextMut;
 use wasmtime::component::{ComponentType, Lift, Linker, LinkerInstance, WasmList};
 
 use crate::sandbox::errors::{out_of_fuel, trapped};
 use crate::sandbox::host::{HostState, charge, outside};
 use crate::sandbox::shared_buffer::SharedBuffer;
-use crate::store::{Value, space_prefix};
 use crate::tables::{Mode, Stop, Tables};
 
 pub(in crate::sandbox) const INTERFACE: &str = "hostd:plugin/tables@0.1.0";

@@ -1,13 +1,13 @@
 //! The import `wit/timer.wit`. Timers are rows of the state, so a rejected command sets none.
 
 use hostd_protocol::timers::parse_run;
+use hostd_store::Writes;
 use wasmtime::StoreContextMut;
 use wasmtime::component::Linker;
 
 use crate::cluster_version::VERSION_TRIGGERS;
 use crate::sandbox::errors::{too_large, trapped};
 use crate::sandbox::host::{HostState, Scope, Task, charge};
-use crate::store::Writes;
 use crate::timers;
 
 pub(super) const INTERFACE: &str = "hostd:plugin/timer@0.1.0";

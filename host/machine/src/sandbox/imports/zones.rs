@@ -8,7 +8,7 @@ use wasmtime::StoreContextMut;
 use wasmtime::component::Linker;
 
 use crate::sandbox::host::{HostState, charge, charge_bytes};
-use crate::zones::{self, Found};
+use crate::time::zones::{self, Found};
 
 pub(in crate::sandbox) const INTERFACE: &str = "hostd:plugin/zones@0.1.0";
 

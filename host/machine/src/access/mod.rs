@@ -1,0 +1,8 @@
+//! Who may do what: access rules, calls between plugins, revoked certificates and join tokens.
+//!
+//! It must not know: frontends, and how a client has proved who it is.
+
+pub(crate) mod callees;
+pub mod policy;
+pub(crate) mod revoked;
+pub(crate) mod tokens;

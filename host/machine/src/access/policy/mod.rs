@@ -1,0 +1,494 @@
+//! Decides who may do what. One pure function has two callers: the gateway, before it proposes a command, and the
+//! machine, when it applies it. The machine's decision counts.
+//!
+//! It must not know: frontends, certificates, clocks, the state. An identity is a name here.
+
+mod end_users;
+mod refusal;
+#[cfg(test)]
+mod tests;
+mod triggers;
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use hostd_protocol::policy::{RULES_MAX, USERS_MAX};
+use hostd_protocol::{
+    Access, CommandDescription, EVERYBODY, Grant, NodeId, Policy, PolicyChange, ROOT, Rejection,
+    RejectionCode, Rule, TimeNs,
+};
+use hostd_schema::CommandSpec;
+use serde_bytes::ByteBuf;
+
+use self::refusal::Refusal;
+use super::revoked;
+use crate::cluster_version::{
+    VERSION_CALLS, VERSION_END_USERS, VERSION_EXACT_RULES, VERSION_PROVIDERS, VERSION_SCHEMA,
+    VERSION_TRIGGERS,
+};
+
+pub(crate) use end_users::caller_of;
+pub use end_users::{EVERY_END_USER, subject_of};
+pub use hostd_protocol::policy::SUBJECT;
+pub use hostd_protocol::principal::JWT_PREFIX;
+pub(crate) use triggers::{check_trigger, is_delivery};
+
+/// In place of a plugin's name, for all of them.
+pub const EVERY_PLUGIN: &str = "*";
+
+/// What the identity of a plugin that calls another one begins with. Its name follows.
+pub const PLUGIN_PREFIX: &str = "plugin:";
+
+/// Whether only a plugin or an end user can have this identity, in a cluster of this version.
+pub fn is_reserved(identity: &str, cluster_version: u32) -> bool {
+    (cluster_version >= VERSION_CALLS && identity.starts_with(PLUGIN_PREFIX))
+        || (cluster_version >= VERSION_END_USERS && identity.starts_with(JWT_PREFIX))
+}
+
+/// Refuses a name that [is reserved](is_reserved), for a client or for a new user.
+pub(crate) fn check_not_reserved(identity: &str, cluster_version: u32) -> Result<(), Rejection> {
+    if !is_reserved(identity, cluster_version) {
+        return Ok(());
+    }
+    let (prefix, whose) = if identity.starts_with(JWT_PREFIX) {
+        (JWT_PREFIX, "end users")
+    } else {
+        (PLUGIN_PREFIX, "plugins")
+    };
+    Err(Rejection::new(
+        RejectionCode::PermissionDenied,
+        format!("names that begin with '{prefix}' are those of {whose}; choose another one"),
+    ))
+}
+
+/// Whether an identity may do everything because the cluster has no rules.
+pub fn is_unrestricted(policy: &Policy, identity: &str) -> bool {
+    policy.rules.is_empty() && subject_of(policy, identity).is_none()
+}
+
+/// An action that needs permission.
+#[derive(Clone, Copy, Debug)]
+pub enum Action<'a> {
+    /// Use the cluster at all: see its members and commands, and open a session.
+    Enter,
+    /// See the state of nodes and plugins.
+    Observe,
+    /// Every other action that is not a call.
+    Administer,
+    /// Join as a node.
+    Join(NodeId),
+    /// Call a command.
+    Call {
+        /// The plugin.
+        plugin: &'a str,
+        /// The command.
+        command: &'a CommandDescription,
+        /// The keys that the arguments name. A command that names none is taken for one that works on
+        /// all of them.
+        keys: &'a [&'a [u8]],
+    },
+    /// Learn whether a key has changed, in any plugin.
+    See {
+        /// The key.
+        key: &'a [u8],
+    },
+    /// Read one row of a watchable table.
+    ReadRow {
+        /// The plugin.
+        plugin: &'a str,
+        /// The row's key, as watchers see it.
+        key: &'a [u8],
+    },
+    /// Watch all keys that begin with these bytes.
+    Watch {
+        /// The plugin.
+        plugin: &'a str,
+        /// What the keys begin with.
+        prefix: &'a [u8],
+    },
+}
+
+/// Checks whether the policy allows an identity an action. The error is one line for people. It must not become a part of an
+/// outcome, which depends on the cluster version.
+pub fn decide(policy: &Policy, identity: &str, action: Action<'_>) -> Result<(), String> {
+    refusal(policy, VERSION_PROVIDERS, identity, action)
+        .map_or(Ok(()), |refusal| Err(refusal.message()))
+}
+
+/// Which of the keys that begin with its prefix a watch gets, from the fewest to the most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WatchScope {
+    /// The key that equals the prefix.
+    Key,
+    /// That key, and those below it.
+    Path,
+    /// All of them.
+    Prefix,
+}
+
+impl WatchScope {
+    /// Whether a watch of this prefix gets a key.
+    #[hostd_planted::site("watch-shows-neighbours")]
+    pub fn includes(self, prefix: &[u8], key: &[u8]) -> bool {
+        key.strip_prefix(prefix).is_some_and(|rest| match rest {
+            [] => true,
+            [b'/', ..] => self >= Self::Path,
+            _ => self == Self::Prefix,
+        })
+    }
+}
+
+/// Checks a watch. Clients can only ask for a prefix, and `users/al` is also one of `users/alice`. So if the prefix is the key
+/// of an exact rule or the path of an end user's rule, the watch is allowed, and gets only the keys of that rule.
+pub fn decide_watch(
+    policy: &Policy,
+    identity: &str,
+    plugin: &str,
+    prefix: &[u8],
+) -> Result<WatchScope, String> {
+    let action = Action::Watch { plugin, prefix };
+    let Some(refusal) = refusal(policy, VERSION_PROVIDERS, identity, action) else {
+        return Ok(WatchScope::Prefix);
+    };
+    let grants = Grants::of(policy, VERSION_PROVIDERS, identity, action);
+    let fitting = grants
+        .iter()
+        .filter(|grant| lets_watch(grant, plugin) && has_key(grant, prefix));
+    let scopes = fitting.filter_map(|grant| {
+        if grant.is_exact() {
+            return Some(WatchScope::Key);
+        }
+        refusal.is_end_user.then_some(WatchScope::Path)
+    });
+    scopes.max().ok_or_else(|| refusal.message())
+}
+
+/// What an identity is granted.
+#[derive(Default)]
+struct Grants<'a> {
+    /// By name and through `*`, unless it is an end user. They need no allocation.
+    named: [Option<&'a BTreeSet<Grant>>; 2],
+    of_end_user: Vec<Cow<'a, Grant>>,
+}
+
+impl<'a> Grants<'a> {
+    fn of(policy: &'a Policy, version: u32, identity: &str, action: Action<'_>) -> Self {
+        let mut grants = Self::default();
+        if let Some(subject) = subject_of(policy, identity) {
+            let is_watch = matches!(
+                action,
+                Action::Watch { .. } | Action::See { .. } | Action::ReadRow { .. }
+            );
+            grants.of_end_user = end_users::grants(policy, version, identity, subject, is_watch);
+        } else {
+            grants.named = [identity, EVERYBODY].map(|name| policy.rules.get(name));
+        }
+        grants
+    }
+
+    fn iter(&self) -> impl Iterator<Item = &Grant> {
+        let named: [Option<&BTreeSet<Grant>>; 2] = self.named;
+        named
+            .into_iter()
+            .flatten()
+            .flatten()
+            .chain(self.of_end_user.iter().map(|grant| &**grant))
+    }
+}
+
+/// `None` if the action is allowed.
+fn refusal<'a>(
+    policy: &Policy,
+    version: u32,
+    identity: &'a str,
+    action: Action<'a>,
+) -> Option<Refusal<'a>> {
+    if is_unrestricted(policy, identity) {
+        return None;
+    }
+    let grants = Grants::of(policy, version, identity, action);
+    let has = |wanted: Grant| grants.iter().any(|grant| *grant == wanted);
+    if has(Grant::Admin) {
+        return None;
+    }
+    let mut refused_key = ROOT.as_bytes();
+    let is_allowed = match action {
+        Action::Enter => grants.iter().next().is_some(),
+        Action::Observe => has(Grant::Observe),
+        Action::Administer => false,
+        Action::Join(_) => {
+            let mut all = policy.rules.values();
+            has(Grant::Peer) || !all.any(|grants| grants.contains(&Grant::Peer))
+        }
+        Action::Call {
+            plugin,
+            command,
+            keys,
+        } => {
+            let allows = |key: &[u8]| {
+                grants
+                    .iter()
+                    .any(|grant| lets_call(grant, plugin, command) && has_key(grant, key))
+            };
+            if let Some(key) = keys.iter().copied().find(|key| !allows(key)) {
+                refused_key = key;
+                false
+            } else {
+                !keys.is_empty() || allows(ROOT.as_bytes())
+            }
+        }
+        Action::See { key } => grants
+            .iter()
+            .any(|grant| grant.command().is_none() && has_key(grant, key)),
+        Action::ReadRow { plugin, key } => grants
+            .iter()
+            .any(|grant| lets_watch(grant, plugin) && has_key(grant, key)),
+        Action::Watch { plugin, prefix } => grants
+            .iter()
+            .filter(|grant| lets_watch(grant, plugin) && !grant.is_exact())
+            .filter_map(Grant::path)
+            .any(|path| covers_all(path, prefix)),
+    };
+    (!is_allowed).then(|| Refusal {
+        identity,
+        is_end_user: subject_of(policy, identity).is_some(),
+        action,
+        refused_key,
+    })
+}
+
+/// Whether a grant is about this key.
+#[hostd_planted::site("exact-rules-cover-paths")]
+fn has_key(grant: &Grant, key: &[u8]) -> bool {
+    match grant.path() {
+        Some(own) if grant.is_exact() => own.as_bytes() == key,
+        Some(path) => covers(path, key),
+        None => false,
+    }
+}
+
+/// Whether a path is a key, or one of the parts before its slashes: `/foo` covers `/foo` and
+/// `/foo/bar`, and not `/foobar`.
+#[hostd_planted::site("prefix-rules")]
+fn covers(path: &str, key: &[u8]) -> bool {
+    path == ROOT
+        || key
+            .strip_prefix(path.as_bytes())
+            .is_some_and(|rest| rest.is_empty() || rest[0] == b'/')
+}
+
+/// Whether every key that begins with these bytes lies at or below the path.
+fn covers_all(path: &str, prefix: &[u8]) -> bool {
+    path == ROOT
+        || prefix
+            .strip_prefix(path.as_bytes())
+            .is_some_and(|rest| rest.first() == Some(&b'/'))
+}
+
+/// Whether a grant allows a command on its keys.
+fn lets_call(grant: &Grant, plugin: &str, command: &CommandDescription) -> bool {
+    match grant {
+        Grant::Read(_) | Grant::ExactRead(_) => command.access == Access::Read,
+        Grant::Write(_) | Grant::ExactWrite(_) => true,
+        _ => grant
+            .command()
+            .is_some_and(|(of, name)| of == plugin && (name == "*" || name == command.name)),
+    }
+}
+
+/// Whether a grant allows watching its keys, if it has any.
+fn lets_watch(grant: &Grant, plugin: &str) -> bool {
+    grant.command().is_none_or(|called| called == (plugin, "*"))
+}
+
+/// The user whose secret has this digest.
+pub fn user_of<'a>(policy: &'a Policy, digest: &[u8; 32]) -> Option<&'a str> {
+    policy
+        .users
+        .iter()
+        .find(|(_, known)| *known == digest)
+        .map(|(name, _)| name.as_str())
+}
+
+/// As [`decide`], in the words of an outcome in a cluster of this version.
+pub(crate) fn judge(
+    policy: &Policy,
+    cluster_version: u32,
+    identity: &str,
+    action: Action<'_>,
+) -> Result<(), Rejection> {
+    let message = match refusal(policy, cluster_version, identity, action) {
+        None => return Ok(()),
+        Some(refusal) if cluster_version < VERSION_EXACT_RULES => refusal.message_with_paths(),
+        Some(refusal) => refusal.message(),
+    };
+    Err(Rejection::new(RejectionCode::PermissionDenied, message))
+}
+
+/// Whether a client with this identity and these claims can reach a command, which may be signed or scheduled.
+pub fn judge_trigger(
+    policy: &Policy,
+    caller: (&str, Option<&str>),
+    spec: &CommandSpec,
+) -> Result<(), Rejection> {
+    let is_admin = || refusal(policy, VERSION_TRIGGERS, caller.0, Action::Administer).is_none();
+    check_trigger(caller, spec, is_admin)
+}
+
+/// Whether a command may be called with these arguments, in a cluster of this version.
+pub(crate) fn judge_call(
+    policy: &Policy,
+    cluster_version: u32,
+    identity: &str,
+    spec: &CommandSpec,
+    arguments: &[ByteBuf],
+) -> Result<(), Rejection> {
+    if is_unrestricted(policy, identity) {
+        return Ok(());
+    }
+    let command = spec.description();
+    let keys = if cluster_version < VERSION_SCHEMA {
+        command.keys(arguments)
+    } else {
+        let keys = spec.keys(arguments);
+        if keys.any { Vec::new() } else { keys.named }
+    };
+    let action = Action::Call {
+        plugin: spec.plugin(),
+        command,
+        keys: &keys,
+    };
+    judge(policy, cluster_version, identity, action)
+}
+
+/// Changes a policy on this date, and says which rules came or went.
+pub(crate) fn change(
+    policy: &mut Policy,
+    version: u32,
+    principal: &str,
+    change: PolicyChange,
+    date: TimeNs,
+) -> Result<Vec<Rule>, Rejection> {
+    let refuse = |code: &str, message: String| {
+        Err(Rejection::new(
+            RejectionCode::Rejected(code.to_owned()),
+            message,
+        ))
+    };
+    match change {
+        PolicyChange::Allow(rules) => {
+            let first = policy.rules.is_empty();
+            let mut added = Vec::new();
+            for rule in rules {
+                check(&rule)?;
+                add(policy, rule, &mut added);
+            }
+            for rule in added.iter().filter(|_| policy.has_end_users) {
+                end_users::check(version, rule).map_err(|reason| {
+                    Rejection::new(RejectionCode::InvalidArgument, format!("{rule}: {reason}"))
+                })?;
+            }
+            let admin =
+                |policy: &Policy| judge(policy, version, principal, Action::Administer).is_ok();
+            if first && !principal.is_empty() && !policy.rules.is_empty() && !admin(policy) {
+                // The author of the first rule must not be locked out.
+                let rule = Rule {
+                    identity: principal.to_owned(),
+                    grant: Grant::Admin,
+                };
+                check(&rule)?;
+                add(policy, rule, &mut added);
+            }
+            if policy.lines().count() > RULES_MAX {
+                return refuse(
+                    "too_many",
+                    format!("a cluster can have at most {RULES_MAX} rules"),
+                );
+            }
+            Ok(added)
+        }
+        PolicyChange::Revoke(rules) => {
+            let mut removed = Vec::new();
+            for rule in rules {
+                let Some(grants) = policy.rules.get_mut(&rule.identity) else {
+                    continue;
+                };
+                if grants.remove(&rule.grant) {
+                    if grants.is_empty() {
+                        policy.rules.remove(&rule.identity);
+                    }
+                    removed.push(rule);
+                }
+            }
+            if removed.is_empty() {
+                return Err(Rejection::new(
+                    RejectionCode::NotFound,
+                    "no such rule; hostctl policy show lists them",
+                ));
+            }
+            if judge(policy, version, principal, Action::Administer).is_err() {
+                let message = format!(
+                    "this would remove the right of '{principal}' to change the rules; \
+                     ask another admin to do it"
+                );
+                return refuse("lockout", message);
+            }
+            Ok(removed)
+        }
+        PolicyChange::PutUser { name, secret } => {
+            check(&Rule {
+                identity: name.clone(),
+                grant: Grant::Observe,
+            })?;
+            if user_of(policy, &secret).is_some_and(|other| other != name) {
+                return refuse(
+                    "taken",
+                    "another user has this secret; choose another one".into(),
+                );
+            }
+            policy.users.insert(name, secret);
+            if policy.users.len() > USERS_MAX {
+                return refuse(
+                    "too_many",
+                    format!("a cluster can have at most {USERS_MAX} users"),
+                );
+            }
+            Ok(Vec::new())
+        }
+        PolicyChange::RemoveUser { name } => match policy.users.remove(&name) {
+            Some(_) => Ok(Vec::new()),
+            None => Err(Rejection::new(
+                RejectionCode::NotFound,
+                format!("no user is called '{name}'; hostctl user list shows them"),
+            )),
+        },
+        PolicyChange::RevokeCertificates { name } => {
+            revoked::revoke(policy, principal, name, date).map(|()| Vec::new())
+        }
+        PolicyChange::AcceptCertificates { name } => {
+            revoked::accept(policy, &name).map(|()| Vec::new())
+        }
+    }
+}
+
+fn add(policy: &mut Policy, rule: Rule, added: &mut Vec<Rule>) {
+    let grants = policy.rules.entry(rule.identity.clone()).or_default();
+    if grants.insert(rule.grant.clone()) {
+        added.push(rule);
+    }
+}
+
+/// A rule must be one that can be written: what comes over the wire need not.
+fn check(rule: &Rule) -> Result<(), Rejection> {
+    match rule.to_string().parse::<Rule>() {
+        Ok(read) if read == *rule => Ok(()),
+        Ok(_) => Err(Rejection::new(
+            RejectionCode::InvalidArgument,
+            "the rule is not written as `hostctl policy show` writes it",
+        )),
+        Err(error) => Err(Rejection::new(
+            RejectionCode::InvalidArgument,
+            error.to_rejection_text(),
+        )),
+    }
+}

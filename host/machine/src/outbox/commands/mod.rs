@@ -1,0 +1,186 @@
+//! Applies operators' changes to the outbox: endpoints, pauses, and requests that are retried or dropped.
+
+mod respond;
+
+use std::collections::BTreeSet;
+
+use hostd_protocol::outbox::{OutboxChange, REQUESTS_MAX, RequestId, Selection};
+use hostd_protocol::{Outcome, Rejection, RejectionCode, Reply};
+use hostd_store::Writes;
+
+use super::endpoints::{self, Pauses};
+use super::{OutboxVersion, Queue};
+use crate::Fault;
+use crate::machine::Machine;
+use crate::machine::commit::overlay_is_full;
+use crate::sandbox::Event;
+use crate::time::moment::Moment;
+use respond::Handled;
+
+/// Size of the requests after which an operator's command ends. It also ends once its handlers have used the fuel of one
+/// command. Fixed by the cluster version.
+const STEP_BYTES: u64 = 16 << 20;
+
+impl Machine {
+    /// Runs an operator's command. The reply is the number of endpoints or requests that it has dealt with.
+    pub(crate) fn change_outbox(
+        &mut self,
+        moment: &Moment<'_>,
+        change: &OutboxChange,
+        events: &mut Vec<Event>,
+    ) -> Result<Outcome, Fault> {
+        let (layers, mut writes) = (&self.state.layers, Writes::new());
+        let version = self.cluster_version();
+        let count = match change {
+            OutboxChange::SetEndpoint(new) => {
+                endpoints::set(layers, &mut writes, new, None, version)?.map(|()| 1)
+            }
+            OutboxChange::SetEndpointWith(new, options) => {
+                endpoints::set(layers, &mut writes, new, Some(options), version)?.map(|()| 1)
+            }
+            OutboxChange::RemoveEndpoint(name) => {
+                endpoints::remove(layers, &mut writes, name)?.map(|()| 1)
+            }
+            OutboxChange::Pause(name) => {
+                self.change_pauses(&mut writes, name.as_deref(), Pauses::pause)?
+            }
+            OutboxChange::Resume(name) => {
+                self.change_pauses(&mut writes, name.as_deref(), Pauses::resume)?
+            }
+            OutboxChange::Retry(selection) => self.change_requests(selection, |machine, id| {
+                machine.retry_request(moment, (&selection.endpoint, id), events)
+            })?,
+            OutboxChange::Drop(selection) => self.change_requests(selection, |machine, id| {
+                machine
+                    .drop_request(moment, (&selection.endpoint, id))
+                    .map(Ok)
+            })?,
+        };
+        if count.is_ok() {
+            OutboxVersion::count_change(&self.state.layers, &mut writes)?;
+            self.state.write(writes, moment.revision)?;
+        }
+        Ok(count.map(|count| Reply::Integer(count as i64)))
+    }
+
+    /// Changes the pause of one endpoint, or of all. Returns their number.
+    fn change_pauses(
+        &self,
+        writes: &mut Writes,
+        endpoint: Option<&str>,
+        change: fn(&mut Pauses, Option<&str>),
+    ) -> Result<Result<usize, Rejection>, Fault> {
+        let layers = &self.state.layers;
+        let count = match endpoint {
+            Some(name) => endpoints::backlog(layers, name)?.map(|_| 1),
+            None => Ok(endpoints::backlogs(layers)?.len()),
+        };
+        let mut pauses = Pauses::load(layers)?;
+        change(&mut pauses, endpoint);
+        pauses.save(writes);
+        Ok(count)
+    }
+
+    /// Changes requests until the work of one command is done, and counts them. `change` returns the bytes that it has read,
+    /// `None` if there is no such request, or why it has to wait.
+    fn change_requests(
+        &mut self,
+        selection: &Selection,
+        mut change: impl FnMut(&mut Self, RequestId) -> Result<Result<Option<u64>, Rejection>, Fault>,
+    ) -> Result<Result<usize, Rejection>, Fault> {
+        if let Err(unknown) = endpoints::backlog(&self.state.layers, &selection.endpoint)? {
+            return Ok(Err(unknown));
+        }
+        if selection.ids.len() > REQUESTS_MAX {
+            let message = format!("at most {REQUESTS_MAX} requests can be named at once");
+            return Ok(Err(Rejection::new(RejectionCode::InvalidArgument, message)));
+        }
+        let fuel_end = self.state.system.running.fuel + self.state.limits.fuel_per_command;
+        let (mut count, mut bytes) = (0, 0);
+        let mut seen = BTreeSet::new();
+        for &id in selection.ids.iter().filter(|id| seen.insert(**id)) {
+            let changed = if self.is_overlay_full() {
+                Err(overlay_is_full())
+            } else {
+                change(self, id)?
+            };
+            match changed {
+                Ok(None) => {}
+                Ok(Some(size)) => (count, bytes) = (count + 1, bytes + size),
+                Err(later) if count == 0 => return Ok(Err(later)),
+                Err(_) => break,
+            }
+            if bytes >= STEP_BYTES || self.state.system.running.fuel >= fuel_end {
+                break;
+            }
+        }
+        Ok(Ok(count))
+    }
+
+    /// Runs the handler of a failed request again, or queues it again. A pending one is the leader's to hurry.
+    fn retry_request(
+        &mut self,
+        moment: &Moment<'_>,
+        (endpoint, id): (&str, RequestId),
+        events: &mut Vec<Event>,
+    ) -> Result<Result<Option<u64>, Rejection>, Fault> {
+        let mut no_writes = Writes::new();
+        let queue = Queue::new(&self.state.layers, &mut no_writes, endpoint);
+        let Some(mut failed) = queue.failed(id)? else {
+            return Ok(Ok(queue.was_pending(id)?.then_some(0)));
+        };
+        let done = Ok(Some(failed.bytes()));
+        self.change_queue(moment, endpoint, |queue| queue.count_failed(&failed, -1))?;
+        let Some(response) = failed.response.clone() else {
+            return self.change_queue(moment, endpoint, |queue| {
+                queue.remove_failed(id);
+                queue.requeue(id, failed.request).map(|()| done)
+            });
+        };
+        // Each handler has a time and random numbers of its own.
+        let seed = blake3::derive_key(
+            "hostd retried handler",
+            &[&moment.seed[..], &id.to_le_bytes()].concat(),
+        );
+        let own = Moment {
+            now: self.state.advance(moment.now),
+            seed: seed.first_chunk().expect("a hash has 32 bytes"),
+            ..*moment
+        };
+        let handled = self.handle(&own, (endpoint, id), &failed.request, &Ok(response), events)?;
+        self.change_queue(moment, endpoint, |queue| match handled {
+            Handled::Done => {
+                queue.remove_failed(id);
+                Ok(done)
+            }
+            Handled::Failed { error, must_resend } => {
+                if must_resend {
+                    failed.response = None;
+                }
+                failed.error = error;
+                queue.keep_failed(id, &failed).map(|()| done)
+            }
+            Handled::Later(rejection) => queue.count_failed(&failed, 1).map(|()| Err(rejection)),
+        })
+    }
+
+    fn drop_request(
+        &mut self,
+        moment: &Moment<'_>,
+        (endpoint, id): (&str, RequestId),
+    ) -> Result<Option<u64>, Fault> {
+        self.change_queue(moment, endpoint, |queue| {
+            if let Some(request) = queue.pending(id)? {
+                queue.count_pending(&request, -1)?;
+                queue.dequeue(id, &request)?;
+                return Ok(Some(request.bytes()));
+            }
+            let Some(failed) = queue.failed(id)? else {
+                return Ok(None);
+            };
+            queue.count_failed(&failed, -1)?;
+            queue.remove_failed(id);
+            Ok(Some(failed.bytes()))
+        })
+    }
+}

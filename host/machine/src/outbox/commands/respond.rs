@@ -1,0 +1,254 @@
+//! Ends requests of the outbox with their responses.
+//!
+//! A request ends in three steps of one log command: its share of the backlog is released, its handler runs, and its rows
+//! are removed or become those of a failed request. Nobody sees the state in between.
+
+use std::sync::Arc;
+
+use hostd_protocol::operation::OUTBOX;
+use hostd_protocol::outbox::{Delivery, HttpResponse, RequestId, Undelivered};
+use hostd_protocol::text::shortened;
+use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply};
+use hostd_store::Writes;
+
+use crate::Fault;
+use crate::cluster_version::VERSION_BAD_STATUS;
+use crate::machine::call::Origin;
+use crate::machine::commit::overlay_is_full;
+use crate::machine::logs::Cause;
+use crate::machine::turns::{Work, turn_is_over};
+use crate::machine::{Called, Machine};
+use crate::outbox::Queue;
+use crate::outbox::rows::{Failed, Request};
+use crate::sandbox::Event;
+use crate::state::backoffs::Kind;
+use crate::time::moment::Moment;
+
+/// Characters that are kept of why a request has failed. Fixed by the cluster version.
+const ERROR_CHARS_MAX: usize = 300;
+
+/// The code with which a handler says that a response's status is a failure of the delivery, such as 401.
+const BAD_STATUS: &str = "bad_status";
+
+/// What has become of a request's handler.
+pub(crate) enum Handled {
+    Done,
+    /// The request is kept as a failed one.
+    Failed {
+        error: String,
+        /// A retry sends the request again, so its response is not kept.
+        must_resend: bool,
+    },
+    /// It cannot run now, and has had no effect.
+    Later(Rejection),
+}
+
+impl Machine {
+    /// Ends a request. The reply is 1 if this did, and 0 if it had ended before. A rejection leaves it as it is, and the
+    /// leader proposes the same again later: `migrating`, `overloaded`, or `no_space` if the overlay is full.
+    #[hostd_planted::site("respond-twice")]
+    pub(crate) fn respond(
+        &mut self,
+        moment: &Moment<'_>,
+        mut delivery: Delivery,
+        events: &mut Vec<Event>,
+    ) -> Result<Outcome, Fault> {
+        if let Err(rejection) = self.require(OUTBOX) {
+            return Ok(Err(rejection));
+        }
+        delivery.truncate();
+        let Delivery {
+            endpoint,
+            id,
+            attempts,
+            outcome,
+        } = delivery;
+        let request = Queue::new(&self.state.layers, &mut Writes::new(), &endpoint).ready(id)?;
+        let Some(request) = request else {
+            return Ok(Ok(Reply::Integer(0)));
+        };
+        if self.is_overlay_full() {
+            return Ok(Err(overlay_is_full()));
+        }
+        self.change_queue(moment, &endpoint, |queue| queue.count_pending(&request, -1))?;
+        let handled = match self.skip_handler(moment, &request) {
+            Some(skipped) => skipped,
+            None => self.handle(moment, (&endpoint, id), &request, &outcome, events)?,
+        };
+        self.change_queue(moment, &endpoint, |queue| match handled {
+            Handled::Done => {
+                queue.dequeue(id, &request)?;
+                Ok(Ok(Reply::Integer(1)))
+            }
+            Handled::Failed { error, must_resend } => {
+                queue.dequeue(id, &request)?;
+                let failed = Failed {
+                    response: outcome.ok().filter(|_| !must_resend),
+                    request,
+                    attempts,
+                    error,
+                };
+                queue.keep_failed(id, &failed)?;
+                Ok(Ok(Reply::Integer(1)))
+            }
+            Handled::Later(rejection) => {
+                queue.count_pending(&request, 1)?;
+                Ok(Err(rejection))
+            }
+        })
+    }
+
+    /// What becomes of a request whose handler may not run now. An operator's retry does not ask.
+    fn skip_handler(&self, moment: &Moment<'_>, request: &Request) -> Option<Handled> {
+        let installed = self.state.catalogue.get(&request.plugin);
+        let installed = installed.filter(|_| !request.handler.is_empty())?;
+        let kind = Kind::of_response(installed.plugin.schema(), &request.handler);
+        let backoffs = &self.state.backoffs;
+        if backoffs.until(installed.id, kind, moment.now).is_none() {
+            let has_turn = self.has_turn(Work::Handlers(installed.id));
+            return (!has_turn).then(|| Handled::Later(turn_is_over()));
+        }
+        // A response that waits is only in the leader's memory, and many of them stop their endpoint.
+        if backoffs.is_lasting(installed.id, kind) {
+            return Some(Handled::Failed {
+                error: "the handler did not run, because it keeps failing".into(),
+                must_resend: false,
+            });
+        }
+        let message = "this handler keeps failing, so it runs again only after a delay";
+        Some(Handled::Later(Rejection::new(RejectionCode::Busy, message)))
+    }
+
+    /// Decides what the end of a request means, with its handler if it has one.
+    pub(crate) fn handle(
+        &mut self,
+        moment: &Moment<'_>,
+        (endpoint, id): (&str, RequestId),
+        request: &Request,
+        outcome: &Result<HttpResponse, Undelivered>,
+        events: &mut Vec<Event>,
+    ) -> Result<Handled, Fault> {
+        let is_success = matches!(outcome, Ok(response) if (200..300).contains(&response.status));
+        let mut must_resend = true;
+        let mut error = match outcome {
+            _ if !request.handler.is_empty() => {
+                match self.run_handler(moment, (endpoint, id), request, outcome, events)? {
+                    Ok(_) => return Ok(Handled::Done),
+                    Err(later) if self.passes(&later) => return Ok(Handled::Later(later)),
+                    Err(rejection) => {
+                        must_resend = !is_success && self.is_bad_status(&rejection);
+                        format!("the handler failed: {rejection}")
+                    }
+                }
+            }
+            Ok(_) if is_success => return Ok(Handled::Done),
+            Ok(response) => format!("the endpoint answered {}", response.status),
+            Err(_) => "it has no handler".to_owned(),
+        };
+        if let Err(Undelivered { code, message }) = outcome {
+            let message = shortened(message, ERROR_CHARS_MAX / 2);
+            error = format!("not delivered ({}: {message}), and {error}", code.as_str());
+        }
+        let error = shortened(&error, ERROR_CHARS_MAX).into_owned();
+        if !self.is_replay {
+            // As a string, whose line breaks are escaped: the plugin chose the message.
+            let plugin = &request.plugin;
+            tracing::warn!(
+                plugin,
+                endpoint,
+                id,
+                error,
+                "a request of the outbox has failed"
+            );
+        }
+        Ok(Handled::Failed { error, must_resend })
+    }
+
+    fn is_bad_status(&self, rejection: &Rejection) -> bool {
+        self.cluster_version() >= VERSION_BAD_STATUS
+            && matches!(&rejection.code, RejectionCode::Rejected(code) if code == BAD_STATUS)
+    }
+
+    /// Whether a handler's rejection goes away by itself. Writes that do not fit into a half-empty overlay may never fit.
+    fn passes(&self, rejection: &Rejection) -> bool {
+        let is_crowded = self.overlay_bytes() > self.state.limits.overlay_bytes_max / 2;
+        rejection.code.is_for_now() || (is_crowded && *rejection == overlay_is_full())
+    }
+
+    /// Runs a handler in the database of its request, with the version of the plugin that runs now.
+    fn run_handler(
+        &mut self,
+        moment: &Moment<'_>,
+        (endpoint, id): (&str, RequestId),
+        request: &Request,
+        outcome: &Result<HttpResponse, Undelivered>,
+        events: &mut Vec<Event>,
+    ) -> Result<Outcome, Fault> {
+        let plugin = &request.plugin;
+        let installed = self.state.catalogue.get(plugin);
+        let Some(installed) = installed.filter(|one| one.id < request.plugins_below) else {
+            let what = installed.map_or("removed", |_| "purged");
+            let message = format!("the plugin '{plugin}' was {what} after it made the request");
+            return Ok(Err(Rejection::new(RejectionCode::NotFound, message)));
+        };
+        let installed = Arc::clone(installed);
+        if self.state.writes_wait(installed.id) {
+            let message = format!(
+                "the state of '{plugin}' is being migrated; its handlers run when that is done"
+            );
+            return Ok(Err(Rejection::new(RejectionCode::Migrating, message)));
+        }
+        let origin = Origin {
+            cause: Cause::Response(&request.handler, request.source),
+            counters: installed
+                .usage_metrics
+                .handler("response", request.handler.as_bytes()),
+            step: 0,
+            database: request.database,
+            principal: "",
+            claims: None,
+        };
+        let fuel_before = self.state.system.running.fuel;
+        let handler = (request.handler.clone(), request.context.to_vec());
+        let result = self.run(
+            moment,
+            origin,
+            &installed,
+            Access::Write,
+            events,
+            |instance, task| instance.respond(task, handler, outcome.clone()),
+        )?;
+        let fuel = self.state.system.running.fuel - fuel_before;
+        let kind = Kind::of_response(installed.plugin.schema(), &request.handler);
+        let whose = (Work::Handlers(installed.id), installed.id, kind);
+        self.count_run(moment, whose, &result, fuel);
+        if self.recorder.is_some() {
+            let called = Called::Handler {
+                name: request.handler.clone(),
+                endpoint: endpoint.to_owned(),
+                id,
+                status: outcome.as_ref().ok().map(|response| response.status),
+            };
+            self.record_call(moment, "", Some(&installed), called, (&result, fuel));
+        }
+        Ok(result)
+    }
+
+    /// Changes the requests of an endpoint, and makes that part of the state.
+    pub(crate) fn change_queue<T>(
+        &mut self,
+        moment: &Moment<'_>,
+        endpoint: &str,
+        change: impl FnOnce(&mut Queue<'_>) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let mut writes = Writes::new();
+        let queue = Queue::new(&self.state.layers, &mut writes, endpoint);
+        let result = change(&mut queue.in_version(self.cluster_version()))?;
+        self.state.write(writes, moment.revision)?;
+        Ok(result)
+    }
+
+    pub(crate) fn is_overlay_full(&self) -> bool {
+        self.overlay_bytes() > self.state.limits.overlay_bytes_max
+    }
+}

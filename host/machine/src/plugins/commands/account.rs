@@ -1,0 +1,271 @@
+//! A migration accounts for the data: what hostd must rewrite for a version, the count of what a migration as a whole
+//! writes, and at the end the verdict on its report and the sequences of its tables.
+
+use hostd_protocol::migration::{MigrationReport, UpgradeOptions};
+use hostd_schema::{Ledger, Leftover, Transition, Wipes};
+use hostd_store::{Key, Span, Value, Writes, prefix_end, space_prefix};
+
+use super::convert::{Converter, Halt, in_space};
+use crate::Fault;
+use crate::cluster_version::{VERSION_ACCOUNTING, VERSION_WIPES};
+use crate::machine::Machine;
+use crate::plugins::catalogue::{Installed, Record};
+use crate::plugins::migrations::{self, Accounting, Moving, Phase};
+use crate::plugins::writers;
+use crate::sandbox::Plugin;
+use crate::tables::indexes::Indexes;
+use crate::time::moment::Moment;
+
+impl Machine {
+    /// How a migration to this version would account for the data; `None` in a cluster version that has no accounting. The
+    /// inner error says why the version cannot take over.
+    pub(crate) fn plan_accounting(
+        &self,
+        moment: &Moment<'_>,
+        record: &Record,
+        (next, migrates): (&Plugin, bool),
+        mut options: UpgradeOptions,
+    ) -> Result<Result<Option<Accounting>, String>, Fault> {
+        if self.cluster_version() < VERSION_ACCOUNTING {
+            return Ok(Ok(None));
+        }
+        let layers = &self.state.layers;
+        let old = writers::last_schema(layers, &self.state.catalogue, record)?;
+        let transition = Transition {
+            old: &old,
+            new: next.schema(),
+            from: migrates.then_some(record.state_version),
+        };
+        let writers = writers::in_use(layers, record, None)?;
+        if let Some(place) = transition
+            .unread_leftover(&writers)
+            .filter(|_| !options.allow_data_loss)
+        {
+            return Ok(Err(format!(
+                "{place} may have values from before it was removed, and the conversion's old type lacks it. Add it there and \
+                 take them over with --keep-old-values, or erase them with --allow-data-loss"
+            )));
+        }
+        let leftovers = transition.leftovers(&writers);
+        // A rollback is the way to undo a removal.
+        options.keep_old_values |= record.keeps(&next.digest()) && !options.allow_data_loss;
+        let tables = old.tables.iter().map(|table| table.name.clone());
+        let mut rewritten: Vec<_> = tables
+            .filter(|name| transition.converts_times(name))
+            .collect();
+        if !options.keep_old_values {
+            if let Some(Leftover { place, version, .. }) =
+                leftovers.first().filter(|_| !options.allow_data_loss)
+            {
+                return Ok(Err(format!(
+                    "{place} was removed, and what version {version} has stored in it would come back, even if it was secret. \
+                     Choose another name, or erase the old values with --allow-data-loss, or take them over with --keep-old-values"
+                )));
+            }
+            rewritten.extend(leftovers.into_iter().map(|leftover| leftover.table));
+        }
+        Ok(Ok(Some(Accounting::new(
+            moment,
+            self.state.system.dates,
+            options,
+            rewritten,
+        ))))
+    }
+
+    /// Replaces the report of the plugin's last migration by that of one that begins.
+    pub(crate) fn begin_report(
+        &mut self,
+        moment: &Moment<'_>,
+        id: u32,
+        moving: &Moving,
+    ) -> Result<(), Fault> {
+        let (Some(accounting), Some(installed)) =
+            (&moving.row.accounting, self.state.catalogue.by_id(id))
+        else {
+            return Ok(());
+        };
+        let transition = moving.transition(installed);
+        let mut report = transition.report();
+        if accounting
+            .rewritten
+            .iter()
+            .any(|table| transition.converts_times(table))
+        {
+            report.time_correction_ns = Some(accounting.correction().0);
+        }
+        let can_wipe = self.cluster_version() >= VERSION_WIPES && transition.from.is_some();
+        let wipes = can_wipe.then(Wipes::default);
+        let ledger = Ledger { report, wipes };
+        self.put_report(
+            moment,
+            id,
+            Some(&ledger).filter(|_| moving.row.phase != Phase::Indexes),
+        )
+    }
+
+    fn put_report(
+        &mut self,
+        moment: &Moment<'_>,
+        id: u32,
+        ledger: Option<&Ledger>,
+    ) -> Result<(), Fault> {
+        let mut writes = Writes::new();
+        migrations::set_report(&self.state.layers, id, ledger, &mut writes)?;
+        self.state.write(writes, moment.revision)
+    }
+
+    /// Counts what a step of a migration as a whole writes, each row against the old one with its key. Adds the report to
+    /// the writes.
+    pub(crate) fn count_step(
+        &self,
+        installed: &Installed,
+        moving: &Moving,
+        writes: &mut Writes,
+    ) -> Result<(), Fault> {
+        let Some(accounting) = &moving.row.accounting else {
+            return Ok(());
+        };
+        let (layers, transition) = (&self.state.layers, moving.transition(installed));
+        let mut ledger = migrations::report(layers, installed.id)?.unwrap_or_default();
+        let indexes = Indexes::of(transition.new).prefixes();
+        for (database, space) in installed.databases.iter().zip(moving.row.spaces()) {
+            for (key, write) in &*writes {
+                let Some(own) = key.strip_prefix(&space_prefix(space)) else {
+                    continue;
+                };
+                if transition.new.is_sequence(own)
+                    || indexes.iter().any(|index| own.starts_with(index))
+                {
+                    continue;
+                }
+                let is_erased = accounting.rewritten_table(own).is_some()
+                    && transition.old.table_of(own).is_none();
+                let old = layers
+                    .get(&in_space(database.space, own))?
+                    .filter(|_| !is_erased);
+                let before = layers.get(key)?;
+                let [old, before] =
+                    [&old, &before].map(|row| row.as_ref().map(|row| (own, &*row.value)));
+                let after = write.as_deref().map(|value| (own, value));
+                transition.count(
+                    &mut ledger,
+                    old.as_slice(),
+                    before.as_slice(),
+                    -1,
+                    accounting.correction(),
+                );
+                let loses = transition.count(
+                    &mut ledger,
+                    old.as_slice(),
+                    after.as_slice(),
+                    1,
+                    accounting.correction(),
+                );
+                if accounting.takes_samples {
+                    transition.sample(
+                        &mut ledger.report,
+                        [old.as_slice(), after.as_slice()],
+                        loses,
+                        accounting.correction(),
+                    );
+                }
+            }
+        }
+        migrations::set_report(layers, installed.id, Some(&ledger), writes)
+    }
+
+    /// Completes the report of a migration that has converted all rows. It fails if it would lose data without consent.
+    #[hostd_planted::site("accept-loss")]
+    pub(crate) fn settle(
+        &mut self,
+        moment: &Moment<'_>,
+        installed: &Installed,
+        moving: &Moving,
+    ) -> Result<(), Halt> {
+        let ledger = migrations::report(&self.state.layers, installed.id)?;
+        let (Some(accounting), Some(mut ledger)) = (&moving.row.accounting, ledger) else {
+            return Ok(());
+        };
+        let transition = moving.transition(installed);
+        transition.complete(&mut ledger, moving.row.phase == Phase::Steps);
+        self.put_report(moment, installed.id, Some(&ledger))?;
+        let language = moving.plugin.language();
+        let rename = || {
+            transition
+                .incomplete_rename(&ledger, language)
+                .filter(|_| accounting.options.check_renames)
+        };
+        if !accounting.options.allow_data_loss
+            && let Some(reason) = transition.refusal(&ledger, language).or_else(rename)
+        {
+            return Err(reason.into());
+        }
+        for (old, new) in installed.databases.iter().zip(moving.row.spaces()) {
+            let writes =
+                self.sequences(moment, installed, moving, &ledger.report, [old.space, new])?;
+            self.write_new(moment, installed, moving, writes)?;
+        }
+        Ok(())
+    }
+
+    /// The sequences of a new key space. None gives out an id that a row of its table has, or had in an old table.
+    fn sequences(
+        &mut self,
+        moment: &Moment<'_>,
+        installed: &Installed,
+        moving: &Moving,
+        report: &MigrationReport,
+        [old_space, space]: [u32; 2],
+    ) -> Result<Writes, Halt> {
+        let transition = moving.transition(installed);
+        let mut candidates = Vec::new();
+        for table in transition
+            .old
+            .tables
+            .iter()
+            .filter(|_| moving.row.phase == Phase::Keys)
+        {
+            let key = Key::from(table.sequence_key());
+            let Some(row) = self.state.layers.get(&in_space(old_space, &key))? else {
+                continue;
+            };
+            let targets = report
+                .tables
+                .get(&table.name)
+                .into_iter()
+                .flat_map(|counts| &counts.into);
+            let targets = targets.filter_map(|name| transition.new.table(name));
+            candidates
+                .extend(targets.map(|target| (target.sequence_key().into(), row.value.clone())));
+            candidates.extend(
+                Converter::new(self, moment, installed, moving)?.translate(0, &(key, row.value))?,
+            );
+        }
+        let layers = &self.state.layers;
+        for table in &transition.new.tables {
+            let start = in_space(space, &table.prefix());
+            let end = prefix_end(&start);
+            let backwards = Span {
+                reverse: true,
+                ..Span::new(&start, &end)
+            };
+            if let Some((last, _)) = layers.rows(backwards)?.next().transpose()?
+                && let Some(id) = transition.last_id(report, &last[space_prefix(space).len()..])
+            {
+                candidates.push((table.sequence_key().into(), id.to_le_bytes()[..].into()));
+            }
+        }
+        let number = |value: &Value| value.first_chunk().copied().map(i64::from_le_bytes);
+        let mut writes = Writes::new();
+        for (key, value) in candidates {
+            let key = in_space(space, &key);
+            if layers
+                .get_with(&writes, &key)?
+                .is_none_or(|known| number(&known) < number(&value))
+            {
+                writes.insert(key, Some(value));
+            }
+        }
+        Ok(writes)
+    }
+}

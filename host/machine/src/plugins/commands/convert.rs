@@ -1,0 +1,487 @@
+//! Makes the rows of a migration's new key space from those of the old one: as the migration passes them, and again when
+//! the old version writes one that it has passed.
+
+use std::collections::BTreeSet;
+
+use hostd_protocol::Access;
+use hostd_schema::{Language, Ledger, Table, Transition};
+use hostd_store::{Key, Value, Writes, data_key, space_prefix};
+
+use crate::Fault;
+use crate::cluster_version::VERSION_TURNS;
+use crate::machine::Machine;
+use crate::plugins::catalogue::Installed;
+use crate::plugins::migrations::{self, Accounting, Moving, Phase};
+use crate::sandbox::{CommandTime, Generator, GuestPair};
+use crate::state::backoffs::TURN_FUEL;
+use crate::tables::indexes::{self, Indexes};
+use crate::tables::refusals;
+use crate::time::moment::Moment;
+
+/// A key and its value.
+pub(crate) type Pair = (Key, Value);
+
+/// Why a migration does not go on.
+pub(crate) enum Halt {
+    /// It fails on every replica, for this reason.
+    Failed(String),
+    Fault(Fault),
+}
+
+impl From<Fault> for Halt {
+    fn from(fault: Fault) -> Self {
+        Self::Fault(fault)
+    }
+}
+
+impl From<String> for Halt {
+    fn from(reason: String) -> Self {
+        Self::Failed(reason)
+    }
+}
+
+/// Converts rows for one step of a migration, or for one command.
+pub(crate) struct Converter<'a> {
+    machine: &'a mut Machine,
+    moment: &'a Moment<'a>,
+    installed: &'a Installed,
+    moving: &'a Moving,
+    transition: Transition<'a>,
+    ledger: Ledger,
+    /// What the new version's code has used.
+    fuel: u64,
+    /// The changes of the new key spaces.
+    writes: Writes,
+}
+
+impl<'a> Converter<'a> {
+    pub(crate) fn new(
+        machine: &'a mut Machine,
+        moment: &'a Moment<'a>,
+        installed: &'a Installed,
+        moving: &'a Moving,
+    ) -> Result<Self, Fault> {
+        Ok(Self {
+            ledger: migrations::report(&machine.state.layers, installed.id)?.unwrap_or_default(),
+            transition: moving.transition(installed),
+            machine,
+            moment,
+            installed,
+            moving,
+            fuel: 0,
+            writes: Writes::new(),
+        })
+    }
+
+    /// Converts the next rows of the old key space, as far as the fuel of a command or of a turn goes. Returns how many, and the writes.
+    pub(crate) fn pass(mut self, rows: &[Pair]) -> Result<(usize, Writes), Halt> {
+        let database = self.moving.row.others.database;
+        let old_space = self.installed.databases[database].space;
+        let maintained = Indexes::of(self.transition.old).prefixes();
+        let mut fuel_max = self.installed.limits.fuel_per_command;
+        if self.machine.cluster_version() >= VERSION_TURNS {
+            fuel_max = fuel_max.min(TURN_FUEL);
+        }
+        let (mut passed, mut probed) = (0, None);
+        for old in rows {
+            passed += 1;
+            // Indexes are built anew from the new rows.
+            if indexes::is_entry(&self.machine.state.layers, old_space, &maintained, &old.0)? {
+                continue;
+            }
+            let new = self.convert(database, old, &Writes::new(), 1)?;
+            // A counter in the plugin's memory would begin again at each checkpoint.
+            let table = self.checked_table(&old.0).map(|table| &table.name);
+            if table.is_some() && table != probed {
+                probed = table;
+                if self.convert(database, old, &Writes::new(), 0)? != new {
+                    return Err(self.not_repeatable(&old.0));
+                }
+            }
+            self.add(new)?;
+            if self.fuel >= fuel_max {
+                break;
+            }
+        }
+        Ok((passed, self.finish()?))
+    }
+
+    /// Converts the writes of a command of the old version, as far as the migration has passed their keys.
+    fn mirror(mut self, writes: &Writes) -> Result<Writes, Halt> {
+        let row = &self.moving.row;
+        let passed = (row.others.database, row.passed.as_deref());
+        let maintained = Indexes::of(self.transition.old).prefixes();
+        // Added last, because a row can get the key that another row of this command has had.
+        let mut added = Vec::new();
+        for key in self.affected_by(writes) {
+            let own = self.installed.own_key(&key);
+            let Some((database, own)) = own.filter(|(number, own)| (*number, Some(*own)) <= passed)
+            else {
+                continue;
+            };
+            let layers = &self.machine.state.layers;
+            let old_space = self.installed.databases[database].space;
+            if indexes::is_entry(layers, old_space, &maintained, own)? {
+                continue;
+            }
+            let after = layers.get_with(writes, &key)?;
+            if row.phase == Phase::Copy && row.accounting.is_none() {
+                self.writes.insert(self.new_key(database, own), after);
+                continue;
+            }
+            if let Some(before) = layers.get(&key)? {
+                for (key, value) in
+                    self.convert(database, &(own.into(), before.value), &Writes::new(), -1)?
+                {
+                    // Otherwise the row that was made before would stay, and another one would be deleted.
+                    if self.checked_table(own).is_some()
+                        && self
+                            .machine
+                            .state
+                            .layers
+                            .get(&key)?
+                            .is_none_or(|made| made.value != value)
+                    {
+                        return Err(self.not_repeatable(own));
+                    }
+                    self.writes.insert(key, None);
+                }
+            }
+            if let Some(after) = after {
+                for (key, value) in self.convert(database, &(own.into(), after), writes, 1)? {
+                    if self.must_be_new(&key) {
+                        added.push((key, value));
+                    } else {
+                        self.writes.insert(key, Some(value));
+                    }
+                }
+            }
+            if self.fuel > self.installed.limits.fuel_per_command {
+                let reason = "a command wrote more than can be translated with it";
+                return Err(format!("fuel_exhausted: {reason}").into());
+            }
+        }
+        self.add(added)?;
+        self.finish()
+    }
+
+    /// The written keys, and those of the rows to which they are joined.
+    fn affected_by(&self, writes: &Writes) -> BTreeSet<Key> {
+        let mut keys = BTreeSet::new();
+        for key in writes.keys() {
+            if let Some((database, own)) = self.installed.own_key(key) {
+                let space = self.installed.databases[database].space;
+                keys.extend(
+                    self.transition
+                        .joining(own)
+                        .iter()
+                        .map(|own| in_space(space, own)),
+                );
+                keys.insert(key.clone());
+            }
+        }
+        keys
+    }
+
+    /// The writes, with their index entries and the report.
+    fn finish(self) -> Result<Writes, Halt> {
+        let mut writes = self
+            .machine
+            .with_entries(self.installed, self.moving, self.writes)?;
+        if self.moving.row.accounting.is_some() {
+            let layers = &self.machine.state.layers;
+            migrations::set_report(layers, self.installed.id, Some(&self.ledger), &mut writes)?;
+        }
+        Ok(writes)
+    }
+
+    /// The rows of the new key space that an old pair becomes. It counts `sign` times in the report. `pending` has writes
+    /// that are not part of the state yet.
+    fn convert(
+        &mut self,
+        database: usize,
+        old: &Pair,
+        pending: &Writes,
+        sign: i64,
+    ) -> Result<Vec<Pair>, Halt> {
+        let is_by_key = self.moving.row.phase == Phase::Keys;
+        let new = match &self.moving.row.accounting {
+            Some(accounting) if !self.transition.old.is_sequence(&old.0) => {
+                let mut rows = vec![old.clone()];
+                let space = self.installed.databases[database].space;
+                for key in self.transition.joined_to(&old.0) {
+                    let value = self
+                        .machine
+                        .state
+                        .layers
+                        .get_with(pending, &in_space(space, &key))?;
+                    rows.extend(value.map(|value| (key.into(), value)));
+                }
+                self.convert_and_count(accounting, database, &rows, sign)?
+            }
+            // Several sequences can become one, so they are converted at the end.
+            Some(_) if is_by_key => Vec::new(),
+            None if is_by_key => self.translate(database, old)?,
+            _ => vec![old.clone()],
+        };
+        let new = new.into_iter();
+        Ok(new
+            .map(|(key, value)| (self.new_key(database, &key), value))
+            .collect())
+    }
+
+    /// `old` is a pair, and then the rows that are joined to it.
+    fn convert_and_count(
+        &mut self,
+        accounting: &Accounting,
+        database: usize,
+        old: &[Pair],
+        sign: i64,
+    ) -> Result<Vec<Pair>, Halt> {
+        let transition = self.transition;
+        let Some(mut input) = self.rewrite(accounting, &old[0], sign)? else {
+            return Ok(Vec::new());
+        };
+        for joined in &old[1..] {
+            if let Some((key, value)) = self.rewrite(accounting, joined, 0)? {
+                let mut row = input.1.to_vec();
+                transition
+                    .join(&mut row, (&key, &value))
+                    .map_err(|invalid| invalid.to_string())?;
+                input.1 = row.into();
+            }
+        }
+        let new = match transition.old.table_of(&input.0) {
+            _ if self.moving.row.phase != Phase::Keys => vec![input],
+            Some((table, _)) if transition.is_absorbed(&table.name) => Vec::new(),
+            _ => self.translate(database, &input)?,
+        };
+        let (before, after) = (borrowed(old), borrowed(&new));
+        let loses = transition.count(
+            &mut self.ledger,
+            &before,
+            &after,
+            sign,
+            accounting.correction(),
+        );
+        if accounting.takes_samples && sign > 0 {
+            transition.sample(
+                &mut self.ledger.report,
+                [&before, &after],
+                loses,
+                accounting.correction(),
+            );
+        }
+        Ok(new)
+    }
+
+    /// A pair after hostd's own changes; `None` if it is erased.
+    fn rewrite(
+        &mut self,
+        accounting: &Accounting,
+        pair: &Pair,
+        sign: i64,
+    ) -> Result<Option<Pair>, Halt> {
+        let Some(name) = accounting.rewritten_table(&pair.0) else {
+            return Ok(Some(pair.clone()));
+        };
+        let (pair, erased) = match self.transition.old.table(name) {
+            None => (None, 1),
+            Some(table) => {
+                let keeps = accounting.options.keep_old_values;
+                let rewritten =
+                    self.transition
+                        .rewrite(table, &pair.1, accounting.correction(), keeps);
+                let (key, value, erased) =
+                    rewritten.map_err(|invalid| format!("{invalid} ({})", self.place(&pair.0)))?;
+                (Some((key.into(), value.into())), erased)
+            }
+        };
+        if erased > 0 {
+            self.ledger
+                .report
+                .tables
+                .entry(name.to_owned())
+                .or_default()
+                .erased += sign * erased;
+        }
+        Ok(pair)
+    }
+
+    /// Lets the new version's code convert a pair.
+    pub(crate) fn translate(
+        &mut self,
+        database: usize,
+        (key, value): &Pair,
+    ) -> Result<Vec<Pair>, Halt> {
+        let (installed, moving) = (self.installed, self.moving);
+        let mut pairs: Vec<GuestPair> = Vec::new();
+        let before = self.machine.state.system.running.fuel;
+        let pair = (key.clone().into(), value.clone().into());
+        let mut has_drawn = false;
+        let finished = self.machine.migrating(
+            self.moment,
+            installed,
+            moving,
+            Access::Read,
+            |instance, mut task| {
+                // Each row has random numbers of its own, and gets the same ones and the same time whenever it is converted.
+                if let Some(accounting) = &moving.row.accounting {
+                    task.generator = Generator::new(&accounting.seed_of(database, key), 0, 0);
+                    task.time =
+                        CommandTime::new(accounting.time, accounting.time, accounting.dates);
+                }
+                let finished =
+                    instance.migrate_key(task, installed.record.state_version, pair, &mut pairs);
+                has_drawn = finished.has_drawn;
+                finished
+            },
+        )?;
+        // The crate `rand` seeds a generator once for each instance. The other SDKs can seed theirs for each row.
+        if has_drawn
+            && moving.row.accounting.is_some()
+            && moving.plugin.language() == Language::Rust
+            && moving.plugin.keeps_memory(self.machine.cluster_version())
+        {
+            self.machine.instances.remove(&moving.row.space);
+        }
+        let ran = finished.map_err(|rejection| rejection.to_string())?;
+        self.fuel += self.machine.state.system.running.fuel - before;
+        ran.outcome
+            .map_err(|rejection| format!("{rejection} ({})", self.place(key)))?;
+        let limits = &installed.limits;
+        let large = pairs.iter().any(|(key, value)| {
+            key.len() as u64 > limits.key_bytes_max || value.len() as u64 > limits.value_bytes_max
+        });
+        if large {
+            let layouts = self.moving.plugin.layouts();
+            let named = (pairs.iter())
+                .find_map(|(key, value)| refusals::large_pair(layouts, (key, value), limits))
+                .filter(|_| self.moving.row.accounting.is_some());
+            let problem = named.map_or("a key or value is over the limit".into(), |it| it.message);
+            return Err(format!("{problem} ({})", self.place(key)).into());
+        }
+        Ok(pairs
+            .into_iter()
+            .map(|(key, value)| (key.into(), value.into()))
+            .collect())
+    }
+
+    /// Adds converted rows to the writes. One must not take the place of another, which would be lost.
+    fn add(&mut self, rows: Vec<Pair>) -> Result<(), Halt> {
+        let schema = self.transition.new;
+        for (key, value) in rows {
+            if self.must_be_new(&key)
+                && self
+                    .machine
+                    .state
+                    .layers
+                    .get_with(&self.writes, &key)?
+                    .is_some()
+            {
+                let name = match schema.table_of(own_part(&key)) {
+                    Some((table, primary)) => indexes::row_name(schema, table, primary),
+                    None => own_part(&key).escape_ascii().to_string(),
+                };
+                return Err(format!("the migration gives two rows the key {name}").into());
+            }
+            self.writes.insert(key, Some(value));
+        }
+        Ok(())
+    }
+
+    /// Whether another converted row may have this key already. Before there was accounting, only tables were checked.
+    fn must_be_new(&self, key: &[u8]) -> bool {
+        let row = &self.moving.row;
+        match row.accounting {
+            Some(_) => true,
+            None => {
+                row.phase == Phase::Keys && self.transition.new.table_of(own_part(key)).is_some()
+            }
+        }
+    }
+
+    /// The table of an old row whose conversion is checked for giving the same result each time.
+    fn checked_table(&self, key: &[u8]) -> Option<&'a Table> {
+        let row = &self.moving.row;
+        let (table, _) = self.transition.old.table_of(key)?;
+        (row.accounting.is_some() && row.phase == Phase::Keys).then_some(table)
+    }
+
+    fn not_repeatable(&self, key: &[u8]) -> Halt {
+        Halt::Failed(format!(
+            "a conversion gives another result when it is repeated ({}); it may use its row, the time and random numbers, but \
+             no other data and no global variable. To number rows, migrate as a whole",
+            self.place(key)
+        ))
+    }
+
+    /// Where an old key is, for a message.
+    fn place(&self, key: &[u8]) -> String {
+        let schema = self.transition.old;
+        match schema
+            .table_of(key)
+            .filter(|_| self.moving.row.accounting.is_some())
+        {
+            Some((table, primary)) => {
+                format!("at the row {}", indexes::row_name(schema, table, primary))
+            }
+            None => format!("at the key {}", key.escape_ascii()),
+        }
+    }
+
+    fn new_key(&self, database: usize, key: &[u8]) -> Key {
+        in_space(
+            self.moving
+                .row
+                .space_of(database)
+                .expect("it is being migrated"),
+            key,
+        )
+    }
+}
+
+impl Machine {
+    /// What the writes of a command of the old version mean for its plugin's migration, if it has one.
+    ///
+    /// The inner error says why the migration has to end. The command takes effect in any case.
+    #[hostd_planted::site("forget-mirror")]
+    pub(crate) fn mirrored(
+        &mut self,
+        moment: &Moment<'_>,
+        installed: &Installed,
+        writes: &Writes,
+    ) -> Result<Result<Writes, String>, Fault> {
+        let Some(moving) = self.state.migrations.get(&installed.id).cloned() else {
+            return Ok(Ok(Writes::new()));
+        };
+        let mirrored = match moving.row.phase {
+            Phase::Indexes => self.new_entries(installed, &moving, writes),
+            _ => Converter::new(self, moment, installed, &moving)?.mirror(writes),
+        };
+        match mirrored {
+            Ok(writes) => Ok(Ok(writes)),
+            Err(Halt::Failed(reason)) => Ok(Err(reason)),
+            Err(Halt::Fault(fault)) => Err(fault),
+        }
+    }
+}
+
+fn borrowed(pairs: &[Pair]) -> Vec<hostd_schema::Pair<'_>> {
+    pairs
+        .iter()
+        .map(|(key, value)| (&**key, &**value))
+        .collect()
+}
+
+/// The key of a plugin's row in a key space.
+pub(crate) fn in_space(space: u32, key: &[u8]) -> Key {
+    let mut buffer = Vec::with_capacity(5 + key.len());
+    data_key(&mut buffer, space, key);
+    buffer.as_slice().into()
+}
+
+/// A row's key as the plugin knows it.
+fn own_part(row_key: &[u8]) -> &[u8] {
+    &row_key[space_prefix(0).len()..]
+}

@@ -1,0 +1,232 @@
+//! Migrations of plugins' states that are going on.
+//!
+//! It must not know: how a state is migrated.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hostd_protocol::TimeNs;
+use hostd_protocol::migration::UpgradeOptions;
+use hostd_schema::{Ledger, Transition, table_prefix};
+use hostd_store::{Key, Layers, Table, Writes, decode_first, decode_with, encode, encode_with};
+use serde::{Deserialize, Serialize};
+
+use super::catalogue::{Installed, compile};
+use crate::Fault;
+use crate::keyspace::databases::Database;
+use crate::sandbox::{Engine, Plugin};
+use crate::time::dates::Dates;
+use crate::time::moment::Moment;
+
+/// A migration's row in the state.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Migration {
+    /// Digest of the component that is migrated to.
+    pub(crate) to: [u8; 32],
+    /// The new key space of database 0.
+    pub(crate) space: u32,
+    pub(crate) phase: Phase,
+    /// The last key of the old key space that is done.
+    pub(crate) passed: Option<Vec<u8>>,
+    /// Where the next step of [`Phase::Steps`] continues.
+    pub(crate) cursor: Vec<u8>,
+    /// Keys dealt with.
+    pub(crate) keys: u64,
+    pub(crate) since: TimeNs,
+    pub(crate) principal: String,
+    /// It follows the other fields in the row.
+    #[serde(skip)]
+    pub(crate) others: Others,
+    /// `None` if it has begun before cluster version 13. It follows `others` in the row.
+    #[serde(skip)]
+    pub(crate) accounting: Option<Accounting>,
+}
+
+/// What is fixed when a migration begins, so that a row is converted alike whenever that happens.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Accounting {
+    pub(crate) options: UpgradeOptions,
+    pub(crate) time: TimeNs,
+    pub(crate) dates: Dates,
+    seed: [u8; 32],
+    /// The tables in which hostd converts times or erases leftovers.
+    pub(crate) rewritten: Vec<String>,
+    /// Whether the report gets sample rows. Only a dry run sets it.
+    #[serde(skip)]
+    pub(crate) takes_samples: bool,
+}
+
+impl Accounting {
+    pub(crate) fn new(
+        moment: &Moment<'_>,
+        dates: Dates,
+        options: UpgradeOptions,
+        rewritten: Vec<String>,
+    ) -> Self {
+        let material = [&moment.seed[..], &moment.revision.position.to_le_bytes()].concat();
+        Self {
+            options,
+            time: moment.now,
+            dates,
+            seed: blake3::derive_key("hostd migration seed", &material),
+            rewritten,
+            takes_samples: false,
+        }
+    }
+
+    /// The one correction with which all times become timestamps.
+    pub(crate) fn correction(&self) -> hostd_schema::Dates {
+        hostd_schema::Dates(self.dates.correction_at(self.time))
+    }
+
+    /// The seed of the random numbers with which a key is converted.
+    pub(crate) fn seed_of(&self, database: usize, key: &[u8]) -> [u8; 16] {
+        let mut hasher = blake3::Hasher::new_keyed(&self.seed);
+        let hash = hasher
+            .update(&(database as u32).to_le_bytes())
+            .update(key)
+            .finalize();
+        *hash.as_bytes().first_chunk().expect("a hash has 32 bytes")
+    }
+
+    /// The table of a row, if hostd rewrites it.
+    pub(crate) fn rewritten_table(&self, key: &[u8]) -> Option<&str> {
+        let mut names = self.rewritten.iter().map(String::as_str);
+        names.find(|name| key.starts_with(&table_prefix(name)))
+    }
+}
+
+/// What a migration knows of further databases. They are migrated one after another, in each phase.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Others {
+    /// The new key spaces, from database 1 on.
+    pub(crate) spaces: Vec<u32>,
+    /// The database that `passed` and `cursor` are about.
+    pub(crate) database: usize,
+}
+
+impl Migration {
+    /// The new key spaces, by database.
+    pub(crate) fn spaces(&self) -> impl Iterator<Item = u32> {
+        std::iter::once(self.space).chain(self.others.spaces.iter().copied())
+    }
+
+    /// The new key space of a database, if the plugin has it.
+    pub(crate) fn space_of(&self, database: usize) -> Option<u32> {
+        self.spaces().nth(database)
+    }
+
+    /// A plugin's databases with their new key spaces.
+    pub(crate) fn databases(&self, old: &[Database]) -> Vec<Database> {
+        let all = old.iter().zip(self.spaces());
+        all.map(|(old, space)| Database { space, ..*old }).collect()
+    }
+
+    pub(crate) fn to_row(&self) -> Vec<u8> {
+        if let Some(accounting) = &self.accounting {
+            return encode(&(self, &self.others, accounting));
+        }
+        let others = Some(&self.others).filter(|others| !others.spaces.is_empty());
+        encode_with(self, others)
+    }
+
+    pub(crate) fn from_row(row: &[u8]) -> Result<Self, Fault> {
+        let (mut migration, rest): (Self, _) = decode_first(row)?;
+        if !rest.is_empty() {
+            (migration.others, migration.accounting) = decode_with(rest)?;
+        }
+        Ok(migration)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Phase {
+    /// The new version translates key by key. Writes of the old version are translated with their commands.
+    Keys,
+    /// The state is copied unchanged. Writes of the old version are copied with their commands.
+    Copy,
+    /// The new version changes the copy. The older one does not write.
+    Steps,
+    /// New indexes are filled. It is the only phase of its migration, which has no new key spaces.
+    Indexes,
+    /// As [`Phase::Copy`], for a version that has no migration of its own, and whose tables hostd rewrites.
+    Rewrite,
+}
+
+/// A migration with the code that it goes to.
+#[derive(Clone)]
+pub(crate) struct Moving {
+    pub(crate) row: Migration,
+    pub(crate) plugin: Arc<Plugin>,
+}
+
+impl Moving {
+    /// The way to its version from the one that runs.
+    pub(crate) fn transition<'a>(&'a self, installed: &'a Installed) -> Transition<'a> {
+        let runs_code = !matches!(self.row.phase, Phase::Indexes | Phase::Rewrite);
+        Transition {
+            old: installed.plugin.schema(),
+            new: self.plugin.schema(),
+            from: runs_code.then_some(installed.record.state_version),
+        }
+    }
+}
+
+/// Migrations by plugin.
+pub(crate) type Migrations = BTreeMap<u32, Moving>;
+
+/// Loads what the state has.
+#[hostd_planted::site("migrate-twice")]
+pub(crate) fn load(engine: &Engine, layers: &Layers) -> Result<Migrations, Fault> {
+    let mut migrations = Migrations::new();
+    for item in layers.table(Table::Migration)? {
+        let (key, row) = item?;
+        let id = key[1..]
+            .first_chunk()
+            .ok_or_else(|| Fault::Corrupt("migration row".into()))?;
+        let row = Migration::from_row(&row.value)?;
+        let plugin = compile(engine, layers, &row.to)?;
+        migrations.insert(u32::from_be_bytes(*id), Moving { row, plugin });
+    }
+    Ok(migrations)
+}
+
+pub(crate) fn row_key(plugin: u32) -> Key {
+    Table::Migration.key(&[&plugin.to_be_bytes()])
+}
+
+/// Whether calls that write to this plugin wait for its migration.
+pub(crate) fn writes_wait(migrations: &Migrations, plugin: u32) -> bool {
+    let moving = migrations.get(&plugin);
+    moving.is_some_and(|moving| moving.row.phase == Phase::Steps)
+}
+
+fn report_key(plugin: u32) -> Key {
+    Table::MigrationReport.key(&[&plugin.to_be_bytes()])
+}
+
+/// The report of a plugin's migration. It stays until the next one begins.
+pub(crate) fn report(layers: &Layers, plugin: u32) -> Result<Option<Ledger>, Fault> {
+    let Some(row) = layers.get(&report_key(plugin))? else {
+        return Ok(None);
+    };
+    let (report, wipes) = decode_with(&row.value)?;
+    Ok(Some(Ledger { report, wipes }))
+}
+
+/// Sets what [`report`] returns.
+pub(crate) fn set_report(
+    layers: &Layers,
+    plugin: u32,
+    ledger: Option<&Ledger>,
+    writes: &mut Writes,
+) -> Result<(), Fault> {
+    let (key, row) = (
+        report_key(plugin),
+        ledger.map(|it| encode_with(&it.report, it.wipes.as_ref()).into()),
+    );
+    if layers.get_with(writes, &key)? != row {
+        writes.insert(key, row);
+    }
+    Ok(())
+}

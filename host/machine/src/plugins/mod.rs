@@ -1,0 +1,11 @@
+//! The plugins of a cluster: uploads, the catalogue, upgrades with their migrations, and what plugins log.
+//!
+//! Except for `commands` and `reads`, it must not know: the log, and who may change what.
+
+pub(crate) mod catalogue;
+pub(crate) mod commands;
+pub(crate) mod logs;
+pub(crate) mod migrations;
+mod reads;
+pub(crate) mod uploads;
+pub(crate) mod writers;

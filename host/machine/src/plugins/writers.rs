@@ -1,0 +1,337 @@
+//! Remembers in which shapes a plugin's rows were written, so that a version that would misread any of them is refused.
+//!
+//! A shape gets a row with the first write in it. The row stays until its table is empty or migrated.
+//!
+//! It must not know: how a version is activated, and what happens to one that is refused.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use hostd_protocol::migration::UpgradeOptions;
+use hostd_schema::{
+    COUNTER_TAG, INDEX_TAG, JOB_TAG, Language, ROW_TAG, Report, SEQUENCE_TAG, Schema, Upgrade,
+};
+use hostd_store::{Key, Layers, Span, Table, Writes, prefix_end, space_prefix};
+
+use super::catalogue::{Catalogue, Installed, Record};
+use super::migrations::Moving;
+use crate::Fault;
+use crate::keyspace::databases::Database;
+use crate::outbox::endpoints;
+use crate::outbox::rows::{Sender, sender_key};
+use crate::sandbox::{Plugin, Shape};
+
+fn row_key(plugin: u32, shape: &Shape) -> Key {
+    Table::Writer.key(&[&plugin.to_be_bytes(), &shape.prefix, &shape.digest])
+}
+
+/// Shapes that are known to have their rows, by plugin and digest. It spares each command a look-up for each table.
+#[derive(Default)]
+pub(crate) struct NotedShapes(BTreeSet<(u32, u128)>);
+
+impl NotedShapes {
+    #[inline]
+    fn contains(&mut self, layers: &mut Layers, plugin: u32, shape: &Shape) -> bool {
+        if layers.take_removal(Table::Writer) {
+            self.0.clear();
+        }
+        self.0
+            .contains(&(plugin, u128::from_le_bytes(shape.digest)))
+    }
+
+    fn has_row(&mut self, layers: &mut Layers, plugin: u32, shape: &Shape) -> Result<bool, Fault> {
+        if !self.contains(layers, plugin, shape) {
+            if layers.revision(&row_key(plugin, shape))?.is_none() {
+                return Ok(false);
+            }
+            self.0.insert((plugin, u128::from_le_bytes(shape.digest)));
+        }
+        Ok(true)
+    }
+}
+
+/// Adds the rows for shapes in which a command is the first to write to these databases of a plugin.
+pub(crate) fn note(
+    layers: &mut Layers,
+    noted: &mut NotedShapes,
+    (plugin, databases): (u32, &[Database]),
+    shapes: &[Shape],
+    writes: &mut Writes,
+) -> Result<(), Fault> {
+    // Checking a shape is cheaper than finding the shape of a write.
+    if shapes.len() <= 2 * writes.len()
+        && shapes.iter().all(|it| noted.contains(layers, plugin, it))
+    {
+        return Ok(());
+    }
+    let (mut last, mut new) = (None::<&Shape>, Vec::new());
+    for (key, write) in &*writes {
+        let Some((space, own)) = write.as_ref().and_then(|_| key.split_first_chunk()) else {
+            continue;
+        };
+        let is_noted = last.is_some_and(|last| own.starts_with(&last.prefix));
+        let is_own = || {
+            databases
+                .iter()
+                .any(|one| space_prefix(one.space) == *space)
+        };
+        if matches!(own, [ROW_TAG | JOB_TAG, ..])
+            && !is_noted
+            && is_own()
+            && let Some(shape) = shapes.iter().find(|shape| own.starts_with(&shape.prefix))
+        {
+            last = Some(shape);
+            if !noted.has_row(layers, plugin, shape)? {
+                new.push(shape);
+            }
+        }
+    }
+    for shape in new {
+        writes.insert(row_key(plugin, shape), Some(shape.json.clone()));
+    }
+    Ok(())
+}
+
+/// The shapes in which a plugin has written, with their rows' keys.
+fn all(layers: &Layers, plugin: u32) -> Result<Vec<(Key, Schema)>, Fault> {
+    let start = Table::Writer.key(&[&plugin.to_be_bytes()]);
+    let mut shapes = Vec::new();
+    for item in layers.rows(Span::new(&start, &prefix_end(&start)))? {
+        let (key, row) = item?;
+        shapes.push((key, decode(&row.value)?));
+    }
+    Ok(shapes)
+}
+
+fn decode(json: &[u8]) -> Result<Schema, Fault> {
+    serde_json::from_slice(json).map_err(|_| Fault::Corrupt("schema row".into()))
+}
+
+/// The shapes of the running version that have rows without a known writer: jobs from before there were schemas. That
+/// version reads them, so they count as its own.
+fn unnoted<'a>(
+    layers: &Layers,
+    record: &Record,
+    running: Option<&'a Plugin>,
+) -> Result<Vec<&'a Shape>, Fault> {
+    let mut shapes = Vec::new();
+    for shape in running.into_iter().flat_map(Plugin::shapes) {
+        let noted = Table::Writer.key(&[&record.id.to_be_bytes(), &shape.prefix]);
+        if !layers.has_rows(&noted, &prefix_end(&noted))?
+            && record.has_rows(layers, &shape.prefix)?
+        {
+            shapes.push(shape);
+        }
+    }
+    Ok(shapes)
+}
+
+/// Whether rows of a shape's table, or its jobs, exist.
+fn is_in_use(layers: &Layers, record: &Record, shape: &Schema) -> Result<bool, Fault> {
+    Shape::prefix_of(shape).map_or(Ok(false), |prefix| record.has_rows(layers, &prefix))
+}
+
+/// The shapes of all versions that have written rows that may still exist.
+pub(crate) fn in_use(
+    layers: &Layers,
+    record: &Record,
+    running: Option<&Plugin>,
+) -> Result<Vec<Schema>, Fault> {
+    let mut rows = all(layers, record.id)?;
+    for shape in unnoted(layers, record, running)? {
+        rows.push((row_key(record.id, shape), decode(&shape.json)?));
+    }
+    let mut writers = Vec::new();
+    for (_, shape) in rows {
+        if is_in_use(layers, record, &shape)? {
+            writers.push(shape);
+        }
+    }
+    Ok(writers)
+}
+
+fn kept_key(plugin: u32) -> Key {
+    Table::KeptTables.key(&[&plugin.to_be_bytes()])
+}
+
+/// Keeps the tables of a version that is removed, or with `None` forgets them.
+pub(crate) fn keep_tables(
+    layers: &Layers,
+    plugin: u32,
+    schema: Option<&Schema>,
+    writes: &mut Writes,
+) -> Result<(), Fault> {
+    let row = schema.map(|schema| {
+        let mut kept = Schema {
+            declared: schema.declared,
+            ..Schema::default()
+        };
+        for part in schema.stored_parts() {
+            kept.tables.extend(part.tables);
+            kept.types.extend(part.types);
+        }
+        serde_json::to_vec(&kept).expect("a schema is JSON").into()
+    });
+    if layers.get_with(writes, &kept_key(plugin))? != row {
+        writes.insert(kept_key(plugin), row);
+    }
+    Ok(())
+}
+
+/// A schema with the tables of the version that runs, or that ran last.
+pub(crate) fn last_schema(
+    layers: &Layers,
+    catalogue: &Catalogue,
+    record: &Record,
+) -> Result<Arc<Schema>, Fault> {
+    if let Some(running) = catalogue.by_id(record.id) {
+        return Ok(Arc::clone(running.plugin.schema()));
+    }
+    let kept = layers
+        .get(&kept_key(record.id))?
+        .map(|row| decode(&row.value));
+    Ok(Arc::new(kept.transpose()?.unwrap_or_default()))
+}
+
+/// Compares a version with the one that runs, and with all that have written rows that may still exist. `options` are
+/// those of a migration that accounts for the data.
+pub(crate) fn check(
+    layers: &Layers,
+    catalogue: &Catalogue,
+    next: &Plugin,
+    migrates: bool,
+    options: Option<UpgradeOptions>,
+) -> Result<Report, Fault> {
+    let accounts = options.is_some();
+    let name = &next.description().name;
+    let Some(record) = catalogue.record(name) else {
+        return Ok(Report::default());
+    };
+    let running = catalogue.get(name).map(|running| &*running.plugin);
+    let writers = in_use(layers, record, running)?;
+    let (mut has_timers, mut has_other_rows) = (false, false);
+    for database in record.databases() {
+        let timers = Table::TimerById.key(&[&database.timers.to_be_bytes()]);
+        has_timers |= has_outside(layers, &timers, &[JOB_TAG])?;
+        let declared = [COUNTER_TAG, JOB_TAG, ROW_TAG, INDEX_TAG, SEQUENCE_TAG];
+        has_other_rows |= has_outside(layers, &space_prefix(database.space), &declared)?;
+    }
+    let upgrade = Upgrade {
+        running: catalogue.schema(name).map(|schema| &**schema),
+        next: next.schema(),
+        writers: &writers,
+        state_version: record.state_version,
+        migrates,
+        accounts,
+        erases: options.is_some_and(|options| !options.keep_old_values),
+        // Older nodes know only this one, and a refusal is part of the state.
+        language: if accounts {
+            next.language()
+        } else {
+            Language::Rust
+        },
+        has_timers,
+        has_requests: has_requests(layers, name)?,
+        has_other_rows: has_other_rows && !migrates,
+    };
+    let mut report = upgrade.check();
+    let versions = (running.map(|it| &*it.settings), &*next.settings);
+    crate::settings::check_upgrade(layers, name, versions, &mut report)?;
+    Ok(report)
+}
+
+/// Whether a plugin has requests in the outbox. Failed ones count, because a retry runs their handlers.
+fn has_requests(layers: &Layers, plugin: &str) -> Result<bool, Fault> {
+    for (endpoint, _) in endpoints::backlogs(layers)? {
+        let sender: Option<Sender> = layers.value(&sender_key(&endpoint, plugin))?;
+        if sender.is_some_and(|sender| sender.pending + sender.failed > 0) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Whether a key under a prefix goes on with another byte than these, which rise.
+fn has_outside(layers: &Layers, prefix: &[u8], tags: &[u8]) -> Result<bool, Fault> {
+    let mut start = prefix.to_vec();
+    for tag in tags {
+        let end = [prefix, &[*tag]].concat();
+        if start < end && layers.has_rows(&start, &end)? {
+            return Ok(true);
+        }
+        start = prefix_end(&end);
+    }
+    layers.has_rows(&start, &prefix_end(prefix))
+}
+
+/// The changes of these rows when a version takes over. `record` has the key spaces on which it runs.
+pub(crate) fn take_over(
+    layers: &Layers,
+    record: &Record,
+    next: &Plugin,
+    migration: Option<(&Installed, &Moving)>,
+) -> Result<Writes, Fault> {
+    let transition = migration.map(|(installed, moving)| moving.transition(installed));
+    let migrated_from = transition.and_then(|transition| transition.from);
+    let accounting = migration.and_then(|(_, moving)| moving.row.accounting.as_ref());
+    let is_rewritten =
+        |prefix: &[u8]| accounting.is_some_and(|it| it.rewritten_table(prefix).is_some());
+    let is_converted = |shape: &Schema| match (shape.tables.first(), shape.jobs.first()) {
+        (Some(table), _) => {
+            is_rewritten(&table.prefix())
+                || transition.is_some_and(|it| it.is_converted(&table.name))
+        }
+        (None, job) => next.schema().conversions.iter().any(|one| {
+            one.job.as_ref() == job.map(|job| &job.name)
+                && migrated_from.is_some_and(|version| one.converts(version))
+        }),
+    };
+    let mut writes = Writes::new();
+    for (key, shape) in all(layers, record.id)? {
+        if is_converted(&shape) || !is_in_use(layers, record, &shape)? {
+            writes.insert(key, None);
+        }
+    }
+    // A migration may have written to any of them.
+    for shape in next
+        .shapes()
+        .iter()
+        .filter(|shape| migrated_from.is_some() || is_rewritten(&shape.prefix))
+    {
+        if record.has_rows(layers, &shape.prefix)? {
+            writes.insert(row_key(record.id, shape), Some(shape.json.clone()));
+        }
+    }
+    Ok(writes)
+}
+
+/// Removes the rows of a plugin whose state is purged.
+pub(crate) fn forget(layers: &Layers, plugin: u32, writes: &mut Writes) -> Result<(), Fault> {
+    writes.extend(all(layers, plugin)?.into_iter().map(|(key, _)| (key, None)));
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hostd_store::{Revision, Store, Value};
+
+    #[test]
+    fn a_shape_whose_row_was_removed_is_no_longer_noted() {
+        let (store, mut noted) = (Store::in_memory(), NotedShapes::default());
+        let mut layers = Layers::new(store.base());
+        let shape = Shape {
+            prefix: vec![ROW_TAG],
+            digest: [1; 16],
+            json: Value::default(),
+        };
+        for has_row in [false, true, false, true] {
+            let writes = Writes::from([(row_key(1, &shape), has_row.then(Value::default))]);
+            layers.merge(writes, Revision::default()).unwrap();
+            assert_eq!(noted.has_row(&mut layers, 1, &shape).unwrap(), has_row);
+            assert!(!noted.has_row(&mut layers, 2, &shape).unwrap());
+        }
+        layers.set(row_key(1, &shape), None, Revision::default());
+        assert!(!noted.has_row(&mut layers, 1, &shape).unwrap());
+    }
+}

@@ -1,0 +1,371 @@
+//! The replicated state in memory. After the same entry, every replica has the same.
+//!
+//! It must not know: how a plugin runs, where the disk is, who reads.
+
+pub(crate) mod backoffs;
+mod removals;
+pub(crate) mod system;
+pub(crate) mod verification;
+
+use std::ops::{Deref, DerefMut};
+use std::sync::{Arc, Weak};
+
+use hostd_protocol::{Limits, Policy, TimeNs};
+use hostd_store::{
+    Base, Checkpoint, Layers, Old, REUSED_WRITES_MAX, Revision, Sizes, Table, Writes,
+};
+
+use crate::keyspace::databases::Database;
+use crate::keyspace::usage::{self, Usage};
+use crate::outbox::OutboxVersion;
+use crate::plugins::catalogue::Catalogue;
+use crate::plugins::migrations::{self, Migrations};
+use crate::plugins::writers::NotedShapes;
+use crate::sandbox::Engine;
+use crate::sessions::Sessions;
+use crate::tables::indexes;
+use crate::timers::failed::Groups;
+use crate::timers::{Front, Timer};
+use crate::{Fault, Position};
+use backoffs::{Backoffs, Kind};
+use system::System;
+
+/// Limit for the time that one command adds to the clock by which sessions and keys expire. If all nodes were off for
+/// an hour, the cluster must not forget at once what it remembers for ten minutes, because clients still repeat their
+/// calls.
+const STEP_NS_MAX: TimeNs = 60_000_000_000;
+
+/// The state after an entry.
+pub(crate) struct State {
+    pub(crate) position: Option<Position>,
+    /// Log index of the last checkpoint, durable or not.
+    pub(crate) checkpoint: Option<u64>,
+    pub(crate) layers: Lendable,
+    pub(crate) system: System,
+    pub(crate) sessions: Sessions,
+    pub(crate) catalogue: Arc<Catalogue>,
+    pub(crate) limits: Arc<Limits>,
+    pub(crate) policy: Arc<Policy>,
+    /// Migrations that are going on.
+    pub(crate) migrations: Arc<Migrations>,
+    /// Whether entries of dropped indexes are still to be deleted.
+    pub(crate) has_sweeps: bool,
+    pub(crate) timers: Front,
+    /// How many timers have failed.
+    pub(crate) failed: Groups,
+    pub(crate) backoffs: Backoffs,
+    undelayed: Undelayed,
+    /// When the first timer is due.
+    pub(crate) first_timer: Option<TimeNs>,
+    /// When the first timer can fire. A backoff makes that later.
+    pub(crate) next_timer: Option<TimeNs>,
+    /// A copy of its row.
+    pub(crate) outbox: OutboxVersion,
+    /// The sizes of tables and indexes. They are this node's own.
+    pub(crate) sizes: Sizes,
+    /// The catalogue whose tables `sizes` tracks.
+    sized: Weak<Catalogue>,
+    pub(crate) noted_shapes: NotedShapes,
+    /// Memory that one commit leaves for the next.
+    spare: Option<Box<Counted>>,
+}
+
+/// Where the search for a timer that no backoff delays goes on. It is this node's own, and changes no result.
+#[derive(Default)]
+struct Undelayed {
+    front: Front,
+    /// The timers before `front` are due, and were delayed by these backoffs under this catalogue.
+    backoffs: Vec<(u32, String)>,
+    catalogue: Weak<Catalogue>,
+}
+
+/// The rows. A plugin that runs for a command has them, and nobody else may ask for them meanwhile.
+pub(crate) struct Lendable(Option<Box<Layers>>);
+
+impl Lendable {
+    pub(crate) fn lend(&mut self) -> Box<Layers> {
+        let mut layers = self.0.take().expect("commands run one at a time");
+        layers.forget_reads();
+        layers
+    }
+
+    pub(crate) fn take_back(&mut self, layers: Box<Layers>) {
+        self.0 = Some(layers);
+    }
+}
+
+impl Deref for Lendable {
+    type Target = Layers;
+
+    fn deref(&self) -> &Layers {
+        self.0.as_ref().expect("no command is running")
+    }
+}
+
+impl DerefMut for Lendable {
+    fn deref_mut(&mut self) -> &mut Layers {
+        self.0.as_mut().expect("no command is running")
+    }
+}
+
+/// What some writes change, before they are part of the state.
+#[derive(Default)]
+pub(crate) struct Counted {
+    old: Vec<Old>,
+    usage: Vec<(u32, Usage)>,
+    /// Whether the writes only replace plugins' rows by rows of the same size. Then `usage` is empty, and no quota applies.
+    pub(crate) keeps_sizes: bool,
+}
+
+impl Counted {
+    /// The same for some key spaces and timers only, to compare them with a quota.
+    pub(crate) fn usage_of(&self, is_wanted: impl Fn(u32) -> bool) -> Self {
+        let usage = self.usage.iter().filter(|(number, _)| is_wanted(*number));
+        Self {
+            old: Vec::new(),
+            usage: usage.copied().collect(),
+            keeps_sizes: self.keeps_sizes,
+        }
+    }
+}
+
+impl State {
+    /// Checks the access rules for a call.
+    pub(crate) fn authorize(
+        &self,
+        identity: &str,
+        spec: &hostd_schema::CommandSpec,
+        arguments: &[serde_bytes::ByteBuf],
+    ) -> Result<(), hostd_protocol::Rejection> {
+        let version = self.system.engine().map_or(0, |engine| engine.rules);
+        crate::access::policy::judge_call(&self.policy, version, identity, spec, arguments)
+    }
+
+    /// The state of a checkpoint.
+    ///
+    /// # Errors
+    /// [`Fault::Engine`] if this build may not apply entries to it.
+    #[hostd_planted::site("forget-declared-limits")]
+    pub(crate) fn load(
+        engine: &Engine,
+        rows: Arc<Base>,
+        checkpoint: &Checkpoint,
+    ) -> Result<Self, Fault> {
+        let layers = Layers::new(rows);
+        let system = System::load(&layers)?;
+        let limits = system.limits();
+        if let Some(asked) = system.engine() {
+            engine.check_supported(asked)?;
+            Engine::check_limits(&limits)?;
+        }
+        let mut state = Self {
+            position: checkpoint.position,
+            checkpoint: checkpoint.position.map(|position| position.index),
+            sessions: Sessions::load(&layers)?,
+            catalogue: Arc::new(Catalogue::load(engine, &layers, &limits)?),
+            migrations: Arc::new(migrations::load(engine, &layers)?),
+            policy: Arc::new(System::policy(&layers)?),
+            limits: Arc::new(limits),
+            has_sweeps: indexes::has_sweeps(&layers)?,
+            timers: Front::default(),
+            failed: Groups::load(&layers)?,
+            backoffs: Backoffs::load(&layers)?,
+            undelayed: Undelayed::default(),
+            first_timer: None,
+            next_timer: None,
+            outbox: OutboxVersion::load(&layers)?,
+            sizes: Sizes::default(),
+            sized: Weak::new(),
+            noted_shapes: NotedShapes::default(),
+            spare: None,
+            layers: Lendable(Some(Box::new(layers))),
+            system,
+        };
+        engine.check_plugins(state.running_versions())?;
+        state.settle_timers()?;
+        state.track_sizes();
+        state.follow_cluster_version();
+        Ok(state)
+    }
+
+    /// Tells the access rules, the sessions and the catalogue what the cluster version in force has.
+    pub(crate) fn follow_cluster_version(&mut self) {
+        let version = self.system.engine().map_or(0, |engine| engine.rules);
+        let has_end_users = version >= crate::VERSION_END_USERS;
+        if self.policy.has_end_users != has_end_users {
+            Arc::make_mut(&mut self.policy).has_end_users = has_end_users;
+        }
+        self.sessions.has_end_users = has_end_users;
+        let has_declared_limits = version >= crate::VERSION_SCHEMA;
+        if self.catalogue.has_declared_limits != has_declared_limits {
+            Arc::make_mut(&mut self.catalogue).has_declared_limits = has_declared_limits;
+            self.catalogue = Arc::new(self.catalogue.with_limits(&self.limits));
+        }
+    }
+
+    /// How many versions of plugins can have an instance for the log.
+    pub(crate) fn running_versions(&self) -> usize {
+        self.catalogue.installed().count() + self.migrations.len()
+    }
+
+    /// The next command's time: the time of its entry, or later, so that time always rises.
+    #[hostd_planted::site("time-falls")]
+    pub(crate) fn advance(&mut self, leader_clock: TimeNs) -> TimeNs {
+        let running = &mut self.system.running;
+        let now = leader_clock.max(running.time + 1);
+        running.steady += now.saturating_sub(running.time).min(STEP_NS_MAX);
+        running.time = now;
+        now
+    }
+
+    /// The next number of a plugin or a key space.
+    pub(crate) fn next_number(&mut self) -> u32 {
+        let number = self.system.running.next_plugin;
+        self.system.running.next_plugin += 1;
+        number
+    }
+
+    /// Whether calls that write to this plugin wait for a migration.
+    pub(crate) fn writes_wait(&self, plugin: u32) -> bool {
+        migrations::writes_wait(&self.migrations, plugin)
+    }
+
+    /// Finds out what writes change.
+    #[inline]
+    pub(crate) fn count(&mut self, writes: &Writes) -> Result<Box<Counted>, Fault> {
+        let mut counted = self.spare.take().unwrap_or_default();
+        let usages = &self.system.running.usage;
+        self.layers.before(writes, &mut counted.old)?;
+        counted.keeps_sizes = usage::keeps_sizes(usages, &counted.old, writes);
+        if counted.keeps_sizes {
+            counted.usage.clear();
+        } else {
+            usage::after(usages, &counted.old, writes, &mut counted.usage)?;
+        }
+        Ok(counted)
+    }
+
+    /// Why writes exceed the quota of a plugin, if they do. `databases` has its databases before and after them.
+    pub(crate) fn over_quota(
+        &self,
+        counted: &Counted,
+        databases: [&[Database]; 2],
+        limits: &Limits,
+    ) -> Option<String> {
+        let shared = databases.map(|all| {
+            move |number, usage| {
+                all.iter()
+                    .find_map(|one: &Database| one.share(number, usage))
+            }
+        });
+        // A single database has a quota for each of its numbers.
+        let is_shared = databases[0].len() > 1 || databases[0] != databases[1];
+        let shared = is_shared.then_some(shared);
+        usage::over_quota(&self.system.running.usage, &counted.usage, shared, limits)
+    }
+
+    /// Makes writes part of the state.
+    #[inline]
+    pub(crate) fn merge(
+        &mut self,
+        writes: Writes,
+        counted: Box<Counted>,
+        revision: Revision,
+    ) -> Result<(), Fault> {
+        if !counted.keeps_sizes {
+            self.note(&writes, &counted, revision)?;
+        }
+        self.layers.merge_over(&counted.old, writes, revision);
+        if counted.old.capacity() <= REUSED_WRITES_MAX {
+            self.spare = Some(counted);
+        }
+        Ok(())
+    }
+
+    /// Updates what follows from the sizes of rows, and from the machine's own rows.
+    fn note(
+        &mut self,
+        writes: &Writes,
+        counted: &Counted,
+        revision: Revision,
+    ) -> Result<(), Fault> {
+        let usages = &mut self.system.running.usage;
+        usages.extend(counted.usage.iter().copied());
+        self.sizes.note(writes, &counted.old);
+        self.timers.note(writes);
+        self.undelayed.front.note(writes);
+        self.outbox.note(writes)?;
+        if self.failed.note(writes, &counted.old) {
+            self.failed.save(&mut self.layers, revision);
+        }
+        Ok(())
+    }
+
+    /// Makes writes of the machine itself part of the state. No quota applies to them.
+    pub(crate) fn write(&mut self, writes: Writes, revision: Revision) -> Result<(), Fault> {
+        let counted = self.count(&writes)?;
+        self.merge(writes, counted, revision)
+    }
+
+    /// Tracks the sizes of other tables and indexes, if an entry has changed the catalogue.
+    pub(crate) fn track_sizes(&mut self) {
+        if std::ptr::eq(self.sized.as_ptr(), Arc::as_ptr(&self.catalogue)) {
+            return;
+        }
+        self.sized = Arc::downgrade(&self.catalogue);
+        let mut prefixes = Vec::new();
+        for installed in self.catalogue.installed() {
+            let tables = installed.plugin.schema().tables.iter();
+            let layouts = tables.filter_map(|table| installed.plugin.layouts().named(&table.name));
+            for order in layouts.flat_map(|layout| &layout.orders) {
+                let spaces = installed.databases.iter().map(|it| it.space.to_be_bytes());
+                prefixes.extend(spaces.map(|space| Table::Data.key(&[&space, &order.prefix])));
+            }
+        }
+        self.sizes.track(prefixes);
+    }
+
+    /// The first timer, apart from those that are due and wait for the end of a backoff.
+    #[hostd_planted::site("backoff-delays-all")]
+    pub(crate) fn timer_to_fire(&mut self) -> Result<Option<Timer>, Fault> {
+        let (catalogue, backoffs, now) =
+            (&self.catalogue, &self.backoffs, self.system.running.time);
+        let first = self.timers.first(&self.layers)?;
+        let is_delayed = |timer: &Timer| {
+            let owner = (timer.due <= now).then(|| catalogue.by_timers(timer.plugin));
+            owner.flatten().is_some_and(|(installed, _)| {
+                let kind = Kind::of_timer(installed.plugin.schema(), &timer.id);
+                backoffs.until(installed.id, kind, now).is_some()
+            })
+        };
+        if backoffs.in_force(now).next().is_none() || !first.as_ref().is_some_and(is_delayed) {
+            return Ok(first);
+        }
+        let in_force = backoffs.in_force(now).map(|(id, it)| (id, it.steps()));
+        let in_force: Vec<_> = in_force.collect();
+        let undelayed = &mut self.undelayed;
+        let is_valid = std::ptr::eq(undelayed.catalogue.as_ptr(), Arc::as_ptr(catalogue))
+            && undelayed.backoffs.iter().all(|it| in_force.contains(it));
+        if !is_valid {
+            undelayed.front = self.timers.clone();
+            undelayed.catalogue = Arc::downgrade(catalogue);
+        }
+        undelayed.backoffs = in_force;
+        undelayed.front.first_except(&self.layers, is_delayed)
+    }
+
+    /// Finds the first timer again, if an entry has changed it.
+    pub(crate) fn settle_timers(&mut self) -> Result<(), Fault> {
+        self.first_timer = self.timers.first(&self.layers)?.map(|timer| timer.due);
+        self.next_timer = self.first_timer;
+        let now = self.system.running.time;
+        let end = self.backoffs.in_force(now).map(|(_, it)| it.until).min();
+        if let Some(end) = end {
+            let due = self.timer_to_fire()?.map(|timer| timer.due);
+            if due != self.first_timer {
+                self.next_timer = Some(due.map_or(end, |due| due.min(end)));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,169 @@
+//! Applies an admin's write of rows, once: `write_rows` (idempotency key) or `import_rows` (mark) → `edit_rows` → `commit`.
+
+use std::sync::Arc;
+
+use hostd_protocol::rows::write::{
+    Mark, OUT_OF_ORDER, Purpose, Step, Write, Written, at_row, rejection,
+};
+use hostd_protocol::{Once, Outcome, Rejection, database};
+use hostd_store::encode;
+
+use super::reads::edits::{Edited, Marks, Place};
+use crate::Fault;
+use crate::machine::record::changes;
+use crate::machine::{Called, Machine};
+use crate::sessions::{Admission, CallIdentity};
+use crate::time::moment::Moment;
+
+impl Machine {
+    #[hostd_planted::site("write-rows-twice")]
+    pub(crate) fn write_rows(
+        &mut self,
+        moment: &Moment<'_>,
+        principal: &str,
+        write: &Write,
+    ) -> Result<Outcome, Fault> {
+        if let Purpose::Import(step) = write.purpose {
+            return Ok(self
+                .import_rows(moment, principal, write, step)?
+                .map(Written::to_reply));
+        }
+        let Some(once) = write.once.clone().map(Once::Key) else {
+            return Ok(self
+                .edit_rows(moment, principal, write)?
+                .map(Written::to_reply));
+        };
+        let identity = Some(CallIdentity::new(
+            (None, ""),
+            None,
+            &[encode(write).into()],
+            self.cluster_version(),
+        ));
+        let (steady, limits) = (
+            self.state.system.running.steady,
+            Arc::clone(&self.state.limits),
+        );
+        match self
+            .state
+            .sessions
+            .admit(&once, identity, principal, steady, &limits)
+        {
+            Ok(Admission::Run) => {}
+            Ok(Admission::Replay(outcome)) => return Ok(outcome),
+            Err(rejection) => return Ok(Err(rejection)),
+        }
+        let outcome = self
+            .edit_rows(moment, principal, write)?
+            .map(Written::to_reply);
+        if !outcome.as_ref().is_err_and(|it| it.code.is_for_now()) {
+            self.state
+                .sessions
+                .record(&once, identity, principal, &outcome, steady, &limits);
+        }
+        Ok(outcome)
+    }
+
+    /// Writes a batch if it is the next one of its import. The outcome is that of all batches so far.
+    fn import_rows(
+        &mut self,
+        moment: &Moment<'_>,
+        principal: &str,
+        write: &Write,
+        step: Step,
+    ) -> Result<Result<Written, Rejection>, Fault> {
+        let name = write
+            .parts
+            .first()
+            .map_or("", |it| database::split(&it.plugin).0);
+        let Some(plugin) = self.state.catalogue.get(name).map(|it| it.id) else {
+            // This refuses it.
+            return self.edit_rows(moment, principal, write);
+        };
+        let mut marks = Marks::load(&self.state.layers)?;
+        let first = Mark {
+            next: Step { from: 0, ..step },
+            written: Written::default(),
+        };
+        let mut mark = marks
+            .take(plugin, step.id)
+            .filter(|it| it.next.run >= step.run)
+            .unwrap_or(first);
+        let end = step.from.saturating_add(write.count());
+        if mark.next != step {
+            if mark.next.run == step.run && end <= mark.next.from {
+                return Ok(Ok(mark.written));
+            }
+            let message = format!(
+                "this batch is not the next one of its import, which has {} rows so far; is the same import running twice?",
+                mark.next.from
+            );
+            return Ok(Err(rejection(OUT_OF_ORDER, message)));
+        }
+        Ok(self.edit_rows(moment, principal, write)?.map(|written| {
+            (mark.next.from, mark.written.revision) = (end, written.revision);
+            mark.written.counts += written.counts;
+            marks.save_with(plugin, mark, &mut self.state.layers, moment.revision);
+            mark.written
+        }))
+    }
+
+    fn edit_rows(
+        &mut self,
+        moment: &Moment<'_>,
+        principal: &str,
+        write: &Write,
+    ) -> Result<Result<Written, Rejection>, Fault> {
+        let catalogue = Arc::clone(&self.state.catalogue);
+        let places = match Place::all(&catalogue, write) {
+            Ok(places) => places,
+            Err(rejection) => return Ok(Err(rejection)),
+        };
+        let mut plugins: Vec<_> = places.iter().map(|it| it.installed).collect();
+        plugins.sort_by_key(|it| it.id);
+        plugins.dedup_by_key(|it| it.id);
+        if let Some(waiting) = plugins.iter().find(|it| self.state.writes_wait(it.id)) {
+            return Ok(Err(waiting.migrating()));
+        }
+        let Edited {
+            writes,
+            mut checked,
+            fuel,
+            ..
+        } = Edited::new(&mut self.state.layers, write, &places, 1)?;
+        self.state.system.running.fuel += fuel;
+        let recorded = plugins.iter().filter(|_| self.recorder.is_some());
+        let recorded: Vec<_> = recorded.map(|it| (*it, changes(it, &writes))).collect();
+        let committed = match (checked.refused.pop(), write.purpose) {
+            (None, _) => self.commit_rows(moment, &plugins, writes)?,
+            (Some((number, refusal)), Purpose::Import(step)) => {
+                Err(at_row(step.from + number, refusal))
+            }
+            (Some((_, refusal)), _) if write.count() == 1 => Err(refusal),
+            (Some((number, refusal)), _) => Err(at_row(number, refusal)),
+        };
+        self.state.layers.forget_reads();
+        Ok(committed.map(|()| {
+            let written = Written {
+                revision: moment.revision,
+                counts: checked.counts,
+            };
+            for (installed, changes) in recorded {
+                if let Some(recorder) = &mut self.recorder {
+                    recorder.changes = changes;
+                }
+                let called = Called::Rows {
+                    verb: write.verb(),
+                    subject: write.subject(),
+                };
+                self.record_call(
+                    moment,
+                    principal,
+                    Some(installed),
+                    called,
+                    (&Ok(written.to_reply()), fuel),
+                );
+            }
+            written
+        }))
+    }
+}

@@ -1,0 +1,8 @@
+//! What data tools read of tables: rows as `json` or in `batches`, and their `sizes`. `edits` computes what an admin's write
+//! would change, for a `trial` and for the command that commits it.
+
+mod batches;
+pub(crate) mod edits;
+mod json;
+mod sizes;
+mod trial;

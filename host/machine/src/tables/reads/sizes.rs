@@ -1,0 +1,56 @@
+//! The rows and bytes of a plugin's tables and indexes.
+
+use hostd_protocol::rows::sizes::TableSize;
+use hostd_protocol::{Rejection, RejectionCode, database};
+use hostd_store::{RangeCount, space_prefix};
+
+use crate::Fault;
+use crate::view::View;
+
+impl View {
+    /// The sizes that this node knows. It reads no rows.
+    ///
+    /// # Errors
+    /// No such plugin runs, or it has no such database.
+    pub fn table_sizes(&self, plugin: &str) -> Result<Vec<TableSize>, Rejection> {
+        let schema = self.schema_named(plugin)?;
+        let found = self.catalogue.get(&schema.name).zip(self.key_space(plugin));
+        let (installed, space) = found.ok_or_else(|| {
+            let name = &schema.name;
+            let message =
+                format!("{name} has no such database; `hostctl data {name}` reads its first one");
+            Rejection::new(RejectionCode::NotFound, message)
+        })?;
+        let size = |prefix: &[u8]| self.sizes.get(&[&space[..], prefix].concat());
+        let layouts = installed.plugin.layouts();
+        let tables = schema.tables.iter().filter_map(|table| {
+            let (rows, indexes) = layouts.named(&table.name)?.orders.split_first()?;
+            let names = table.indexes.iter().map(|index| index.name.clone());
+            let entries = indexes.iter().map(|index| size(&index.prefix));
+            Some(TableSize {
+                table: table.name.clone(),
+                rows: size(&rows.prefix),
+                indexes: names.zip(entries).collect(),
+            })
+        });
+        Ok(tables.collect())
+    }
+
+    /// Begins to count a table or an index of this plugin, unless all sizes are known.
+    pub fn begin_count(&self, plugin: &str) -> Option<RangeCount> {
+        self.sizes.uncounted(&self.key_space(plugin)?)
+    }
+
+    /// Goes on for some milliseconds with a count that this view has begun. Returns it unless it is complete.
+    pub fn continue_count(&self, count: RangeCount) -> Result<Option<RangeCount>, Fault> {
+        self.sizes.count(&self.layers, count)
+    }
+
+    fn key_space(&self, plugin: &str) -> Option<[u8; 5]> {
+        let installed = self.catalogue.get(&self.catalogue.schema(plugin)?.name)?;
+        let number = database::split(plugin).1.unwrap_or(0);
+        Some(space_prefix(
+            installed.databases.get(number as usize)?.space,
+        ))
+    }
+}

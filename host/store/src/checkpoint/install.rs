@@ -1,0 +1,161 @@
+//! Writes the rows of a snapshot beside those of the state, and lets them take their place.
+
+use std::sync::Arc;
+
+use redb::ReadableDatabase;
+
+use crate::database::{BESIDE, Writer, begin, optional};
+use crate::format1::{self, Legacy};
+use crate::lsm::{PAGES, PageWriter, Partition, RunWriter, partition_bytes, row_bytes};
+use crate::tree::Tree;
+use crate::{
+    Base, Checkpoint, Fault, Format, InstallError, Key, Position, Row, Store, Table, read_rows,
+};
+
+type FormatOf = fn(&[(Key, Row)]) -> Result<Format, Fault>;
+
+impl Store {
+    /// Goes back to the state before the first entry. Only for a scratch file: the position on disk stays wrong until the
+    /// next checkpoint.
+    pub fn clear(&self) -> std::io::Result<()> {
+        let empty = Self::in_memory();
+        let (rows, checkpoint) = empty.retained.newest();
+        let position = Position { term: 0, index: 0 };
+        let chunks = crate::SnapshotReader::new(rows, position, checkpoint.digest);
+        let chunks = chunks.map(|chunk| chunk.map_err(std::io::Error::other));
+        let rows = self.install(position, chunks, |_| Ok(Format::Runs), |rows, _| Ok(rows));
+        let rows = rows.map_err(std::io::Error::other)?;
+        self.retained.reset_to(rows, checkpoint);
+        Ok(())
+    }
+
+    /// Replaces the state by the snapshot of the checkpoint at `expected`, if `load` accepts its rows. `format` is given the
+    /// first rows, which include all of [`Table::System`].
+    ///
+    /// # Errors
+    /// [`InstallError::Damaged`] when the chunks are not exactly this one whole snapshot.
+    pub fn install<T>(
+        &self,
+        expected: Position,
+        chunks: impl Iterator<Item = std::io::Result<Vec<u8>>>,
+        format: FormatOf,
+        load: impl FnOnce(Arc<Base>, &Checkpoint) -> Result<T, Fault>,
+    ) -> Result<T, InstallError> {
+        let mut writer = self.writer();
+        // The new state's indexes need this memory while the old ones are still there.
+        writer.retained.newest().0.clear_caches();
+        // An earlier attempt may have left rows.
+        writer.drop_incoming()?;
+        let received = writer
+            .receive(expected, chunks, format)
+            .and_then(|(base, checkpoint)| {
+                Ok((load(Arc::clone(&base), &checkpoint)?, base, checkpoint))
+            });
+        let (loaded, base, checkpoint) = match received {
+            Ok(received) => received,
+            Err(error) => {
+                // The first error says more.
+                drop(writer.drop_incoming());
+                return Err(error);
+            }
+        };
+        writer.take_received(base, checkpoint)?;
+        Ok(loaded)
+    }
+}
+
+impl Writer {
+    fn receive(
+        &self,
+        expected: Position,
+        chunks: impl Iterator<Item = std::io::Result<Vec<u8>>>,
+        format_of: FormatOf,
+    ) -> Result<(Arc<Base>, Checkpoint), InstallError> {
+        let unit = self.options.unit_bytes;
+        let mut tree = Tree {
+            partitions: Vec::new(),
+            legacy: None,
+            ..self.tree()
+        };
+        let (mut rows, mut space, mut format) = (Vec::new(), unit, None);
+        let mut write = |rows: &[(Key, Row)]| -> Result<u64, Fault> {
+            let known = format.map_or_else(|| format_of(rows), Ok)?;
+            self.write_received(&mut tree, *format.insert(known), rows)?;
+            Ok(partition_bytes(&tree.partitions, unit).max(4 * unit))
+        };
+        let mut received = 0;
+        let summed = read_rows(expected, chunks, |key, row, _| {
+            if space == 0 && key.first() != Some(&(Table::System as u8)) {
+                space = write(&rows)?;
+                rows.clear();
+            }
+            let bytes = row_bytes(key, Some(row.value.len()));
+            space = space.saturating_sub(bytes);
+            received += bytes;
+            rows.push((key.into(), row));
+            Ok(())
+        })?;
+        write(&rows)?;
+        if format == Some(Format::Table) {
+            let transaction = self.database.begin_read().map_err(Fault::from)?;
+            let legacy = Legacy::open_incoming(&transaction, summed.digest, &self.legacy_readers);
+            tree.legacy = Some(legacy?);
+        } else {
+            let written: u64 = tree.partitions.iter().map(|it| it.live_bytes).sum();
+            assert_eq!(
+                written, received,
+                "the rows of a snapshot have changed their size"
+            );
+        }
+        Ok((Base::new(tree), Checkpoint::new(expected, summed.digest)))
+    }
+
+    /// Commits the next rows. No record names them yet.
+    fn write_received(
+        &self,
+        tree: &mut Tree,
+        format: Format,
+        rows: &[(Key, Row)],
+    ) -> Result<(), Fault> {
+        let transaction = begin(&self.database)?;
+        if format == Format::Table {
+            format1::write_incoming(&transaction, rows)?;
+        } else {
+            let mut out = PageWriter::new(&transaction, &tree.pages)?;
+            let mut run = RunWriter::new(&mut out);
+            for (key, row) in rows {
+                run.push(key, Some((row.revision, &row.value)))?;
+            }
+            let first = rows.first().filter(|_| !tree.partitions.is_empty());
+            let start = first.map(|(key, _)| key.clone()).unwrap_or_default();
+            tree.partitions.push(Partition::of(start, run.finish()?));
+        }
+        transaction.commit()?;
+        let pages = optional(&self.database.begin_read()?, PAGES)?;
+        tree.pages.set_table(pages);
+        Ok(())
+    }
+
+    fn take_received(&self, base: Arc<Base>, checkpoint: Checkpoint) -> Result<(), Fault> {
+        let mut tree = Tree::clone(&base.tree.load());
+        let transaction = begin(&self.database)?;
+        format1::delete(&transaction)?;
+        transaction.delete_table(BESIDE)?;
+        if tree.has_legacy() {
+            format1::accept_incoming(&transaction)?;
+        }
+        self.commit(transaction, &checkpoint, &mut tree)?;
+        base.tree.store(tree.into());
+        self.retained.reset_to(base, checkpoint);
+        Ok(())
+    }
+
+    fn drop_incoming(&mut self) -> Result<(), Fault> {
+        while self.delete_unused()? {}
+        let transaction = begin(&self.database)?;
+        if format1::delete_incoming(&transaction)? {
+            transaction.commit()?;
+        }
+        Ok(())
+    }
+}
