@@ -4,7 +4,7 @@ import { isBuiltin } from "node:module";
 import { join, posix } from "node:path";
 
 import { libraryFile } from "./libraries.mjs";
-import { SDK } from "./tools.mjs";
+import { BuildError, SDK } from "./tools.mjs";
 
 /** @type {Record<string, [imported: string, required: string]>} */
 const BUILTINS = { buffer: ["globals/buffer.ts", "globals/buffer.ts"], crypto: ["crypto/node.ts", "crypto/node.cjs"] };
@@ -69,8 +69,12 @@ export const libraries = () => ({
     build.onLoad({ filter: /./, namespace }, async ({ path }) => {
       if (path === "cldr") return { contents: "export default __cldr" };
       const contents = await libraryFile(path);
-      // It copies the methods of a list of globals, of which the engine lacks one.
-      if (path.startsWith("node-inspect-extracted/")) return { contents: contents.replace('["Atomics",', "[") };
+      if (path.startsWith("node-inspect-extracted/")) {
+        // It copies the methods of a list of globals, of which the engine lacks one.
+        const patched = contents.replace('["Atomics",', "[");
+        if (patched === contents) throw new BuildError(`${path} is not the version that this SDK knows`);
+        return { contents: patched };
+      }
       if (path !== "tr46/lib/mappingTable.json") return { contents };
       // As arrays, this table would be 11 000 objects for the collector to visit.
       const rows = JSON.parse(contents).map((/** @type {unknown} */ row) => JSON.stringify(row));

@@ -1,6 +1,8 @@
 // The engine tries a regular expression at every position of a text, even if it begins with `^`. A tokenizer such as marked's
 // then needs quadratic time. This turns that search off in the bytecode of the engine's version that package.json pins.
 
+import { BuildError } from "./tools.mjs";
+
 const [ANY, TEXT_START, GOTO, SPLIT_GOTO_FIRST, SPLIT_NEXT_FIRST, MATCH, SAVE_START, SAVE_END] = [
   6, 9, 13, 14, 15, 16, 19, 20,
 ];
@@ -15,10 +17,15 @@ const END = Uint8Array.of(SAVE_END, 0, MATCH);
  * @param {import("node:buffer").Buffer} memory
  */
 export function anchorPatterns(memory) {
+  let changed = 0;
   for (let at = memory.indexOf(SEARCH, 4); at >= 0; at = memory.indexOf(SEARCH, at + 1)) {
     const code = memory.subarray(at, at + memory.readUint32LE(at - 4));
-    if (code.subarray(-END.length).equals(END) && isAnchored(code)) code[0] = GOTO;
+    if (!code.subarray(-END.length).equals(END) || !isAnchored(code)) continue;
+    code[0] = GOTO;
+    changed++;
   }
+  // The SDK itself has such patterns.
+  if (changed === 0) throw new BuildError("quickjs-wasi compiles regular expressions in a way that this SDK does not know");
 }
 
 /**

@@ -10,18 +10,20 @@ use wasmparser::{BinaryReader, FunctionBody, Operator};
 
 const NOP: u8 = 0x01;
 
-/// Changes a function's body, in which nothing moves. One that has another form stays as it is.
-pub(super) fn make_direct(body: &mut [u8]) -> Result<()> {
+/// Changes a function's body, in which nothing moves. One that has another form stays as it is. Returns the number of
+/// changed jumps.
+pub(super) fn make_direct(body: &mut [u8]) -> Result<usize> {
     let code = FunctionBody::new(BinaryReader::new(body, 0)).get_operators_reader()?;
     let code = code.into_iter_with_offsets();
     let code = code.collect::<Result<Vec<_>, _>>()?;
-    for Jump { start, end, depth } in forward_jumps(&code).unwrap_or_default() {
+    let jumps = forward_jumps(&code).unwrap_or_default();
+    for &Jump { start, end, depth } in &jumps {
         let mut direct = Vec::new();
         InstructionSink::new(&mut direct).br(depth);
         direct.resize(end - start, NOP);
         body[start..end].copy_from_slice(&direct);
     }
-    Ok(())
+    Ok(jumps.len())
 }
 
 /// The bytes of a jump, and the depth of its target's block.

@@ -5,13 +5,13 @@
 
 use std::collections::HashMap;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result, ensure};
 use wasm_encoder::{BlockType, CodeSection, Encode as _, InstructionSink, Module, RawSection};
 use wasmparser::{BinaryReader, DataKind, FunctionBody, Operator, Parser, Payload, TypeRef};
 
 use crate::source_lines::{Place, SourceLines};
 
-/// How the table begins since Go 1.20, with pointers of 8 bytes. A module with another format gets no lines.
+/// How the table begins since Go 1.20, with pointers of 8 bytes.
 const HEADER: &[u8] = b"\xf1\xff\xff\xff\0\0\x01\x08";
 
 /// Go's number for the first function that a module defines.
@@ -25,11 +25,12 @@ const LOOPS_MAX: usize = 6;
 pub(super) fn find(module: &[u8], own: &str) -> Result<(Vec<u8>, SourceLines)> {
     let memory = initial_memory(module)?;
     let table = memory.windows(HEADER.len()).position(|it| it == HEADER);
-    let functions = table.and_then(|at| Table(&memory[at..]).functions(&format!("{own}/")));
+    let table = table.context("this Go's table of lines has a format that hostd does not know")?;
+    let functions = Table(&memory[table..]).functions(&format!("{own}/"));
     let functions = functions.unwrap_or_default();
 
     let (mut out, mut lines) = (Module::new(), SourceLines::default());
-    let (mut code, mut imported, mut defined) = (CodeSection::new(), 0, 0);
+    let (mut code, mut imported, mut defined, mut jumps) = (CodeSection::new(), 0, 0, 0);
     for payload in Parser::new(0).parse_all(module) {
         let payload = payload?;
         match &payload {
@@ -48,7 +49,7 @@ pub(super) fn find(module: &[u8], own: &str) -> Result<(Vec<u8>, SourceLines)> {
                     Some(function) => function.add(body, imported, &mut lines)?,
                     None => body.as_bytes().to_vec(),
                 };
-                super::jumps::make_direct(&mut body)?;
+                jumps += super::jumps::make_direct(&mut body)?;
                 code.raw(&body);
                 if code.len() == defined {
                     out.section(&code);
@@ -61,6 +62,10 @@ pub(super) fn find(module: &[u8], own: &str) -> Result<(Vec<u8>, SourceLines)> {
             out.section(&RawSection { id, data });
         }
     }
+    ensure!(
+        jumps > 0,
+        "this Go compiles jumps in a way that hostd does not know"
+    );
     Ok((out.finish(), lines))
 }
 

@@ -20,6 +20,19 @@ const SDK: &str = "hostd.local/sdk";
 /// The name that the generated file has in the author's package. It exists only in the compiler's overlay.
 const GENERATED: &str = "zz_hostd_source.go";
 
+/// The SDK's file that seeds libraries for ids anew in each call, through their private variables.
+const SEEDS_IDS: &str = "ids_wasip1.go";
+
+/// The packages of those libraries, each with the minor version whose variables that file names. With other variables,
+/// all calls would make the same ids.
+const ID_PACKAGES: [(&str, &str); 5] = [
+    ("github.com/oklog/ulid/v2", "v2.1"),
+    ("github.com/rs/xid", "v1.6"),
+    ("github.com/segmentio/ksuid", "v1.0"),
+    ("go.mongodb.org/mongo-driver/bson/primitive", "v1.17"),
+    ("go.mongodb.org/mongo-driver/v2/bson", "v2.8"),
+];
+
 pub(crate) fn build(directory: &Path, options: &Options) -> Result<Vec<u8>> {
     let go = Go::find(directory)?;
     let package = Package::list(&go)?;
@@ -100,6 +113,7 @@ impl Package {
                 "this program is no plugin, because it does not import \"{SDK}\"; `hostctl plugin new DIR --lang go` makes one"
             );
         }
+        check_id_packages(&packages)?;
         let own = packages.iter().filter(|package| {
             // Shared code is in a module of the workspace, or in one that is replaced by a directory.
             let module = &package["Module"];
@@ -116,6 +130,28 @@ impl Package {
             files: files.collect(),
         })
     }
+}
+
+fn check_id_packages(packages: &[Value]) -> Result<()> {
+    let named = |path: &str| packages.iter().find(|it| it["ImportPath"] == path);
+    let files = named(&format!("{SDK}/internal/host")).and_then(|it| it["GoFiles"].as_array());
+    // The copy of an older SDK does not touch these libraries.
+    if !files.is_some_and(|files| files.iter().any(|file| file == SEEDS_IDS)) {
+        return Ok(());
+    }
+    for (path, tested) in ID_PACKAGES {
+        let Some(module) = named(path).map(|package| &package["Module"]) else {
+            continue;
+        };
+        let [name, version] = ["Path", "Version"].map(|it| module[it].as_str().unwrap_or_default());
+        if !version.starts_with(&format!("{tested}.")) {
+            bail!(
+                "hostd's SDK is not tested with {name} {version}, which could make the same ids in every call; run `go get \
+                 {name}@{tested}`"
+            );
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -138,6 +174,20 @@ mod tests {
             package.files,
             ["/rules/rules.go", "/shop/seats/seats.go", "/shop/main.go"]
         );
+    }
+
+    #[test]
+    fn an_untested_library_for_ids_is_refused_by_name() {
+        let parse = |file, version| {
+            let host = json!({"ImportPath": "hostd.local/sdk/internal/host", "GoFiles": [file]});
+            let xid = "github.com/rs/xid";
+            let xid = json!({"ImportPath": xid, "Module": {"Path": xid, "Version": version}});
+            Package::parse(format!("{host}{xid}{DEPENDENCIES}{MAIN}").as_bytes())
+        };
+        parse(SEEDS_IDS, "v1.6.3").unwrap();
+        parse("older.go", "v1.60.0").unwrap();
+        let error = parse(SEEDS_IDS, "v1.60.0").unwrap_err().to_string();
+        assert!(error.contains("github.com/rs/xid v1.60.0"), "{error}");
     }
 
     #[test]

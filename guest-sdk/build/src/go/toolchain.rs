@@ -1,15 +1,17 @@
 //! Finds and runs the program `go`.
 
 use std::io::ErrorKind;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, bail};
 
-/// `go:wasmexport` came with Go 1.24.
-const MINOR_VERSION_MIN: u32 = 24;
+/// `go:wasmexport` came with Go 1.24. The SDK uses private parts of the runtime, which any later version can change
+/// without an error from the linker.
+const MINOR_VERSIONS: RangeInclusive<u32> = 24..=26;
 
-const INSTALL: &str = "install Go 1.24 or later from https://go.dev/dl";
+const INSTALL: &str = "install Go 1.24, 1.25 or 1.26 from https://go.dev/dl";
 
 /// A Go that can build plugins, for the module in a directory. Its go.mod can choose another toolchain.
 pub(super) struct Go {
@@ -76,17 +78,23 @@ impl Go {
     }
 }
 
-/// Checks the output of `go version`. One that it does not understand is left to the compiler.
+/// Checks the output of `go version`.
 fn check_version(line: &str) -> Result<()> {
     let minor = line.split_once("go1.").and_then(|(_, rest)| {
         let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
         digits.parse::<u32>().ok()
     });
     match minor {
-        Some(minor) if minor < MINOR_VERSION_MIN => {
+        Some(minor) if MINOR_VERSIONS.contains(&minor) => Ok(()),
+        Some(minor) if minor < *MINOR_VERSIONS.start() => {
             bail!("Go 1.{minor} cannot build plugins; {INSTALL}")
         }
-        _ => Ok(()),
+        _ => bail!(
+            "hostd's SDK is not tested with {}, and uses private parts of its runtime; set GOTOOLCHAIN=go1.{}.0, or \
+             update hostd",
+            line.trim().trim_start_matches("go version "),
+            MINOR_VERSIONS.end()
+        ),
     }
 }
 
@@ -113,11 +121,19 @@ mod tests {
     }
 
     #[test]
-    fn an_old_go_is_refused() {
+    fn an_old_or_untested_go_is_refused_by_name() {
         let error = check_version("go version go1.23.4 linux/amd64").unwrap_err();
         assert!(error.to_string().starts_with("Go 1.23 cannot"), "{error}");
-        for new in ["go1.24.0", "go1.26rc1", "devel go1.100-abc", "go2.0"] {
-            check_version(&format!("go version {new} linux/amd64")).unwrap();
+        let check = |version| check_version(&format!("go version {version} linux/amd64"));
+        for tested in ["go1.24.0", "go1.26rc1"] {
+            check(tested).unwrap();
+        }
+        for untested in ["go1.27.0", "devel go1.100-abc", "go2.0"] {
+            let error = check(untested).unwrap_err().to_string();
+            assert!(
+                error.contains(&format!("not tested with {untested}")),
+                "{error}"
+            );
         }
     }
 }

@@ -9,7 +9,8 @@ import (
 )
 
 // These libraries seed their ids once, while packages are initialized, so each call would make the same ones. If a plugin
-// lacks the library, the variable is this package's own, and stays zero.
+// lacks the library, the variable is this package's own, and stays zero. `hostctl plugin build` refuses other versions of
+// them than those in guest-sdk/build/src/go/mod.rs.
 
 //go:linkname ulidEntropy github.com/oklog/ulid/v2.defaultEntropy
 var ulidEntropy io.Reader
