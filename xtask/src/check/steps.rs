@@ -13,7 +13,7 @@ use super::{
 };
 use crate::build::{self, Build};
 use crate::package::{self, Compression};
-use crate::{demo, run, sim};
+use crate::{compat, demo, run, sim};
 
 /// `cargo xtask test`. It needs only Rust. Most of its time goes into the build.
 pub(super) const SHORT: &[&Step] = &[&FMT, &BOUNDARIES, &UNIT, &STORIES, &EXCHANGES, &DEMO, &SEED];
@@ -31,6 +31,7 @@ pub(super) const LONG: &[&Step] = &[
     &LANGUAGES,
     &NEMESIS,
     &OUTSIDE,
+    &API,
     &DOCTESTS,
     &CLIPPY,
     &DOC,
@@ -279,6 +280,14 @@ const OUTSIDE: Step = Step {
     lane: Lane::Nodes,
     targets: &["--bin=hostd"],
     run: |build| passed(outside::check(build)),
+};
+
+const API: Step = Step {
+    name: "api",
+    what: "the public Rust API has everything that the newest release had",
+    lane: Lane::Nodes,
+    targets: &["--bin=hostd"],
+    run: |build| passed(compat::check_api(build)),
 };
 
 const COSTS: Step = Step {

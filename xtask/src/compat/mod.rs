@@ -19,6 +19,7 @@ use cluster_tests::{Artifacts, Signal};
 
 use crate::build::{self, Build};
 use crate::plugins;
+pub(crate) use api::check_recorded as check_api;
 use libraries::Libraries;
 use release::{NEWEST, Release};
 
@@ -69,7 +70,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         let (name, begun) = (format!("{check:?}").to_lowercase(), Instant::now());
         eprintln!("\n=== {name}");
         let result = match check {
-            Check::Api => api::check(&release, &libraries, release.precedes(NEWEST)),
+            Check::Api => api::check(&release, Build::Unoptimised),
             Check::Examples => examples::check(&release, &today, &libraries),
             Check::Sigterm => upgrade(Signal::Term),
             Check::Sigkill => upgrade(Signal::Kill),

@@ -15,18 +15,22 @@ use cluster_tests::workspace_root;
 use serde_json::Value;
 
 use super::libraries::Libraries;
-use super::release::Release;
-use crate::{build, run};
+use super::release::{NEWEST, Release};
+use crate::build::Build;
+use crate::run;
 use surface::Surface;
 
 /// The crates that users depend on.
 const CRATES: [&str; 4] = ["hostd", "hostd_client", "hostd_sdk", "hostd_testing"];
 
+/// The API of the newest release, so that the tests need not build that.
+const RECORD: &str = "tests/outside/released-api.json";
+
 /// The programs do not depend on the SDK.
 const BUILD_SDK: [&str; 3] = ["build", "--package=hostd-sdk", "--all-features"];
 
-/// `is_superseded`: a later release may have made a change, which then cannot be taken back.
-pub(super) fn check(release: &Release, today: &Libraries, is_superseded: bool) -> Result<()> {
+/// Compares with the API that the release's sources have. For the newest release, it also writes [`RECORD`].
+pub(super) fn check(release: &Release, build: Build) -> Result<()> {
     let rustdoc = run::cargo(&["--version"]).output()?.stdout;
     let rustdoc = String::from_utf8(rustdoc)?;
     // The format of the JSON depends on the toolchain.
@@ -50,12 +54,29 @@ pub(super) fn check(release: &Release, today: &Libraries, is_superseded: bool) -
         Ok(json)
     })?;
 
-    let sdk = Libraries::build(run::cargo(&BUILD_SDK).args(["--profile", build::QUICK]))?;
+    if release.commit.starts_with(NEWEST) {
+        fs::write(workspace_root().join(RECORD), old.to_record()?)?;
+    }
+    compare(&old, build, release.precedes(NEWEST))
+}
+
+/// Compares with the recorded API of the newest release.
+pub(crate) fn check_recorded(build: Build) -> Result<()> {
+    let record = fs::read_to_string(workspace_root().join(RECORD))?;
+    compare(&Surface::from_record(&record)?, build, false).with_context(|| {
+        format!("if only the Rust toolchain has changed, `cargo xtask compat --only api` writes {RECORD} anew")
+    })
+}
+
+/// `is_superseded`: a later release may have made a change, which then cannot be taken back.
+fn compare(old: &Surface, build: Build, is_superseded: bool) -> Result<()> {
+    let packages = CRATES.map(|name| format!("--package={}", name.replace('_', "-")));
+    let mut cargo = build.cargo("build", &packages.each_ref().map(String::as_str));
+    let today = Libraries::build(cargo.arg("--lib"))?;
     let metadata = metadata(workspace_root())?;
     // A released name may be hidden today.
-    let new = Surface::of(&CRATES, Some(&old), &|name| {
-        let libraries = if is_sdk(name) { &sdk } else { today };
-        libraries.document(name, &metadata, true)
+    let new = Surface::of(&CRATES, Some(old), &|name| {
+        today.document(name, &metadata, true)
     })?;
 
     let mut errors = 0;
@@ -170,12 +191,16 @@ mod tests {
     /// The subjects of the breaking changes.
     fn findings(facade: &str, protocol: &str) -> Vec<String> {
         let old = surface(facade, protocol, None);
-        let differences = old.differences(&surface(facade, protocol, Some(&old)));
-        let promised = differences
-            .iter()
-            .filter(|difference| difference.is_promised);
-        let found = promised.filter_map(|difference| difference.text.lines().next());
-        found.map(String::from).collect()
+        let recorded = Surface::from_record(&old.to_record().unwrap()).unwrap();
+        let new = surface(facade, protocol, Some(&recorded));
+        let [found, by_record] = [old, recorded].map(|old| {
+            let differences = old.differences(&new);
+            let promised = differences.iter().filter(|it| it.is_promised);
+            let found = promised.filter_map(|difference| difference.text.lines().next());
+            found.map(String::from).collect::<Vec<_>>()
+        });
+        assert_eq!(found, by_record);
+        found
     }
 
     #[test]

@@ -67,6 +67,8 @@ impl Surface {
         for mentioned in std::mem::take(&mut walk.mentioned) {
             if let [library, .., name] = list(&mentioned.summary()["path"])
                 && !crates.contains(&text(library))
+                // Documenting a crate takes seconds.
+                && released.is_none_or(|it| it.facts.keys().any(|it| it.starts_with(text(library))))
                 && seen.insert(mentioned.summary()["path"].to_string())
                 && let Some(item) = walk.definition(&mentioned)?
             {
@@ -74,6 +76,41 @@ impl Surface {
             }
         }
         Ok(walk.surface)
+    }
+
+    /// What [`Self::differences`] needs of an earlier version, with one fact on each line.
+    pub(super) fn to_record(&self) -> Result<String> {
+        let mut facts = self.facts.clone();
+        facts.retain(|subject, _| self.is_promised(subject) == Some(true));
+        let record = json!({"arities": self.arities, "crates": self.crates, "facts": facts});
+        Ok(serde_json::to_string_pretty(&record)? + "\n")
+    }
+
+    pub(super) fn from_record(text: &str) -> Result<Self> {
+        let mut record: Value = serde_json::from_str(text)?;
+        Ok(Self {
+            facts: serde_json::from_value(record["facts"].take())?,
+            crates: serde_json::from_value(record["crates"].take())?,
+            arities: serde_json::from_value(record["arities"].take())?,
+            ..Self::default()
+        })
+    }
+
+    /// `None` if the same fact is also listed under the path of a re-export.
+    fn is_promised(&self, subject: &str) -> Option<bool> {
+        let mut names = subject
+            .split([':', '.', '<', ','])
+            .filter(|name| !name.is_empty());
+        let (library, name) = (names.next()?, names.next().unwrap_or_default());
+        if self.crates.iter().any(|name| name == library) {
+            return Some(true);
+        }
+        let owner = format!("{library}::{name}");
+        let is_struct = self
+            .facts
+            .get(&owner)
+            .is_some_and(|it| it.starts_with("struct"));
+        (!self.re_exported.contains(&owner)).then_some(library == "hostd_protocol" && is_struct)
     }
 
     pub(super) fn len(&self) -> usize {
@@ -98,20 +135,13 @@ impl Surface {
             if now.is_some_and(|now| renamed(now) == renamed(was)) {
                 continue;
             }
-            let mut names = path.split([':', '.', '<']).filter(|name| !name.is_empty());
-            let (library, name) = (names.next().unwrap_or(path), names.next().unwrap_or(path));
-            let owner = format!("{library}::{name}");
-            let is_exported = self.crates.iter().any(|name| name == library);
-            if !is_exported && self.re_exported.contains(&owner) {
+            let Some(is_promised) = self.is_promised(subject) else {
                 continue;
-            }
-            let kind = self.facts.get(&owner);
-            let is_message =
-                library == "hostd_protocol" && kind.is_some_and(|kind| kind.starts_with("struct"));
+            };
             let now = now.map_or("(missing)", String::as_str);
             differences.push(Difference {
                 text: format!("{subject}\n    was: {was}\n    now: {now}"),
-                is_promised: is_exported || is_message,
+                is_promised,
             });
         }
         differences
