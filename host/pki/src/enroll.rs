@@ -23,7 +23,7 @@ use rustls::{ClientConfig, ServerConfig};
 use crate::ca::{CERTIFICATE_MODE, KEY_MODE, new_key, random};
 use crate::credentials::is_for_key_in;
 use crate::files::node_stem;
-use crate::verifier::{NodeVerifier, Trusted};
+use crate::verifier::{Expected, Trusted, Verifier};
 use crate::{
     CA_FILE, CertificateAuthority, Credentials, PkiError, ServerNames, certificate_file, files,
     key_file, sha256, verifier,
@@ -188,7 +188,11 @@ impl Enrollment {
     pub fn client_config(&self) -> Result<ClientConfig, PkiError> {
         let provider = verifier::provider();
         let trusted = Trusted::Pinned(self.token.authority);
-        let verifier = NodeVerifier::new(trusted, &provider, None, None);
+        let any_node = Expected::Node {
+            cluster: None,
+            id: None,
+        };
+        let verifier = Verifier::new(trusted, any_node, &provider);
         let mut config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS13])
             .map_err(|error| PkiError::Tls(error.to_string()))?

@@ -70,7 +70,7 @@ pub use issued::issued_at;
 pub use names::ServerNames;
 pub use renewal::is_renewal;
 pub use validity::Validity;
-pub use verifier::provider;
+pub use verifier::{Expected, Trusted, Verifier, provider};
 
 /// The client certificate that is made together with a CA.
 pub const ADMIN: &str = "admin";

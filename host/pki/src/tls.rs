@@ -14,7 +14,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, ServerConfig};
 
-use crate::verifier::{NodeVerifier, Trusted};
+use crate::verifier::{Expected, Trusted, Verifier};
 use crate::{Credentials, PkiError};
 
 /// A client that trusts only the cluster's CA offers this beside its real protocol. It is never selected. The TLS extension
@@ -103,11 +103,13 @@ impl Credentials {
         alpn: &[&[u8]],
         expected: Option<NodeId>,
     ) -> Result<ClientConfig, PkiError> {
-        let verifier = NodeVerifier::new(
+        let verifier = Verifier::new(
             Trusted::Roots(self.roots.clone()),
+            Expected::Node {
+                cluster: self.cluster().map(str::to_owned),
+                id: expected,
+            },
             &self.provider,
-            self.cluster().map(str::to_owned),
-            expected,
         );
         let mut config = ClientConfig::builder_with_provider(self.provider.clone())
             .with_protocol_versions(&[&TLS13])

@@ -8,7 +8,6 @@ mod error;
 mod proxy;
 mod resolver;
 mod tls;
-mod verifier;
 
 use std::error::Error;
 use std::sync::Arc;

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use hostd_pki::{Expected, Trusted, Verifier};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::sync::OnceCell;
 
-use super::verifier::Verifier;
 use crate::transport::ClientSettings;
 
 /// The system's CAs. They are read when the first endpoint needs them.
@@ -58,14 +58,25 @@ fn certificates(pem: &str) -> Option<Vec<CertificateDer<'static>>> {
     all.ok().filter(|all| !all.is_empty())
 }
 
+/// `None` if no certificate can be read.
+fn verifier(
+    listed: Vec<CertificateDer<'static>>,
+    provider: &CryptoProvider,
+) -> Option<Arc<Verifier>> {
+    let mut roots = RootCertStore::empty();
+    let (added, _) = roots.add_parsable_certificates(listed.iter().cloned());
+    let trusted = Trusted::RootsOrListed(roots, listed);
+    (added > 0).then(|| Arc::new(Verifier::new(trusted, Expected::HostName, provider)))
+}
+
 fn own_roots(pem: &str, provider: Arc<CryptoProvider>) -> Result<Arc<Verifier>, &'static str> {
-    Verifier::new(certificates(pem).unwrap_or_default(), provider)
+    verifier(certificates(pem).unwrap_or_default(), &provider)
         .ok_or("--ca has no valid certificate; add the endpoint again with --replace")
 }
 
 async fn system_roots(provider: Arc<CryptoProvider>) -> Result<Arc<Verifier>, &'static str> {
     let found = tokio::task::spawn_blocking(rustls_native_certs::load_native_certs).await;
-    Verifier::new(found.map(|found| found.certs).unwrap_or_default(), provider).ok_or(
+    verifier(found.map(|found| found.certs).unwrap_or_default(), &provider).ok_or(
         "the leader's system has no CA certificates: install ca-certificates, or give the endpoint its own \
          with --ca",
     )

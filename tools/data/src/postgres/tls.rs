@@ -3,12 +3,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
-use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use hostd_pki::{Expected, Trusted, Verifier};
+use rustls::ClientConfig;
 use tokio_postgres::config::SslMode;
 use tokio_postgres_rustls::MakeRustlsConnect;
 
@@ -50,13 +46,19 @@ pub(super) fn settings(
     }
     let verifies = root.is_some() || name.starts_with("verify-");
     let provider = hostd_pki::provider();
-    let verifier = Verifier {
-        authorities: verifies.then(|| authorities(file)).transpose()?,
-        pinned: file.map(certificates).transpose()?.unwrap_or_default(),
-        // The system's authorities sign for anybody.
-        checks_name: name == "verify-full" || file.is_none(),
-        algorithms: provider.signature_verification_algorithms,
+    let trusted = if verifies {
+        let listed = file.map(certificates).transpose()?.unwrap_or_default();
+        Trusted::RootsOrListed(authorities(file)?, listed)
+    } else {
+        Trusted::Anybody
     };
+    // The system's authorities sign for anybody.
+    let expected = if verifies && (name == "verify-full" || file.is_none()) {
+        Expected::HostName
+    } else {
+        Expected::Anybody
+    };
+    let verifier = Verifier::new(trusted, expected, &provider);
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|error| DataError::Failed(error.to_string()))?
@@ -74,64 +76,4 @@ pub(super) fn settings(
         }
     };
     Ok((mode, fallback, MakeRustlsConnect::new(config)))
-}
-
-#[derive(Debug)]
-struct Verifier {
-    /// `None` if the mode only encrypts.
-    authorities: Option<RootCertStore>,
-    /// A self-signed certificate is its own authority, which a check of the chain refuses.
-    pinned: Vec<CertificateDer<'static>>,
-    checks_name: bool,
-    algorithms: WebPkiSupportedAlgorithms,
-}
-
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        _: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        if let Some(roots) = &self.authorities {
-            let parsed = ParsedCertificate::try_from(certificate)?;
-            if !self.pinned.iter().any(|pinned| **pinned == **certificate) {
-                verify_server_cert_signed_by_trust_anchor(
-                    &parsed,
-                    roots,
-                    intermediates,
-                    now,
-                    self.algorithms.all,
-                )?;
-            }
-            if self.checks_name {
-                verify_server_name(&parsed, name)?;
-            }
-        }
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
 }
