@@ -1,16 +1,14 @@
 //! A range of IP addresses, as `--trusted-proxy` names it.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
+use ipnet::{IpNet, Ipv6Net};
 use thiserror::Error;
 
 /// One IP address, or a network in CIDR notation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct IpNetwork {
-    first: u128,
-    mask: u128,
-}
+pub struct IpNetwork(Ipv6Net);
 
 /// A text is not an [`IpNetwork`].
 #[derive(Debug, Error, PartialEq, Eq)]
@@ -22,15 +20,15 @@ const MALFORMED: InvalidNetwork =
 
 impl IpNetwork {
     pub(super) fn contains(&self, address: IpAddr) -> bool {
-        bits(address) & self.mask == self.first
+        self.0.contains(&mapped(address))
     }
 }
 
 /// IPv4 is mapped to IPv6, which is how a node that listens on `[::]` sees it.
-fn bits(address: IpAddr) -> u128 {
+fn mapped(address: IpAddr) -> Ipv6Addr {
     match address {
-        IpAddr::V4(address) => address.to_ipv6_mapped().to_bits(),
-        IpAddr::V6(address) => address.to_bits(),
+        IpAddr::V4(address) => address.to_ipv6_mapped(),
+        IpAddr::V6(address) => address,
     }
 }
 
@@ -38,25 +36,20 @@ impl FromStr for IpNetwork {
     type Err = InvalidNetwork;
 
     fn from_str(text: &str) -> Result<Self, InvalidNetwork> {
-        let (address, length) = text.split_once('/').unzip();
-        let address: IpAddr = address.unwrap_or(text).parse().map_err(|_| MALFORMED)?;
-        let width: u32 = if address.is_ipv4() { 32 } else { 128 };
-        let length = length
-            .map_or(Ok(width), str::parse)
-            .map_err(|_| MALFORMED)?;
-        if length == 0 {
+        let network = text.parse::<IpAddr>().map(IpNet::from);
+        let network = network.or_else(|_| text.parse()).map_err(|_| MALFORMED)?;
+        if network.prefix_len() == 0 {
             return Err(InvalidNetwork(
                 "this would let every client choose its own address; name only the network of the proxies",
             ));
         }
-        let mask = u128::MAX << width.checked_sub(length).ok_or(MALFORMED)?;
-        let first = bits(address);
-        if first & mask != first {
+        if network.network() != network.addr() {
             return Err(InvalidNetwork(
                 "write the first address of the network, as in 10.0.0.0/24, or one address without a length",
             ));
         }
-        Ok(Self { first, mask })
+        let length = 128 - network.max_prefix_len() + network.prefix_len();
+        Ok(Self(Ipv6Net::new_assert(mapped(network.addr()), length)))
     }
 }
 

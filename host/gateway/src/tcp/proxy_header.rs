@@ -1,6 +1,8 @@
 //! The header of HAProxy's PROXY protocol, versions 1 and 2, with which a proxy in TCP mode names its client.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
+
+use proxy_header::{Error, ParseConfig, Protocol};
 
 /// How version 1 begins. `PROXY` alone could be an inline command of a plugin.
 const TEXT_STARTS: [&[u8]; 3] = [b"PROXY TCP4 ", b"PROXY TCP6 ", b"PROXY UNKNOWN"];
@@ -41,79 +43,27 @@ impl ProxyHeader {
 /// Reads the header at the start of a connection; `None` if more bytes are needed.
 pub(crate) fn parse(bytes: &[u8]) -> Option<ProxyHeader> {
     let may_be = |start: &[u8]| bytes.starts_with(start) || start.starts_with(bytes);
-    if may_be(SIGNATURE) {
-        binary(bytes)
+    let bytes_max = if may_be(SIGNATURE) {
+        BINARY_BYTES_MAX
     } else if TEXT_STARTS.into_iter().any(may_be) {
-        text(bytes)
+        // The crate would wait for missing words beyond the end of the line.
+        let mut line = bytes.iter().take(TEXT_BYTES_MAX);
+        line.position(|byte| *byte == b'\n')
+            .map_or(TEXT_BYTES_MAX, |end| end + 1)
     } else {
-        Some(ProxyHeader::Absent)
-    }
-}
-
-fn text(bytes: &[u8]) -> Option<ProxyHeader> {
-    let Some(end) = bytes
-        .iter()
-        .take(TEXT_BYTES_MAX)
-        .position(|byte| *byte == b'\n')
-    else {
-        return (bytes.len() >= TEXT_BYTES_MAX).then_some(ProxyHeader::Invalid);
+        return Some(ProxyHeader::Absent);
     };
-    let line = str::from_utf8(&bytes[..end]).unwrap_or_default();
-    let words: Vec<_> = line
-        .strip_suffix('\r')
-        .unwrap_or_default()
-        .split(' ')
-        .collect();
-    let client = match words[..] {
-        [_, "UNKNOWN", ..] => None,
-        [_, "TCP4" | "TCP6", address, _, port, _] => match (address.parse(), port.parse()) {
-            (Ok(address), Ok(port)) => Some(SocketAddr::new(address, port)),
-            _ => return Some(ProxyHeader::Invalid),
-        },
-        _ => return Some(ProxyHeader::Invalid),
-    };
-    let length = end + 1;
-    Some(ProxyHeader::Present { length, client })
-}
-
-fn binary(bytes: &[u8]) -> Option<ProxyHeader> {
-    const FIXED_BYTES: usize = 16;
-    const LOCAL: u8 = 0x20;
-    const PROXY: u8 = 0x21;
-    const TCP4: u8 = 0x11;
-    const TCP6: u8 = 0x21;
-
-    let [.., command, family, high, low] = *bytes.first_chunk::<FIXED_BYTES>()?;
-    let length = FIXED_BYTES + usize::from(u16::from_be_bytes([high, low]));
-    if length > BINARY_BYTES_MAX {
-        return Some(ProxyHeader::Invalid);
-    }
-    let addresses = bytes.get(FIXED_BYTES..length)?;
-    let client = match (command, family) {
-        (PROXY, TCP4) => source::<4>(addresses),
-        (PROXY, TCP6) => source::<16>(addresses),
-        (LOCAL | PROXY, _) => {
-            return Some(ProxyHeader::Present {
-                length,
-                client: None,
-            });
+    let allowed = &bytes[..bytes.len().min(bytes_max)];
+    match proxy_header::ProxyHeader::parse(allowed, ParseConfig::default()) {
+        Ok((header, length)) => {
+            let addresses = header.proxied_address();
+            let tcp = addresses.filter(|it| it.protocol == Protocol::Stream);
+            let client = tcp.map(|it| it.source);
+            Some(ProxyHeader::Present { length, client })
         }
-        _ => None,
-    };
-    Some(match client {
-        Some(_) => ProxyHeader::Present { length, client },
-        None => ProxyHeader::Invalid,
-    })
-}
-
-/// The source in a block of two addresses with `N` bytes each, and two ports.
-fn source<const N: usize>(block: &[u8]) -> Option<SocketAddr>
-where
-    IpAddr: From<[u8; N]>,
-{
-    let address = IpAddr::from(*block.first_chunk::<N>()?);
-    let [high, low, _, _] = *block.get(2 * N..)?.first_chunk::<4>()?;
-    Some(SocketAddr::new(address, u16::from_be_bytes([high, low])))
+        Err(Error::BufferTooShort) if allowed.len() < bytes_max => None,
+        Err(_) => Some(ProxyHeader::Invalid),
+    }
 }
 
 #[cfg(test)]
@@ -153,9 +103,10 @@ mod tests {
         }
         for bad in [
             b"PROXY TCP4 a b 1 2\r\n".to_vec(),
+            b"PROXY TCP4 192.0.2.1\r\n".to_vec(),
             format!("PROXY UNKNOWN{:100}", "").into_bytes(),
             [SIGNATURE, b"\x21\x11\0\0"].concat(),
-            [SIGNATURE, b"\x21\x11\xff\xff"].concat(),
+            [SIGNATURE, b"\x21\x11\xff\xff", &[0; BINARY_BYTES_MAX]].concat(),
             [SIGNATURE, b"\x31\0\0\0"].concat(),
         ] {
             assert_eq!(parse(&bad), Some(ProxyHeader::Invalid));

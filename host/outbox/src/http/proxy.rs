@@ -1,10 +1,13 @@
 //! Decides by `HTTPS_PROXY` and `NO_PROXY` which connections go through a proxy. No error quotes a variable.
+//!
+//! hyper-util's matcher does not serve here: it connects directly if `HTTPS_PROXY` is invalid, and its `NO_PROXY` has no ports.
 
 use std::net::IpAddr;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use hyper::Uri;
 use hyper::header::HeaderValue;
+use ipnet::IpNet;
 use percent_encoding::percent_decode_str;
 
 const INVALID: &str = "HTTPS_PROXY must be http://HOST:PORT or http://USER:PASSWORD@HOST:PORT; correct it, or add the host to NO_PROXY";
@@ -99,25 +102,12 @@ fn covers(item: &str, host: &str, port: u16) -> bool {
         return true;
     }
     if let Ok(address) = host.parse::<IpAddr>() {
-        return is_in_network(address.to_canonical(), item) == Some(true);
+        let address = address.to_canonical();
+        let network = item.replace(['[', ']'], "").parse::<IpNet>();
+        return bare(item).parse() == Ok(address) || network.is_ok_and(|it| it.contains(&address));
     }
     let before = host.strip_suffix(bare(item.trim_start_matches('*')));
     before.is_some_and(|before| before.is_empty() || before.ends_with('.'))
-}
-
-/// `None` unless `network` is an address or a CIDR block of the same family.
-fn is_in_network(address: IpAddr, network: &str) -> Option<bool> {
-    let (first, length) = network.split_once('/').unwrap_or((network, ""));
-    let first: IpAddr = bare(first).parse().ok()?;
-    if length.is_empty() {
-        return Some(address == first);
-    }
-    let common = match (address, first) {
-        (IpAddr::V4(one), IpAddr::V4(other)) => (one.to_bits() ^ other.to_bits()).leading_zeros(),
-        (IpAddr::V6(one), IpAddr::V6(other)) => (one.to_bits() ^ other.to_bits()).leading_zeros(),
-        _ => return None,
-    };
-    Some(common >= length.parse::<u32>().ok()?)
 }
 
 #[cfg(test)]
