@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hostd_protocol::backoff::ExponentialBackoff;
 use hostd_protocol::{Request, Response};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -16,9 +17,9 @@ const REFRESH_EVERY: Duration = Duration::from_secs(30);
 /// How long a node may take to name the members.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 
-/// First pause after a query that found no leader; doubled up to the last one.
-const PAUSE_FIRST: Duration = Duration::from_millis(100);
-const PAUSE_LAST: Duration = Duration::from_secs(2);
+/// Pauses after a query that found no leader.
+const BACKOFF: ExponentialBackoff =
+    ExponentialBackoff::new(Duration::from_millis(100), Duration::from_secs(2));
 
 /// The running task. Ends when this is dropped.
 #[derive(Debug)]
@@ -38,17 +39,16 @@ impl Drop for LeaderDiscovery {
 
 /// Updates members and primary after each problem, and regularly.
 async fn discover(cluster: Arc<Cluster>) {
-    let mut pause = PAUSE_FIRST;
+    let mut backoff = BACKOFF;
     let mut wait = REFRESH_EVERY;
     loop {
         // Both a notification and the end of the pause are reasons to continue.
         let _ = timeout(wait, cluster.unsettled.notified()).await;
         if refresh(&cluster).await {
-            pause = PAUSE_FIRST;
+            backoff = BACKOFF;
             wait = REFRESH_EVERY;
         } else {
-            wait = pause;
-            pause = (pause * 2).min(PAUSE_LAST);
+            wait = backoff.next_pause();
         }
     }
 }

@@ -14,6 +14,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use hostd_protocol::backoff::ExponentialBackoff;
 use hostd_protocol::operation::Retry;
 use hostd_protocol::{CallError, Failure, FailureCode, Once, Reply, Request, Response};
 use hostd_quic::{Ended, transfer_time};
@@ -30,10 +31,9 @@ const ATTEMPT_TIMEOUT_MAX: Duration = Duration::from_mins(1);
 /// The shortest time for a request that may wait for a compilation. A node reports its progress well within it.
 const ATTEMPT_TIMEOUT_COMPILING: Duration = Duration::from_secs(5);
 
-/// First pause after a node answered that it cannot decide now. Each further pause is twice as long, up to the last
-/// one.
-const PAUSE_FIRST: Duration = Duration::from_millis(10);
-const PAUSE_LAST: Duration = Duration::from_millis(100);
+/// Pauses after a node answered that it cannot decide now.
+const BACKOFF: ExponentialBackoff =
+    ExponentialBackoff::new(Duration::from_millis(10), Duration::from_millis(100));
 
 /// A write that was only refused so far is not sent again in this time before its deadline, or in the last tenth of a
 /// short timeout.
@@ -168,7 +168,7 @@ pub(crate) fn resume<'a>(
             } else {
                 cluster.attempt_timeout()
             },
-            pause: PAUSE_FIRST,
+            backoff: BACKOFF,
             passed_over: None,
             last_error: None,
             uncertain: false,
@@ -213,7 +213,7 @@ struct Attempts<'a> {
     /// How long a node may take before another one is asked too. It grows, so that a slow cluster does not get more and
     /// more requests.
     attempt_timeout: Duration,
-    pause: Duration,
+    backoff: ExponentialBackoff,
     /// A node that could not answer. It is asked again only if there is no other.
     passed_over: Option<Arc<Node>>,
     last_error: Option<CallError>,
@@ -412,8 +412,8 @@ impl Attempts<'_> {
     }
 
     fn pause(&mut self) {
-        self.wait(self.pause);
-        self.pause = (self.pause * 2).min(PAUSE_LAST);
+        let pause = self.backoff.next_pause();
+        self.wait(pause);
     }
 
     /// The error when the deadline has passed.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::Stream;
 use futures_util::future::BoxFuture;
+use hostd_protocol::backoff::ExponentialBackoff;
 use hostd_protocol::codec::{FRAME_BYTES_MAX, decode, encode_frame};
 use hostd_protocol::{
     CallError, Failure, FailureCode, Request, Response, Revision, Start, Watch, WatchItem,
@@ -23,9 +24,9 @@ use crate::watch_connections::WatchConnection;
 /// How long a node may take to begin a watch.
 const BEGIN_WITHIN: Duration = Duration::from_secs(5);
 
-/// First pause after no node could begin the watch; doubled up to the last one.
-const PAUSE_FIRST: Duration = Duration::from_millis(50);
-const PAUSE_LAST: Duration = Duration::from_secs(1);
+/// Pauses after no node could begin the watch.
+const BACKOFF: ExponentialBackoff =
+    ExponentialBackoff::new(Duration::from_millis(50), Duration::from_secs(1));
 
 /// Time without a node that serves the watch, before the first warning and between two.
 const WARN_EVERY: Duration = Duration::from_secs(10);
@@ -171,7 +172,7 @@ impl Watcher {
 
     async fn connect(&mut self) -> Result<Live, CallError> {
         let begun = Instant::now();
-        let mut pause = PAUSE_FIRST;
+        let mut backoff = BACKOFF;
         let mut asked_for_members = false;
         loop {
             let trouble = match self.round().await {
@@ -190,7 +191,7 @@ impl Watcher {
                 Err(Trouble::Final(error)) => return Err(error),
                 Err(Trouble::Passing(error)) => error,
             };
-            let timeout = self.client.inner.timeout;
+            let (timeout, pause) = (self.client.inner.timeout, backoff.next_pause());
             if !self.began && begun.elapsed() + pause >= timeout {
                 return Err(trouble);
             }
@@ -201,7 +202,6 @@ impl Watcher {
                 tracing::warn!("no node serves the watch; trying again: {reason}");
             }
             sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_LAST);
         }
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use hostd_protocol::backoff::ExponentialBackoff;
 use hostd_protocol::codec::FRAME_BYTES_MAX;
 use hostd_protocol::{CallError, Failure, FailureCode, Request, Response};
 use hostd_quic::{Close, Ended, FrameStream};
@@ -22,9 +23,9 @@ use crate::watch_connections::WatchConnection;
 pub(super) const SILENCE_FIRST: Duration = Duration::from_secs(5);
 const SILENCE_LAST: Duration = Duration::from_mins(1);
 
-/// First pause before the nodes are asked again; doubled up to the last one.
-const PAUSE_FIRST: Duration = Duration::from_millis(50);
-const PAUSE_LAST: Duration = Duration::from_secs(1);
+/// Pauses before the nodes are asked again.
+const BACKOFF: ExponentialBackoff =
+    ExponentialBackoff::new(Duration::from_millis(50), Duration::from_secs(1));
 
 /// Time without a node that serves the queries, before the first warning and between two.
 const WARN_EVERY: Duration = Duration::from_secs(10);
@@ -51,7 +52,7 @@ impl Task {
 
     /// Runs until it is aborted.
     pub(super) async fn run(mut self) {
-        let mut pause = PAUSE_FIRST;
+        let mut backoff = BACKOFF;
         let mut unserved_since = Instant::now();
         loop {
             while self.shared.table.lock().is_empty() {
@@ -59,7 +60,7 @@ impl Task {
                 unserved_since = Instant::now();
             }
             if self.round().await {
-                (pause, unserved_since) = (PAUSE_FIRST, Instant::now());
+                (backoff, unserved_since) = (BACKOFF, Instant::now());
             } else if unserved_since.elapsed() >= WARN_EVERY
                 && let Some(trouble) = &*self.shared.trouble.lock()
             {
@@ -67,8 +68,7 @@ impl Task {
                 let reason = trouble.message();
                 tracing::warn!("no node serves the live queries; trying again: {reason}");
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_LAST);
+            sleep(backoff.next_pause()).await;
         }
     }
 

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hostd_protocol::backoff::ExponentialBackoff;
 use jsonwebtoken::get_current_timestamp;
 use parking_lot::Mutex;
 use ring::digest::{SHA256, digest};
@@ -24,8 +25,8 @@ const REFRESH_EVERY: Duration = Duration::from_mins(5);
 /// The least time between two loads, whatever tokens arrive. A file is read this often.
 const REFRESH_PAUSE: Duration = Duration::from_secs(2);
 
-/// The longest pause after failures.
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
+/// Pauses after failures.
+const BACKOFF: ExponentialBackoff = ExponentialBackoff::new(REFRESH_PAUSE, Duration::from_secs(30));
 
 /// How long keys are used while they cannot be loaded again.
 const KEYS_AGE_MAX: Duration = Duration::from_hours(24);
@@ -274,7 +275,7 @@ fn digest_of(text: &str) -> Digest {
 async fn refresh(shared: Arc<Shared>, fetch: Fetch) {
     let Provider { issuer, keys, .. } = &shared.provider;
     let is_file = matches!(keys, KeySource::File(_));
-    let (mut problem, mut retry_pause) = (None, REFRESH_PAUSE);
+    let (mut problem, mut backoff) = (None, BACKOFF);
     loop {
         let begun = Instant::now();
         let document = load(issuer, keys, &fetch).await;
@@ -291,10 +292,9 @@ async fn refresh(shared: Arc<Shared>, fetch: Fetch) {
         if is_file {
             sleep(REFRESH_PAUSE).await;
         } else if problem.is_some() {
-            sleep(retry_pause).await;
-            retry_pause = (retry_pause * 2).min(RETRY_PAUSE_MAX);
+            sleep(backoff.next_pause()).await;
         } else {
-            retry_pause = REFRESH_PAUSE;
+            backoff = BACKOFF;
             sleep(REFRESH_PAUSE).await;
             drop(timeout(REFRESH_EVERY, shared.wanted.notified()).await);
         }

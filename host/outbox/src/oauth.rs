@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures_util::future::BoxFuture;
+use hostd_protocol::backoff::ExponentialBackoff;
 use hostd_protocol::outbox::{Endpoint, EndpointOptions, HttpResponse};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
@@ -18,9 +19,9 @@ use crate::transport::{Attempt, Client, ClientSettings, USER_AGENT};
 const TIMEOUT: Duration = Duration::from_secs(30);
 const RESPONSE_BYTES_MAX: u64 = 64 << 10;
 
-/// The pause between two requests to the token service. It doubles with each failure.
+/// The shortest pause between two requests to the token service, and the pauses after failures.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+const BACKOFF: ExponentialBackoff = ExponentialBackoff::new(PAUSE_MIN, Duration::from_secs(30));
 
 /// The lifetime of a token that comes without one.
 const LIFETIME_DEFAULT: Duration = Duration::from_hours(1);
@@ -229,7 +230,7 @@ impl Tokens {
                 if self.error.as_ref() != Some(&error) {
                     tracing::warn!(endpoint, error, "an endpoint gets no token");
                 }
-                let pause = policy::doubled(PAUSE_MIN, self.failures).min(PAUSE_MAX);
+                let pause = BACKOFF.nth(self.failures);
                 self.not_before = Some(now + pause.max(retry_after.unwrap_or_default()));
                 self.failures = self.failures.saturating_add(1);
                 self.error = Some(error);

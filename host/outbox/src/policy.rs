@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use hostd_protocol::backoff::ExponentialBackoff;
 use hostd_protocol::outbox::{Endpoint, HttpResponse, Undelivered, UndeliveredCode};
 use hostd_schema::parse_http_date;
 use serde_json::Value;
@@ -113,14 +114,10 @@ pub(crate) fn backoff(
     if left.is_zero() || endpoint.attempts_max.is_some_and(|max| attempts >= max) {
         return None;
     }
-    let longest = doubled(BACKOFF_FIRST, attempts.saturating_sub(1))
-        .min(Duration::from_millis(endpoint.backoff_ms_max));
+    let max = Duration::from_millis(endpoint.backoff_ms_max);
+    let longest = ExponentialBackoff::new(BACKOFF_FIRST, max).nth(attempts.saturating_sub(1));
     let share = f64::midpoint(1.0, f64::from(random) / f64::from(u32::MAX));
     Some(longest.mul_f64(share).min(left))
-}
-
-pub(crate) fn doubled(first: Duration, times: u32) -> Duration {
-    first.saturating_mul(2_u32.saturating_pow(times))
 }
 
 #[cfg(test)]

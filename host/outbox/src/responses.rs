@@ -9,10 +9,10 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use hostd_machine::turn_is_over;
 use hostd_protocol::Command;
+use hostd_protocol::backoff::ExponentialBackoff;
 use hostd_protocol::outbox::Delivery;
 use tokio::time::Instant;
 
-use crate::policy::doubled;
 use crate::queue::{Queue, Results};
 
 /// Responses that are not logged yet, and their size, from which on nothing more is sent.
@@ -23,9 +23,9 @@ const UNLOGGED_BYTES_MAX: usize = 32 << 20;
 const BATCH_MAX: usize = 256;
 const BATCH_BYTES: usize = 256 << 10;
 
-/// The first and the longest pause before a refused response is proposed again.
+/// The first pause, and all pauses, before a refused response is proposed again.
 const PAUSE_FIRST: Duration = Duration::from_millis(20);
-const PAUSE_MAX: Duration = Duration::from_secs(2);
+const BACKOFF: ExponentialBackoff = ExponentialBackoff::new(PAUSE_FIRST, Duration::from_secs(2));
 
 /// The longest pause while the state shows that it would be refused again. The state does not show for which plugin.
 const BUSY_PAUSE_MAX: Duration = Duration::from_secs(5);
@@ -168,7 +168,7 @@ impl Responses {
         }
         if begins_pause {
             self.paused_at = Instant::now();
-            self.paused_until = self.paused_at + doubled(PAUSE_FIRST, self.pauses).min(PAUSE_MAX);
+            self.paused_until = self.paused_at + BACKOFF.nth(self.pauses);
             self.pauses = self.pauses.saturating_add(1);
         } else if ends_pause {
             self.waiting.append(&mut self.refused);

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use hostd_machine::{Fault, ReadyRequest};
+use hostd_protocol::backoff::ExponentialBackoff;
 use hostd_protocol::outbox::{Endpoint, RequestId, UndeliveredCode};
 use tokio::time::Instant;
 
@@ -24,8 +25,8 @@ pub(crate) const WINDOW: usize = if cfg!(test) { 256 } else { 16_384 };
 /// Suspects with which an endpoint counts as down.
 pub(crate) const SUSPECTS_MAX: usize = 32;
 
-/// The longest pause between two probes, and so the longest time until a recovery is noticed.
-const PROBE_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// Pauses between two probes. The longest is the longest time until a recovery is noticed.
+const PROBES: ExponentialBackoff = ExponentialBackoff::new(BACKOFF_FIRST, Duration::from_secs(1));
 
 /// A request that this leader has taken from the queue.
 pub(crate) struct Tracked {
@@ -180,8 +181,7 @@ impl Schedule {
             if position.is_some() {
                 if is_probe {
                     self.probes = self.probes.saturating_add(1);
-                    let pause = policy::doubled(BACKOFF_FIRST, self.probes);
-                    self.next_probe = now + pause.min(PROBE_PAUSE_MAX);
+                    self.next_probe = now + PROBES.nth(self.probes);
                 }
                 return Ok(position);
             }

@@ -12,7 +12,9 @@ use support::{empty_directory, run};
 
 /// The commands in the page's section about a language.
 fn commands(language: &str) -> Result<String> {
-    let page = std::fs::read_to_string(workspace_root().join("docs/reference/plugins/other-languages.md"))?;
+    let page = std::fs::read_to_string(
+        workspace_root().join("docs/reference/plugins/other-languages.md"),
+    )?;
     let part = page
         .split("\n## ")
         .find_map(|part| part.strip_prefix(language)?.strip_prefix('\n'))

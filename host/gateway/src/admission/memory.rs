@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use hostd_protocol::backoff::ExponentialBackoff;
 use tokio::time::sleep;
 
 use super::{
@@ -20,9 +21,9 @@ const WATCH_BYTES: usize = 4 << 10;
 /// Changes up to this size are sent to a watcher without being counted.
 const TOLD_FREE_BYTES: usize = 4 << 10;
 
-/// Between two attempts to get memory for a watcher's next changes.
-const PAUSE_MIN: Duration = Duration::from_millis(5);
-const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// Pauses between attempts to get memory for a watcher's next changes.
+const BACKOFF: ExponentialBackoff =
+    ExponentialBackoff::new(Duration::from_millis(5), Duration::from_millis(500));
 
 impl ConnectionPermit {
     /// How many more bytes the connection may take now.
@@ -68,13 +69,12 @@ impl ConnectionPermit {
         if bytes <= TOLD_FREE_BYTES {
             return None;
         }
-        let mut pause = PAUSE_MIN;
+        let mut backoff = BACKOFF;
         loop {
             if let Some(memory) = self.take(bytes) {
                 return Some(memory);
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            sleep(backoff.next_pause()).await;
         }
     }
 

@@ -7,7 +7,6 @@ mod access;
 mod files;
 mod index;
 mod mirror;
-mod pause;
 mod process;
 mod triggers;
 
@@ -18,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hostd_client::{ObjectChange, Revision, Tree, TreeItem};
+use hostd_protocol::backoff::ExponentialBackoff;
 use sd_notify::NotifyState;
 use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -27,7 +27,6 @@ use self::access::Access;
 use self::files::Files;
 use self::index::Index;
 use self::mirror::{Done, Mirror};
-use self::pause::Pause;
 use self::triggers::Triggers;
 use crate::args::{Format, Global};
 use crate::exit::Exit;
@@ -45,6 +44,10 @@ const PROGRESS_FIRST_MS: u32 = 1_000;
 /// node may also not have them yet.
 const BEHIND: Duration = Duration::from_millis(20);
 const BEHIND_MAX: Duration = Duration::from_secs(1);
+
+/// Pauses between attempts that fail.
+const BACKOFF: ExponentialBackoff =
+    ExponentialBackoff::new(Duration::from_secs(1), Duration::from_mins(5));
 
 /// The shortest time limit for fetching an object.
 const FETCH_TIMEOUT: Duration = Duration::from_mins(1);
@@ -154,7 +157,7 @@ struct Pull {
     failed: bool,
     /// When to try again what failed, and how long to wait after that.
     again: Option<Instant>,
-    pause: Pause,
+    backoff: ExponentialBackoff,
     hangup: Signal,
 }
 
@@ -207,7 +210,7 @@ async fn pull(global: &Global, arguments: Arguments, hangup: Signal) -> Result<(
         behind_for: BEHIND,
         failed: false,
         again: None,
-        pause: Pause::default(),
+        backoff: BACKOFF,
         hangup,
     };
     let known = pull.catch_up(from).await?;
@@ -309,7 +312,7 @@ impl Pull {
         let done = self.mirror.settle_all().await;
         self.take(done)?;
         if self.again.is_none() {
-            self.pause = Pause::default();
+            self.backoff = BACKOFF;
         }
         Ok(())
     }
@@ -320,14 +323,14 @@ impl Pull {
             Err(exit) if !self.once => {
                 exit.report();
                 self.failed = true;
-                self.again = Some(Instant::now() + self.pause.lengthen());
+                self.again = Some(Instant::now() + self.backoff.next_pause());
                 return Ok(());
             }
             done => done?,
         };
         tell(&done, self.format)?;
         if !done.refused.is_empty() {
-            self.again = Some(Instant::now() + self.pause.lengthen());
+            self.again = Some(Instant::now() + self.backoff.next_pause());
         }
         if !done.outdated.is_empty() {
             self.changed.extend(done.outdated);

@@ -21,8 +21,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::BACKOFF;
 use super::index::Index;
-use super::pause::Pause;
 use super::process::Processes;
 use crate::exit::Exit;
 use crate::{args, output};
@@ -254,19 +254,19 @@ impl Trigger {
 impl Runner {
     /// Runs a trigger whenever paths have changed for it, again and again until it succeeds.
     async fn serve(self: Arc<Self>, name: String, mut placed: watch::Receiver<u64>) {
-        let mut pause = Pause::default();
+        let mut backoff = BACKOFF;
         let mut together = self.left;
         loop {
             let last = *placed.borrow_and_update();
             match self.step(&name, last, together).await {
-                Ok(true) => pause = Pause::default(),
+                Ok(true) => backoff = BACKOFF,
                 Ok(false) => {
                     if placed.changed().await.is_err() {
                         return;
                     }
                 }
                 Err(why) => {
-                    let pause = pause.lengthen();
+                    let pause = backoff.next_pause();
                     warn(&name, &format!("{why}; next attempt in {pause:?}"));
                     sleep(pause).await;
                     // The next run is for everything that has changed meanwhile.

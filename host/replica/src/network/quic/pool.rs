@@ -11,6 +11,7 @@ use std::{
 };
 
 use hostd_protocol::NodeId;
+use hostd_protocol::backoff::ExponentialBackoff;
 use hostd_quic::{Close, Ended};
 use parking_lot::Mutex;
 use quinn::Connection;
@@ -32,9 +33,9 @@ use crate::{
 
 /// How long a handshake and the exchange of hellos may take: two round trips, or three under load.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
-/// Pause between two attempts to reach a peer: at first, and at most.
-const PAUSE_MIN: Duration = Duration::from_millis(30);
-const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// Pauses between attempts to reach a peer.
+const BACKOFF: ExponentialBackoff =
+    ExponentialBackoff::new(Duration::from_millis(30), Duration::from_millis(500));
 /// An attempt of this age says nothing about the peer any more. QUIC doubles the time between its packets (RFC 9002,
 /// section 6.2.1), and sends none in the second half of [`DIAL_TIMEOUT`].
 const STALE_AFTER: Duration = Duration::from_millis(500);
@@ -316,7 +317,7 @@ impl Peer {
                 self.connected.notify_waiters();
             }
             Err(lost) => {
-                let pause = PAUSE_MIN * 2u32.saturating_pow(state.failures.min(10));
+                let pause = BACKOFF.nth(state.failures);
                 // The cause can change, as from a name that is unknown to a port that is closed.
                 let is_new = state.failures.is_power_of_two() && state.logged != lost.to_string();
                 if state.failures == 0 || is_new {
@@ -327,8 +328,7 @@ impl Peer {
                 if let Progress::Dialling(newest) = &state.connection
                     && newest.same_channel(attempt)
                 {
-                    state.connection =
-                        Progress::Down(Instant::now() + pause.min(PAUSE_MAX), lost.clone());
+                    state.connection = Progress::Down(Instant::now() + pause, lost.clone());
                 }
             }
         }
