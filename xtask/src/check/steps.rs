@@ -67,6 +67,7 @@ pub(super) const RELEASE_CHECKS: &[(&Step, &[&str])] = &[
             "hostctl/tests/plugin*",
         ],
     ),
+    (&GUIDE, &["docs/guide", "guest-sdk", "hostctl/templates"]),
     (
         &PACKAGE,
         &[
@@ -233,7 +234,22 @@ const CONFORMANCE: Step = Step {
     what: "kv against Redis, and the commands of the manual",
     lane: Lane::Nodes,
     targets: &["--test=differential", "--test=pages"],
-    run: |build| tests(build, CONFORMANCE.targets, &["--test-threads=1"]),
+    run: |build| {
+        let mut arguments = vec!["--test-threads=1"];
+        arguments.extend(OTHER_GUIDES.iter().flat_map(|name| ["--skip", name]));
+        tests(build, CONFORMANCE.targets, &arguments)
+    },
+};
+
+/// The guide in TypeScript has the same commands, and is in every long suite.
+const OTHER_GUIDES: &[&str] = &["guide_in_go", "guide_in_rust"];
+
+const GUIDE: Step = Step {
+    name: "guide",
+    what: "the guide's code in Go and Rust",
+    lane: Lane::Nodes,
+    targets: &["--test=pages"],
+    run: |build| tests(build, GUIDE.targets, OTHER_GUIDES),
 };
 
 /// One at a time: a client's three nodes and its own build are enough.
