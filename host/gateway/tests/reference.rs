@@ -1,5 +1,5 @@
-//! Compares the tables of `docs/reference/limits.md` with the code: each error as clients get it, each limit of clients and of
-//! plugins, and the versions of formats and rules.
+//! Compares the tables of the manual with the code: each error as clients get it, each limit of clients and of plugins, the
+//! versions of formats, and the cluster versions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -21,6 +21,10 @@ use hostd_protocol::{
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+
+const ERRORS_PAGE: &str = "docs/reference/errors.md";
+const LIMITS_PAGE: &str = "docs/reference/limits.md";
+const UPGRADING_PAGE: &str = "docs/upgrading.md";
 
 /// The code of a plugin's own that stands for `CODE` in the table.
 const OWN: &str = "sold-out";
@@ -81,9 +85,9 @@ fn read(path: &str) -> String {
     std::fs::read_to_string(root.join(path)).unwrap()
 }
 
-/// The rows of the first table below a heading of the reference: first cells, and all cells, without backticks.
-fn table(heading: &str) -> BTreeMap<String, Vec<String>> {
-    read("docs/reference/limits.md")
+/// The rows of the first table below a heading of a page: first cells, and all cells, without backticks.
+fn table(page: &str, heading: &str) -> BTreeMap<String, Vec<String>> {
+    read(page)
         .lines()
         .skip_while(|line| *line != heading)
         .skip_while(|line| !line.starts_with('|'))
@@ -127,7 +131,7 @@ async fn errors_are_answered_as_the_table_says() {
         Arc::new(|_, _| {}),
     );
 
-    let table = table("## Errors");
+    let table = table(ERRORS_PAGE, "## Errors");
     for (number, error) in errors.iter().enumerate() {
         let code = error.code();
         let row = table.get(code);
@@ -177,7 +181,7 @@ fn shown(name: &str, value: u64) -> String {
 
 #[test]
 fn limits_are_as_the_table_says() {
-    let table = table("## Limits of plugins");
+    let table = table(LIMITS_PAGE, "## Limits of plugins");
     let defaults = Limits::default();
     for info in Limits::ALL {
         let row = table.get(info.name);
@@ -439,7 +443,7 @@ fn what_clients_may_take_is_as_the_table_says() {
             ],
         ),
     ];
-    let rows = table("## Limits of clients");
+    let rows = table(LIMITS_PAGE, "## Limits of clients");
     assert_eq!(rows.len(), expected.len());
     let rows: BTreeMap<_, _> = rows
         .into_values()
@@ -453,7 +457,7 @@ fn what_clients_may_take_is_as_the_table_says() {
 /// The constants are private, so they are read in the sources.
 #[test]
 fn versions_are_as_the_tables_say() {
-    let formats = table("## Formats and versions");
+    let formats = table(UPGRADING_PAGE, "## Formats and versions");
     for (format, constant, file) in [
         ("log", "FORMAT", "host/replica/src/raft/log_store/record.rs"),
         ("state", "FORMAT", "host/machine/src/store/record.rs"),
@@ -488,5 +492,6 @@ fn versions_are_as_the_tables_say() {
     });
     let rules: BTreeSet<_> = rules.collect();
     assert!(!rules.is_empty());
-    assert_eq!(rules, table("### Cluster versions").into_keys().collect());
+    let documented = table(UPGRADING_PAGE, "## Cluster versions");
+    assert_eq!(rules, documented.into_keys().collect());
 }
