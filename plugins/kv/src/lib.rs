@@ -91,7 +91,7 @@ struct Kv;
     ],
     databases = store::DATABASES,
     // Libraries move tens of thousands of jobs with one script. This fuel lasts for less than the five seconds after
-    // which Redis answers `BUSY` to other clients: see docs/reference/redis.md.
+    // which Redis answers `BUSY` to other clients: see plugins/kv/README.md.
     limits = [
         fuel_per_command = 4_000_000_000,
         memory_bytes_max = 256 << 20,

@@ -1,5 +1,4 @@
-//! The flags of uhaha, distkv and YzmaDB, and the syntax of Go's package `flag`. `--help` shows none of them;
-//! docs/reference/moving-from-other-systems.md does.
+//! The flags of uhaha, distkv and YzmaDB, and the syntax of Go's package `flag`. `--help` shows none of them.
 
 use std::ffi::OsString;
 

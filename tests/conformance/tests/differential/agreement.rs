@@ -1,5 +1,5 @@
 //! Decides whether two replies agree. They must have the same types and bytes, except for what this file lists: what
-//! Redis leaves unspecified, and the differences in docs/reference/redis.md.
+//! Redis leaves unspecified, and the differences in plugins/kv/README.md.
 
 use crate::resp::{Command, Reply};
 
@@ -158,7 +158,7 @@ fn normalise(command: &Command, redis: &mut Reply, kv: &mut Reply) {
     }
 }
 
-/// Whether kv may reply this error in place of Redis's reply: the row "invalid arguments" in docs/reference/redis.md.
+/// Whether kv may reply this error in place of Redis's reply: the row "invalid arguments" in plugins/kv/README.md.
 fn may_be_refused_so(command: &Command, redis: &Reply, kv: &Reply) -> bool {
     let begins = |reply: &Reply, text: &str| reply.bytes().starts_with(text.as_bytes());
     let code = |reply: &Reply| {
