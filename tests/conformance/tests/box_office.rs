@@ -1,4 +1,4 @@
-//! The box office and the tracker in `examples`: their own tests in browsers, their types, and the code in the tutorial.
+//! The box office and the tracker in `examples`: their own tests in browsers, their types, and the code in the README.
 
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
@@ -73,9 +73,9 @@ fn sales_go_on_behind_the_manuals_proxies_while_a_node_is_cut_off() -> Result<()
 
 /// A block such as `rust shop/src/lib.rs` has parts of that file, with a line `…` between them.
 #[test]
-fn the_tutorial_shows_the_code_as_it_is() -> Result<()> {
+fn the_readme_shows_the_code_as_it_is() -> Result<()> {
     let example = workspace_root().join("examples/box-office");
-    let page = std::fs::read_to_string(workspace_root().join("docs/guide/3-application.md"))?;
+    let page = std::fs::read_to_string(example.join("README.md"))?;
     let mut compared = 0;
     for block in page.split("```").skip(1).step_by(2) {
         let (heading, code) = block.split_once('\n').unwrap_or_default();
@@ -88,6 +88,6 @@ fn the_tutorial_shows_the_code_as_it_is() -> Result<()> {
             compared += 1;
         }
     }
-    ensure!(compared > 0, "the tutorial names no file");
+    ensure!(compared > 0, "the README names no file");
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Runs the commands of the guides, and compares their output with the page.
 //!
-//! Each page has its own shell, which begins in a directory that has only `target/plugins`. These rules apply:
+//! Each page has its own shell, which begins in a directory that has only `target/plugins`. The chapters of the guide
+//! share one shell for each programming language. These rules apply:
 //!
 //! - The commands in a block of the language `console` are typed. `$ ` begins a command, `> ` continues it, and the
 //!   lines below are its output.
@@ -11,7 +12,8 @@
 //!   inserted before the last line of the file.
 //! - A block such as `diff src/lib.rs` changes that file. Its lines begin with `-`, `+` or a space, and `…` alone on a
 //!   line separates its hunks. The old lines of each hunk must be in the file exactly once.
-//! - Ports from 11001 on are replaced by free ones.
+//! - Lines from `<summary>Go</summary>` to `</details>` are only for the reader of that language.
+//! - The [`PORTS`] are replaced by free ones, and `~/hostd/` by the path of this checkout.
 //!
 //! A cluster needs a moment to accept a node. So commands that only show something (`LOOKS`) are repeated until they
 //! print what the page shows. Commands that install or compile hostd itself are printed but not run: those that begin
@@ -34,14 +36,33 @@ use shell::Shell;
 /// First words of commands that install or compile hostd.
 const NOT_TYPED: [&str; 5] = ["apt-get", "cargo", "rustup", "sudo", "tar"];
 
-/// A page that types one of these commands needs its tool.
-const TOOLS: [(&str, Tool); 2] = [("$ curl ", Tool::CURL), ("$ redis-cli ", Tool::REDIS_CLI)];
+/// A page that types a command that begins with one of these words needs its tool.
+const TOOLS: [(&str, Tool); 3] = [
+    ("$ curl ", Tool::CURL),
+    ("$ python3 ", Tool::PYTHON),
+    ("$ redis-cli ", Tool::REDIS_CLI),
+];
 
 /// Ports on the pages. The first is the default of hostd and hostctl.
-const PORTS: [&str; 3] = ["11001", "11002", "11003"];
+const PORTS: [&str; 6] = ["11001", "11002", "11003", "11004", "11005", "11009"];
+
+/// The chapters of the guide. Those after the third have no plugin code, so only one language follows them.
+const GUIDE: [&str; 6] = [
+    "docs/guide/1-first-steps.md",
+    "docs/guide/2-plugin.md",
+    "docs/guide/3-application.md",
+    "docs/guide/4-clients.md",
+    "docs/guide/5-cluster.md",
+    "docs/guide/6-backup.md",
+];
 
 fn follow(page: &str) -> Result<()> {
-    let place = target_directory().join("conformance/pages").join(page);
+    follow_all(page, &[page], "")
+}
+
+/// Follows pages in one shell, in the directory `name`, as a reader of this programming language.
+fn follow_all(name: &str, pages: &[&str], reader: &str) -> Result<()> {
+    let place = target_directory().join("conformance/pages").join(name);
     // The reader begins without files of their own.
     if place.exists() {
         std::fs::remove_dir_all(&place)?;
@@ -52,24 +73,34 @@ fn follow(page: &str) -> Result<()> {
         place.join("target/plugins"),
     )?;
     // The README shows that a node starts from nothing. The others need not compile the same plugins again.
-    if page != "README.md" {
+    if name != "README.md" {
         share_compiled(&place.join("data"), &Artifacts::locate()?.hostd)?;
     }
 
-    let mut text = std::fs::read_to_string(workspace_root().join(page))?;
-    let tools = TOOLS.into_iter().filter(|(word, _)| text.contains(word));
-    if !has(&tools.map(|(_, tool)| tool).collect::<Vec<_>>()) {
-        return Ok(());
-    }
     let mut addresses = Vec::new();
-    for port in PORTS {
-        let address = free_address()?;
-        text = text.replace(port, &address.port().to_string());
-        addresses.push(address.to_string());
+    for _ in PORTS {
+        addresses.push(free_address()?);
     }
-    let mut shell = Shell::start(&place, &addresses[0])?;
+    let source = workspace_root().canonicalize()?;
+    let mut shell = Shell::start(&place, &addresses[0].to_string())?;
+    for page in pages {
+        let mut text = std::fs::read_to_string(source.join(page))?;
+        let tools = TOOLS.into_iter().filter(|(word, _)| text.contains(word));
+        if !has(&tools.map(|(_, tool)| tool).collect::<Vec<_>>()) {
+            return Ok(());
+        }
+        for (port, address) in PORTS.into_iter().zip(&addresses) {
+            text = text.replace(port, &address.port().to_string());
+        }
+        let text = text.replace("~/hostd/", &format!("{}/", source.display()));
+        do_steps(&mut shell, page, steps(&text, reader))?;
+    }
+    Ok(())
+}
+
+fn do_steps(shell: &mut Shell, page: &str, steps: Vec<(usize, Step)>) -> Result<()> {
     let mut typed = 0;
-    for (line, step) in steps(&text) {
+    for (line, step) in steps {
         let done = match &step {
             Step::Write { file, text } => shell.write(file, text),
             Step::Change { file, diff } => shell.change(file, diff),
@@ -92,13 +123,24 @@ fn follow(page: &str) -> Result<()> {
 }
 
 #[test]
-fn first_steps() -> Result<()> {
-    follow("docs/guide/1-first-steps.md")
+fn guide_in_typescript() -> Result<()> {
+    if !has(&[Tool::NODE]) {
+        return Ok(());
+    }
+    follow_all("guide-typescript", &GUIDE, "TypeScript")
 }
 
 #[test]
-fn plugin_guide() -> Result<()> {
-    follow("docs/guide/2-plugin.md")
+fn guide_in_go() -> Result<()> {
+    if !has(&[Tool::GO]) {
+        return Ok(());
+    }
+    follow_all("guide-go", &GUIDE[..3], "Go")
+}
+
+#[test]
+fn guide_in_rust() -> Result<()> {
+    follow_all("guide-rust", &GUIDE[..3], "Rust")
 }
 
 #[test]

@@ -11,8 +11,16 @@ use cluster_tests::{Artifacts, Signal, WAIT_TIMEOUT, target_directory};
 
 use super::script::{changed, matches};
 
-/// The beginnings of commands that only show a state. They are repeated until their output is that of the page.
-const LOOKS: [&str; 2] = ["hostctl member list", "cat "];
+/// The beginnings of commands that are repeated until their output is that of the page. They only show a state, except
+/// for a restore, which changes nothing while the archive lacks its moment.
+const LOOKS: [&str; 6] = [
+    "hostctl backup restore ",
+    "hostctl backup status",
+    "hostctl data ",
+    "hostctl member list",
+    "hostctl status",
+    "cat ",
+];
 
 /// The longest time without output. For the first plugin, a toolchain may have to compile the standard library.
 const SILENCE: Duration = Duration::from_mins(5);
