@@ -69,6 +69,7 @@ pub(super) fn lay_out(binaries: &Path, tree: &Path) -> Result<()> {
     for (from, to) in FILES {
         copy(&workspace_root().join(from), &tree.join(to))?;
     }
+    copy_tracked(&["docs"], &tree.join("share/doc/hostd"))?;
     copy_sdk(&tree.join("lib/hostd/sdk"))?;
     notices::write(&tree.join("share/doc/hostd/notices"))?;
     open_to_all(tree)
@@ -80,11 +81,17 @@ pub(super) fn open_to_all(tree: &Path) -> Result<()> {
     run::run(Command::new("chmod").args(modes).arg(tree))
 }
 
-/// Copies the SDK's sources, as git lists them: no build results.
+/// Copies the SDK's sources.
 fn copy_sdk(to: &Path) -> Result<()> {
+    copy_tracked(&SDK, to)?;
+    copy_tracked(&[LUA.0], to)
+}
+
+/// Copies the files that git tracks below these paths, and so no build results. The Lua interpreter gets its installed path.
+fn copy_tracked(paths: &[&str], to: &Path) -> Result<()> {
     let mut list = Command::new("git");
     list.current_dir(workspace_root()).args(["ls-files", "--"]);
-    list.args(SDK).arg(LUA.0);
+    list.args(paths);
     let listed = list.output().context("git does not start")?;
     for file in String::from_utf8(listed.stdout)?.lines() {
         let installed = to.join(file.replacen(LUA.0, LUA.1, 1));

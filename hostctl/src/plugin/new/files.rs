@@ -39,8 +39,9 @@ const TYPESCRIPT: &[Template] = templates! {
     "README.md": "typescript/README.md.in",
 };
 
-/// The plugin passes the same scripts in every language.
-const SCRIPTS: &[Template] = templates! {
+/// The files that are the same in every language.
+const COMMON: &[Template] = templates! {
+    "AGENTS.md": "AGENTS.md.in",
     "tests/scripts/visits_are_counted.script": "plugin/visits_are_counted.script",
     "tests/scripts/pages_are_forgotten.script": "plugin/pages_are_forgotten.script",
 };
@@ -53,7 +54,17 @@ const OWN_WORKSPACE: &str = r#"
 exclude = ["hostd-sdk"]
 "#;
 
-/// Writes them, and tells which they are.
+/// The installed guide, seen from the directory of this program.
+const GUIDE: &str = "../share/doc/hostd/docs/guide";
+
+/// The line of `AGENTS.md` with the path of the guide, if the guide was installed with this program.
+fn guide_line() -> Option<String> {
+    let program = std::env::current_exe().ok()?;
+    let guide = program.parent()?.join(GUIDE).canonicalize().ok()?;
+    Some(format!("On this machine it is `{}`.\n", guide.display()))
+}
+
+/// Writes the files of a new plugin, and returns their paths.
 pub(super) fn write(
     directory: &Path,
     name: &Name,
@@ -73,8 +84,9 @@ pub(super) fn write(
         Language::Go => (GO, path, "/target\n/data\n"),
         Language::TypeScript => (TYPESCRIPT, path, "/target\n/data\nnode_modules\n"),
     };
+    let guide = guide_line().unwrap_or_default();
     let mut files = Vec::new();
-    for &(path, template) in [own, SCRIPTS, &[(".gitignore", ignored)]]
+    for &(path, template) in [own, COMMON, &[(".gitignore", ignored)]]
         .into_iter()
         .flatten()
     {
@@ -82,6 +94,7 @@ pub(super) fn write(
             .replace("@NAME@", name.as_str())
             .replace("@TYPE@", &name.type_name())
             .replace("@SDK@", &dependency)
+            .replace("@GUIDE@\n", &guide)
             .replace("@WORKSPACE@\n", if is_member { "" } else { OWN_WORKSPACE });
         write_file(&directory.join(path), text.as_bytes())?;
         files.push(path);
