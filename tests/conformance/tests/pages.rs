@@ -93,9 +93,28 @@ fn follow_all(name: &str, pages: &[&str], reader: &str) -> Result<()> {
             text = text.replace(port, &address.port().to_string());
         }
         let text = text.replace("~/hostd/", &format!("{}/", source.display()));
-        do_steps(&mut shell, page, steps(&text, reader))?;
+        do_steps(&mut shell, page, steps(&for_reader(&text, reader)))?;
     }
     Ok(())
+}
+
+/// A page in which the sections of other programming languages are empty lines, so that line numbers stay.
+fn for_reader(page: &str, reader: &str) -> String {
+    let own_summary = format!("<summary>{reader}</summary>");
+    let mut is_foreign = false;
+    let mut text = String::new();
+    for line in page.lines() {
+        if line.starts_with("<summary>") {
+            is_foreign = line != own_summary;
+        } else if line == "</details>" {
+            is_foreign = false;
+        }
+        if !is_foreign {
+            text.push_str(line);
+        }
+        text.push('\n');
+    }
+    text
 }
 
 fn do_steps(shell: &mut Shell, page: &str, steps: Vec<(usize, Step)>) -> Result<()> {

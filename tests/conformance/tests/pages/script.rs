@@ -10,16 +10,11 @@ pub(super) enum Step {
     Change { file: String, diff: Vec<String> },
 }
 
-/// The steps of a page for a reader of this programming language, each with the number of its line.
-pub(super) fn steps(page: &str, reader: &str) -> Vec<(usize, Step)> {
+/// The steps of a page, each with the number of its line.
+pub(super) fn steps(page: &str) -> Vec<(usize, Step)> {
     let mut steps = Vec::new();
     let mut lines = page.lines().zip(1..);
-    let own_summary = format!("<summary>{reader}</summary>");
     while let Some((line, number)) = lines.next() {
-        if line.starts_with("<summary>") && line != own_summary {
-            // Skips the section of another language.
-            lines.find(|(line, _)| *line == "</details>");
-        }
         let Some(kind) = line.strip_prefix("```") else {
             continue;
         };
@@ -102,14 +97,6 @@ fn line_matches(shown: &str, printed: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn sections_of_other_languages_are_skipped() {
-        let block = "```console\n$ true\n```\n";
-        let page = format!("<summary>Go</summary>\n{block}</details>\n{block}");
-        assert_eq!(steps(&page, "Go").len(), 2);
-        assert_eq!(steps(&page, "Rust").len(), 1);
-    }
 
     #[test]
     fn a_diff_applies_only_where_its_place_is_certain() {
