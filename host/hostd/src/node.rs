@@ -441,7 +441,7 @@ impl Node {
         let replace = true;
         loop {
             let result = if self.service.cluster_version(deadline()).await?
-                < hostd_machine::VERSION_ACCOUNTING
+                < hostd_protocol::cluster_version::VERSION_ACCOUNTING
             {
                 let change = PluginChange::Activate { digest, replace };
                 self.service

@@ -26,7 +26,6 @@
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
 mod access;
-mod cluster_version;
 mod keyspace;
 mod machine;
 mod outbox;
@@ -42,14 +41,6 @@ mod view;
 mod watch;
 
 pub use access::policy;
-pub use cluster_version::{
-    VERSION_ACCOUNTING, VERSION_ATTEMPTS, VERSION_BACKUP, VERSION_CALLS, VERSION_CERTIFICATES,
-    VERSION_DATABASES, VERSION_DATES, VERSION_DELIVERY_IDS, VERSION_END_USERS,
-    VERSION_FAILED_TIMERS, VERSION_LINKED_BACKUP, VERSION_OUTBOX, VERSION_PROVIDERS,
-    VERSION_REQUEST_SCOPE, VERSION_RESUMED_SNAPSHOTS, VERSION_SCHEMA, VERSION_TIMESTAMPS,
-    VERSION_TRANSACTION_EFFECTS, VERSION_TRIGGERS, VERSION_UNHANDLED_TIMERS,
-    VERSION_VISITOR_WRITES, arguments_max,
-};
 pub use machine::{Applied, Durable, Input, Machine, turn_is_over};
 pub use machine::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 pub use machine::{Rebuild, Replay, ReplaySource};

@@ -10,6 +10,7 @@
 pub mod backoff;
 pub mod backup;
 mod call;
+pub mod cluster_version;
 pub mod codec;
 
 pub mod database;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{DryRun, Failure};
 
 /// The first cluster version whose nodes know these messages.
-pub const CLUSTER_VERSION: u32 = 13;
+pub const CLUSTER_VERSION: u32 = crate::cluster_version::VERSION_ACCOUNTING;
 
 /// What an upgrade may do to stored data. By default it neither loses values nor brings removed ones back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,9 +7,6 @@ use serde::{Deserialize, Serialize};
 use crate::TimeNs;
 use crate::text::shortened;
 
-/// The first cluster version with settings.
-pub const CLUSTER_VERSION: u32 = 14;
-
 /// Limit for the names and values of one [`SettingsChange`], in bytes.
 pub const CHANGE_BYTES_MAX: usize = 1 << 20;
 

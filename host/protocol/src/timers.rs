@@ -8,7 +8,7 @@ use serde_bytes::ByteBuf;
 use crate::TimeNs;
 
 /// The first cluster version that keeps failed timers. Older nodes do not know the requests about them.
-pub const CLUSTER_VERSION: u32 = 12;
+pub const CLUSTER_VERSION: u32 = crate::cluster_version::VERSION_FAILED_TIMERS;
 
 /// Timers that one change can name, and that one page lists.
 pub const TIMERS_MAX: usize = 1_000;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use hostd_machine::VERSION_OUTBOX;
+use hostd_protocol::cluster_version::VERSION_OUTBOX;
 
 use crate::{
     cluster::{Cluster, REQUEST_TIMEOUT},

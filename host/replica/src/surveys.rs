@@ -10,7 +10,7 @@ use std::{
 };
 
 use futures_util::future::{BoxFuture, join_all};
-use hostd_machine::{VERSION_CERTIFICATES, VERSION_PROVIDERS};
+use hostd_protocol::cluster_version::{VERSION_CERTIFICATES, VERSION_PROVIDERS};
 use hostd_protocol::{
     CertificateWarning, EnrollRequest, Enrolled, Failure, FailureCode, NodeId,
     profile::{NodeProfile, Profiles},

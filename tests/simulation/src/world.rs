@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hostd::Formation;
-use hostd_machine::VERSION_DATES;
+use hostd_protocol::cluster_version::VERSION_DATES;
 use hostd_replica::CheckpointPolicy;
 
 use crate::backup::Uploads;

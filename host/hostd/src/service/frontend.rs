@@ -10,7 +10,7 @@ use hostd_gateway::{
     AnonymousAccess, Authenticator, Caller, Catalogue, Check, ClusterInfo, CommandStats, Live,
     Redirection, Submission, Submitted,
 };
-use hostd_machine::VERSION_ATTEMPTS;
+use hostd_protocol::cluster_version::VERSION_ATTEMPTS;
 use hostd_protocol::database::EVERY_DATABASE;
 use hostd_protocol::operation::Right;
 use hostd_protocol::{

@@ -13,7 +13,8 @@ use std::sync::atomic::Ordering;
 
 use hostd_gateway::{CallResult, Caller, Credential, Mode, Submission, Submitted};
 use hostd_machine::policy::judge_trigger;
-use hostd_machine::{QueryTime, VERSION_DELIVERY_IDS, View};
+use hostd_machine::{QueryTime, View};
+use hostd_protocol::cluster_version::{VERSION_DELIVERY_IDS};
 use hostd_protocol::operation::Right;
 use hostd_protocol::{
     CallError, Command, Consistency, Failure, FailureCode, Health, Once, Rejection, RejectionCode,
@@ -511,7 +512,7 @@ fn check_call(
     command
         .spec
         .check_sizes(arguments, command.arguments_bytes_max)?;
-    let most = hostd_machine::arguments_max(view.cluster_version());
+    let most = hostd_protocol::cluster_version::arguments_max(view.cluster_version());
     if arguments.len() > most {
         let message = format!("there are more than {most} arguments; upgrade all nodes for more");
         return Err(Rejection::new(RejectionCode::TooLarge, message).into());

@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::VERSION_CALLS;
 use hostd_protocol::{Access, Policy, Rejection, RejectionCode, Reply};
 
 use super::policy;
-use crate::cluster_version::VERSION_CALLS;
 use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::plugins::migrations::{self, Migrations};
 use crate::sandbox::{Callee, Caller, Directory, Named};

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::{VERSION_DATES, VERSION_SKIPPED_SESSIONS};
 use hostd_protocol::entry::CheckpointDigest;
 use hostd_protocol::operation::{CERTIFICATES, EXACT_RULES, Feature, Right};
 use hostd_protocol::{
@@ -16,7 +17,6 @@ use super::call::Call;
 use super::{Applied, Input, Machine, transaction};
 use crate::access::policy::{self, Action};
 use crate::access::tokens;
-use crate::cluster_version::{VERSION_DATES, VERSION_SKIPPED_SESSIONS};
 use crate::sandbox::{Engine, Event, ReplyBudget};
 use crate::state::system::{Bootstrap, System};
 use crate::time::moment::Moment;

@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::{VERSION_REQUEST_SCOPE, VERSION_SCHEMA};
 use hostd_protocol::timers::job_of;
 use hostd_protocol::{Access, Once, Outcome, Rejection, RejectionCode, Reply};
 use hostd_schema::CommandSpec;
@@ -17,7 +18,6 @@ use super::{Called, Machine};
 use crate::Fault;
 use crate::access::callees::Callees;
 use crate::access::policy;
-use crate::cluster_version::{VERSION_REQUEST_SCOPE, VERSION_SCHEMA};
 use crate::keyspace::databases::{Database, Selection};
 use crate::outbox::Source;
 use crate::plugins::catalogue::{Catalogue, Installed, Target};

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::{VERSION_BACKUP, VERSION_RUNS};
 use hostd_protocol::{EngineIdentity, Revision};
 use hostd_store::{
     Checkpoint, FlushJob, Flushed, Format, Frozen, InstallError, Key, Row, SnapshotReader, Table,
@@ -9,7 +10,6 @@ use hostd_store::{
 };
 
 use super::{Durable, Machine};
-use crate::cluster_version::{VERSION_BACKUP, VERSION_RUNS};
 use crate::outbox::endpoints::Pauses;
 use crate::sessions::deliveries::{self, SWEPT_BY_CHECKPOINT};
 use crate::state::State;

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::VERSION_SCHEMA;
 use hostd_protocol::{Outcome, Rejection, RejectionCode};
 use hostd_schema::Dates;
 use hostd_store::{Table, Writes, space_prefix, writes_bytes};
@@ -10,7 +11,6 @@ use hostd_store::{Table, Writes, space_prefix, writes_bytes};
 use super::Machine;
 use super::logs::Cause;
 use crate::Fault;
-use crate::cluster_version::VERSION_SCHEMA;
 use crate::keyspace::databases::{Database, Selection};
 use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::plugins::writers;

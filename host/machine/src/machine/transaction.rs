@@ -3,6 +3,7 @@
 //! This is decided before the first of them runs. After that each is an ordinary command: if one is rejected, the
 //! others still take effect, as in Redis (<https://redis.io/docs/latest/develop/using-commands/transactions/>).
 
+use hostd_protocol::cluster_version::{VERSION_CALLS, VERSION_WHOLE_TRANSACTIONS};
 use hostd_protocol::{Access, Command, Outcome, Rejection, RejectionCode, Reply, SeenKey};
 use hostd_store::space_prefix;
 
@@ -11,7 +12,6 @@ use super::commit::overlay_is_full;
 use crate::Fault;
 use crate::access::callees::can_reach_migration;
 use crate::access::policy::{self, Action};
-use crate::cluster_version::{VERSION_CALLS, VERSION_WHOLE_TRANSACTIONS};
 use crate::keyspace::databases::Database;
 use crate::sandbox::{Event, busy};
 use crate::state::State;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use hostd_protocol::cluster_version::VERSION_TURNS;
 use hostd_protocol::{Outcome, Rejection, RejectionCode};
 
 use super::Machine;
-use crate::cluster_version::VERSION_TURNS;
 use crate::state::backoffs::{Kind, TURN_FUEL};
 use crate::time::moment::Moment;
 

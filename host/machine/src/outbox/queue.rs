@@ -3,6 +3,7 @@
 //! Nothing here searches from the start of a table, where the tombstones of ended requests lie. Adding a request takes
 //! only look-ups of single rows, so its cost does not depend on the backlog.
 
+use hostd_protocol::cluster_version::VERSION_FAIR_OUTBOX;
 use hostd_protocol::outbox::{RequestId, shown};
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_store::{Key, Layers, Span, Table, Writes, decode_with};
@@ -13,7 +14,6 @@ use super::flows::{Flows, Place};
 use super::rows::{self, Backlog, Failed, Lane, Request, Sender, damaged};
 use super::source::Source;
 use crate::Fault;
-use crate::cluster_version::VERSION_FAIR_OUTBOX;
 
 /// The requests of one endpoint, as a command sees and changes them.
 pub(crate) struct Queue<'a> {

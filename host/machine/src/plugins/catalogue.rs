@@ -6,6 +6,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use hashbrown::DefaultHashBuilder;
+use hostd_protocol::cluster_version::{
+    VERSION_FIELD_SPELLINGS, VERSION_SCHEMA, VERSION_TIMESTAMPS, VERSION_UNHANDLED_TIMERS,
+};
 use hostd_protocol::database;
 use hostd_protocol::{
     CommandDescription, FailedMigration, Limits, PluginDescription, Rejection, RejectionCode,
@@ -20,9 +23,6 @@ use serde_bytes::ByteBuf;
 
 use super::uploads;
 use crate::Fault;
-use crate::cluster_version::{
-    VERSION_FIELD_SPELLINGS, VERSION_SCHEMA, VERSION_TIMESTAMPS, VERSION_UNHANDLED_TIMERS,
-};
 use crate::keyspace::databases::Database;
 use crate::keyspace::prefetch::KeyPatterns;
 use crate::keyspace::usage::{Usage, Usages};

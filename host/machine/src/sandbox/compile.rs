@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::{
+    VERSION_DATABASES, VERSION_SCHEMA, VERSION_SETTINGS, VERSION_TABLES, VERSION_TIMESTAMPS,
+};
 use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::{PluginDescription, codec};
 use hostd_schema::{CommandSpec, Language, Layouts, Schema, Secrets, Settings};
@@ -19,9 +22,6 @@ use super::{
     CompileError, Engine, Parts, Plugin, PluginError, Shape, compile_cost, imports, reset, wasi,
 };
 use crate::Fault;
-use crate::cluster_version::{
-    VERSION_DATABASES, VERSION_SCHEMA, VERSION_SETTINGS, VERSION_TABLES, VERSION_TIMESTAMPS,
-};
 
 /// Limits for the code that runs while a plugin is checked, before it is part of a cluster.
 pub(super) const DESCRIBE_FUEL: u64 = 50_000_000;

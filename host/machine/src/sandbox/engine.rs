@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hostd_protocol::cluster_version::supported;
 use hostd_protocol::{EngineIdentity, Limits};
 use wasmtime::component::{Component, Linker};
 use wasmtime::{Config, InstanceAllocationStrategy, PoolingAllocationConfig, ProfilingStrategy};
@@ -16,7 +17,6 @@ use super::host::{HostState, TYPED_TABLE_ELEMENTS_MAX};
 use super::slots::{QUERY_INSTANCES_MAX, Slots};
 use super::{Plugin, address_space, imports, instruction_costs};
 use crate::Fault;
-use crate::cluster_version::supported;
 
 /// Native stack that plugins may use. The thread that runs them must have far more.
 pub(super) const WASM_STACK_BYTES: usize = 512 << 10;

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::cell::Cell;
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::VERSION_FREE_TOMBSTONES;
 use hostd_protocol::{Access, Limits, Outcome, Rejection, RejectionCode, Reply, Revision, TimeNs};
 use hostd_schema::{Layouts, Settings};
 use hostd_store::{Key, Layers, Span, Writes, space_prefix};
@@ -16,7 +17,6 @@ use super::reply::ReplyBudget;
 use super::shared_buffer::SharedBuffer;
 use super::target::Named;
 use crate::Fault;
-use crate::cluster_version::VERSION_FREE_TOMBSTONES;
 use crate::keyspace::databases::Selection;
 use crate::keyspace::prefetch;
 use crate::outbox::Source;

@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::{
+    VERSION_PACKED_CALLS, VERSION_RESET, VERSION_SHARED_BUFFER, VERSION_TRAP_FUEL,
+};
 use hostd_protocol::outbox::{self, HttpResponse};
 use hostd_protocol::{Access, Outcome, PluginDescription, Rejection, RejectionCode, Reply};
 use hostd_store::{Layers, Writes};
@@ -26,9 +29,6 @@ use super::source_lines::SourceLines;
 use super::types::{Description, Refused, Token, pack};
 use super::{Engine, Plugin, reply};
 use crate::Fault;
-use crate::cluster_version::{
-    VERSION_PACKED_CALLS, VERSION_RESET, VERSION_SHARED_BUFFER, VERSION_TRAP_FUEL,
-};
 use crate::keyspace::databases::Selection;
 use crate::keyspace::prefetch::KeyPatterns;
 use crate::tables::Scratch;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::VERSION_RESET;
 use hostd_protocol::PluginDescription;
 use hostd_schema::{CommandSpec, Language, Layouts, Schema, Secrets, Settings};
 use thiserror::Error;
@@ -11,7 +12,6 @@ use super::host::HostState;
 use super::source_lines::SourceLines;
 use super::{Parts, Shape, reset, unsupported};
 use crate::Fault;
-use crate::cluster_version::VERSION_RESET;
 
 /// A validated and compiled component.
 #[derive(Clone)]

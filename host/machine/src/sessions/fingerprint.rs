@@ -1,10 +1,10 @@
 //! Tells a retry from another call with the same idempotency key.
 
+use hostd_protocol::cluster_version::VERSION_REQUEST_SCOPE;
 use hostd_store::encode;
 use serde::Serialize;
 use serde_bytes::ByteBuf;
 
-use crate::cluster_version::VERSION_REQUEST_SCOPE;
 
 /// What is kept of a call with its idempotency key.
 pub(super) type Fingerprint = [u8; 16];

@@ -10,6 +10,7 @@ pub(crate) mod verification;
 use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Weak};
 
+use hostd_protocol::cluster_version::{VERSION_END_USERS, VERSION_SCHEMA};
 use hostd_protocol::{Limits, Policy, TimeNs};
 use hostd_store::{
     Base, Checkpoint, Layers, Old, REUSED_WRITES_MAX, Revision, Sizes, Table, Writes,
@@ -191,12 +192,12 @@ impl State {
     /// Tells the access rules, the sessions and the catalogue what the cluster version in force has.
     pub(crate) fn follow_cluster_version(&mut self) {
         let version = self.system.engine().map_or(0, |engine| engine.rules);
-        let has_end_users = version >= crate::VERSION_END_USERS;
+        let has_end_users = version >= VERSION_END_USERS;
         if self.policy.has_end_users != has_end_users {
             Arc::make_mut(&mut self.policy).has_end_users = has_end_users;
         }
         self.sessions.has_end_users = has_end_users;
-        let has_declared_limits = version >= crate::VERSION_SCHEMA;
+        let has_declared_limits = version >= VERSION_SCHEMA;
         if self.catalogue.has_declared_limits != has_declared_limits {
             Arc::make_mut(&mut self.catalogue).has_declared_limits = has_declared_limits;
             self.catalogue = Arc::new(self.catalogue.with_limits(&self.limits));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use hostd_protocol::cluster_version::VERSION_TURNS;
 use hostd_protocol::timers::{
     Backoff, Job, ListedTimer, PendingSchedule, PendingTimer, PendingTimerPage, TIMERS_MAX,
     TimerPage, TimerQuery, TimerStatus, is_named, job_of, job_row,
@@ -11,7 +12,6 @@ use hostd_store::{Span, Table, space_prefix};
 
 use super::jobs::name_and_key;
 use super::{failed, schedules};
-use crate::cluster_version::VERSION_TURNS;
 use crate::state::backoffs::Kind;
 use crate::view::View;
 use crate::{Fault, timers};

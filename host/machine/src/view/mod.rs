@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use arc_swap::ArcSwap;
+use hostd_protocol::cluster_version::{VERSION_ACCOUNTING};
 use hostd_protocol::migration::UpgradeOptions;
 use hostd_protocol::{
     Access, Command, CommandDescription, EngineIdentity, Limits, PluginDescription, Policy,
@@ -275,7 +276,7 @@ impl View {
             !record.is_read_by(next, &self.usage)
                 && next.migrates_state_versions.contains(&record.state_version)
         });
-        let accounts = self.cluster_version() >= crate::VERSION_ACCOUNTING;
+        let accounts = self.cluster_version() >= VERSION_ACCOUNTING;
         let check = |keep_old_values| {
             let mut options = UpgradeOptions::default();
             options.keep_old_values = keep_old_values;

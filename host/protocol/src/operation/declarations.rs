@@ -6,8 +6,9 @@
 use super::Retry::{ChangeOnce, Idempotent, Read, ReadOnce};
 use super::Right::{Administer, Enter, Node, Observe};
 use super::{Feature, Operation, Text, declare};
+use crate::cluster_version as since;
 use crate::migration::{MigrationChange, MigrationRequest};
-use crate::outbox::{Delivery, OutboxChange, Rate};
+use crate::outbox::{Delivery, OutboxChange};
 use crate::past::Question;
 use crate::rows::read::ReadRequest;
 use crate::rows::write::{Action, Purpose, Write, WriteRequest};
@@ -20,98 +21,98 @@ use crate::{
 
 /// Revocation of clients' certificates.
 pub const CERTIFICATES: Feature = Feature {
-    version: 10,
+    version: since::VERSION_CERTIFICATES,
     lack: "cannot revoke certificates",
 };
 
 /// Schemas and tables.
 pub const SCHEMAS: Feature = Feature {
-    version: 12,
+    version: since::VERSION_SCHEMA,
     lack: "knows no schemas and tables",
 };
 
 /// Endpoints and their requests.
 pub const OUTBOX: Feature = Feature {
-    version: crate::outbox::CLUSTER_VERSION,
+    version: since::VERSION_OUTBOX,
     lack: "has no outbox",
 };
 
 const RATE_LIMITS: Feature = Feature {
-    version: Rate::CLUSTER_VERSION,
+    version: since::VERSION_RATE_LIMITS,
     lack: "has no rate limits for endpoints",
 };
 
 const ENDPOINT_OPTIONS: Feature = Feature {
-    version: 13,
+    version: since::VERSION_ENDPOINT_OPTIONS,
     lack: "has no secret URLs, OAuth2 or other idempotency headers for endpoints",
 };
 
 /// Access rules for one key.
 pub const EXACT_RULES: Feature = Feature {
-    version: 13,
+    version: since::VERSION_EXACT_RULES,
     lack: "knows no exact rules",
 };
 
 /// Snapshots and verifications that report their progress and have no deadline, and compressed snapshot files.
 pub const PROGRESS: Feature = Feature {
-    version: 13,
+    version: since::VERSION_PROGRESS,
     lack: "reports no progress",
 };
 
 const FAILED_TIMERS: Feature = Feature {
-    version: crate::timers::CLUSTER_VERSION,
+    version: since::VERSION_FAILED_TIMERS,
     lack: "does not keep failed timers",
 };
 
 const MIGRATIONS: Feature = Feature {
-    version: crate::migration::CLUSTER_VERSION,
+    version: since::VERSION_ACCOUNTING,
     lack: "cannot check or cancel a migration",
 };
 
 const BACKUPS: Feature = Feature {
-    version: 13,
+    version: since::VERSION_BACKUP,
     lack: "has no continuous backup",
 };
 
 const PAST: Feature = Feature {
-    version: 13,
+    version: since::VERSION_PAST,
     lack: "cannot search its log or read the past",
 };
 
 const PROFILE: Feature = Feature {
-    version: 13,
+    version: since::VERSION_DIAGNOSTICS,
     lack: "does not profile plugins",
 };
 
 const PLUGIN_LOGS: Feature = Feature {
-    version: 13,
+    version: since::VERSION_DIAGNOSTICS,
     lack: "does not gather the logs of plugins",
 };
 
 /// Operators see and cancel jobs, and see backoffs.
 pub const JOBS: Feature = Feature {
-    version: 14,
+    version: since::VERSION_TURNS,
     lack: "cannot show or cancel jobs",
 };
 
 const PENDING_TIMERS: Feature = Feature {
-    version: 13,
+    version: since::VERSION_DIAGNOSTICS,
     lack: "cannot list pending timers",
 };
 
 /// The data tools.
 pub const TABLES: Feature = Feature {
-    version: 13,
+    version: since::VERSION_TABLES,
     lack: "cannot query, export or write tables",
 };
 
 const ZONES: Feature = Feature {
-    version: 13,
+    version: since::VERSION_TRIGGERS,
     lack: "has no time zones",
 };
 
 const SETTINGS: Feature = Feature {
-    version: crate::settings::CLUSTER_VERSION,
+    version: since::VERSION_SETTINGS,
     lack: "has no settings for plugins",
 };
 

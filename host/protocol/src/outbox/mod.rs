@@ -26,7 +26,7 @@ pub use rate::Rate;
 use crate::TimeNs;
 
 /// The first cluster version with an outbox. Older nodes do not know the requests about it.
-pub const CLUSTER_VERSION: u32 = 12;
+pub const CLUSTER_VERSION: u32 = crate::cluster_version::VERSION_OUTBOX;
 
 /// Requests that one change affects, and that one page lists.
 pub const REQUESTS_MAX: usize = 1_000;

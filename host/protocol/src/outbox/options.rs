@@ -158,7 +158,7 @@ fn check_option(name: &str, value: &str, cluster_version: u32) -> Result<(), Str
         ),
         EndpointOptions::IDEMPOTENCY_HEADER if value != IDEMPOTENCY_KEY => check_header(value, ""),
         EndpointOptions::OAUTH_TOKEN_URL => check_token_url(value),
-        EndpointOptions::RATE if cluster_version >= Rate::CLUSTER_VERSION => {
+        EndpointOptions::RATE if cluster_version >= crate::cluster_version::VERSION_RATE_LIMITS => {
             require(Rate::parse(value).is_some(), Rate::USAGE)
         }
         EndpointOptions::OAUTH_AUTH => {

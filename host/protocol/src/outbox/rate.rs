@@ -15,9 +15,6 @@ pub struct Rate {
 }
 
 impl Rate {
-    /// The first cluster version with rate limits.
-    pub const CLUSTER_VERSION: u32 = 14;
-
     /// What [`Rate::parse`] takes.
     pub(super) const USAGE: &str = "write 1 to 1000000 requests per period of up to a day, such as 100/s, 600/m, 40/10s, \
                                     5000/h or 20000/d; for no limit, leave the option out";

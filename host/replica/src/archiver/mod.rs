@@ -30,7 +30,7 @@ use futures_util::{
     future::{BoxFuture, join_all},
 };
 use hostd_archive::Archive;
-use hostd_machine::VERSION_BACKUP;
+use hostd_protocol::cluster_version::VERSION_BACKUP;
 use hostd_protocol::{
     NodeId,
     backup::{BackupStatus, MemberBackup},

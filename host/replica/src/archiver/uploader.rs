@@ -9,7 +9,7 @@ use std::{
 
 use bytes::Bytes;
 use hostd_archive::{Archive, Hashes, Name, ReadError, Segment, Timeline};
-use hostd_machine::VERSION_LINKED_BACKUP;
+use hostd_protocol::cluster_version::VERSION_LINKED_BACKUP;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 

@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use hostd_machine::VERSION_RESUMED_SNAPSHOTS;
+use hostd_protocol::cluster_version::VERSION_RESUMED_SNAPSHOTS;
 use hostd_protocol::{Failure, FailureCode, NodeId};
 use openraft::raft::AppendEntriesRequest;
 

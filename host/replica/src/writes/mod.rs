@@ -16,7 +16,7 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use hostd_machine::VERSION_VISITOR_WRITES;
+use hostd_protocol::cluster_version::VERSION_VISITOR_WRITES;
 use hostd_protocol::{
     Command, Failure, FailureCode, Once, Outcome, PluginChange, RejectionCode, operation::Retry,
 };

@@ -11,7 +11,7 @@ mod reference;
 mod successor;
 mod uploads;
 
-use hostd_machine::VERSION_BACKUP;
+use hostd_protocol::cluster_version::VERSION_BACKUP;
 
 pub(crate) use self::uploads::{Accident, Uploads};
 use crate::chance::Chance;

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use anyhow::{Result, bail, ensure};
 use hostd_archive::{Name, Timeline};
-use hostd_machine::VERSION_BACKUP;
+use hostd_protocol::cluster_version::VERSION_BACKUP;
 
 use super::reference::Log;
 use crate::plan::Plan;

@@ -5,11 +5,11 @@
 
 use std::borrow::Cow;
 
+use hostd_protocol::cluster_version::VERSION_PROVIDERS;
 use hostd_protocol::policy::SUBJECT;
 use hostd_protocol::principal::{self, JWT_PREFIX};
 use hostd_protocol::{Grant, Policy, Rule};
 
-use crate::cluster_version::VERSION_PROVIDERS;
 
 /// The identity that means all end users.
 pub const EVERY_END_USER: &str = "jwt:*";

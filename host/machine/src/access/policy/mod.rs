@@ -12,6 +12,9 @@ mod triggers;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use hostd_protocol::cluster_version::{
+    VERSION_CALLS, VERSION_END_USERS, VERSION_EXACT_RULES, VERSION_LATEST, VERSION_SCHEMA,
+};
 use hostd_protocol::policy::{RULES_MAX, USERS_MAX};
 use hostd_protocol::{
     Access, CommandDescription, EVERYBODY, Grant, NodeId, Policy, PolicyChange, ROOT, Rejection,
@@ -22,10 +25,6 @@ use serde_bytes::ByteBuf;
 
 use self::refusal::Refusal;
 use super::revoked;
-use crate::cluster_version::{
-    VERSION_CALLS, VERSION_END_USERS, VERSION_EXACT_RULES, VERSION_PROVIDERS, VERSION_SCHEMA,
-    VERSION_TRIGGERS,
-};
 
 pub(crate) use end_users::caller_of;
 pub use end_users::{EVERY_END_USER, subject_of};
@@ -111,7 +110,7 @@ pub enum Action<'a> {
 /// Checks whether the policy allows an identity an action. The error is one line for people. It must not become a part of an
 /// outcome, which depends on the cluster version.
 pub fn decide(policy: &Policy, identity: &str, action: Action<'_>) -> Result<(), String> {
-    refusal(policy, VERSION_PROVIDERS, identity, action)
+    refusal(policy, VERSION_LATEST, identity, action)
         .map_or(Ok(()), |refusal| Err(refusal.message()))
 }
 
@@ -147,10 +146,10 @@ pub fn decide_watch(
     prefix: &[u8],
 ) -> Result<WatchScope, String> {
     let action = Action::Watch { plugin, prefix };
-    let Some(refusal) = refusal(policy, VERSION_PROVIDERS, identity, action) else {
+    let Some(refusal) = refusal(policy, VERSION_LATEST, identity, action) else {
         return Ok(WatchScope::Prefix);
     };
-    let grants = Grants::of(policy, VERSION_PROVIDERS, identity, action);
+    let grants = Grants::of(policy, VERSION_LATEST, identity, action);
     let fitting = grants
         .iter()
         .filter(|grant| lets_watch(grant, plugin) && has_key(grant, prefix));
@@ -331,7 +330,7 @@ pub fn judge_trigger(
     caller: (&str, Option<&str>),
     spec: &CommandSpec,
 ) -> Result<(), Rejection> {
-    let is_admin = || refusal(policy, VERSION_TRIGGERS, caller.0, Action::Administer).is_none();
+    let is_admin = || refusal(policy, VERSION_LATEST, caller.0, Action::Administer).is_none();
     check_trigger(caller, spec, is_admin)
 }
 

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::VERSION_BAD_STATUS;
 use hostd_protocol::operation::OUTBOX;
 use hostd_protocol::outbox::{Delivery, HttpResponse, RequestId, Undelivered};
 use hostd_protocol::text::shortened;
@@ -12,7 +13,6 @@ use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply};
 use hostd_store::Writes;
 
 use crate::Fault;
-use crate::cluster_version::VERSION_BAD_STATUS;
 use crate::machine::call::Origin;
 use crate::machine::commit::overlay_is_full;
 use crate::machine::logs::Cause;

@@ -1,13 +1,13 @@
 //! A migration accounts for the data: what hostd must rewrite for a version, the count of what a migration as a whole
 //! writes, and at the end the verdict on its report and the sequences of its tables.
 
+use hostd_protocol::cluster_version::{VERSION_ACCOUNTING, VERSION_WIPES};
 use hostd_protocol::migration::{MigrationReport, UpgradeOptions};
 use hostd_schema::{Ledger, Leftover, Transition, Wipes};
 use hostd_store::{Key, Span, Value, Writes, prefix_end, space_prefix};
 
 use super::convert::{Converter, Halt, in_space};
 use crate::Fault;
-use crate::cluster_version::{VERSION_ACCOUNTING, VERSION_WIPES};
 use crate::machine::Machine;
 use crate::plugins::catalogue::{Installed, Record};
 use crate::plugins::migrations::{self, Accounting, Moving, Phase};

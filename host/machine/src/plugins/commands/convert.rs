@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use hostd_protocol::cluster_version::VERSION_TURNS;
 use hostd_protocol::Access;
 use hostd_schema::{Language, Ledger, Table, Transition};
 use hostd_store::{Key, Value, Writes, data_key, space_prefix};
 
 use crate::Fault;
-use crate::cluster_version::VERSION_TURNS;
 use crate::machine::Machine;
 use crate::plugins::catalogue::Installed;
 use crate::plugins::migrations::{self, Accounting, Moving, Phase};

@@ -5,12 +5,12 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::VERSION_TURNS;
 use hostd_protocol::{Access, FailedMigration, Outcome, Rejection, RejectionCode, Reply, hex};
 use hostd_store::{Layers, Span, Writes, prefix_end, space_prefix};
 
 use super::convert::{Converter, Halt, Pair};
 use crate::Fault;
-use crate::cluster_version::VERSION_TURNS;
 use crate::keyspace::usage;
 use crate::machine::Machine;
 use crate::machine::call::{Code, Origin};

@@ -10,6 +10,7 @@ mod schemas;
 
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::{VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_SCHEMA};
 use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
 use hostd_protocol::{Activated, Limits, Outcome, PluginChange, Rejection, RejectionCode, Reply};
 use hostd_schema::{Language, table_prefix};
@@ -18,7 +19,6 @@ use hostd_store::{Table, Writes};
 use super::catalogue::{Catalogue, KeptVersion, Record};
 use super::migrations::Phase;
 use super::uploads;
-use crate::cluster_version::{VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_SCHEMA};
 use crate::keyspace::databases::Database;
 use crate::machine::Machine;
 use crate::sandbox::{CompileError, Engine, Plugin, PluginError};

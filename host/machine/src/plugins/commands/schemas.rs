@@ -4,6 +4,7 @@
 //! Filling is a migration that stays in its key space. The running version does not know the new indexes, so it cannot see
 //! half of one, and the host adds their entries to its writes.
 
+use hostd_protocol::cluster_version::{VERSION_ACCOUNTING, VERSION_SCHEMA};
 use hostd_protocol::migration::UpgradeOptions;
 use hostd_schema::Severity;
 use hostd_store::{Key, Writes, space_prefix};
@@ -11,7 +12,6 @@ use hostd_store::{Key, Writes, space_prefix};
 use super::convert::Halt;
 use super::migrate::{is_last_step, rows_after};
 use crate::Fault;
-use crate::cluster_version::{VERSION_ACCOUNTING, VERSION_SCHEMA};
 use crate::machine::Machine;
 use crate::plugins::catalogue::{Installed, Record};
 use crate::plugins::migrations::{self, Moving};

@@ -1,11 +1,11 @@
 //! The import `wit/timer.wit`. Timers are rows of the state, so a rejected command sets none.
 
+use hostd_protocol::cluster_version::VERSION_TRIGGERS;
 use hostd_protocol::timers::parse_run;
 use hostd_store::Writes;
 use wasmtime::StoreContextMut;
 use wasmtime::component::Linker;
 
-use crate::cluster_version::VERSION_TRIGGERS;
 use crate::sandbox::errors::{too_large, trapped};
 use crate::sandbox::host::{HostState, Scope, Task, charge};
 use crate::timers;

@@ -1,5 +1,6 @@
 //! Retries and drops failed timers: for an operator, for a new version of their plugin, and when their database is gone.
 
+use hostd_protocol::cluster_version::VERSION_FAILED_TIMERS;
 use hostd_protocol::operation::JOBS;
 use hostd_protocol::timers::{TIMERS_MAX, show_id};
 use hostd_protocol::{
@@ -10,7 +11,6 @@ use serde_bytes::ByteBuf;
 
 use crate::Fault;
 use crate::access::policy::Action;
-use crate::cluster_version::VERSION_FAILED_TIMERS;
 use crate::machine::Machine;
 use crate::machine::commit::overlay_is_full;
 use crate::plugins::catalogue::Record;

@@ -1,14 +1,14 @@
 //! Fires due timers, and keeps those whose handlers fail or are missing.
 
+use hostd_protocol::cluster_version::{
+    VERSION_FAILED_TIMERS, VERSION_TRIGGERS, VERSION_TURNS, VERSION_UNHANDLED_TIMERS,
+};
 use hostd_protocol::timers::job_of;
 use hostd_protocol::timers::parse_run;
 use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply, TimeNs};
 use hostd_store::Writes;
 
 use crate::Fault;
-use crate::cluster_version::{
-    VERSION_FAILED_TIMERS, VERSION_TRIGGERS, VERSION_TURNS, VERSION_UNHANDLED_TIMERS,
-};
 use crate::machine::call::Origin;
 use crate::machine::logs::Cause;
 use crate::machine::turns::Work;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use hostd_client::{Client, PolicyChange};
-use hostd_machine::VERSION_DELIVERY_IDS;
+use hostd_protocol::cluster_version::VERSION_DELIVERY_IDS;
 use ring::hmac;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -1,0 +1,134 @@
+//! Which cluster version has which behaviour.
+//!
+//! A cluster version fixes everything on which results, fuel and the state depend: the fuel of host calls, the random
+//! generator, the format of the state, the cost of a component, texts that sessions keep. Nodes with different versions in
+//! force would diverge. Each constant is the first version with a behaviour, and code compares the version in force with it.
+
+use crate::{ARGUMENTS_MAX, EngineIdentity};
+
+/// A new cluster starts with this version. After a rolling upgrade, a cluster moves to it once all members support it.
+pub const VERSION_LATEST: u32 = SUPPORTED[SUPPORTED.len() - 1].1;
+
+/// The supported versions, each with the wasmtime with which it was released. The current one computes the same results
+/// and fuel, except for commands that overflow their stack before version 10.
+const SUPPORTED: &[(&str, u32)] = &[
+    ("48.0.8", 8),
+    ("48.0.8", 9),
+    ("48.0.11", 10),
+    ("48.0.11", 11),
+    ("48.0.12", 12),
+    ("48.0.12", 13),
+    // Not released yet: all changes after hostd 0.4.0 share this version.
+    ("48.0.12", 14),
+];
+
+/// Dates can be corrected, and all members can ask the leader for the cluster's time.
+pub const VERSION_DATES: u32 = 9;
+
+/// Clients' certificates can be revoked, and members tell each other which of theirs need an operator.
+pub const VERSION_CERTIFICATES: u32 = 10;
+/// A trap costs all fuel if the engine does not know how much was used.
+pub const VERSION_TRAP_FUEL: u32 = 10;
+
+/// Plugins can have databases, and import `caller` and `databases`.
+pub const VERSION_DATABASES: u32 = 11;
+
+/// Schemas count: arguments and upgrades are checked, and plugins can have tables.
+pub const VERSION_SCHEMA: u32 = 12;
+/// The log can have [attempts](crate::Once::into_attempt) of blocking commands.
+pub const VERSION_ATTEMPTS: u32 = 12;
+/// A timer whose handler fails is kept, and can run again.
+pub const VERSION_FAILED_TIMERS: u32 = 12;
+/// Plugins can call each other, and no client has an identity that begins with `plugin:`.
+pub const VERSION_CALLS: u32 = 12;
+/// Identities that begin with `jwt:` are end users, and their calls can have claims.
+pub const VERSION_END_USERS: u32 = 12;
+/// There is an outbox.
+pub const VERSION_OUTBOX: u32 = 12;
+/// A transaction begins only if its session lets all of its calls run, and has at least the fuel of any plugin's command.
+pub const VERSION_WHOLE_TRANSACTIONS: u32 = 12;
+/// Scans pay no fuel for rows that earlier commands have removed.
+pub const VERSION_FREE_TOMBSTONES: u32 = 12;
+/// Calls go to a plugin's export `call-packed`, if it has one.
+pub const VERSION_PACKED_CALLS: u32 = 12;
+/// The numbers of a restored cluster's sessions skip as its log indexes do.
+pub const VERSION_SKIPPED_SESSIONS: u32 = 12;
+/// A call can have [`ARGUMENTS_MAX`] arguments.
+pub const VERSION_MANY_ARGUMENTS: u32 = 12;
+
+/// There are exact rules, and a refusal advises no rule that allows more than was refused.
+pub const VERSION_EXACT_RULES: u32 = 13;
+/// A retry sends a request again if its handler has failed with `bad_status`.
+pub const VERSION_BAD_STATUS: u32 = 13;
+/// Schemas can have timestamps and calendar dates, and a write's argument that does not fit into a time or a duration is
+/// refused.
+pub const VERSION_TIMESTAMPS: u32 = 13;
+/// A migration accounts for rows and values before it takes over, and can be cancelled.
+pub const VERSION_ACCOUNTING: u32 = 13;
+/// Subjects of the form `:NAME:SUB` belong to the identity provider of that name.
+pub const VERSION_PROVIDERS: u32 = 13;
+/// Nodes agree on who uploads to an archive, and a restored cluster names its parent.
+pub const VERSION_BACKUP: u32 = 13;
+/// Nodes write their states in format 2, which an older hostd cannot open.
+pub const VERSION_RUNS: u32 = 13;
+/// A due timer that nothing handles is kept.
+pub const VERSION_UNHANDLED_TIMERS: u32 = 13;
+/// A follower tells the leader the address of a visitor that writes.
+pub const VERSION_VISITOR_WRITES: u32 = 13;
+/// A snapshot between nodes resumes where it broke.
+pub const VERSION_RESUMED_SNAPSHOTS: u32 = 13;
+/// Plugins can import `tables`, and operators can write rows.
+pub const VERSION_TABLES: u32 = 13;
+/// Calls go through a plugin's shared buffer, if it has one.
+pub const VERSION_SHARED_BUFFER: u32 = 13;
+/// Commands can have routes and schedules, and plugins can import `zones` and `hashes`.
+pub const VERSION_TRIGGERS: u32 = 13;
+/// A request id is valid only for its own call, and in the history in which it was made.
+pub const VERSION_REQUEST_SCOPE: u32 = 13;
+/// The idempotency keys of the outbox have a limited length.
+pub const VERSION_SHORT_KEYS: u32 = 13;
+/// Endpoints can have secret URLs, OAuth2 and other idempotency headers.
+pub const VERSION_ENDPOINT_OPTIONS: u32 = 13;
+/// Snapshots and verifications report their progress, and snapshot files are compressed.
+pub const VERSION_PROGRESS: u32 = 13;
+/// Nodes search their logs and read the past.
+pub const VERSION_PAST: u32 = 13;
+/// Nodes gather plugins' profiles and logs, and list pending timers.
+pub const VERSION_DIAGNOSTICS: u32 = 13;
+
+/// The ready requests of the outbox are sorted into flows.
+pub const VERSION_FAIR_OUTBOX: u32 = 14;
+/// In a migration that begins in it, values are lost if they become NaN, another placeholder, or one constant.
+pub const VERSION_WIPES: u32 = 14;
+/// All nodes can tell what a whole transaction has changed, which its undo needs.
+pub const VERSION_TRANSACTION_EFFECTS: u32 = 14;
+/// Nodes write their archives in format 2, which an older hostd cannot read.
+pub const VERSION_LINKED_BACKUP: u32 = 14;
+/// Fuel bounds the background work of an entry, steps that keep failing are delayed, and those of jobs are counted.
+pub const VERSION_TURNS: u32 = 14;
+/// The memory of a plugin that asks for it is reset after each call.
+pub const VERSION_RESET: u32 = 14;
+/// The key of a delivery from GitHub has its id, so that an event can recur.
+pub const VERSION_DELIVERY_IDS: u32 = 14;
+/// A field in the body of a delivery fills one that its type spells in another way.
+pub const VERSION_FIELD_SPELLINGS: u32 = 14;
+/// Plugins can import `settings`, and operators can change them.
+pub const VERSION_SETTINGS: u32 = 14;
+/// Endpoints can have rate limits.
+pub const VERSION_RATE_LIMITS: u32 = 14;
+
+/// The supported versions, oldest first, for a target of the compiler.
+pub fn supported(target: &'static str) -> impl DoubleEndedIterator<Item = EngineIdentity> {
+    SUPPORTED
+        .iter()
+        .map(move |(wasmtime, version)| EngineIdentity {
+            wasmtime: (*wasmtime).into(),
+            target: target.into(),
+            rules: *version,
+        })
+}
+
+/// The most arguments of a call that all nodes of a cluster with this version can decode.
+pub fn arguments_max(version: u32) -> usize {
+    if version >= VERSION_MANY_ARGUMENTS { ARGUMENTS_MAX } else { 65_536 }
+}
