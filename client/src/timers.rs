@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use hostd_protocol::timers::{
-    Backoff, ListedTimer, PendingTimerPage, TimerPage, TimerQuery, TimerStatus, is_named,
+    Backoff, JobCancellation, ListedTimer, PendingTimerPage, TimerPage, TimerQuery, TimerStatus,
+    is_named,
 };
 use hostd_protocol::{
     CallError, FailedTimerPage, FailureCode, Reply, Request, Response, TimerChange,
@@ -115,9 +116,19 @@ impl Client {
         }
     }
 
-    /// Retries or drops failed timers, or cancels jobs, and returns their number. It does not wait for their handlers.
+    /// Retries or drops failed timers, and returns their number. It does not wait for their handlers.
     pub async fn change_timers(&self, change: TimerChange) -> Result<u64, CallError> {
-        let request = Request::ChangeTimers(change);
+        self.ask_for_count(Request::ChangeTimers(change)).await
+    }
+
+    /// Ends pending or failed jobs by their [ids](ListedTimer::id), and returns their number. It needs cluster version 14.
+    pub async fn cancel_jobs(&self, plugin: &str, ids: Vec<ByteBuf>) -> Result<u64, CallError> {
+        let plugin = plugin.to_owned();
+        self.ask_for_count(Request::CancelJobs(JobCancellation { plugin, ids }))
+            .await
+    }
+
+    async fn ask_for_count(&self, request: Request) -> Result<u64, CallError> {
         match self.ask(request).await? {
             Response::Reply(Reply::Integer(count)) => Ok(count.unsigned_abs()),
             _ => Err(failure::unexpected()),

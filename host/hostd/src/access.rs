@@ -154,8 +154,8 @@ fn permit_action(policy: &Policy, identity: &str, action: Action<'_>) -> Result<
 
 #[cfg(test)]
 mod tests {
-    use hostd_protocol::cluster_version::VERSION_CALLS;
     use hostd_protocol::Grant;
+    use hostd_protocol::cluster_version::VERSION_CALLS;
 
     use super::*;
     use crate::config::Config;
@@ -230,7 +230,12 @@ mod tests {
                 credential: Some(credential),
                 ..Caller::new("jwt:ann".into(), HERE.parse().unwrap())
             };
-            check_credential(&policy, hostd_protocol::cluster_version::VERSION_END_USERS, &caller).is_ok()
+            check_credential(
+                &policy,
+                hostd_protocol::cluster_version::VERSION_END_USERS,
+                &caller,
+            )
+            .is_ok()
         };
         assert!(is_valid(Credential::Token(1)));
         assert!(!is_valid(Credential::Secret([7; 32])) && !is_valid(Credential::Certificate(1)));

@@ -7,10 +7,10 @@ use std::time::SystemTime;
 
 use hostd_gateway::{Caller, Credential};
 use hostd_jwt::{DOCUMENT_BYTES_MAX, Fetch, KeyStatus, Provider, TokenError, Verifier, is_token};
+use hostd_machine::Views;
 use hostd_machine::policy::JWT_PREFIX;
-use hostd_machine::{Views};
-use hostd_protocol::cluster_version::{VERSION_END_USERS, VERSION_PROVIDERS};
 use hostd_outbox::{Attempt, ClientSettings, HttpTransport, Transport as _};
+use hostd_protocol::cluster_version::{VERSION_END_USERS, VERSION_PROVIDERS};
 use hostd_protocol::outbox::Endpoint;
 use hostd_protocol::principal::split_subject;
 use hostd_protocol::{CertificateWarning, Failure, FailureCode, NodeId};

@@ -15,7 +15,7 @@
 //!
 //! | modules | what they are |
 //! |---|---|
-//! | `cluster_version`, `time` | which behaviour is in force, and when a command runs |
+//! | `time` | when a command runs |
 //! | `keyspace`, `tables`, `timers`, `outbox`, `settings`, `sessions` | features whose rows need no plugin |
 //! | `sandbox` | compiles plugins and runs their code; `imports` has a file for each interface in `wit/` |
 //! | `plugins`, `access`, `watch` | features that know plugins |

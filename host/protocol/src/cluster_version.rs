@@ -130,5 +130,9 @@ pub fn supported(target: &'static str) -> impl DoubleEndedIterator<Item = Engine
 
 /// The most arguments of a call that all nodes of a cluster with this version can decode.
 pub fn arguments_max(version: u32) -> usize {
-    if version >= VERSION_MANY_ARGUMENTS { ARGUMENTS_MAX } else { 65_536 }
+    if version >= VERSION_MANY_ARGUMENTS {
+        ARGUMENTS_MAX
+    } else {
+        65_536
+    }
 }

@@ -150,7 +150,7 @@ pub enum Command {
         /// Keys that must not have changed, each after its database.
         seen: Vec<(u32, SeenKey)>,
     },
-    /// Retries or drops failed timers, or cancels jobs. Its outcome is their number. Logged from cluster version 12 on.
+    /// Retries or drops failed timers. Its outcome is their number. Logged from cluster version 12 on.
     Timers {
         /// Who asked.
         principal: String,
@@ -194,6 +194,13 @@ pub enum Command {
         principal: String,
         /// What is changed.
         change: Box<crate::settings::SettingsChange>,
+    },
+    /// An admin cancels jobs. Its outcome is their number. Logged from cluster version 14 on.
+    CancelJobs {
+        /// Who asked.
+        principal: String,
+        /// Which jobs.
+        jobs: crate::timers::JobCancellation,
     },
 }
 

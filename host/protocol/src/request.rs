@@ -244,10 +244,12 @@ pub enum Request {
     /// Sets and resets settings of a plugin. Answered by [`Response::Done`].
     ChangeSettings(Box<crate::settings::SettingsChange>),
     /// Lists pending or failed timers with their jobs. Answered by [`Response::Timers`]. Nodes with cluster version 14 or
-    /// later know it, and the next one.
+    /// later know it, and the next two.
     Timers(Box<TimerQuery>),
     /// The steps that the answering node knows to be delayed. Answered by [`Response::Backoffs`].
     Backoffs,
+    /// Cancels jobs. Answered by [`Response::Reply`]: their number.
+    CancelJobs(crate::timers::JobCancellation),
 }
 
 /// Work that reads the whole state.

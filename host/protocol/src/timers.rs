@@ -141,7 +141,7 @@ pub struct TimerPage {
 pub struct ListedTimer {
     /// Its name for people. Unlike [`name`], it has a job's key by its declared type.
     pub name: String,
-    /// What names it in a [`TimerChange`]. Before cluster version 14, it is empty for a pending timer.
+    /// What names it in a [`TimerChange`] or a [`JobCancellation`]. Before cluster version 14, it is empty for a pending timer.
     pub id: ByteBuf,
     /// Whether it is pending or has failed.
     pub status: TimerStatus,
@@ -199,7 +199,16 @@ pub struct Backoff {
     pub until: TimeNs,
 }
 
-/// Retries or drops failed timers, or cancels jobs.
+/// Ends jobs, pending or failed, as if their plugin had cancelled them. It needs cluster version 14.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobCancellation {
+    /// The plugin's name, perhaps with a [database](crate::database).
+    pub plugin: String,
+    /// At most [`TIMERS_MAX`] ids. Jobs that have ended meanwhile are passed over.
+    pub ids: Vec<ByteBuf>,
+}
+
+/// Retries or drops failed timers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimerChange {
     /// What happens to them.
@@ -219,9 +228,6 @@ pub enum TimerAction {
     Retry,
     /// It is removed, and its handler never runs.
     Drop,
-    /// A job, pending or failed, ends as if its plugin had cancelled it. It needs ids, passes over jobs that have ended
-    /// meanwhile, and needs cluster version 14.
-    Cancel,
 }
 
 impl TimerChange {
@@ -230,7 +236,6 @@ impl TimerChange {
         match self.action {
             TimerAction::Retry => "retry",
             TimerAction::Drop => "drop",
-            TimerAction::Cancel => "cancel",
         }
     }
 

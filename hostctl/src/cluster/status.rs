@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hostd_protocol::cluster_version::{VERSION_BACKUP, VERSION_CERTIFICATES, VERSION_DATES, VERSION_FAILED_TIMERS};
-use hostd_protocol::operation::JOBS;
 use hostd_protocol::cluster_version::VERSION_OUTBOX;
+use hostd_protocol::cluster_version::{
+    VERSION_BACKUP, VERSION_CERTIFICATES, VERSION_DATES, VERSION_FAILED_TIMERS,
+};
+use hostd_protocol::operation::JOBS;
 use hostd_protocol::{
     CertificateWarning, ClockComparison, EngineIdentity, Failure, FailureCode, Health, NodeId,
     NodeStatus, Role, StatusRow, show_apart,

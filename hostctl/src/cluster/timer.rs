@@ -298,12 +298,8 @@ async fn cancel(
     }
     let mut count = 0;
     for jobs in jobs.chunks(TIMERS_MAX) {
-        let change = TimerChange {
-            action: TimerAction::Cancel,
-            plugin: plugin.to_owned(),
-            ids: Some(jobs.iter().map(|it| it.id.clone()).collect()),
-        };
-        count += match client.change_timers(change).await {
+        let ids = jobs.iter().map(|it| it.id.clone()).collect();
+        count += match client.cancel_jobs(plugin, ids).await {
             // All of these have ended meanwhile.
             Err(CallError::Rejected(it)) if it.code == RejectionCode::NotFound => 0,
             changed => changed?,

@@ -201,8 +201,9 @@ pub(super) async fn activate(
     if options.check_renames {
         // An older cluster takes no options, and nobody has asked for this one.
         let engine = client.node_status().await?.engine;
-        options.check_renames =
-            engine.is_some_and(|engine| engine.rules >= hostd_protocol::cluster_version::VERSION_ACCOUNTING);
+        options.check_renames = engine.is_some_and(|engine| {
+            engine.rules >= hostd_protocol::cluster_version::VERSION_ACCOUNTING
+        });
     }
     let progress = Progress::start("the nodes compile the plugin");
     let activated = client

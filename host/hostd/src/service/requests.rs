@@ -232,6 +232,7 @@ impl Service {
             Request::PluginLogs(query) => self.plugin_logs(*query).await,
             Request::Profile => Ok(Response::Profile(self.replica.profiles().await)),
             Request::ChangeTimers(change) => self.change_timers(principal, change).await,
+            Request::CancelJobs(jobs) => self.cancel_jobs(principal, jobs).await,
             Request::Endpoints => self.endpoints().await,
             Request::EndpointOptions => self.endpoint_options().await,
             Request::Outbox(query) => self.outbox_page(query).await,

@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering;
 use hostd_gateway::{CallResult, Caller, Credential, Mode, Submission, Submitted};
 use hostd_machine::policy::judge_trigger;
 use hostd_machine::{QueryTime, View};
-use hostd_protocol::cluster_version::{VERSION_DELIVERY_IDS};
+use hostd_protocol::cluster_version::VERSION_DELIVERY_IDS;
 use hostd_protocol::operation::Right;
 use hostd_protocol::{
     CallError, Command, Consistency, Failure, FailureCode, Health, Once, Rejection, RejectionCode,
@@ -496,7 +496,12 @@ fn check_command(view: &View, call: &ResolvedCall, caller: &Caller) -> Result<()
     }
     let command = call.command.as_ref().map_err(Rejection::clone)?;
     let claims = caller.claims.as_deref();
-    judge_trigger(view.policy(), (&caller.identity, claims), &command.spec)?;
+    judge_trigger(
+        view.policy(),
+        view.cluster_version(),
+        (&caller.identity, claims),
+        &command.spec,
+    )?;
     Ok(())
 }
 

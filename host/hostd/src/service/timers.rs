@@ -51,11 +51,28 @@ impl Service {
         principal: &str,
         change: TimerChange,
     ) -> Result<Response, CallError> {
-        let deadline = Instant::now() + TIMEOUT;
         check_named(change.ids.as_ref().map_or(0, Vec::len))?;
         let principal = principal.to_owned();
-        let command = Command::Timers { principal, change };
-        let reply = self.replica.write(command, deadline).await??;
+        self.write_timers(Command::Timers { principal, change })
+            .await
+    }
+
+    pub(super) async fn cancel_jobs(
+        &self,
+        principal: &str,
+        jobs: hostd_protocol::timers::JobCancellation,
+    ) -> Result<Response, CallError> {
+        check_named(jobs.ids.len())?;
+        let principal = principal.to_owned();
+        self.write_timers(Command::CancelJobs { principal, jobs })
+            .await
+    }
+
+    async fn write_timers(&self, command: Command) -> Result<Response, CallError> {
+        let reply = self
+            .replica
+            .write(command, Instant::now() + TIMEOUT)
+            .await??;
         Ok(Response::Reply(reply))
     }
 }

@@ -244,6 +244,7 @@ impl Machine {
                 tokens::change(layers, policy, version, moment, principal, change.clone())
             }
             Command::Timers { principal, change } => self.change_timers(moment, principal, change),
+            Command::CancelJobs { jobs, .. } => self.cancel_jobs(moment, jobs),
             Command::Outbox { change, .. } => self.change_outbox(moment, change, events),
             Command::Respond(delivery) => self.respond(moment, (**delivery).clone(), events),
             Command::Dates { correction } => {

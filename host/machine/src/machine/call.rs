@@ -446,7 +446,12 @@ fn admitted<'a>(
     let (target, database) = catalogue.locate(call.plugin, call.command)?;
     let (description, installed) = (target.description(), &target.installed);
     let version = state.system.engine().map_or(0, |engine| engine.rules);
-    policy::judge_trigger(&state.policy, (call.principal, call.claims), &target.spec)?;
+    policy::judge_trigger(
+        &state.policy,
+        version,
+        (call.principal, call.claims),
+        &target.spec,
+    )?;
     target.check_arguments(&call.arguments, version)?;
     state.authorize(call.principal, &target.spec, &call.arguments)?;
     if description.access == Access::Write && state.writes_wait(installed.id) {

@@ -159,7 +159,7 @@ fn may_run(state: &State, command: &Command) -> Result<(), Rejection> {
     let version = state.system.engine().map_or(0, |engine| engine.rules);
     target.check_arguments(arguments, version)?;
     let (identity, _) = policy::caller_of(&state.policy, principal);
-    policy::judge_trigger(&state.policy, (identity, None), &target.spec)?;
+    policy::judge_trigger(&state.policy, version, (identity, None), &target.spec)?;
     state.authorize(identity, &target.spec, arguments)?;
     // Whether it calls a plugin that is migrated would show only when the calls before it have taken effect.
     let waits = || match version {

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use hostd_protocol::cluster_version::VERSION_RESET;
 use hostd_protocol::PluginDescription;
+use hostd_protocol::cluster_version::VERSION_RESET;
 use hostd_schema::{CommandSpec, Language, Layouts, Schema, Secrets, Settings};
 use thiserror::Error;
 use wasmtime::component::InstancePre;

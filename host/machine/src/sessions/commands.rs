@@ -34,7 +34,12 @@ impl Machine {
         let caller = (call.principal, call.claims);
         let (installed, command) = (&target.installed, target.spec.declared());
         // The node may have verified it for another version of the plugin.
-        if let Err(rejection) = policy::judge_trigger(&self.state.policy, caller, &target.spec) {
+        if let Err(rejection) = policy::judge_trigger(
+            &self.state.policy,
+            self.cluster_version(),
+            caller,
+            &target.spec,
+        ) {
             return Ok(self.refuse_call(moment, &call, rejection));
         }
         let layers = &mut self.state.layers;

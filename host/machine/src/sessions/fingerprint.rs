@@ -5,7 +5,6 @@ use hostd_store::encode;
 use serde::Serialize;
 use serde_bytes::ByteBuf;
 
-
 /// What is kept of a call with its idempotency key.
 pub(super) type Fingerprint = [u8; 16];
 

@@ -89,7 +89,7 @@ impl Sweep {
     pub(crate) fn add(&mut self, action: TimerAction, now: TimeNs) {
         match action {
             TimerAction::Retry => self.retry_before = now,
-            TimerAction::Drop | TimerAction::Cancel => self.drop_before = now,
+            TimerAction::Drop => self.drop_before = now,
         }
         self.next.clear();
     }

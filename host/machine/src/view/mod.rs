@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use arc_swap::ArcSwap;
-use hostd_protocol::cluster_version::{VERSION_ACCOUNTING};
+use hostd_protocol::cluster_version::VERSION_ACCOUNTING;
 use hostd_protocol::migration::UpgradeOptions;
 use hostd_protocol::{
     Access, Command, CommandDescription, EngineIdentity, Limits, PluginDescription, Policy,

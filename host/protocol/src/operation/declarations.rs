@@ -14,6 +14,7 @@ use crate::rows::read::ReadRequest;
 use crate::rows::write::{Action, Purpose, Write, WriteRequest};
 use crate::settings::SettingsChange;
 use crate::text::shortened;
+use crate::timers::JobCancellation;
 use crate::{
     Command, MemberChange, PluginChange, PolicyChange, Request, Rule, SnapshotRequest, TimerAction,
     TimerChange, TokenChange, TokenRequest, hex,
@@ -205,6 +206,7 @@ impl Request {
             }
             Self::ChangeSettings(change) => settings(change),
             Self::ChangeTimers(change) => timers(change),
+            Self::CancelJobs(jobs) => cancel_jobs(jobs),
             Self::ChangeOutbox(change) => outbox(change),
             Self::Migration { request, .. } => match &**request {
                 MigrationRequest::Change(change) => migration(change),
@@ -225,6 +227,7 @@ impl Command {
             Self::Plugin { principal, change } => (principal, plugin(change)),
             Self::Policy { principal, change } => (principal, policy(change)),
             Self::Timers { principal, change } => (principal, timers(change)),
+            Self::CancelJobs { principal, jobs } => (principal, cancel_jobs(jobs)),
             Self::Outbox { principal, change } => (principal, outbox(change)),
             Self::Migration { principal, change } => (principal, migration(change)),
             Self::Rows { principal, write } => (principal, rows(write)),
@@ -514,8 +517,15 @@ fn timers(change: &TimerChange) -> Operation {
     match change.action {
         TimerAction::Retry => operation,
         TimerAction::Drop => operation.on_low_disk(),
-        TimerAction::Cancel => operation.since(JOBS).on_low_disk(),
     }
+}
+
+fn cancel_jobs(jobs: &JobCancellation) -> Operation {
+    let details = format!("cancel {} ({} by id)", jobs.plugin, jobs.ids.len());
+    declare(Administer, ChangeOnce, format!("timer {details}"))
+        .shown_as("timer", details)
+        .since(JOBS)
+        .on_low_disk()
 }
 
 fn outbox(change: &OutboxChange) -> Operation {

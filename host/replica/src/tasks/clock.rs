@@ -7,8 +7,8 @@ use std::{
     time::Duration,
 };
 
-use hostd_machine::{View};
-use hostd_protocol::cluster_version::{VERSION_DATES};
+use hostd_machine::View;
+use hostd_protocol::cluster_version::VERSION_DATES;
 use hostd_protocol::{ClockComparison, Command, NodeId, TimeNs, show_apart};
 use tokio::time::{sleep, timeout};
 

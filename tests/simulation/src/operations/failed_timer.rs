@@ -71,7 +71,7 @@ async fn violation(
     }
     let expected = match action {
         TimerAction::Retry => "open!",
-        TimerAction::Drop | TimerAction::Cancel => "open",
+        TimerAction::Drop => "open",
     };
     let value = client.call("hostile.get", [id]).await?;
     let is_kept = is_listed(client, id).await?;

@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hostd_protocol::json::of_timer;
-use hostd_protocol::timers::{TIMERS_MAX, TimerQuery, parse_id};
+use hostd_protocol::timers::{JobCancellation, TIMERS_MAX, TimerQuery, parse_id};
 use hostd_protocol::{
     Reply, Request as NodeRequest, Response as NodeResponse, TimerAction, TimerChange,
 };
@@ -153,21 +153,22 @@ async fn collect<S: Service>(
 }
 
 async fn retry<S: Service>(client: HttpClient<S>, request: Request) -> Result<Response, Refused> {
-    change(&client, request, TimerAction::Retry).await
+    change(&client, request, Some(TimerAction::Retry)).await
 }
 
 async fn drop<S: Service>(client: HttpClient<S>, request: Request) -> Result<Response, Refused> {
-    change(&client, request, TimerAction::Drop).await
+    change(&client, request, Some(TimerAction::Drop)).await
 }
 
 async fn cancel<S: Service>(client: HttpClient<S>, request: Request) -> Result<Response, Refused> {
-    change(&client, request, TimerAction::Cancel).await
+    change(&client, request, None).await
 }
 
+/// Without an action, it cancels jobs.
 async fn change<S: Service>(
     client: &HttpClient<S>,
     request: Request,
-    action: TimerAction,
+    action: Option<TimerAction>,
 ) -> Result<Response, Refused> {
     let plugin = name(&request, 0)?;
     let malformed = || {
@@ -183,12 +184,20 @@ async fn change<S: Service>(
         }
         _ => return Err(malformed()),
     };
-    let change = TimerChange {
-        action,
-        plugin: plugin.clone(),
-        ids,
+    let request = match (action, plugin.clone(), ids) {
+        (Some(action), plugin, ids) => NodeRequest::ChangeTimers(TimerChange {
+            action,
+            plugin,
+            ids,
+        }),
+        (None, plugin, Some(ids)) => NodeRequest::CancelJobs(JobCancellation { plugin, ids }),
+        (None, _, None) => {
+            return Err(Refused::invalid(
+                "name the jobs to cancel; /v1/timers has their ids".to_owned(),
+            ));
+        }
     };
-    match client.ask(NodeRequest::ChangeTimers(change)).await? {
+    match client.ask(request).await? {
         NodeResponse::Reply(Reply::Integer(count)) => {
             Ok(Json(json!({ "plugin": plugin, "timers": count })).into_response())
         }

@@ -10,7 +10,6 @@ use hostd_protocol::policy::SUBJECT;
 use hostd_protocol::principal::{self, JWT_PREFIX};
 use hostd_protocol::{Grant, Policy, Rule};
 
-
 /// The identity that means all end users.
 pub const EVERY_END_USER: &str = "jwt:*";
 

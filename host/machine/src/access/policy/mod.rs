@@ -327,10 +327,11 @@ pub(crate) fn judge(
 /// Whether a client with this identity and these claims can reach a command, which may be signed or scheduled.
 pub fn judge_trigger(
     policy: &Policy,
+    cluster_version: u32,
     caller: (&str, Option<&str>),
     spec: &CommandSpec,
 ) -> Result<(), Rejection> {
-    let is_admin = || refusal(policy, VERSION_LATEST, caller.0, Action::Administer).is_none();
+    let is_admin = || refusal(policy, cluster_version, caller.0, Action::Administer).is_none();
     check_trigger(caller, spec, is_admin)
 }
 

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use hostd_protocol::cluster_version::VERSION_TURNS;
 use hostd_protocol::Access;
+use hostd_protocol::cluster_version::VERSION_TURNS;
 use hostd_schema::{Language, Ledger, Table, Transition};
 use hostd_store::{Key, Value, Writes, data_key, space_prefix};
 

@@ -1,7 +1,7 @@
 //! The import `wit/outbox.wit`. Requests are rows of the state, so a rejected command sends none.
 
-use hostd_protocol::cluster_version::VERSION_SHORT_KEYS;
 use hostd_protocol::Revision;
+use hostd_protocol::cluster_version::VERSION_SHORT_KEYS;
 use hostd_protocol::outbox::{self, Header, HttpRequest, HttpResponse, check_handler};
 use wasmtime::StoreContextMut;
 use wasmtime::component::{ComponentType, Lift, Linker, Lower};

@@ -3,8 +3,8 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use hostd_protocol::cluster_version::VERSION_TABLES;
 use hostd_protocol::Rejection;
+use hostd_protocol::cluster_version::VERSION_TABLES;
 use hostd_store::{Key, Row, Span, Step, Value, data_key, prefix_end, space_prefix};
 use wasmtime::StoreContextMut;
 use wasmtime::component::{ComponentType, Lift, Linker, WasmList};

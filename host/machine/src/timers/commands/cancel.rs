@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use hostd_protocol::timers::{job_row, show_id};
-use hostd_protocol::{Outcome, Rejection, RejectionCode, Reply, TimerChange, database};
+use hostd_protocol::timers::{JobCancellation, TIMERS_MAX, job_row, show_id};
+use hostd_protocol::{Outcome, Rejection, RejectionCode, Reply, database};
 use hostd_store::Writes;
 
 use crate::machine::Machine;
@@ -12,30 +12,32 @@ use crate::time::moment::Moment;
 use crate::{Fault, timers};
 
 impl Machine {
-    /// Cancels those of the named jobs that have not ended meanwhile. `number` is that of their timers. The reply is how
-    /// many they were.
+    /// Cancels those of the named jobs that have not ended meanwhile. The reply is how many they were.
     pub(crate) fn cancel_jobs(
         &mut self,
         moment: &Moment<'_>,
-        change: &TimerChange,
-        number: u32,
+        jobs: &JobCancellation,
     ) -> Result<Outcome, Fault> {
-        let (plugin, _) = database::split(&change.plugin);
+        let number = match self.state.catalogue.timer_numbers(&jobs.plugin) {
+            Ok(databases) => databases[0].1,
+            Err(rejection) => return Ok(Err(rejection)),
+        };
+        let (plugin, _) = database::split(&jobs.plugin);
         let refuse = |code, problem: &str| {
             let message = format!("{problem}; see `hostctl timer list --pending {plugin}`");
             Ok(Err(Rejection::new(code, message)))
         };
-        let (Some(ids), Some((installed, database))) =
-            (&change.ids, self.state.catalogue.by_timers(number))
-        else {
-            return refuse(RejectionCode::InvalidArgument, "name the jobs to cancel");
+        let owner = self.state.catalogue.by_timers(number);
+        let Some((installed, database)) = owner.filter(|_| jobs.ids.len() <= TIMERS_MAX) else {
+            let problem = format!("name at most {TIMERS_MAX} jobs of an installed plugin");
+            return refuse(RejectionCode::InvalidArgument, &problem);
         };
         let installed = Arc::clone(installed);
         if self.state.writes_wait(installed.id) {
             return Ok(Err(installed.migrating()));
         }
         let (layers, mut writes, mut count) = (&self.state.layers, Writes::new(), 0);
-        for id in ids {
+        for id in &jobs.ids {
             let Some((row, token)) = job_row(id) else {
                 let shown = show_id(&id[..id.len().min(100)]);
                 let problem = format!("{shown} is no job, and only jobs can be cancelled");

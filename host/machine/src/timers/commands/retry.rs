@@ -1,7 +1,6 @@
 //! Retries and drops failed timers: for an operator, for a new version of their plugin, and when their database is gone.
 
 use hostd_protocol::cluster_version::VERSION_FAILED_TIMERS;
-use hostd_protocol::operation::JOBS;
 use hostd_protocol::timers::{TIMERS_MAX, show_id};
 use hostd_protocol::{
     Outcome, Rejection, RejectionCode, Reply, TimerAction, TimerChange, database,
@@ -34,9 +33,6 @@ impl Machine {
             Ok(numbers) => numbers,
             Err(rejection) => return Ok(Err(rejection)),
         };
-        if change.action == TimerAction::Cancel {
-            return self.cancel_jobs(moment, change, numbers[0]);
-        }
         let outcome = if let Some(ids) = &change.ids {
             self.change_named(moment, change, numbers[0], ids)?
         } else {
@@ -85,9 +81,6 @@ impl Machine {
         let invalid = |message| Err(Rejection::new(RejectionCode::InvalidArgument, message));
         if self.cluster_version() < VERSION_FAILED_TIMERS {
             return invalid("this cluster does not keep failed timers yet".to_owned());
-        }
-        if change.action == TimerAction::Cancel {
-            self.require(JOBS)?;
         }
         if change
             .ids

@@ -14,10 +14,19 @@ fn listed(rig: &Rig, failed: bool, names: &[&str]) -> Vec<ListedTimer> {
     page.unwrap().unwrap().timers
 }
 
-fn command(action: TimerAction, plugin: &str, id: &ByteBuf) -> Command {
+fn cancellation(id: &ByteBuf) -> Command {
+    let jobs = hostd_protocol::timers::JobCancellation {
+        plugin: "fanout".into(),
+        ids: vec![id.clone()],
+    };
+    let principal = "admin".into();
+    Command::CancelJobs { principal, jobs }
+}
+
+fn retry(id: &ByteBuf) -> Command {
     let change = TimerChange {
-        action,
-        plugin: plugin.into(),
+        action: TimerAction::Retry,
+        plugin: "fanout".into(),
         ids: Some(vec![id.clone()]),
     };
     let principal = "admin".into();
@@ -25,7 +34,7 @@ fn command(action: TimerAction, plugin: &str, id: &ByteBuf) -> Command {
 }
 
 fn cancel(cluster: &mut Cluster, id: &ByteBuf) -> Outcome {
-    cluster.one(command(TimerAction::Cancel, "fanout", id))
+    cluster.one(cancellation(id))
 }
 
 /// A cluster whose job has delivered to two of three members.
@@ -76,14 +85,14 @@ fn a_failed_job_keeps_its_steps_and_can_be_cancelled() {
         values: vec![("keys_max".into(), Some(1))],
     };
     cluster.one(super::cluster::change(full)).unwrap();
-    for action in [TimerAction::Retry, TimerAction::Cancel] {
+    for command in [retry, cancellation] {
         while let Some(due) = cluster.rig.machine.views().latest().next_timer() {
             cluster.time = cluster.time.max(due);
             cluster.one(Command::Wake).unwrap();
         }
         let timer = listed(&cluster.rig, true, &[]).remove(0);
         assert_eq!(timer.job.unwrap().steps, 2);
-        cluster.one(command(action, "fanout", &timer.id)).unwrap();
+        cluster.one(command(&timer.id)).unwrap();
     }
     assert_eq!(listed(&cluster.rig, true, &[]), []);
     assert_eq!(cluster.rig.query("sending news"), Ok(Reply::Nil));
@@ -96,6 +105,6 @@ fn an_older_cluster_version_cancels_no_job() {
     let mut rig = Rig::new();
     rig.follow(log.calls(2_000_000, &["send news hello"]));
     let id = listed(&rig, false, &[]).remove(0).id;
-    let refused = rig.command(3_000_000, command(TimerAction::Cancel, "fanout", &id));
+    let refused = rig.command(3_000_000, cancellation(&id));
     assert_eq!(*code(&refused), RejectionCode::InvalidArgument);
 }

@@ -11,8 +11,8 @@ use hostd_client::Client;
 use hostd_client::write::{
     DUPLICATE, PARTS_MAX, Part, Purpose, ROW_CHANGED, ROWS_MAX, has_code, refused_row,
 };
-use hostd_protocol::cluster_version::VERSION_TRANSACTION_EFFECTS;
 use hostd_protocol::backup::Target;
+use hostd_protocol::cluster_version::VERSION_TRANSACTION_EFFECTS;
 use hostd_protocol::past::{Effects, Period};
 use hostd_protocol::{CallError, Rejection, Revision};
 

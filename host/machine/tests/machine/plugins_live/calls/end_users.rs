@@ -1,7 +1,7 @@
 //! End users call plugins, which learn their subjects and claims. Live queries depend on what a plugin has asked.
 
 use hostd_machine::{Budget, Dependencies, Engine, Query, QueryTime};
-use hostd_protocol::cluster_version::{VERSION_END_USERS};
+use hostd_protocol::cluster_version::VERSION_END_USERS;
 use hostd_protocol::{Command, Once, PolicyChange, principal};
 use serde_bytes::ByteBuf;
 
