@@ -8,7 +8,7 @@ use hostd_machine::Input;
 use hostd_protocol::{Entry, Revision, backup::Target, codec};
 use hostd_replica::{
     inspect::EntryPayload,
-    types::{LogEntry, StoredMembership},
+    types::{LogEntry, StoredMembership, wire},
 };
 
 /// The content of a log entry.
@@ -23,7 +23,7 @@ pub(crate) fn content(entry: &LogEntry) -> io::Result<Content> {
         EntryPayload::Blank => Content::Blank,
         EntryPayload::Membership(membership) => {
             let stored = StoredMembership::new(Some(entry.log_id), membership.clone());
-            Content::Membership(codec::encode(&stored))
+            Content::Membership(wire::encode_membership(&stored))
         }
         // The apply thread may still need the decoded form.
         EntryPayload::Normal(payload) => {

@@ -255,7 +255,7 @@ impl Timing {
             enable_elect: false,
             // A node that cannot win an election must not disturb the others.
             enable_pre_vote: Some(true),
-            // A restarted leader may lack what it had applied: it must be elected anew.
+            // A restarted leader would stand at once, without a pre-vote and although elections are off.
             enable_leader_restore: Some(false),
             // A leader that lost its majority falls silent for a while, so that those who can
             // still reach each other may elect another.
@@ -271,7 +271,13 @@ impl Timing {
             state_machine_channel_size: Some(1 << 18),
             removed_leader_step_down: StepDownPolicy::After(ms(self.heartbeat)),
             // Only while a node cannot be reached; a connection from it ends the wait.
-            backoff: "50ms 100ms 200ms ...500ms".into(),
+            backoff: Some("50ms 100ms 200ms ...500ms".into()),
+            // The queue above is bounded, and needs no second task in front of it.
+            enable_unbounded_state_machine_buffer: Some(false),
+            // openraft's lease counts answers that prove too little. Reads use `raft::lease`.
+            enable_local_lease_read: Some(false),
+            // It needs every leader to hold back commits, which older releases do not do.
+            enable_relaxed_read: Some(false),
             ..openraft::Config::default()
         }
         .validate()

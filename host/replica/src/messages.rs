@@ -26,15 +26,17 @@ use hostd_protocol::{
     outbox::{RequestId, Selection},
     plugin_logs::{Line, LogsQuery},
 };
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
-};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     files::partial::Prefix,
-    types::{Node, Nodes, SnapshotMeta, TypeConfig, Vote},
+    types::{
+        LogId, Node, Nodes,
+        wire::{
+            self, AppendRequest, AppendResponse, TransferError, TransferRequest, VoteRequest,
+            VoteResponse,
+        },
+    },
 };
 
 /// Version of everything in this module. Nodes of different versions cannot communicate, so a rolling upgrade needs the
@@ -101,7 +103,7 @@ pub enum Opening {
     /// The first stream of a connection. Answered by the other side's hello, or by the reason for a refusal:
     /// `Result<Hello, HelloRejection>`.
     Control(Hello),
-    /// Followed by `RequestFrame<AppendEntriesRequest>`.
+    /// Followed by `RequestFrame<AppendRequest>`.
     Append,
     /// Followed by `RequestFrame<PeerRequest>`.
     Forward,
@@ -134,28 +136,26 @@ pub struct ResponseFrame<T> {
 
 /// Messages that must not wait behind others.
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(bound = "")]
 pub enum ControlRequest {
     /// A heartbeat.
-    Heartbeat(AppendEntriesRequest<TypeConfig>),
+    Heartbeat(AppendRequest),
     /// A vote.
-    Vote(VoteRequest<TypeConfig>),
+    Vote(VoteRequest),
     /// Whether a vote would be given.
-    PreVote(VoteRequest<TypeConfig>),
+    PreVote(VoteRequest),
     /// Leadership passes to another node.
-    Transfer(TransferLeaderRequest<TypeConfig>),
+    Transfer(TransferRequest),
 }
 
 /// The response to a [`ControlRequest`].
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(bound = "")]
 pub enum ControlResponse {
     /// To a heartbeat.
-    Heartbeat(AppendEntriesResponse<TypeConfig>),
+    Heartbeat(AppendResponse),
     /// To a vote or pre-vote.
-    Vote(VoteResponse<TypeConfig>),
+    Vote(VoteResponse),
     /// To a transfer.
-    Transfer(TransferLeaderResponse<TypeConfig>),
+    Transfer(Result<(), TransferError>),
 }
 
 /// Requests between replicas, besides Raft's own messages.
@@ -478,14 +478,20 @@ pub struct NodeInfo {
 
 /// The first frame of a snapshot, before its chunks.
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(bound = "")]
 pub struct SnapshotHead {
     /// The Raft group it is for.
     pub group: u64,
     /// The leader's vote.
-    pub vote: Vote,
+    pub vote: wire::Vote,
     /// The last entry that it includes, and the members at that point.
-    pub meta: SnapshotMeta,
+    pub meta: wire::SnapshotMeta,
+}
+
+impl SnapshotHead {
+    /// The last entry that the snapshot includes.
+    pub(crate) fn last_log_id(&self) -> Option<LogId> {
+        self.meta.last_log_id.map(Into::into)
+    }
 }
 
 /// A piece of a snapshot.
@@ -513,43 +519,151 @@ pub enum SnapshotReport {
     Done(SnapshotResult),
 }
 
-/// The response to a snapshot.
-pub type SnapshotResult = Result<SnapshotResponse<TypeConfig>, String>;
+/// The response to a snapshot: the receiver's vote.
+pub type SnapshotResult = Result<wire::Vote, String>;
 
 #[cfg(test)]
 mod tests {
-    use hostd_protocol::codec::encode;
+    use hostd_protocol::codec::{decode, encode};
+    use openraft::{EntryPayload, raft};
+    use serde::de::DeserializeOwned;
 
     use super::*;
-    use crate::types::log_id;
+    use crate::types::{
+        LogEntry, Membership, Payload, SnapshotMeta, Standing, StoredMembership, Vote, log_id,
+    };
 
-    /// These types are openraft's, and an update of it can change them.
+    /// Asserts that a message has these bytes, and returns what they are decoded to.
+    #[track_caller]
+    fn pinned<T: Serialize + DeserializeOwned>(message: &T, bytes: &[u8]) -> T {
+        assert_eq!(encode(message), bytes);
+        let decoded = decode(bytes).unwrap();
+        assert_eq!(encode(&decoded), bytes);
+        decoded
+    }
+
+    fn members() -> (Membership, [u8; 12]) {
+        let node = Node {
+            address: "a".into(),
+            incarnation: 7,
+            standing: Standing::Leaving,
+        };
+        let voters = vec![[2].into(), [2, 5].into()];
+        (
+            Membership::new(voters, [(2, node)].into()),
+            [2, 1, 2, 2, 2, 5, 1, 2, 1, b'a', 7, 2],
+        )
+    }
+
     #[test]
     fn elections_and_heartbeats_keep_their_released_encoding() {
         let (leader, last) = (Vote::new_committed(3, 2), Some(log_id(3, 9)));
-        let vote = VoteRequest {
-            leadership_transfer: true,
-            ..VoteRequest::new(Vote::new(4, 5), last)
+        let vote = raft::VoteRequest {
+            leadership_transfer_from: Some(leader),
+            ..raft::VoteRequest::new(Vote::new(4, 5), last)
         };
-        assert_eq!(
-            encode(&ControlRequest::Vote(vote)),
-            [1, 4, 1, 5, 0, 1, 3, 9, 1]
+        let bytes = [1, 4, 1, 5, 0, 1, 3, 9, 1];
+        pinned(&ControlRequest::Vote(vote.clone().into()), &bytes);
+        assert_eq!(VoteRequest::from(vote.clone()).for_voter(leader), vote);
+        let pre_vote = raft::VoteRequest::new(Vote::new(4, 5), None).into();
+        pinned(&ControlRequest::PreVote(pre_vote), &[2, 4, 1, 5, 0, 0, 0]);
+        let refused = raft::VoteResponse::new(leader, last, false).into();
+        pinned(
+            &ControlResponse::Vote(refused),
+            &[1, 3, 1, 2, 1, 0, 1, 3, 9],
         );
-        let refused = ControlResponse::Vote(VoteResponse::new(leader, last, false));
-        assert_eq!(encode(&refused), [1, 3, 1, 2, 1, 0, 1, 3, 9]);
-        let transfer = ControlRequest::Transfer(TransferLeaderRequest::new(leader, 5, last));
-        assert_eq!(encode(&transfer), [3, 3, 1, 2, 1, 5, 1, 3, 9]);
-        let heartbeat = ControlRequest::Heartbeat(AppendEntriesRequest {
+        let heartbeat = raft::AppendEntriesRequest {
             vote: leader,
             prev_log_id: last,
             entries: Vec::new(),
             leader_commit: None,
-        });
-        assert_eq!(encode(&heartbeat), [0, 3, 1, 2, 1, 1, 3, 9, 0, 0]);
-        assert_eq!(encode(&AppendEntriesResponse::<TypeConfig>::Conflict), [2]);
-        assert_eq!(
-            encode(&AppendEntriesResponse::<TypeConfig>::HigherVote(leader)),
-            [3, 3, 1, 2, 1]
+        };
+        let heartbeat = ControlRequest::Heartbeat(heartbeat.into());
+        pinned(&heartbeat, &[0, 3, 1, 2, 1, 1, 3, 9, 0, 0]);
+        pinned(
+            &ControlResponse::Heartbeat(AppendResponse::Success),
+            &[0, 0],
         );
+        pinned(&AppendResponse::Conflict, &[2]);
+        pinned(&AppendResponse::HigherVote(leader.into()), &[3, 3, 1, 2, 1]);
+    }
+
+    #[test]
+    fn transfers_keep_their_released_encoding() {
+        let (leader, last) = (Vote::new_committed(3, 2), Some(log_id(3, 9)));
+        let transfer = raft::TransferLeaderRequest::new(leader, 5, last).into();
+        pinned(
+            &ControlRequest::Transfer(transfer),
+            &[3, 3, 1, 2, 1, 5, 1, 3, 9],
+        );
+        pinned(&ControlResponse::Transfer(Ok(())), &[2, 0]);
+        let refused =
+            |error: raft::TransferLeaderError<_>| ControlResponse::Transfer(Err(error.into()));
+        let changed = raft::TransferLeaderError::VoteChanged {
+            expected: leader,
+            actual: Vote::new(4, 5),
+        };
+        pinned(&refused(changed), &[2, 1, 0, 3, 1, 2, 1, 4, 1, 5, 0]);
+        let behind = raft::TransferLeaderError::LogNotFlushed {
+            expected: last,
+            actual: None,
+        };
+        pinned(&refused(behind), &[2, 1, 1, 1, 3, 9, 0]);
+    }
+
+    #[test]
+    fn entries_keep_their_released_encoding() {
+        let (members, members_bytes) = members();
+        let payloads = [
+            EntryPayload::Blank,
+            EntryPayload::Normal(Payload::from_bytes(vec![8, 8].into())),
+            EntryPayload::Membership(members),
+        ];
+        let entries = payloads
+            .into_iter()
+            .zip(5..)
+            .map(|(payload, index)| LogEntry {
+                log_id: log_id(3, index),
+                payload,
+            });
+        let request = raft::AppendEntriesRequest {
+            vote: Vote::new_committed(3, 2),
+            prev_log_id: Some(log_id(2, 4)),
+            entries: entries.collect(),
+            leader_commit: Some(log_id(1, 300)),
+        };
+        let bytes = [
+            &[3, 1, 2, 1, 1, 2, 4, 3][..],
+            &[3, 5, 0],
+            &[3, 6, 1, 2, 8, 8],
+            &[3, 7, 2],
+            &members_bytes,
+            &[1, 1, 0xac, 2],
+        ];
+        let received = pinned(&AppendRequest::from(request.clone()), &bytes.concat());
+        let received = raft::AppendEntriesRequest::from(received);
+        assert_eq!(received.to_string(), request.to_string());
+        assert_eq!(received.entries, request.entries);
+    }
+
+    #[test]
+    fn snapshots_and_the_membership_in_the_state_keep_their_released_encoding() {
+        let (members, members_bytes) = members();
+        let stored = StoredMembership::new(Some(log_id(2, 4)), members);
+        let stored_bytes = [&[1, 2, 4][..], &members_bytes].concat();
+        assert_eq!(wire::encode_membership(&stored), stored_bytes);
+        assert_eq!(wire::decode_membership(&stored_bytes).unwrap(), stored);
+        let meta = SnapshotMeta {
+            last_log_id: Some(log_id(3, 9)),
+            last_membership: stored,
+        };
+        let head = SnapshotHead {
+            group: 0,
+            vote: Vote::new_committed(3, 2).into(),
+            meta: meta.clone().into(),
+        };
+        let bytes = [&[0, 3, 1, 2, 1, 1, 3, 9][..], &stored_bytes, &[0]].concat();
+        assert_eq!(SnapshotMeta::from(pinned(&head, &bytes).meta), meta);
+        pinned(&SnapshotReport::Done(Ok(head.vote)), &[3, 0, 3, 1, 2, 1]);
     }
 }

@@ -72,7 +72,7 @@ pub(crate) fn payload(entry: &LogEntry) {
         }
         openraft::EntryPayload::Membership(members) => {
             let stored = crate::types::StoredMembership::new(Some(entry.log_id), members.clone());
-            let bytes = hostd_protocol::codec::encode(&stored);
+            let bytes = crate::types::wire::encode_membership(&stored);
             tracing::trace!(target: TARGET, index, bytes = &bytes[..], "members");
         }
     }

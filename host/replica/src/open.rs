@@ -167,10 +167,11 @@ impl Replica {
         let raft = Raft::build(
             config.id,
             Arc::new(raft_config),
-            Factory {
+            |terms| Factory {
                 transport: Arc::clone(&transport),
                 lease: Arc::clone(&lease),
                 followers: Arc::clone(&followers),
+                terms,
             },
             log.clone(),
             StateMachine::new(Arc::clone(&apply), log.clone()),

@@ -54,7 +54,7 @@ pub fn restore_moment(
         let (reader, time) = (&recovery.reader, machine.time());
         let last = machine.position().ok_or_else(|| reader.unavailable(0))?;
         let begin = last.restored_as(&restoration.cluster);
-        let membership = restoration.membership(begin)?;
+        let membership = restoration.membership(begin);
         let is_outbox_paused = machine.begin_anew(begin, &restoration.cluster, &membership)?;
         restoration.begin_log(log, begin)?;
         Ok(RestoredMoment {

@@ -159,9 +159,7 @@ fn restore_into(
     let (path, header) = (snapshot.path().to_owned(), snapshot.header().clone());
     let position = header.position();
     let begin = position.restored_as(&restoration.cluster);
-    let membership = restoration
-        .membership(begin)
-        .map_err(SnapshotError::io("restore", &path))?;
+    let membership = restoration.membership(begin);
     let is_outbox_paused = hostd_machine::restore(
         engine,
         state,

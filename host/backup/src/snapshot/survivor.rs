@@ -9,12 +9,12 @@ use std::{collections::BTreeSet, fs, io, path::Path, sync::Arc};
 
 use hostd_archive::Timeline;
 use hostd_machine::{Applied, Engine, Input, Machine, Position};
-use hostd_protocol::{Command, Entry, NodeId, TimeNs, backup::Point, codec};
+use hostd_protocol::{Command, Entry, NodeId, TimeNs, backup::Point};
 use hostd_replica::{
     LOG_FILE, LogDisk, STATE_FILE, Untouched,
     inspect::{EntryPayload, Restoration, recorded_archive},
     open_database,
-    types::{Membership, StoredMembership, position, time_of},
+    types::{Membership, position, time_of, wire},
 };
 use redb::StorageBackend;
 
@@ -61,7 +61,7 @@ impl Survivor {
         let machine = history.machine()?;
         let applied = machine.position().map_or(0, |position| position.index);
         let mut membership = match &machine.durable().membership {
-            Some(bytes) => codec::decode::<StoredMembership>(bytes)
+            Some(bytes) => wire::decode_membership(bytes)
                 .map_err(|error| io::Error::other(format!("the state's membership: {error}")))?
                 .membership()
                 .clone(),
@@ -170,7 +170,7 @@ pub fn begin_from_survivor(
     let mut machine = history.take_machine()?;
     let last = apply_rest(&history, &mut machine)?;
     let begin = last.restored_as(&restoration.cluster);
-    let membership = restoration.membership(begin)?;
+    let membership = restoration.membership(begin);
     let is_outbox_paused = machine.begin_anew(begin, &restoration.cluster, &membership)?;
     restoration.begin_log(LogDisk::open(into, true)?, begin)?;
     Ok(is_outbox_paused)

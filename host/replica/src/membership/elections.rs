@@ -22,8 +22,8 @@
 //! vote. A snapshot is no exception: it holds the membership of a committed entry that is newer than
 //! what this node knows to be committed.
 //!
-//! A node that has heard from a leader neither votes nor stands for election for some time. Raft forgets that when the
-//! process ends. So this node begins as if it had heard from its leader just before ([`crate::raft::promise`]).
+//! A node that has heard from a leader neither votes nor stands for election for some time. That must outlast the
+//! process. So this node begins as if it had heard from its leader just before ([`crate::raft::promise`]).
 
 use std::sync::Arc;
 

@@ -13,14 +13,13 @@
 use std::{fmt::Display, sync::atomic::Ordering};
 
 use hostd_protocol::NodeId;
-use openraft::raft::AppendEntriesResponse;
 use thiserror::Error;
 
 use crate::{
     messages::Hello,
     raft::log_store::{Contradiction, Fact},
     replica::Replica,
-    types::{LogId, TypeConfig, Vote},
+    types::{LogId, Vote, wire::AppendResponse},
 };
 
 /// Refuses a message of the leader `from`, which has this vote, if the leader's log contradicts what is committed here.
@@ -129,12 +128,10 @@ pub(crate) async fn check_heartbeat(
     replica: &Replica,
     from: &Hello,
     acknowledged: Option<LogId>,
-    answer: AppendEntriesResponse<TypeConfig>,
-) -> Result<AppendEntriesResponse<TypeConfig>, String> {
+    answer: AppendResponse,
+) -> Result<AppendResponse, String> {
     match (&answer, acknowledged) {
-        (AppendEntriesResponse::Conflict, Some(entry)) => {
-            Err(stop(replica, from, &Lost(entry)).await)
-        }
+        (AppendResponse::Conflict, Some(entry)) => Err(stop(replica, from, &Lost(entry)).await),
         _ => Ok(answer),
     }
 }

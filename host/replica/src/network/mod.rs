@@ -26,11 +26,10 @@ pub use crate::{
     },
     peers::Peers,
     raft::heartbeats::PeerClient,
-    types::SnapshotMeta,
 };
 use crate::{
     raft::{
-        heartbeats::Heartbeats, lease::Lease, leased::Leased, pacing::Followers,
+        Terms, heartbeats::Heartbeats, lease::Lease, leased::Leased, pacing::Followers,
         state_machine::SnapshotData,
     },
     types::{Node, TypeConfig},
@@ -64,6 +63,7 @@ pub(crate) struct Factory<T> {
     pub(crate) transport: Arc<T>,
     pub(crate) lease: Arc<Lease>,
     pub(crate) followers: Arc<Followers>,
+    pub(crate) terms: Terms,
 }
 
 impl<T: Transport> Factory<T> {
@@ -73,6 +73,7 @@ impl<T: Transport> Factory<T> {
             target,
             lease: Arc::clone(&self.lease),
             followers: Arc::clone(&self.followers),
+            terms: self.terms.clone(),
             heartbeats: (lane == Lane::Control).then(Heartbeats::default),
         }
     }

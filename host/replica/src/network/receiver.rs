@@ -44,7 +44,7 @@ impl fmt::Debug for SnapshotReceiver {
 impl SnapshotReceiver {
     /// Waits for an installation that is under way, and finds the chunks that earlier attempts have left.
     pub(super) async fn open(inner: Arc<ReplicaInner>, head: SnapshotHead) -> Result<Self, String> {
-        let index = head.meta.last_log_id.as_ref().map_or(0, LogId::index);
+        let index = head.last_log_id().as_ref().map_or(0, LogId::index);
         let mut receiver = Self {
             replica: Arc::downgrade(&inner),
             mode: inner.cluster.config().mode.clone(),
@@ -54,7 +54,7 @@ impl SnapshotReceiver {
             news: Periodic::new(),
         };
         // A deposed leader must not interrupt the copy of its successor.
-        if inner.log.outvotes(&receiver.head.vote) {
+        if inner.log.outvotes(&receiver.head.vote.into()) {
             return Ok(receiver);
         }
         let mut turn = inner.incoming.turn().await;
@@ -167,7 +167,7 @@ impl SnapshotReceiver {
             }
             None => SnapshotData::Named,
         };
-        let meta = self.head.meta;
+        let (vote, meta) = (self.head.vote.into(), self.head.meta.into());
         let raft = self
             .replica
             .upgrade()
@@ -175,12 +175,8 @@ impl SnapshotReceiver {
             .cluster
             .raft()
             .clone();
-        let answer = raft.install_full_snapshot(self.head.vote, Snapshot { meta, snapshot });
+        let answer = raft.install_full_snapshot(vote, Snapshot { meta, snapshot });
         let answer = answer.await.map_err(|error| error.to_string())?;
-        // openraft 0.10.0-alpha.37 answers at once if this node knows the snapshot's entries to be committed, although
-        // they may still wait for its disk. After a power cut, the node would lack entries that it has acknowledged.
-        let log = self.replica.upgrade().ok_or(STOPPING)?.log.clone();
-        log.flush().await.map_err(|error| error.to_string())?;
-        Ok(answer)
+        Ok(answer.vote.into())
     }
 }

@@ -7,7 +7,7 @@ use std::{
 
 use hostd_machine::VERSION_RESUMED_SNAPSHOTS;
 use hostd_protocol::{Failure, FailureCode, NodeId};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 
 use super::{contradiction, receiver::SnapshotReceiver};
 use crate::{
@@ -20,7 +20,7 @@ use crate::{
     pace::WriterMode,
     raft::{Raft, lease::Lease, promise::Promise},
     replica::{Replica, ReplicaInner},
-    types::{LogId, Node, Nodes, TypeConfig},
+    types::{LogId, Node, Nodes, TypeConfig, wire::AppendResponse},
 };
 
 /// The receiving side of a transport.
@@ -155,7 +155,7 @@ impl PeerService {
         &self,
         from: &Hello,
         mut request: AppendEntriesRequest<TypeConfig>,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, String> {
+    ) -> Result<AppendResponse, String> {
         let raft = &self.0.raft;
         let entries = request.entries.iter().map(|entry| entry.log_id);
         let known = request.prev_log_id.into_iter().chain(request.leader_commit);
@@ -171,7 +171,7 @@ impl PeerService {
             replica.cluster.hear_leader();
             self.0.lease.end_before(term);
         }
-        answered.map_err(|error| error.to_string())
+        answered.map(Into::into).map_err(|error| error.to_string())
     }
 
     /// Called while a large message of a node arrives. If that is this node's leader, and its heartbeats are late, Raft
@@ -210,6 +210,7 @@ impl PeerService {
         }
         match request {
             ControlRequest::Heartbeat(request) => {
+                let request = AppendEntriesRequest::from(request);
                 let acknowledged = request.prev_log_id;
                 let answer = self.append(from, request).await?;
                 let replica = self.replica()?;
@@ -221,6 +222,9 @@ impl PeerService {
                 if !request.leadership_transfer {
                     self.0.promise.ended().await;
                 }
+                // Raft's metrics could still show the vote before a new leader's.
+                let own = raft.with_raft_state(|state| *state.vote_ref()).await;
+                let request = request.for_voter(own.map_err(|error| error.to_string())?);
                 let term = request.vote.leader_id.term;
                 let answer = raft.vote(request).await;
                 let answer = answer.map_err(|error| error.to_string())?;
@@ -228,22 +232,22 @@ impl PeerService {
                     // Done before the candidate gets the vote and may lead.
                     self.0.lease.end_before(term);
                 }
-                Ok(ControlResponse::Vote(answer))
+                Ok(ControlResponse::Vote(answer.into()))
             }
             ControlRequest::PreVote(request) => {
                 self.0.promise.ended().await;
-                let answer = raft.pre_vote(request).await;
+                let answer = raft.pre_vote(request.into()).await;
                 answer
-                    .map(ControlResponse::Vote)
+                    .map(|answer| ControlResponse::Vote(answer.into()))
                     .map_err(|error| error.to_string())
             }
             ControlRequest::Transfer(_) if !self.replica()?.inner().cluster.may_lead() => {
                 Err("this node must not lead: it is not a member, or its state is wrong".into())
             }
             ControlRequest::Transfer(request) => raft
-                .handle_transfer_leader(request)
+                .handle_transfer_leader(request.into())
                 .await
-                .map(ControlResponse::Transfer)
+                .map(|answer| ControlResponse::Transfer(answer.map_err(Into::into)))
                 .map_err(|error| error.to_string()),
         }
     }
@@ -280,8 +284,8 @@ impl PeerService {
         from: &Hello,
         head: SnapshotHead,
     ) -> Result<SnapshotReceiver, String> {
-        let last = head.meta.last_log_id;
-        contradiction::refuse(&self.replica()?, from, &head.vote, last, last.into_iter()).await?;
+        let (vote, last) = (head.vote.into(), head.last_log_id());
+        contradiction::refuse(&self.replica()?, from, &vote, last, last.into_iter()).await?;
         let inner = self.0.replica.upgrade().ok_or("the node is stopping")?;
         SnapshotReceiver::open(inner, head).await
     }

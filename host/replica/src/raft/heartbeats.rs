@@ -1,7 +1,7 @@
 //! Heartbeats on links whose round trip is longer than the pause between two of them.
 //!
-//! openraft sends one heartbeat at a time, and gives it up when the next one is due. A distant follower, or one behind a
-//! full queue, would never count as reachable. So each heartbeat is a task of its own, and openraft is told of any recent
+//! openraft sends one heartbeat at a time, and the next one only after the answer. A distant follower, or one behind a
+//! full queue, would hear too little from its leader. So each heartbeat is a task of its own, and openraft is told of any recent
 //! answer, whichever heartbeat it belongs to.
 //!
 //! What openraft knows is therefore only that a follower is alive. Nothing that must be safe relies on it: the lease and
@@ -13,7 +13,7 @@ use hostd_protocol::NodeId;
 use openraft::{
     errors::{NetworkError, RPCError},
     network::{RPCOption, v2::RaftNetworkV2},
-    raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult},
+    raft::{AppendEntriesRequest, AppendResult},
 };
 use tokio::{
     task::JoinSet,
@@ -26,7 +26,7 @@ use crate::types::TypeConfig;
 /// How long a heartbeat's task waits for the answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 
-type Response = Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>>;
+type Response = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// A transport's client of Raft's messages to one node. A clone uses the same connection.
 pub trait PeerClient: RaftNetworkV2<TypeConfig> + Clone {
@@ -55,7 +55,7 @@ impl Heartbeats {
         lease: &Arc<Lease>,
         request: AppendEntriesRequest<TypeConfig>,
         option: &RPCOption,
-    ) -> Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Response {
         let (now, matching) = (Instant::now(), request.prev_log_id);
         let since = *self.unanswered_since.get_or_insert(now);
         let (mut own_client, lease) = (client.clone(), Arc::clone(lease));
@@ -64,20 +64,19 @@ impl Heartbeats {
             let response = own_client
                 .append_entries(request, RPCOption::new(ANSWER_TIMEOUT))
                 .await;
-            if matches!(response, Ok(AppendEntriesResponse::Success)) {
+            if matches!(response, Ok(Ok(_))) {
                 lease.answered(target, sent);
             }
             (response, Instant::now())
         });
-        let response = match timeout_at(now + option.soft_ttl(), self.answer(option)).await {
+        match timeout_at(now + option.soft_ttl(), self.answer(option)).await {
             Ok(response) => {
                 self.unanswered_since = None;
-                response?
+                response
             }
-            Err(_) if client.is_delayed(since.elapsed()) => AppendEntriesResponse::Success,
-            Err(_) => return Err(unanswered()),
-        };
-        Ok(response.into_stream_result(matching, matching))
+            Err(_) if client.is_delayed(since.elapsed()) => Ok(Ok(matching)),
+            Err(_) => Err(unanswered()),
+        }
     }
 
     /// The newest recent answer. If there is none, waits for the next one, or until all heartbeats have failed.

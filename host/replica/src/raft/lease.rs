@@ -5,20 +5,21 @@
 //! lease is shorter ([`crate::Timing::lease`]), because clocks differ in speed. It does not grow with a node's election
 //! timeout, because other nodes may have a shorter one.
 //!
-//! # What it relies on in openraft (0.10.0-alpha.37)
+//! # What it relies on in openraft (0.10.2)
 //!
 //! - `VoteHandler::update_vote` renews a follower's promise with every message of its leader, before the answer. While it
 //!   holds, `Engine::handle_vote_req` and `handle_pre_vote_req` refuse, and `pre_elect` does not begin; a message of the leader
 //!   ends a pre-vote that is under way.
-//! - openraft forgets the promise when the process ends. [`super::promise`] keeps it after a restart.
-//! - A node that is the only voter stands at once, whatever it has promised (`RaftCore::handle_tick_election`). A leader that leaves
-//!   one other voter behind has no lease from then on.
+//! - The promise does not hold against the leader itself. It stands again only after a restart, after a transfer that has failed,
+//!   or with the pre-votes of a majority, so its lease has ended by then.
+//! - [`super::promise`] keeps the promise after a restart.
+//! - A node that is the only voter may stand at once, whatever it has promised: those of older releases always do. A leader that
+//!   leaves one other voter behind has no lease from then on.
 //! - A transfer of leadership ignores the promise. [`Lease::end_before`] is called before one is sent.
 //! - The leader publishes its metrics before each turn of its loop, and a change of the voters takes several turns. So the voters
 //!   in the metrics are at most one step behind, and majorities of neighbouring steps overlap.
-//! - `last_quorum_acked` is not used: where two requests end at the same entry, the answer to the first counts as the answer to
-//!   both (`InflightAppendQueue::drain_acked`), although the second may be lost. Late answers to heartbeats count for newer ones
-//!   too ([`super::heartbeats`]). Here each answer counts for its own request.
+//! - `last_quorum_acked` is not used: in it, late answers to heartbeats count for newer ones ([`super::heartbeats`]).
+//!   Here each answer counts for its own request.
 //!
 //! # Clocks
 //!
@@ -264,7 +265,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::types::{Vote, log_id};
+    use crate::types::{Membership, Nodes, Vote, log_id};
 
     /// The leader of these tests.
     const OWN: NodeId = 1;
@@ -378,7 +379,7 @@ mod tests {
         let scene = Scene::new();
         let two = [voters(&[1, 2])];
         let request = |term| {
-            let leaves = openraft::Membership::new_with_defaults(vec![voters(&[2])], [1]);
+            let leaves = Membership::new(vec![voters(&[2])], Nodes::new());
             AppendEntriesRequest {
                 vote: Vote::new_committed(3, OWN),
                 prev_log_id: None,

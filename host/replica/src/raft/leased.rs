@@ -1,32 +1,36 @@
 //! Reports each message between this node and its followers to the leader's lease, and paces the messages, for every
 //! transport.
 
-use std::{collections::VecDeque, future::Future, sync::Arc};
+use std::{
+    collections::VecDeque,
+    future::Future,
+    sync::{Arc, OnceLock},
+};
 
 use futures_util::{Stream, StreamExt, stream};
 use hostd_protocol::NodeId;
 use openraft::{
-    Snapshot,
     base::{BoxFuture, BoxStream},
     errors::{RPCError, ReplicationClosed, StreamingError},
     network::{Backoff, RPCOption, v2::RaftNetworkV2},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-        TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+        TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
 use parking_lot::Mutex;
 
 use super::{
+    Terms,
     heartbeats::{Heartbeats, PeerClient},
     lease::{Lease, Sent},
     pacing::Followers,
     state_machine::SnapshotData,
 };
-use crate::types::{CommittedLeaderId, Node, TypeConfig, Vote};
+use crate::types::{Snapshot, TypeConfig, Vote};
 
 type RaftError = RPCError<TypeConfig>;
-type AppendResponses<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RaftError>>;
+type AppendResponses<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RaftError>>;
 
 /// A transport's client, together with the lease that its messages renew or end.
 pub(crate) struct Leased<N> {
@@ -34,6 +38,7 @@ pub(crate) struct Leased<N> {
     pub(crate) target: NodeId,
     pub(crate) lease: Arc<Lease>,
     pub(crate) followers: Arc<Followers>,
+    pub(crate) terms: Terms,
     /// `None` unless this is the client for heartbeats.
     pub(crate) heartbeats: Option<Heartbeats>,
 }
@@ -48,7 +53,7 @@ where
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RaftError> {
+    ) -> Result<AppendResult<TypeConfig>, RaftError> {
         // Raft sends all requests as a stream, heartbeats too. So the answer here need not renew the lease.
         self.lease.sends(&request);
         self.client.append_entries(request, option).await
@@ -79,14 +84,24 @@ where
         let (requests, mut confirmed) = Arc::clone(&self.followers).pace(target, requests);
         // A transport answers in the order of the requests.
         let unanswered = Arc::new(Mutex::new(VecDeque::<Sent>::new()));
+        let term = Arc::new(OnceLock::new());
         let requests = requests.inspect({
+            let term = Arc::clone(&term);
             let (lease, unanswered) = (Arc::clone(&lease), Arc::clone(&unanswered));
             move |request| {
+                term.get_or_init(|| request.vote.leader_id.term);
                 let sent = lease.sends(request);
                 let mut unanswered = unanswered.lock();
                 unanswered.push_back(sent);
             }
         });
+        // openraft waits for all answers also when it no longer leads. On a slow link, the bytes that are still to be sent
+        // would count as heartbeats at the follower, and delay the election. To drop the answers resets the stream.
+        let mut terms = self.terms.clone();
+        let deposed = async move {
+            let is_later = |now: &u64| term.get().is_some_and(|term| now > term);
+            drop(terms.wait_for(is_later).await);
+        };
         Box::pin(async move {
             let answers = self.client.stream_append(requests, option).await?;
             let answers = answers.inspect(move |answer| {
@@ -96,7 +111,7 @@ where
                     confirmed(last.map_or(0, |last| last.index()));
                 }
             });
-            let answers: AppendResponses<'s> = Box::pin(answers);
+            let answers: AppendResponses<'s> = Box::pin(answers.take_until(deposed));
             Ok(answers)
         })
     }
@@ -132,7 +147,7 @@ where
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<CommittedLeaderId, NodeId, Node, SnapshotData>,
+        snapshot: Snapshot<SnapshotData>,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {

@@ -7,6 +7,7 @@
 pub(crate) mod apply;
 pub(crate) mod apply_groups;
 pub(crate) mod backlog;
+mod handle;
 pub(crate) mod heartbeats;
 pub(crate) mod lease;
 pub(crate) mod leased;
@@ -18,5 +19,4 @@ pub(crate) mod read_index;
 pub(crate) mod retention;
 pub(crate) mod state_machine;
 
-/// Raft, running hostd's machine.
-pub(crate) type Raft = openraft::Raft<crate::types::TypeConfig, state_machine::StateMachine>;
+pub(crate) use self::handle::{Raft, Terms};

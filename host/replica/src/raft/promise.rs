@@ -1,5 +1,6 @@
-//! The promise to elect nobody else for a while, which openraft forgets when the process ends. The leader's lease relies
-//! on it ([`super::lease`]).
+//! The promise to elect nobody else for a while, across a restart. The leader's lease relies on it ([`super::lease`]).
+//!
+//! openraft renews the promise at its start only if the saved vote is committed. This one holds for any vote.
 
 use std::{io, time::Duration};
 

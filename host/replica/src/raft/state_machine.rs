@@ -8,7 +8,7 @@ use std::{fmt, io, sync::Arc};
 
 use futures_util::{Stream, StreamExt};
 use openraft::{
-    RaftSnapshotBuilder, Snapshot,
+    RaftSnapshotBuilder,
     storage::{EntryResponder, RaftStateMachine},
 };
 
@@ -23,8 +23,7 @@ use crate::{
     },
     pace::Periodic,
     types::{
-        CommittedLeaderId, LogId, Node, SnapshotMeta, StoredMembership, TypeConfig, position,
-        position_log_id,
+        LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, position, position_log_id,
     },
 };
 
@@ -91,7 +90,7 @@ impl fmt::Debug for SnapshotData {
 }
 
 /// A snapshot with the position of its last entry.
-pub(crate) type MachineSnapshot = Snapshot<CommittedLeaderId, u64, Node, SnapshotData>;
+pub(crate) type MachineSnapshot = Snapshot<SnapshotData>;
 
 impl StateMachine {
     pub(crate) fn new(apply: Arc<ApplyHandle>, log: LogStore) -> Self {
@@ -124,6 +123,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 }
             }
             if !group.is_empty() {
+                let entries = group.iter_mut().map(|(entry, _)| entry);
+                self.log.reader().restore_payloads(entries.collect())?;
                 let applied = self.apply.apply(group).await;
                 if let Err(ApplyFault::Gap) = applied {
                     // So that `--recover` replaces the data instead of using it.

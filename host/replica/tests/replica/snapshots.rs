@@ -97,11 +97,12 @@ async fn a_snapshot_of_known_entries_is_answered_once_they_are_on_disk() {
 
     let head = SnapshotHead {
         group: 0,
-        vote,
+        vote: vote.into(),
         meta: SnapshotMeta {
             last_log_id: Some(log_id(1, 1)),
             last_membership: StoredMembership::default(),
-        },
+        }
+        .into(),
     };
     let receiver = service.receive_snapshot(&leader, head).await.unwrap();
     let answer = tokio::spawn(receiver.finish());
@@ -117,7 +118,7 @@ async fn a_snapshot_of_known_entries_is_answered_once_they_are_on_disk() {
     assert!(!appended.is_finished());
     stalls.store(false, Ordering::SeqCst);
     assert!(!is_early, "the snapshot was answered before the sync");
-    assert_eq!(answer.await.unwrap().unwrap().vote, vote);
+    assert_eq!(answer.await.unwrap().unwrap(), vote.into());
 }
 
 #[tokio::test]

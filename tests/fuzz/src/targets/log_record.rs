@@ -1,7 +1,7 @@
 //! Rows of the log on disk. The source file that reads them is compiled into this crate, because
 //! `hostd-replica` does not export it.
 
-use hostd_replica::types::{LogEntry, Payload, log_id};
+use hostd_replica::types::{LogEntry, Membership, Node, Nodes, Payload, log_id};
 use openraft::EntryPayload;
 
 use super::Target;
@@ -83,7 +83,7 @@ fn seal(content: &[u8]) -> Vec<u8> {
 }
 
 fn seeds() -> Vec<Vec<u8>> {
-    let membership = openraft::Membership::new_with_defaults(vec![[1, 2].into()], [1, 2]);
+    let membership = Membership::from(Nodes::from([1, 2].map(|id| (id, Node::default()))));
     let payloads = [
         EntryPayload::Blank,
         EntryPayload::Normal(Payload::from_bytes(b"abc".to_vec().into())),

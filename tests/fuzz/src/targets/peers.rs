@@ -10,9 +10,10 @@ use hostd_replica::network::{
     PeerResponse, Refusal, RequestFrame, ResponseFrame, SnapshotHead, SnapshotPart, SnapshotReport,
     SnapshotResult,
 };
-use hostd_replica::types::{LogEntry, Node, Payload, TypeConfig, log_id};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
-use openraft::{EntryPayload, Membership};
+use hostd_replica::types::wire::{AppendRequest, AppendResponse};
+use hostd_replica::types::{LogEntry, Membership, Node, Payload, TypeConfig, log_id};
+use openraft::EntryPayload;
+use openraft::raft::AppendEntriesRequest;
 
 use super::{Target, decoded_as, round_trip, seed};
 
@@ -39,8 +40,8 @@ fn run(bytes: &[u8]) {
         1 => round_trip::<Result<Hello, HelloRejection>>(bytes, FACTOR),
         2 => round_trip::<RequestFrame<ControlRequest>>(bytes, FACTOR),
         3 => round_trip::<ResponseFrame<ControlResponse>>(bytes, FACTOR),
-        4 => round_trip::<RequestFrame<AppendEntriesRequest<TypeConfig>>>(bytes, FACTOR),
-        5 => round_trip::<ResponseFrame<AppendEntriesResponse<TypeConfig>>>(bytes, FACTOR),
+        4 => round_trip::<RequestFrame<AppendRequest>>(bytes, FACTOR),
+        5 => round_trip::<ResponseFrame<AppendResponse>>(bytes, FACTOR),
         6 => round_trip::<RequestFrame<PeerRequest>>(bytes, FACTOR),
         7 => round_trip::<ResponseFrame<Result<PeerResponse, Refusal>>>(bytes, FACTOR),
         8 => round_trip::<SnapshotHead>(bytes, FACTOR),
@@ -159,7 +160,8 @@ fn first_messages() -> Vec<Vec<u8>> {
             ))),
         ])),
     ];
-    let membership = Membership::new_with_defaults(vec![[1, 2].into()], [1, 2, 3]);
+    let nodes = [1, 2, 3].map(|id| (id, Node::default()));
+    let membership = Membership::new(vec![[1, 2].into()], nodes.into());
     let entries: Vec<LogEntry> = [
         EntryPayload::Blank,
         EntryPayload::Normal(Payload::from_bytes(vec![1, 2, 3].into())),
@@ -187,7 +189,7 @@ fn first_messages() -> Vec<Vec<u8>> {
         seed(0, &Opening::Control(hello.clone())),
         seed(0, &Opening::Snapshot),
         seed(1, &Ok::<_, HelloRejection>(hello)),
-        seed(4, &question(append)),
+        seed(4, &question(AppendRequest::from(append))),
         seed(9, &SnapshotPart::Chunk(vec![1, 2, 3])),
     ];
     for body in asks {

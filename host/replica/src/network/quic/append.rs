@@ -15,7 +15,7 @@ use hostd_quic::{Ended, transfer_time};
 use openraft::{
     errors::RPCError,
     network::RPCOption,
-    raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult},
+    raft::{AppendEntriesRequest, AppendResult},
 };
 use tokio::time::{Instant, Sleep, sleep_until};
 
@@ -25,7 +25,10 @@ use super::{
 };
 use crate::{
     messages::{Opening, RequestFrame, ResponseFrame},
-    types::{GROUP, LogId, TypeConfig, hearsay},
+    types::{
+        GROUP, LogId, TypeConfig,
+        wire::{AppendRequest, AppendResponse},
+    },
 };
 
 /// Requests that may be unanswered at the same time.
@@ -92,7 +95,7 @@ pub(super) struct Session<'s, S> {
     ended: bool,
 }
 
-type Item = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type Item = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 impl<'s, S> Session<'s, S>
 where
@@ -122,18 +125,14 @@ where
         let Some(stream) = self.stream.as_mut() else {
             return;
         };
-        let prev = request.prev_log_id;
-        let last = match request.entries.last() {
-            Some(last) => Some(last.log_id),
-            None => prev,
-        };
+        let (prev, last) = (request.prev_log_id, request.last_log_id());
         let id = stream.next;
         stream.next += 1;
         let before = stream.frames.0.writer.pending_bytes();
         stream.frames.0.writer.push(&RequestFrame {
             group: GROUP,
             id,
-            body: request,
+            body: AppendRequest::from(request),
         });
         let bytes = stream.frames.0.writer.pending_bytes() - before;
         self.in_flight_bytes += bytes;
@@ -203,7 +202,7 @@ where
                 return Poll::Ready(Err("the stream is closed".into()));
             };
             let answer = ready!(stream.frames.0.poll_read(context));
-            let answer: ResponseFrame<AppendEntriesResponse<TypeConfig>> = answer?;
+            let answer: ResponseFrame<AppendResponse> = answer?;
             let Some(oldest) = self.in_flight.front() else {
                 continue;
             };
@@ -218,8 +217,8 @@ where
             };
             self.in_flight_bytes -= asked.bytes;
             self.wait_for_oldest();
-            let response = hearsay_of(answer.body?);
-            return Poll::Ready(Ok(Ok(response.into_stream_result(asked.prev, asked.last))));
+            let result = answer.body?.into_result(asked.prev, asked.last)?;
+            return Poll::Ready(Ok(Ok(result)));
         }
     }
 
@@ -273,15 +272,5 @@ where
             return session.fail(rpc_error(lost));
         }
         Poll::Pending
-    }
-}
-
-/// An answer, with the vote in it changed by `hearsay`.
-pub(super) fn hearsay_of(
-    response: AppendEntriesResponse<TypeConfig>,
-) -> AppendEntriesResponse<TypeConfig> {
-    match response {
-        AppendEntriesResponse::HigherVote(vote) => AppendEntriesResponse::HigherVote(hearsay(vote)),
-        other => other,
     }
 }

@@ -27,12 +27,12 @@ use std::{
 use futures_util::{Stream, StreamExt, future::BoxFuture, stream};
 use hostd_protocol::{Failure, FailureCode, NodeId};
 use openraft::{
-    RPCTypes, Snapshot,
+    RPCTypes,
     errors::{RPCError, ReplicationClosed, StreamingError, Timeout},
     network::{RPCOption, v2::RaftNetworkV2},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-        TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+        TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
 use parking_lot::Mutex;
@@ -51,7 +51,7 @@ use super::{
 };
 use crate::{
     raft::state_machine::SnapshotData,
-    types::{CommittedLeaderId, GROUP, Node, Nodes, TypeConfig, Vote, hearsay},
+    types::{GROUP, Node, Nodes, Snapshot, TypeConfig, Vote, hearsay},
 };
 
 /// Carries messages between nodes over QUIC. Cloning is cheap; all clones are the same transport.
@@ -291,12 +291,15 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RaftError> {
+    ) -> Result<AppendResult<TypeConfig>, RaftError> {
+        let (prev, last) = (request.prev_log_id, request.last_log_id());
         match self
-            .control(ControlRequest::Heartbeat(request), &option)
+            .control(ControlRequest::Heartbeat(request.into()), &option)
             .await?
         {
-            ControlResponse::Heartbeat(response) => Ok(append::hearsay_of(response)),
+            ControlResponse::Heartbeat(response) => {
+                response.into_result(prev, last).map_err(network)
+            }
             _ => Err(Self::mismatched()),
         }
     }
@@ -308,7 +311,7 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
     ) -> openraft::base::BoxFuture<
         's,
         Result<
-            openraft::base::BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RaftError>>,
+            openraft::base::BoxStream<'s, Result<AppendResult<TypeConfig>, RaftError>>,
             RaftError,
         >,
     >
@@ -317,8 +320,7 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
     {
         Box::pin(async move {
             let mut input = input;
-            // Raft waits between its attempts inside of this stream. So a request must be taken from it before an
-            // attempt can fail.
+            // Without a request there is no attempt that could fail.
             let Some(first) = input.next().await else {
                 let nothing: openraft::base::BoxStream<'s, _> = Box::pin(stream::empty());
                 return Ok(nothing);
@@ -341,8 +343,11 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RaftError> {
-        match self.control(ControlRequest::Vote(request), &option).await? {
-            ControlResponse::Vote(response) => Ok(response),
+        match self
+            .control(ControlRequest::Vote(request.into()), &option)
+            .await?
+        {
+            ControlResponse::Vote(response) => Ok(response.into()),
             _ => Err(Self::mismatched()),
         }
     }
@@ -353,10 +358,10 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RaftError> {
         match self
-            .control(ControlRequest::PreVote(request), &option)
+            .control(ControlRequest::PreVote(request.into()), &option)
             .await?
         {
-            ControlResponse::Vote(response) => Ok(response),
+            ControlResponse::Vote(response) => Ok(response.into()),
             _ => Err(Self::mismatched()),
         }
     }
@@ -367,10 +372,10 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RaftError> {
         match self
-            .control(ControlRequest::Transfer(request), &option)
+            .control(ControlRequest::Transfer(request.into()), &option)
             .await?
         {
-            ControlResponse::Transfer(response) => Ok(response),
+            ControlResponse::Transfer(response) => Ok(response.map_err(Into::into)),
             _ => Err(Self::mismatched()),
         }
     }
@@ -378,7 +383,7 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<CommittedLeaderId, NodeId, Node, SnapshotData>,
+        snapshot: Snapshot<SnapshotData>,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
@@ -389,14 +394,14 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         let service = service.ok_or_else(|| unreachable("this node is not running"))?;
         let head = SnapshotHead {
             group: GROUP,
-            vote,
-            meta: snapshot.meta,
+            vote: vote.into(),
+            meta: snapshot.meta.into(),
         };
         let sent = snapshot::send(&service, self.target, || self.link(), head, reader);
         tokio::select! {
             closed = cancel => Err(closed.into()),
             sent = sent => match sent {
-                Ok(response) => Ok(SnapshotResponse::new(hearsay(response.vote))),
+                Ok(vote) => Ok(SnapshotResponse::new(hearsay(vote.into()))),
                 Err(lost) => Err(rpc_error(lost).into()),
             },
         }

@@ -14,7 +14,6 @@ use futures_util::{
 };
 use hostd_protocol::{NodeId, codec, codec::FRAME_BYTES_MAX};
 use hostd_quic::{Close, FrameStream, FrameWriter, Next};
-use openraft::raft::AppendEntriesRequest;
 use quinn::Connection;
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -24,7 +23,7 @@ use crate::{
         ControlRequest, Hello, HelloRejection, Opening, PeerRequest, PeerService, RequestFrame,
         ResponseFrame,
     },
-    types::{GROUP, TypeConfig},
+    types::{GROUP, wire::AppendRequest},
 };
 
 /// How long a peer may take to introduce itself, and this node to be ready for it.
@@ -134,12 +133,10 @@ async fn stream_of(
             let ended = serve_stream(stream, FuturesOrdered::new(), |request| {
                 let (service, from) = (service.clone(), Arc::clone(&from));
                 async move {
-                    let RequestFrame { id, body, .. }: RequestFrame<
-                        AppendEntriesRequest<TypeConfig>,
-                    > = request;
+                    let RequestFrame { id, body, .. }: RequestFrame<AppendRequest> = request;
                     ResponseFrame {
                         id,
-                        body: service.append(&from, body).await,
+                        body: service.append(&from, body.into()).await,
                     }
                 }
             });

@@ -12,7 +12,7 @@ use hostd_machine::{
     Durable, Flushed, Frozen, Input, InstallError, LazyChanged, Machine, OutboxVersion, Position,
     SnapshotReader, View, Views,
 };
-use hostd_protocol::{Batch, EntryDecoder, Failure, FailureCode, Policy, Revision, codec};
+use hostd_protocol::{Batch, EntryDecoder, Failure, FailureCode, Policy, Revision};
 use openraft::{EntryPayload, storage::ApplyResponder};
 use tokio::{sync::watch, time::Instant};
 
@@ -21,7 +21,7 @@ use crate::{
     measure::Measures,
     observe,
     raft::mid_batch::MidBatchSnapshots,
-    types::{Applied, LogEntry, Overlay, StoredMembership, TypeConfig, position},
+    types::{Applied, LogEntry, Overlay, StoredMembership, TypeConfig, position, wire},
     watch::Hub,
 };
 
@@ -157,7 +157,7 @@ impl Applier {
             EntryPayload::Membership(membership) => {
                 observe::membership(position.index, &membership);
                 let membership = StoredMembership::new(Some(entry.log_id), membership);
-                let bytes = codec::encode(&membership);
+                let bytes = wire::encode_membership(&membership);
                 self.membership.send_replace(Arc::new(membership));
                 self.dirty.store(true, Ordering::Relaxed);
                 return self.apply_input(position, Input::Membership(&bytes));
@@ -351,7 +351,7 @@ pub(super) fn next_index(position: Option<Position>) -> u64 {
 pub(super) fn durable_membership(durable: &Durable) -> io::Result<StoredMembership> {
     match &durable.membership {
         None => Ok(StoredMembership::default()),
-        Some(bytes) => codec::decode(bytes).map_err(|error| {
+        Some(bytes) => wire::decode_membership(bytes).map_err(|error| {
             io::Error::new(
                 io::ErrorKind::InvalidData,
                 format!("the state's membership: {error}"),

@@ -204,14 +204,6 @@ impl LogStore {
         receiver.await.map_err(io::Error::other)?
     }
 
-    /// Waits until everything that was queued before is on disk.
-    pub(crate) async fn flush(&self) -> io::Result<()> {
-        let (sender, receiver) = oneshot::channel();
-        self.queue(&mut *self.group.write()?, Vec::new(), 0, Done::Task(sender));
-        self.writer.commit_soon();
-        receiver.await.map_err(io::Error::other)?
-    }
-
     /// Queues a write under the lock of the state it belongs to, so that the order of the queue
     /// is the order of the changes.
     fn queue(&self, state: &mut State, changes: Vec<Change>, bytes: usize, done: Done) {

@@ -8,11 +8,12 @@ use std::{
     sync::Arc,
 };
 
+use bytes::Bytes;
 use futures_util::{Stream, stream};
-use openraft::storage::RaftLogReader;
+use openraft::{EntryPayload, storage::RaftLogReader};
 
 use super::{database::LogDatabase, error::OpenLogError, group::Group, record::entry_bytes};
-use crate::types::{LogEntry, LogId, TypeConfig, Vote};
+use crate::types::{LogEntry, LogId, Payload, TypeConfig, Vote};
 
 /// Bytes of entries that one read for replication or apply returns at most, unless one entry
 /// alone is larger.
@@ -65,6 +66,23 @@ impl LogReader {
             .guarded(|| self.read_unguarded(indexes, bytes_max))
     }
 
+    /// Reads the commands that `entries_stream` has left out of these consecutive entries.
+    pub(crate) fn restore_payloads(&self, entries: Vec<&mut LogEntry>) -> io::Result<()> {
+        let is_omitted = |entry: &&mut LogEntry| matches!(&entry.payload, EntryPayload::Normal(payload) if payload.bytes().is_empty());
+        let Some(first) = entries.first().filter(|_| entries.iter().any(is_omitted)) else {
+            return Ok(());
+        };
+        let start = first.log_id.index();
+        let mut stored = self
+            .read(start..start + entries.len() as u64, usize::MAX)?
+            .into_iter();
+        for entry in entries {
+            let whole = stored.next().filter(|whole| whole.log_id == entry.log_id);
+            *entry = whole.ok_or_else(|| missing(entry.log_id.index()))?;
+        }
+        Ok(())
+    }
+
     fn read_unguarded(&self, indexes: Range<u64>, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
         let mut entries = Vec::new();
         let mut bytes = 0;
@@ -114,10 +132,7 @@ impl LogReader {
             }
         }
         if expected != on_disk.end {
-            return Err(io::Error::new(
-                io::ErrorKind::InvalidData,
-                format!("entry {expected} of the log is missing"),
-            ));
+            return Err(missing(expected));
         }
         for entry in rest {
             if !take(entry) {
@@ -144,6 +159,9 @@ impl RaftLogReader<TypeConfig> for LogReader {
         self.read(start..end, READ_BYTES_MAX)
     }
 
+    /// Leaves the commands out. openraft collects this whole stream before it applies the first entry, and reads 1024 entries
+    /// ahead, so a node that is far behind would hold its backlog in memory. The state machine gets them from
+    /// [`LogReader::restore_payloads`].
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -155,9 +173,10 @@ impl RaftLogReader<TypeConfig> for LogReader {
             reader: self.clone(),
             left: half_open(&range),
             read: VecDeque::new(),
+            has_begun: false,
         };
         stream::unfold(steps, |mut steps| async {
-            steps.next().map(|entry| (entry, steps))
+            steps.next().await.map(|entry| (entry, steps))
         })
     }
 }
@@ -167,11 +186,16 @@ struct Steps {
     reader: LogReader,
     left: Range<u64>,
     read: VecDeque<LogEntry>,
+    has_begun: bool,
 }
 
 impl Steps {
-    fn next(&mut self) -> Option<io::Result<LogEntry>> {
-        if self.read.is_empty() {
+    async fn next(&mut self) -> Option<io::Result<LogEntry>> {
+        if self.read.is_empty() && !self.left.is_empty() {
+            if std::mem::replace(&mut self.has_begun, true) {
+                // The entries before these are applied in the same task.
+                tokio::task::yield_now().await;
+            }
             match self.reader.read(self.left.clone(), READ_BYTES_MAX) {
                 Ok(entries) => self.read = entries.into(),
                 Err(error) => {
@@ -180,10 +204,18 @@ impl Steps {
                 }
             }
         }
-        let entry = self.read.pop_front()?;
+        let mut entry = self.read.pop_front()?;
+        if let EntryPayload::Normal(payload) = &mut entry.payload {
+            *payload = Payload::from_bytes(Bytes::new());
+        }
         self.left.start = entry.log_id.index() + 1;
         Some(Ok(entry))
     }
+}
+
+fn missing(index: u64) -> io::Error {
+    let message = format!("entry {index} of the log is missing");
+    io::Error::new(io::ErrorKind::InvalidData, message)
 }
 
 fn half_open(range: &impl RangeBounds<u64>) -> Range<u64> {

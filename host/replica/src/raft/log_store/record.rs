@@ -8,7 +8,7 @@ use hostd_protocol::{NodeId, codec};
 use openraft::EntryPayload;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use crate::types::{LogEntry, LogId, Payload, Vote, log_id, term_and_index};
+use crate::types::{LogEntry, LogId, Payload, Vote, log_id, term_and_index, wire};
 
 /// Group and index. Several Raft groups can share one database.
 pub(crate) type LogKey = (u64, u64);
@@ -118,11 +118,43 @@ impl Meta {
 
 /// Everything that the log of one Raft group has besides its entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "GroupRow", into = "GroupRow")]
 pub(crate) struct GroupMeta {
     pub(crate) vote: Option<Vote>,
     pub(crate) committed: Option<LogId>,
     pub(crate) purged: Option<LogId>,
     pub(crate) facts: Facts,
+}
+
+/// A [`GroupMeta`] as it is encoded.
+#[derive(Serialize, Deserialize)]
+struct GroupRow {
+    vote: Option<wire::Vote>,
+    committed: Option<wire::LogId>,
+    purged: Option<wire::LogId>,
+    facts: Facts,
+}
+
+impl From<GroupMeta> for GroupRow {
+    fn from(meta: GroupMeta) -> Self {
+        Self {
+            vote: meta.vote.map(Into::into),
+            committed: meta.committed.map(Into::into),
+            purged: meta.purged.map(Into::into),
+            facts: meta.facts,
+        }
+    }
+}
+
+impl From<GroupRow> for GroupMeta {
+    fn from(row: GroupRow) -> Self {
+        Self {
+            vote: row.vote.map(Into::into),
+            committed: row.committed.map(Into::into),
+            purged: row.purged.map(Into::into),
+            facts: row.facts,
+        }
+    }
 }
 
 /// A fact about the node that owns the log.
@@ -225,6 +257,7 @@ fn damaged(key: LogKey, what: &str) -> io::Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::{Membership, Node, Nodes};
 
     fn row(entry: &LogEntry, key: LogKey) -> Vec<u8> {
         let record = Record::new(entry);
@@ -236,7 +269,7 @@ mod tests {
 
     #[test]
     fn entries_of_every_kind_come_back() {
-        let membership = openraft::Membership::new_with_defaults(vec![[1].into()], [1]);
+        let membership = Membership::from(Nodes::from([(1, Node::default())]));
         for payload in [
             EntryPayload::Blank,
             EntryPayload::Normal(Payload::from_bytes(Bytes::from_static(b"abc"))),
@@ -248,6 +281,19 @@ mod tests {
             };
             assert_eq!(read_entry((0, 9), &row(&entry, (0, 9))).unwrap(), entry);
         }
+    }
+
+    #[test]
+    fn the_vote_and_the_ends_of_the_log_keep_their_released_encoding() {
+        let meta = GroupMeta {
+            vote: Some(Vote::new_committed(3, 2)),
+            committed: Some(log_id(3, 9)),
+            purged: Some(log_id(2, 4)),
+            facts: Facts(2),
+        };
+        let bytes = [1, 3, 1, 2, 1, 1, 3, 9, 1, 2, 4, 2];
+        assert_eq!(codec::encode(&meta), bytes);
+        assert_eq!(codec::decode(&bytes), Ok(meta));
     }
 
     #[test]

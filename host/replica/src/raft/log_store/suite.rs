@@ -5,7 +5,7 @@ use std::{io, sync::Arc};
 
 use futures_util::{Stream, TryStreamExt};
 use openraft::{
-    RaftSnapshotBuilder, Snapshot, SnapshotMeta, StorageError,
+    RaftSnapshotBuilder, StorageError,
     storage::{EntryResponder, RaftStateMachine},
     testing::log::{StoreBuilder, Suite},
 };
@@ -16,16 +16,14 @@ use crate::{
     files::LogDisk,
     pace::{Pace, WriterMode},
     raft::log_store::LogWriter,
-    types::{Applied, CommittedLeaderId, LogId, Node, StoredMembership, TypeConfig},
+    types::{Applied, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig},
 };
-
-type Meta = SnapshotMeta<CommittedLeaderId, u64, Node>;
 
 #[derive(Clone, Default)]
 struct Positions {
     applied: Option<LogId>,
     membership: StoredMembership,
-    snapshot: Option<Meta>,
+    snapshot: Option<SnapshotMeta>,
 }
 
 #[derive(Clone, Default)]
@@ -61,7 +59,7 @@ impl RaftStateMachine<TypeConfig> for Counting {
         self.clone()
     }
 
-    async fn install_snapshot(&mut self, meta: &Meta, (): ()) -> io::Result<()> {
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, (): ()) -> io::Result<()> {
         let mut positions = self.0.lock().unwrap();
         positions.applied = meta.last_log_id;
         positions.membership = meta.last_membership.clone();
@@ -69,9 +67,7 @@ impl RaftStateMachine<TypeConfig> for Counting {
         Ok(())
     }
 
-    async fn get_current_snapshot(
-        &mut self,
-    ) -> io::Result<Option<Snapshot<CommittedLeaderId, u64, Node, ()>>> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot<()>>> {
         let positions = self.0.lock().unwrap();
         Ok(positions
             .snapshot
@@ -83,9 +79,9 @@ impl RaftStateMachine<TypeConfig> for Counting {
 impl RaftSnapshotBuilder<TypeConfig> for Counting {
     type SnapshotData = ();
 
-    async fn build_snapshot(&mut self) -> io::Result<Snapshot<CommittedLeaderId, u64, Node, ()>> {
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot<()>> {
         let mut positions = self.0.lock().unwrap();
-        let meta = Meta {
+        let meta = SnapshotMeta {
             last_log_id: positions.applied,
             last_membership: positions.membership.clone(),
         };

@@ -13,6 +13,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures_util::TryStreamExt;
 use openraft::{
     EntryPayload,
     storage::{IOFlushed, RaftLogReader, RaftLogStorage},
@@ -22,7 +23,7 @@ use redb::StorageBackend;
 
 use super::{
     Change, LogDatabase, LogStore, OpenLogError,
-    record::{CHECKSUM_BYTES, ENTRY_HEADER_BYTES, checksum},
+    record::{CHECKSUM_BYTES, ENTRY_HEADER_BYTES, checksum, entry_bytes},
 };
 use crate::{
     files::{Boxed, JOURNAL_FILE, LOG_FILE, LogDisk, MARK_FILE},
@@ -115,6 +116,24 @@ async fn everything_that_was_acknowledged_is_there_after_a_restart() {
         .chain((15..30).map(|i| (2, i)))
         .collect();
     assert_eq!(indexes(&mut store).await, expected);
+}
+
+#[tokio::test]
+async fn entries_that_wait_to_be_applied_hold_no_commands() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut opened = open(directory.path()).unwrap();
+    let whole: Vec<_> = (0..5).map(|index| entry(1, index, 600 << 10)).collect();
+    append(&mut opened.store, whole.clone()).await.unwrap();
+    let mut reader = opened.store.reader();
+    let waiting = reader.entries_stream(0..5).await;
+    let mut waiting: Vec<_> = waiting.try_collect().await.unwrap();
+    assert!(waiting.iter().map(entry_bytes).sum::<usize>() < 1024);
+    reader
+        .restore_payloads(waiting.iter_mut().collect())
+        .unwrap();
+    assert_eq!(waiting, whole);
+    let mut of_another_term = entry(2, 4, 0);
+    assert!(reader.restore_payloads(vec![&mut of_another_term]).is_err());
 }
 
 #[tokio::test]

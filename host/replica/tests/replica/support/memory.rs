@@ -15,14 +15,13 @@ use hostd_replica::{
         ControlRequest, ControlResponse, Destination, Hello, Lane, PeerClient, PeerRequest,
         PeerResponse, PeerService, Peers, Refusal, SnapshotHead, Transport,
     },
-    types::{CommittedLeaderId, Node, TypeConfig, Vote},
+    types::{Node, Snapshot, TypeConfig, Vote, wire::AppendRequest},
 };
 use openraft::{
-    Snapshot,
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::{RPCOption, v2::RaftNetworkV2},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
@@ -161,7 +160,7 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let delay = self.hub.0.lock().unwrap().delays.get(&self.target).copied();
         tokio::time::sleep(delay.unwrap_or_default()).await;
         let held = self.hub.0.lock().unwrap().held.clone();
@@ -170,17 +169,21 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
                 released.changed().await.unwrap_err();
             }
         }
-        if self.lane == Lane::Control {
-            return match self.control(ControlRequest::Heartbeat(request)).await? {
-                ControlResponse::Heartbeat(response) => Ok(response),
-                _ => Err(mismatch()),
-            };
-        }
-        let (service, own) = self.service()?;
-        let answer = service.append(&own, carry(&request));
-        let answer = tokio::time::timeout(option.hard_ttl() * 10, answer);
-        let answer = answer.await.unwrap_or_else(|_| Err("no answer".into()));
-        self.back(answer).map(|answer| carry(&answer))
+        let (prev, last) = (request.prev_log_id, request.last_log_id());
+        let request = AppendRequest::from(request);
+        let response = if self.lane == Lane::Control {
+            match self.control(ControlRequest::Heartbeat(request)).await? {
+                ControlResponse::Heartbeat(response) => response,
+                _ => return Err(mismatch()),
+            }
+        } else {
+            let (service, own) = self.service()?;
+            let answer = service.append(&own, carry(&request).into());
+            let answer = tokio::time::timeout(option.hard_ttl() * 10, answer);
+            let answer = answer.await.unwrap_or_else(|_| Err("no answer".into()));
+            carry(&self.back(answer)?)
+        };
+        response.into_result(prev, last).map_err(|_| mismatch())
     }
 
     async fn vote(
@@ -188,8 +191,8 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
         request: VoteRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.control(ControlRequest::Vote(request)).await? {
-            ControlResponse::Vote(response) => Ok(response),
+        match self.control(ControlRequest::Vote(request.into())).await? {
+            ControlResponse::Vote(response) => Ok(response.into()),
             _ => Err(mismatch()),
         }
     }
@@ -199,8 +202,11 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
         request: VoteRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.control(ControlRequest::PreVote(request)).await? {
-            ControlResponse::Vote(response) => Ok(response),
+        match self
+            .control(ControlRequest::PreVote(request.into()))
+            .await?
+        {
+            ControlResponse::Vote(response) => Ok(response.into()),
             _ => Err(mismatch()),
         }
     }
@@ -210,8 +216,11 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
         request: TransferLeaderRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.control(ControlRequest::Transfer(request)).await? {
-            ControlResponse::Transfer(response) => Ok(response),
+        match self
+            .control(ControlRequest::Transfer(request.into()))
+            .await?
+        {
+            ControlResponse::Transfer(response) => Ok(response.map_err(Into::into)),
             _ => Err(mismatch()),
         }
     }
@@ -219,7 +228,7 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<CommittedLeaderId, NodeId, Node, SnapshotData>,
+        snapshot: Snapshot<SnapshotData>,
         _: impl Future<Output = ReplicationClosed> + Send + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
@@ -228,8 +237,8 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
         };
         let head = SnapshotHead {
             group: 0,
-            vote,
-            meta: snapshot.meta,
+            vote: vote.into(),
+            meta: snapshot.meta.into(),
         };
         let (service, own) = self.service()?;
         let receiver = service.receive_snapshot(&own, carry(&head)).await;
@@ -240,7 +249,7 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
             tokio::task::yield_now().await;
         }
         let answer = receiver.finish().await;
-        Ok(self.back(answer)?)
+        Ok(SnapshotResponse::new(self.back(answer)?.into()))
     }
 }
 

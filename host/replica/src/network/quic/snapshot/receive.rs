@@ -10,7 +10,7 @@ use crate::{
     messages::{Hello, SnapshotHead, SnapshotPart, SnapshotReport, SnapshotResult},
     network::{PeerService, SnapshotReceiver},
     observe,
-    types::{GROUP, LogId},
+    types::{GROUP, LogId, Vote},
 };
 
 /// The shortest pause between two reports about an installation.
@@ -55,10 +55,8 @@ async fn take(
         }
         return receiver.finish().await;
     }
-    let (vote, index) = (
-        head.vote,
-        head.meta.last_log_id.as_ref().map_or(0, LogId::index),
-    );
+    let vote = Vote::from(head.vote);
+    let index = head.last_log_id().as_ref().map_or(0, LogId::index);
     let mut receiver = service.resume_snapshot(from, head).await?;
     receiver.is_compressed = true;
     loop {

@@ -5,7 +5,6 @@ use std::{sync::Arc, time::Duration};
 use hostd_machine::SnapshotReader;
 use hostd_protocol::NodeId;
 use hostd_quic::{Ended, FrameStream, transfer_time};
-use openraft::raft::SnapshotResponse;
 use tokio::time::{Instant, timeout};
 
 use super::{
@@ -21,7 +20,7 @@ use crate::{
     network::PeerService,
     observe,
     pace::Periodic,
-    types::{LogId, TypeConfig},
+    types::{LogId, wire},
 };
 
 /// A stream without progress for this long is replaced, besides the time that a chunk takes on a slow link.
@@ -31,12 +30,10 @@ const RESUME_WITHIN: Duration = Duration::from_mins(10);
 /// Pause between two attempts.
 const RETRY: Duration = Duration::from_millis(500);
 
-type Response = SnapshotResponse<TypeConfig>;
-
 /// Why an attempt has ended.
 enum End {
     /// The member has answered for the whole snapshot.
-    Answered(Response),
+    Answered(wire::Vote),
     /// Another attempt can continue.
     Interrupted(PeerError),
     /// Only another snapshot can succeed.
@@ -83,7 +80,7 @@ pub(crate) async fn send<F: Future<Output = Result<Arc<Link>, PeerError>>>(
     connect: impl Fn() -> F,
     head: SnapshotHead,
     reader: Box<SnapshotReader>,
-) -> Result<Response, PeerError> {
+) -> Result<wire::Vote, PeerError> {
     let (mode, resumes) = service
         .snapshot_settings()
         .map_err(PeerError::Unreachable)?;
@@ -93,7 +90,7 @@ pub(crate) async fn send<F: Future<Output = Result<Arc<Link>, PeerError>>>(
     });
     let mut transfer = Transfer {
         node,
-        index: head.meta.last_log_id.as_ref().map_or(0, LogId::index),
+        index: head.last_log_id().as_ref().map_or(0, LogId::index),
         head,
         window: Window::new(Box::new(chunks), mode),
         resumes,

@@ -2,18 +2,23 @@
 //!
 //! Everything in this crate builds on them. This module must not know anything of it.
 
-use std::{collections::BTreeMap, fmt, ops::Range};
+mod membership;
+pub mod wire;
+
+use std::{fmt, ops::Range};
 
 use bytes::Bytes;
 use hostd_machine::Position;
 use hostd_protocol::{Entry, NodeId, Outcome, TimeNs, codec};
 use openraft::{
-    EntryPayload, RaftTypeConfig,
+    ChangeMembers, EntryPayload, RaftTypeConfig,
     impls::{BoxedErrorSource, InlineBatch, leader_id_std},
     raft::responder::Responder,
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::time::Instant;
+
+pub use self::membership::{Membership, Node, Nodes, Standing};
 
 /// The only Raft group so far.
 pub(crate) const GROUP: u64 = 0;
@@ -33,7 +38,9 @@ impl RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = LeaderId;
     type Vote = Vote;
-    type Payload = EntryPayload<Payload, NodeId, Node>;
+    type Membership = Membership;
+    type MembershipEdit = ChangeMembers<NodeId, Node>;
+    type Payload = EntryPayload<Payload, Membership>;
     type Entry = LogEntry;
     #[allow(deprecated)]
     type AsyncRuntime = openraft::impls::TokioRuntime;
@@ -57,14 +64,15 @@ pub type Vote = openraft::impls::Vote<LeaderId>;
 /// The name of a log entry.
 pub type LogId = openraft::LogId<CommittedLeaderId>;
 /// A log entry.
-pub type LogEntry = openraft::Entry<CommittedLeaderId, EntryPayload<Payload, NodeId, Node>>;
-/// A set of voters and learners.
-pub type Membership = openraft::Membership<NodeId, Node>;
+pub type LogEntry = openraft::Entry<CommittedLeaderId, EntryPayload<Payload, Membership>>;
 /// A set of voters and learners with the log entry that made it.
-pub type StoredMembership = openraft::StoredMembership<CommittedLeaderId, NodeId, Node>;
+pub type StoredMembership = openraft::StoredMembership<CommittedLeaderId, Membership>;
 
 /// The last entry of a snapshot, and the members at that point.
-pub type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, NodeId, Node>;
+pub type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, Membership>;
+
+/// A snapshot with its content.
+pub type Snapshot<D> = openraft::Snapshot<CommittedLeaderId, Membership, D>;
 
 /// How a node uses the vote in another node's answer: only as information that there is a candidate of that term. A
 /// node learns who leads a term from the leader's own messages alone, which a leader sends to all members. A node that
@@ -105,36 +113,6 @@ pub fn time_of(entry: &LogEntry) -> Option<TimeNs> {
     // Every kind of entry begins with its time, so the commands need not be decoded.
     let (_kind, time): (u32, TimeNs) = codec::decode_prefix(payload.bytes()).ok()?;
     Some(time)
-}
-
-/// What the membership knows about a node.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Node {
-    /// `host:port` that the others dial.
-    pub address: String,
-    /// Random number made with the node's data directory. A node that returns with another one has lost its log, and
-    /// with it the promises that it made. It counts as another member.
-    pub incarnation: u64,
-    /// The node's intended role. Part of the membership, so that a leader completes changes that an earlier one began.
-    pub standing: Standing,
-}
-
-/// The intended role of a member.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Standing {
-    /// A voter; a learner until it is in sync.
-    #[default]
-    Voter,
-    /// A learner.
-    Learner,
-    /// It is to be removed.
-    Leaving,
-}
-
-impl fmt::Display for Node {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}#{:016x}", self.address, self.incarnation)
-    }
 }
 
 /// A [`hostd_protocol::Entry`] in its encoded form, which log and network pass on unchanged.
@@ -194,17 +172,15 @@ impl<'de> Deserialize<'de> for Payload {
 }
 
 /// What applying an entry answers to the node that proposed it.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Applied {
     /// One outcome per command of a batch; none for other entries.
     pub outcomes: Vec<Outcome>,
     /// The fuel that each command used.
     pub fuel: Vec<u64>,
     /// When the machine worked on the entry.
-    #[serde(skip)]
     pub during: Option<Range<Instant>>,
     /// The changes in memory after the entry.
-    #[serde(skip)]
     pub overlay: Overlay,
 }
 
@@ -245,9 +221,6 @@ impl<T: Send + 'static> Responder<TypeConfig, T> for Callback<T> {
         }
     }
 }
-
-/// Members by id, voters and learners alike.
-pub type Nodes = BTreeMap<NodeId, Node>;
 
 #[cfg(test)]
 mod tests {
