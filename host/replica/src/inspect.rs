@@ -5,7 +5,6 @@
 
 use std::{
     cell::Cell,
-    collections::BTreeSet,
     hash::{BuildHasher, Hasher, RandomState},
     io,
     path::Path,
@@ -14,7 +13,7 @@ use std::{
 };
 
 use hostd_machine::{Position, ReplaySource, SnapshotReader};
-use hostd_protocol::{Failure, FailureCode, NodeId, codec};
+use hostd_protocol::{Failure, FailureCode, NodeId};
 pub use openraft::EntryPayload;
 use tokio::time::{Instant, timeout_at};
 
@@ -36,7 +35,9 @@ use crate::{
     files::LogDisk,
     messages::{Destination, PeerRequest, PeerResponse, Refusal},
     raft::log_store::{Change, Fact, LogDatabase, OpenLogError},
-    types::{GROUP, Membership, Node, Nodes, Standing, StoredMembership, Vote, position_log_id},
+    types::{
+        GROUP, Membership, Node, Nodes, Standing, StoredMembership, Vote, position_log_id, wire,
+    },
     writes::{LowDisk, no_space},
 };
 
@@ -173,19 +174,15 @@ pub struct Restoration {
 
 impl Restoration {
     /// The membership of the new cluster, encoded: its only node, as of the entry at `begin`.
-    pub fn membership(&self, begin: Position) -> io::Result<Vec<u8>> {
+    pub fn membership(&self, begin: Position) -> Vec<u8> {
         let node = Node {
             address: self.address.clone(),
             incarnation: self.incarnation,
             standing: Standing::Voter,
         };
-        let membership = Membership::new(
-            vec![BTreeSet::from([self.node])],
-            Nodes::from([(self.node, node)]),
-        )
-        .map_err(io::Error::other)?;
+        let membership = Membership::from(Nodes::from([(self.node, node)]));
         let stored = StoredMembership::new(Some(position_log_id(begin)), membership);
-        Ok(codec::encode(&stored))
+        wire::encode_membership(&stored)
     }
 
     /// Makes a log in which everything up to `begin` is purged, in a term that no other leader of it

@@ -83,7 +83,7 @@ async fn step_down(cluster: &Cluster, lease: &Lease, term: u64) -> bool {
     let request = VoteRequest {
         vote: Vote::new(term + 1, successor),
         last_log_id,
-        leadership_transfer_from: Some(Vote::new_committed(term, replica.id())),
+        leadership_transfer_from: Some(Vote::new_committed(term, cluster.id())),
     };
     let Ok(answer) = cluster.raft().vote(request).await else {
         return false;

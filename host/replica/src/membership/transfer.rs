@@ -12,6 +12,10 @@ use super::{
 };
 use crate::{cluster::Cluster, messages::Refusal, outbox::OutboxLink, refusal::stopped};
 
+/// Attempts to hand leadership to a named voter. Each one that fails stops the cluster for an election timeout. A voter that
+/// has just restarted refuses the first, because it has not heard from the leader yet.
+const NAMED_ATTEMPTS_MAX: u32 = 2;
+
 /// Hands leadership over, after the outbox's attempts under way.
 pub(crate) struct Handover {
     cluster: Arc<Cluster>,
@@ -77,7 +81,9 @@ impl Handover {
         to: Option<NodeId>,
         deadline: Instant,
     ) -> Result<(), Refusal> {
+        let mut attempts = 0;
         loop {
+            attempts += 1;
             let target = ready_voter(&self.cluster, to, deadline).await?;
             let Some(target) = target else {
                 return Ok(());
@@ -91,7 +97,7 @@ impl Handover {
             if hand_to(&self.cluster, target, attempt).await? {
                 return Ok(());
             }
-            if Instant::now() >= deadline {
+            if Instant::now() >= deadline || (to.is_some() && attempts == NAMED_ATTEMPTS_MAX) {
                 return Err(Refusal::unknown(Failure::new(
                     FailureCode::Timeout,
                     format!("node {target} has not taken over in time"),
@@ -141,17 +147,18 @@ async fn ready_voter(
     }
 }
 
-/// Returns whether another node leads now.
+/// Returns whether another node leads now. If the target does not take over, this node may be elected again.
 async fn hand_to(cluster: &Cluster, target: NodeId, until: Instant) -> Result<bool, Refusal> {
     let mut leadership = cluster.leadership();
+    let term = leadership.borrow().term;
     let raft = cluster.raft();
     raft.trigger()
         .transfer_leader(target)
         .await
         .map_err(|_| stopped())?;
-    let passed = leadership.wait_for(|leadership| !leadership.here && leadership.leader.is_some());
+    let passed = leadership.wait_for(|now| now.leader.is_some() && (!now.here || now.term > term));
     match timeout_at(until, passed).await {
-        Ok(Ok(_)) => Ok(true),
+        Ok(Ok(now)) => Ok(!now.here),
         Ok(Err(_)) => Err(stopped()),
         Err(_) => Ok(false),
     }
