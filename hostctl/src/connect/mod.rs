@@ -2,12 +2,12 @@
 
 pub(crate) mod schemas;
 
+use hostd_client::{Builder, Client};
 use hostd_pki::Credentials;
 
 use crate::args::Global;
 use crate::exit::Exit;
 use crate::output;
-use hostd_client::{Builder, Client};
 
 /// Loads the certificates that the options name, and prints warnings about them.
 pub(crate) fn credentials(global: &Global) -> Result<Credentials, Exit> {

@@ -4,6 +4,7 @@ use std::io;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hostd_client::Client;
+use hostd_data::Cuts;
 use hostd_protocol::past::Moment;
 use hostd_protocol::rows::sizes::TableSize;
 use hostd_protocol::text::one_line;
@@ -17,7 +18,6 @@ use crate::connect::{self, schemas};
 use crate::exit::Exit;
 use crate::output::{self, Page, Table};
 use crate::past::{self, At, Past};
-use hostd_data::Cuts;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

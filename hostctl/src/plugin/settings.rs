@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 
+use hostd_data::input;
 use hostd_files::TEXT_BYTES_MAX;
 use hostd_protocol::json::of_setting;
 use hostd_protocol::settings::{SettingInfo, SettingValue};
@@ -12,7 +13,6 @@ use serde_json::Value;
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::{connect, output};
-use hostd_data::input;
 
 /// Characters of a value in the table. `-o json` has all of it.
 const SHOWN_CHARS_MAX: usize = 60;

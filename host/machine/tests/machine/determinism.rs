@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::common::{Disk, Log, Rig, call, call_once, code, hostile, integer, rig_with};
 use hostd_machine::{Input, Machine, Position};
 use hostd_protocol::{
     Batch, Command, EngineIdentity, Entry, Limits, Once, Outcome, Rejection, RejectionCode, Reply,
 };
+
+use crate::common::{Disk, Log, Rig, call, call_once, code, hostile, integer, rig_with};
 
 fn rig() -> Rig {
     rig_with(Limits::default())

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
+use hostd_client::{CallOptions, Client};
 use hostd_protocol::CallError;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
@@ -21,7 +22,6 @@ use crate::args::{Format, Global, Read, time};
 use crate::connect;
 use crate::exit::Exit;
 use crate::output::{self, Page};
-use hostd_client::{CallOptions, Client};
 
 /// Latencies above this count as this one.
 const LATENCY_US_MAX: u64 = 120_000_000;

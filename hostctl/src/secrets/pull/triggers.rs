@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use hostd_data::input;
 use humantime::format_duration;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
@@ -26,7 +27,6 @@ use super::index::Index;
 use super::process::Processes;
 use crate::exit::Exit;
 use crate::{args, output};
-use hostd_data::input;
 
 /// The time limit of a command whose trigger has none. systemd allows a service three minutes to restart.
 const TIMEOUT: Duration = Duration::from_mins(5);

@@ -11,6 +11,7 @@ use hostd_client::Client;
 use hostd_client::write::{
     DUPLICATE, PARTS_MAX, Part, Purpose, ROW_CHANGED, ROWS_MAX, has_code, refused_row,
 };
+use hostd_data::source::Source;
 use hostd_protocol::backup::Target;
 use hostd_protocol::cluster_version::VERSION_TRANSACTION_EFFECTS;
 use hostd_protocol::past::{Effects, Period};
@@ -23,7 +24,6 @@ use crate::output::progress::Progress;
 use crate::past::log::call_words;
 use crate::past::{self, Past};
 use crate::{connect, output};
-use hostd_data::source::Source;
 
 /// More bytes of rows than this need several commands.
 const BYTES_MAX: usize = 16 << 20;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use hostd_client::Client;
 use hostd_client::write::Expect;
+use hostd_data::source::{Source, SourceTable};
 use hostd_protocol::past::{Effects, StoredChange};
 use hostd_protocol::rows::read::KeyRange;
 use hostd_protocol::{Consistency, Revision, database};
@@ -13,7 +14,6 @@ use serde_json::Value;
 
 use crate::exit::Exit;
 use crate::past::unexpected;
-use hostd_data::source::{Source, SourceTable};
 
 /// A row that the command has changed.
 pub(super) struct Row {

@@ -9,6 +9,7 @@ use std::ops::RangeInclusive;
 
 use hostd_client::Client;
 use hostd_client::write::Expect;
+use hostd_data::source::Source;
 use hostd_protocol::Revision;
 use hostd_protocol::backup::Target;
 use hostd_protocol::rows::read::KeyRange;
@@ -17,7 +18,6 @@ use super::plan::{Row, Verdict, changed_again};
 use crate::data::source;
 use crate::exit::Exit;
 use crate::past::{Past, reason};
-use hostd_data::source::Source;
 
 /// A row, and the command to which its value is traced back so far.
 struct Trace<'a> {
