@@ -4,14 +4,12 @@
 //! generator, the format of the state, the cost of a component, texts that sessions keep. Nodes with different versions in
 //! force would diverge. Each constant is the first version with a behaviour, and code compares the version in force with it.
 
-use crate::{ARGUMENTS_MAX, EngineIdentity};
-
 /// A new cluster starts with this version. After a rolling upgrade, a cluster moves to it once all members support it.
 pub const VERSION_LATEST: u32 = SUPPORTED[SUPPORTED.len() - 1].1;
 
-/// The supported versions, each with the wasmtime with which it was released. The current one computes the same results
+/// The supported versions, oldest first, each with the wasmtime with which it was released. The current one computes the same results
 /// and fuel, except for commands that overflow their stack before version 10.
-const SUPPORTED: &[(&str, u32)] = &[
+pub const SUPPORTED: &[(&str, u32)] = &[
     ("48.0.8", 8),
     ("48.0.8", 9),
     ("48.0.11", 10),
@@ -53,7 +51,7 @@ pub const VERSION_FREE_TOMBSTONES: u32 = 12;
 pub const VERSION_PACKED_CALLS: u32 = 12;
 /// The numbers of a restored cluster's sessions skip as its log indexes do.
 pub const VERSION_SKIPPED_SESSIONS: u32 = 12;
-/// A call can have [`ARGUMENTS_MAX`] arguments.
+/// A call can have [`ARGUMENTS_MAX`](crate::ARGUMENTS_MAX) arguments.
 pub const VERSION_MANY_ARGUMENTS: u32 = 12;
 
 /// There are exact rules, and a refusal advises no rule that allows more than was refused.
@@ -116,23 +114,3 @@ pub const VERSION_FIELD_SPELLINGS: u32 = 14;
 pub const VERSION_SETTINGS: u32 = 14;
 /// Endpoints can have rate limits.
 pub const VERSION_RATE_LIMITS: u32 = 14;
-
-/// The supported versions, oldest first, for a target of the compiler.
-pub fn supported(target: &'static str) -> impl DoubleEndedIterator<Item = EngineIdentity> {
-    SUPPORTED
-        .iter()
-        .map(move |(wasmtime, version)| EngineIdentity {
-            wasmtime: (*wasmtime).into(),
-            target: target.into(),
-            rules: *version,
-        })
-}
-
-/// The most arguments of a call that all nodes of a cluster with this version can decode.
-pub fn arguments_max(version: u32) -> usize {
-    if version >= VERSION_MANY_ARGUMENTS {
-        ARGUMENTS_MAX
-    } else {
-        65_536
-    }
-}

@@ -50,7 +50,7 @@ pub mod verify;
 pub mod watch;
 pub mod zones;
 
-pub use call::{ARGUMENTS_MAX, Call, Consistency};
+pub use call::{ARGUMENTS_MAX, Call, Consistency, arguments_max};
 pub use decoder::EntryDecoder;
 pub use description::{
     Access, Argument, ArgumentKind, ArgumentType, CommandDescription, PluginDescription,

@@ -517,7 +517,7 @@ fn check_call(
     command
         .spec
         .check_sizes(arguments, command.arguments_bytes_max)?;
-    let most = hostd_protocol::cluster_version::arguments_max(view.cluster_version());
+    let most = hostd_protocol::arguments_max(view.cluster_version());
     if arguments.len() > most {
         let message = format!("there are more than {most} arguments; upgrade all nodes for more");
         return Err(Rejection::new(RejectionCode::TooLarge, message).into());

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hostd_protocol::cluster_version::supported;
+use hostd_protocol::cluster_version::SUPPORTED;
 use hostd_protocol::{EngineIdentity, Limits};
 use wasmtime::component::{Component, Linker};
 use wasmtime::{Config, InstanceAllocationStrategy, PoolingAllocationConfig, ProfilingStrategy};
@@ -334,6 +334,17 @@ pub(super) fn config() -> wasmtime::Result<Config> {
         .macos_use_mach_ports(false)
         .wasm_backtrace_max_frames(FRAMES_MAX);
     Ok(config)
+}
+
+/// The supported cluster versions, oldest first, for a target of the compiler.
+fn supported(target: &'static str) -> impl DoubleEndedIterator<Item = EngineIdentity> {
+    SUPPORTED
+        .iter()
+        .map(move |(wasmtime, version)| EngineIdentity {
+            wasmtime: (*wasmtime).into(),
+            target: target.into(),
+            rules: *version,
+        })
 }
 
 #[cfg(test)]
