@@ -483,7 +483,7 @@ fn versions_are_as_the_tables_say() {
             "{format}: no {line:?} in {file}"
         );
     }
-    let engine = read("host/machine/src/cluster_version.rs");
+    let engine = read("host/protocol/src/cluster_version.rs");
     let (_, honoured) = engine.split_once("const SUPPORTED").unwrap();
     let (honoured, _) = honoured.split_once("];").unwrap();
     let rules = honoured.lines().filter_map(|line| {
