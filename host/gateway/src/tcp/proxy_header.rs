@@ -44,7 +44,17 @@ impl ProxyHeader {
 pub(crate) fn parse(bytes: &[u8]) -> Option<ProxyHeader> {
     let may_be = |start: &[u8]| bytes.starts_with(start) || start.starts_with(bytes);
     let bytes_max = if may_be(SIGNATURE) {
-        BINARY_BYTES_MAX
+        const LOCAL: u8 = 0x20;
+        let fixed @ [.., command, _, high, low] = *bytes.first_chunk::<16>()?;
+        let length = fixed.len() + usize::from(u16::from_be_bytes([high, low]));
+        if length > BINARY_BYTES_MAX {
+            return Some(ProxyHeader::Invalid);
+        } else if command == LOCAL {
+            // The protocol says to ignore the addresses of a health check, which the crate would check.
+            let client = None;
+            return (bytes.len() >= length).then_some(ProxyHeader::Present { length, client });
+        }
+        length
     } else if TEXT_STARTS.into_iter().any(may_be) {
         // The crate would wait for missing words beyond the end of the line.
         let mut line = bytes.iter().take(TEXT_BYTES_MAX);
@@ -88,6 +98,7 @@ mod tests {
             ),
             (binary(&six), "[::1]:77"),
             (binary(b"\x20\0\0\0"), ""),
+            (binary(b"\x20\x11\0\0"), ""),
         ] {
             let (length, client) = (header.len(), client.parse().ok());
             assert!((0..length).all(|end| parse(&header[..end]).is_none()));
@@ -106,7 +117,7 @@ mod tests {
             b"PROXY TCP4 192.0.2.1\r\n".to_vec(),
             format!("PROXY UNKNOWN{:100}", "").into_bytes(),
             [SIGNATURE, b"\x21\x11\0\0"].concat(),
-            [SIGNATURE, b"\x21\x11\xff\xff", &[0; BINARY_BYTES_MAX]].concat(),
+            [SIGNATURE, b"\x21\x11\xff\xff"].concat(),
             [SIGNATURE, b"\x31\0\0\0"].concat(),
         ] {
             assert_eq!(parse(&bad), Some(ProxyHeader::Invalid));

@@ -62,7 +62,7 @@ pub(super) fn check(release: &Release, build: Build) -> Result<()> {
 
 /// Compares with the recorded API of the newest release.
 pub(crate) fn check_recorded(build: Build) -> Result<()> {
-    let record = fs::read_to_string(workspace_root().join(RECORD))?;
+    let record = fs::read_to_string(workspace_root().join(RECORD)).context(RECORD)?;
     compare(&Surface::from_record(&record)?, build, false).with_context(|| {
         format!("if only the Rust toolchain has changed, `cargo xtask compat --only api` writes {RECORD} anew")
     })
