@@ -97,13 +97,32 @@ impl Handover {
             if hand_to(&self.cluster, target, attempt).await? {
                 return Ok(());
             }
-            if Instant::now() >= deadline || (to.is_some() && attempts == NAMED_ATTEMPTS_MAX) {
+            if Instant::now() >= deadline {
                 return Err(Refusal::unknown(Failure::new(
                     FailureCode::Timeout,
                     format!("node {target} has not taken over in time"),
                 )));
             }
+            if to.is_none() {
+                await_any_voter(&self.cluster, deadline).await;
+            } else if attempts == NAMED_ATTEMPTS_MAX {
+                // A timeout would be retried.
+                return Err(invalid(format!(
+                    "node {target} does not take over; see `hostctl status`"
+                )));
+            }
         }
+    }
+}
+
+/// A leader that was just elected again knows no voter that it can reach, until one has answered it.
+async fn await_any_voter(cluster: &Cluster, deadline: Instant) {
+    let until = deadline.min(Instant::now() + cluster.config().timing.election_max);
+    while cluster.is_leader()
+        && Instant::now() < until
+        && best_voter(cluster, until).await.is_none()
+    {
+        tokio::time::sleep(CHECK_INTERVAL / 10).await;
     }
 }
 

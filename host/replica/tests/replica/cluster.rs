@@ -203,6 +203,20 @@ async fn a_node_joins_although_the_leader_that_added_it_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_handover_is_repeated_if_no_voter_takes_over() {
+    let cluster = Cluster::new();
+    let [first, second, third] = cluster.three().await;
+    let leader = leader_of(&[&first, &second, &third]).await;
+    ticket(leader).await.unwrap();
+    // The answers of the voters come after the leader has noticed its own election.
+    for id in 1..=3 {
+        cluster.hub.delay(id, Duration::from_millis(20));
+    }
+    cluster.hub.lose_transfers(2);
+    assert!(leader.hand_over(Duration::from_secs(20)).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_removed_member_stays_removed_after_a_restart() {
     let cluster = Cluster::new();
     let [first, stays, _third] = cluster.three().await;

@@ -38,6 +38,7 @@ struct Ether {
     delays: HashMap<NodeId, Duration>,
     held: Vec<(NodeId, Lane, watch::Receiver<()>)>,
     cut: HashSet<(NodeId, NodeId)>,
+    transfers_to_lose: usize,
 }
 
 impl Hub {
@@ -74,6 +75,11 @@ impl Hub {
     pub fn cut(&self, one: NodeId, other: NodeId) {
         let mut ether = self.0.lock().unwrap();
         ether.cut.extend([(one, other), (other, one)]);
+    }
+
+    /// Loses the next messages that announce a transfer of leadership. Each voter gets one.
+    pub fn lose_transfers(&self, count: usize) {
+        self.0.lock().unwrap().transfers_to_lose = count;
     }
 
     pub fn heal(&self) {
@@ -216,6 +222,13 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
         request: TransferLeaderRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
+        {
+            let left = &mut self.hub.0.lock().unwrap().transfers_to_lose;
+            if *left > 0 {
+                *left -= 1;
+                return Err(RPCError::Network(NetworkError::from_string("lost")));
+            }
+        }
         match self
             .control(ControlRequest::Transfer(request.into()))
             .await?
