@@ -85,16 +85,17 @@ fn all_links_and_paths_of_the_manual_exist() {
     let mut missing = Vec::new();
     for page in found {
         let text = prose(&page);
-        let links = text.split("](").skip(1);
+        // Backticks come in pairs within a paragraph.
+        let parts = |skipped| {
+            let paragraphs = text.split("\n\n");
+            paragraphs.flat_map(move |it| it.split('`').skip(skipped).step_by(2))
+        };
+        let links = parts(0).flat_map(|outside| outside.split("](").skip(1));
         let links = links.filter_map(|rest| rest.split_once(')'));
         let dead = links
             .map(|(link, _)| link)
             .filter(|link| !leads(&page, link));
-        // Backticks come in pairs within a paragraph.
-        let named = text
-            .split("\n\n")
-            .flat_map(|paragraph| paragraph.split('`').skip(1).step_by(2));
-        let wrong = named.filter(|name| !exists(&page, name));
+        let wrong = parts(1).filter(|name| !exists(&page, name));
         missing.extend(
             dead.chain(wrong)
                 .map(|what| format!("{}: {what}", page.display())),
