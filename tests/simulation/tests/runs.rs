@@ -383,7 +383,7 @@ fn planted_bugs_of_handovers_and_declared_limits_are_found() {
 
 #[test]
 fn memory_is_reset_under_faults_and_its_planted_bugs_are_found() {
-    let flags = ["--seed", "2", "--load", "resets", "--only", "kill,transfer"];
+    let flags = ["--seed", "4", "--load", "resets", "--only", "kill,transfer"];
     let outcome = one(&flags);
     assert_eq!(outcome["violation"], Value::Null);
     assert!(outcome["counts"]["calls that left traces in memory"].as_u64() > Some(50));
