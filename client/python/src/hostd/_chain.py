@@ -1,4 +1,7 @@
-"""The cursors between which the pages of a live list lie (docs/reference/live.md, "Live pages"). It must not know queries."""
+"""The cursors between which the pages of a live list lie (docs/reference/live.md, "Live pages").
+
+It must not know queries.
+"""
 
 from dataclasses import dataclass
 
