@@ -161,7 +161,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
 
     /// Leaves the commands out. openraft collects this whole stream before it applies the first entry, and reads 1024 entries
     /// ahead, so a node that is far behind would hold its backlog in memory. The state machine gets them from
-    /// [`LogReader::restore_payloads`].
+    /// `LogReader::restore_payloads`.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
