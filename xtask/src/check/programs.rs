@@ -19,9 +19,8 @@ const AT_ONCE: usize = 3;
 
 /// Runs all programs of these targets, also after one has failed.
 pub(super) fn run(build: Build, targets: &[&str]) -> Result<()> {
-    let artifacts = run::artifacts(build.cargo("test", targets).arg("--no-run"))?;
+    let artifacts = test_artifacts(build, targets)?;
     let mut programs: Vec<_> = artifacts.iter().filter_map(test_program).collect();
-    ensure!(!programs.is_empty(), "cargo has built no tests");
     // The large ones run plugins, and take longest. Small ones then fill the end.
     let size = |program: &Command| {
         Path::new(program.get_program())
@@ -29,6 +28,32 @@ pub(super) fn run(build: Build, targets: &[&str]) -> Result<()> {
             .map_or(0, |it| it.len())
     };
     programs.sort_by_cached_key(|program| Reverse(size(program)));
+    run_all(programs)
+}
+
+/// Runs each test of these targets in a process of its own.
+pub(super) fn run_isolated(build: Build, targets: &[&str]) -> Result<()> {
+    let mut programs = Vec::new();
+    for artifact in test_artifacts(build, targets)? {
+        let Some(mut list) = test_program(&artifact) else {
+            continue;
+        };
+        let listed = run::output(list.arg("--list"))?;
+        for name in listed.lines().filter_map(|it| it.strip_suffix(": test")) {
+            let mut program = test_program(&artifact).context("it has just listed its tests")?;
+            program.args(["--exact", name]);
+            programs.push(program);
+        }
+    }
+    run_all(programs)
+}
+
+fn test_artifacts(build: Build, targets: &[&str]) -> Result<Vec<Value>> {
+    run::artifacts(build.cargo("test", targets).arg("--no-run"))
+}
+
+fn run_all(programs: Vec<Command>) -> Result<()> {
+    ensure!(!programs.is_empty(), "cargo has built no tests");
     let waiting = Mutex::new(programs.into_iter());
     let next = || {
         waiting

@@ -391,9 +391,11 @@ const TOOLS: Step = Step {
     lane: Lane::Computing,
     targets: &["--bin=hostd"],
     run: |build| {
-        let programs = ["--bin=hostd-sim", "--bin=nemesis", "--bin=hostd-bench"];
+        // A seed gives the same run only if no other simulation runs in its process.
+        let simulator = programs::run_isolated(build, &["--bin=hostd-sim"]);
         let fuzzer = tests(build, &["--package=hostd-fuzz", "--lib"], &[]);
-        tests(build, &programs, &[]).and(fuzzer)
+        let others = tests(build, &["--bin=nemesis", "--bin=hostd-bench"], &[]);
+        simulator.and(others).and(fuzzer)
     },
 };
 
