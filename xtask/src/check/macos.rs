@@ -18,7 +18,14 @@ const TARGET: &str = "aarch64-apple-darwin";
 const SYSTEM: &str = "host/files/src/system";
 
 /// Crates of the two programs, beside those in `host`.
-const CRATES: [&str; 4] = ["client", "guest-sdk/build", "guest-sdk/testing", "hostctl"];
+const CRATES: [&str; 6] = [
+    "client",
+    "guest-sdk/build",
+    "guest-sdk/testing",
+    "hostctl",
+    "tools/codegen",
+    "tools/data",
+];
 
 /// What macOS lacks or does differently. Several of these compile there, and fail only at run time.
 const NAMES: &[&str] = &[
