@@ -63,16 +63,19 @@ pub(crate) fn check() -> Result<()> {
     // A rule about a crate that nobody uses, or that is misspelt, would hold by itself.
     let lock = std::fs::read_to_string(workspace_root().join("Cargo.lock"))?;
     let mut broken = 0;
-    for (from, never) in RULES {
-        ensure!(
-            lock.contains(&format!("name = \"{never}\"\n")),
-            "Cargo.lock does not know {never}"
-        );
-        match path(from, never)? {
-            None => println!("{from} does not reach {never}"),
-            Some(path) => {
+    for rules in RULES.chunk_by(|one, next| one.0 == next.0) {
+        let reached = tree(rules[0].0, "--prefix=none")?;
+        for (from, never) in rules {
+            ensure!(
+                lock.contains(&format!("name = \"{never}\"\n")),
+                "Cargo.lock does not know {never}"
+            );
+            if reached.contains(&format!("\n{never} v")) {
                 broken += 1;
+                let path = tree(from, &format!("--invert={never}"))?;
                 println!("{from} REACHES {never}, which it must not:\n{path}");
+            } else {
+                println!("{from} does not reach {never}");
             }
         }
     }
@@ -82,20 +85,8 @@ pub(crate) fn check() -> Result<()> {
     Ok(())
 }
 
-/// The way from one crate to another, as a tree with the other one on top.
-fn path(from: &str, to: &str) -> Result<Option<String>> {
-    let mut command = run::cargo(&["tree", "-p", from, "-e", "normal", "-i", to]);
-    let output = command.output()?;
-    let error = String::from_utf8_lossy(&output.stderr);
-    if output.status.success() {
-        let path = String::from_utf8_lossy(&output.stdout)
-            .trim_end()
-            .to_owned();
-        return Ok((!path.is_empty()).then_some(path));
-    }
-    // Not even in the graph: cargo finds no such package below `from`.
-    if error.contains(&format!("`{to}` did not match any packages")) {
-        return Ok(None);
-    }
-    bail!("`{}` failed: {}", run::as_typed(&command), error.trim())
+/// The normal dependencies of a crate.
+fn tree(from: &str, form: &str) -> Result<String> {
+    let words = ["tree", "--color=never", "--edges=normal", "-p", from, form];
+    run::output(&mut run::cargo(&words))
 }
