@@ -73,7 +73,7 @@ pub fn run(version: &'static str) -> ExitCode {
         Command::Backup(command) => run_here(backup::run(&global, command)),
         Command::Snapshot(command) => run_here(snapshot::run(&global, command)),
         Command::Store(store) => run_here(store::run(&global, store)),
-        Command::Pull(pull) => pull::run(&global, pull),
+        Command::Pull(pull) => run_beside(pull::run(&global, pull)),
         Command::Import(arguments) => run_here(redis::run(&global, arguments)),
     };
     let code = match done {

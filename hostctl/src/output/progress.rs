@@ -77,6 +77,12 @@ impl Drop for Progress {
     }
 }
 
+/// A bar for a terminal, with a template of indicatif. It is cleared when it is dropped.
+pub(crate) fn bar(length: u64, template: &str) -> ProgressBar {
+    let style = ProgressStyle::with_template(template);
+    ProgressBar::new(length).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
+}
+
 /// Shows the messages and the progress of a data tool on standard error.
 pub(crate) struct Terminal;
 

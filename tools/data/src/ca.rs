@@ -1,4 +1,5 @@
-//! Reads the file of `--ca`. What it returns goes into the cluster's log, so it is written anew from the certificates alone.
+//! Reads the file with an endpoint's CA. What it returns goes into the cluster's log, so it is written anew from the
+//! certificates alone.
 
 use std::path::Path;
 
@@ -9,8 +10,7 @@ use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use crate::exit::Exit;
-use crate::output;
+use crate::{DataError, Observer};
 
 /// Characters in a line of PEM (RFC 7468).
 const LINE_CHARS: usize = 64;
@@ -19,13 +19,13 @@ const LINE_CHARS: usize = 64;
 const DER_SEQUENCE: u8 = 0x30;
 
 /// The certificates of a file in PEM or DER, as PEM.
-pub(super) fn read(file: &Path) -> Result<String, Exit> {
-    let unusable = |why: String| Exit::Usage(format!("--ca {}: {why}", file.display()));
+pub fn read(file: &Path, observer: &dyn Observer) -> Result<String, DataError> {
+    let unusable = |why: String| DataError::Usage(format!("--ca {}: {why}", file.display()));
     let bytes = hostd_files::read(file, TEXT_BYTES_MAX);
     let bytes = bytes.map_err(|error| unusable(error.to_string()))?;
     let pem = convert(&bytes).map_err(|why| unusable(why.to_owned()))?;
     if has_key(&as_text(&bytes)) {
-        output::warn(&format!(
+        observer.warn(&format!(
             "{} also contains a private key; only its certificates are sent to the cluster",
             file.display()
         ));

@@ -1,4 +1,4 @@
-//! The data tools behind `hostctl sql`, `hostctl table` and `hostctl import`.
+//! The data tools behind `hostctl sql`, `table`, `import`, `store` and `pull`.
 //!
 //! | module | its job |
 //! |---|---|
@@ -7,12 +7,15 @@
 //! | [`files`] | writes tables to files, and loads files into tables |
 //! | [`postgres`] | keeps a copy of tables in PostgreSQL |
 //! | [`redis`] | copies keys from a running Redis into the plugin `kv` |
+//! | [`secrets`] | stores files as objects of the plugin `secrets`, and mirrors these to files |
+//! | [`input`], [`ca`], [`zones`] | read the files that an operator names |
 //!
-//! This crate must not know: the parser of the command line, the terminal, signals, exit codes, archives. A tool returns its
+//! This crate must not know: the parser of the command line, the terminal, signal handlers, exit codes, archives. A tool returns its
 //! result or a [`DataError`], and tells an [`Observer`] what happens meanwhile.
 
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
+pub mod ca;
 mod cuts;
 mod error;
 pub mod files;
@@ -20,8 +23,10 @@ pub mod input;
 mod observer;
 pub mod postgres;
 pub mod redis;
+pub mod secrets;
 pub mod source;
 pub mod sql;
+pub mod zones;
 
 pub use cuts::Cuts;
 pub use error::DataError;

@@ -9,10 +9,11 @@ use hostd_protocol::text::size;
 use serde_json::json;
 
 use super::options::OptionFlags;
-use super::{ca, settings};
+use super::settings;
 use crate::args::{self, Format, Global};
 use crate::call::advice;
 use crate::exit::Exit;
+use crate::output::progress::Terminal;
 use crate::{connect, output};
 
 /// What the secret follows in the URLs of well-known webhooks.
@@ -227,13 +228,14 @@ fn endpoint(add: Add) -> Result<(Endpoint, EndpointOptions), Exit> {
                        `hostd --endpoint-secrets`, on every node";
         return Err(Exit::Usage(message.to_owned()));
     }
+    let read_ca = |file| hostd_data::ca::read(file, &Terminal);
     let default = Endpoint::new(add.name, add.urls);
     let endpoint = Endpoint {
         plugins: add.plugins.into_iter().collect(),
         headers: headers(&add.headers, header)?,
         secret_headers: headers(&add.secret_headers, secret_header)?,
         signing_secret: add.sign_with,
-        ca: add.authority.as_deref().map(ca::read).transpose()?,
+        ca: add.authority.as_deref().map(read_ca).transpose()?,
         client_certificate: add.client_certificate,
         concurrency: add.concurrency.unwrap_or(default.concurrency),
         timeout_ms: add.attempt_timeout.unwrap_or(default.timeout_ms),

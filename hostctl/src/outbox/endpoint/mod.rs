@@ -1,7 +1,6 @@
 //! `hostctl endpoint`: says where plugins may send HTTP requests, and how.
 
 mod add;
-mod ca;
 mod options;
 mod settings;
 

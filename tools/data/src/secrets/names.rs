@@ -11,7 +11,7 @@ pub(crate) const PATH_BYTES_MAX: usize = 1024;
 const NAME_BYTES_MAX: usize = 255;
 
 /// Parses a directory of the tree into the prefix of all paths in it: `/app/` for `/app`.
-pub(crate) fn directory(text: &str) -> Result<String, String> {
+pub fn parse_prefix(text: &str) -> Result<String, String> {
     if text == "/" {
         return Ok(text.to_owned());
     }
@@ -60,10 +60,10 @@ mod tests {
     #[test]
     fn a_directory_becomes_the_prefix_of_its_paths() {
         for (text, prefix) in [("/", "/"), ("/a", "/a/"), ("/a/b/", "/a/b/"), ("a", "a/")] {
-            assert_eq!(directory(text).as_deref(), Ok(prefix));
+            assert_eq!(parse_prefix(text).as_deref(), Ok(prefix));
         }
         for text in ["", "//", "/a/../b", "..", "/a//", "/.hostd", "/a\nb"] {
-            assert!(directory(text).is_err(), "{text:?}");
+            assert!(parse_prefix(text).is_err(), "{text:?}");
         }
     }
 

@@ -3,12 +3,9 @@
 //! Sealed objects are age files (<https://age-encryption.org/v1>), which the program `age` can open too.
 
 use std::fmt;
-use std::path::Path;
 
 use age::x25519::Identity;
 use age::{DecryptError, EncryptError};
-
-use crate::exit::Exit;
 
 /// Prefix of the tags of sealed objects.
 pub(crate) const SEALED: &str = "sealed:";
@@ -17,7 +14,7 @@ pub(crate) const SEALED: &str = "sealed:";
 const TAGS: &str = "hostd 2026-12 tags of sealed objects";
 
 /// A key file, as `age-keygen` writes it. It may have several keys: the first one seals, and each of them unseals.
-pub(crate) struct Key {
+pub struct Key {
     identities: Vec<Identity>,
     /// Keys for computing tags, one for each identity.
     tags: Vec<[u8; 32]>,
@@ -31,23 +28,14 @@ impl fmt::Debug for Key {
 }
 
 impl Key {
-    pub(crate) fn read(file: &Path) -> Result<Self, Exit> {
-        let name = file.display();
-        let keys = hostd_archive::read_key_file(file).map_err(Exit::Usage)?;
+    /// Takes the lines of a key file that are no comments. `None` if there is no key, or another line.
+    pub fn parse(keys: &[String]) -> Option<Self> {
         let identities: Option<Vec<Identity>> = keys.iter().map(|key| key.parse().ok()).collect();
-        match identities {
-            Some(identities) if !identities.is_empty() => Ok(Self {
-                tags: keys
-                    .iter()
-                    .map(|key| blake3::derive_key(TAGS, key.as_bytes()))
-                    .collect(),
-                identities,
-            }),
-            // The message does not quote the file, which may hold a key.
-            _ => Err(Exit::Usage(format!(
-                "{name} has no key of age, or a line that is none; make a key file with `age-keygen -o FILE`"
-            ))),
-        }
+        let tag_key = |key: &String| blake3::derive_key(TAGS, key.as_bytes());
+        Some(Self {
+            identities: identities.filter(|all| !all.is_empty())?,
+            tags: keys.iter().map(tag_key).collect(),
+        })
     }
 
     pub(crate) fn seal(&self, bytes: &[u8]) -> Result<Vec<u8>, EncryptError> {
@@ -92,12 +80,9 @@ mod tests {
     use super::*;
 
     fn key(identities: &[&Identity]) -> Key {
-        let file = tempfile::NamedTempFile::new().unwrap();
         let keys = identities.iter().map(|identity| identity.to_string());
         let lines: Vec<_> = keys.map(|key| key.expose_secret().to_owned()).collect();
-        let text = format!("# created: today\n{}\n", lines.join("\n"));
-        std::fs::write(file.path(), text).unwrap();
-        Key::read(file.path()).unwrap()
+        Key::parse(&lines).unwrap()
     }
 
     #[test]

@@ -22,19 +22,14 @@ const ATTRIBUTE_BYTES_MAX: usize = 64 << 10;
 const SETGID: u32 = 0o2000;
 
 /// What the options ask for.
-#[derive(Clone, Copy, Debug, Default, clap::Args)]
-pub(super) struct Access {
-    /// Owner of all files and of new directories, by name or number
-    #[arg(long, value_name = "USER", value_parser = |text: &str| id(Account::User, text))]
-    pub(super) owner: Option<u32>,
-
-    /// Group of all files and of new directories, by name or number
-    #[arg(long, value_name = "GROUP", value_parser = |text: &str| id(Account::Group, text))]
-    pub(super) group: Option<u32>,
-
-    /// Mode of all files, such as 0640; new directories let the same users in
-    #[arg(long, value_name = "MODE", value_parser = mode)]
-    pub(super) mode: Option<u32>,
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Access {
+    /// User id of all files and of new directories.
+    pub owner: Option<u32>,
+    /// Their group id.
+    pub group: Option<u32>,
+    /// Mode of all files. New directories let the same users in.
+    pub mode: Option<u32>,
 }
 
 impl Access {
@@ -171,7 +166,8 @@ fn attribute(file: &File, name: &str) -> io::Result<Option<Vec<u8>>> {
     }
 }
 
-fn mode(text: &str) -> Result<u32, String> {
+/// Parses an octal mode with which the owner can read.
+pub fn parse_mode(text: &str) -> Result<u32, String> {
     match u32::from_str_radix(text, 8) {
         Ok(mode @ 0o400..=0o777) => Ok(mode),
         _ => Err("write an octal mode from 0400 to 0777, such as 0640".to_owned()),
@@ -179,7 +175,7 @@ fn mode(text: &str) -> Result<u32, String> {
 }
 
 /// The number of a user or a group.
-fn id(account: Account, text: &str) -> Result<u32, String> {
+pub fn parse_id(account: Account, text: &str) -> Result<u32, String> {
     // For `chown`, the highest number means "unchanged".
     if let Ok(id) = text.parse::<u32>()
         && id != u32::MAX
@@ -195,10 +191,10 @@ mod tests {
 
     #[test]
     fn users_and_groups_are_names_or_numbers() {
-        assert_eq!(id(Account::User, "root"), Ok(0));
-        assert_eq!(id(Account::Group, "65532"), Ok(65_532));
+        assert_eq!(parse_id(Account::User, "root"), Ok(0));
+        assert_eq!(parse_id(Account::Group, "65532"), Ok(65_532));
         for bad in ["", "no-such-user", "--help", "4294967295", "root:root"] {
-            assert!(id(Account::User, bad).is_err(), "{bad:?}");
+            assert!(parse_id(Account::User, bad).is_err(), "{bad:?}");
         }
     }
 
@@ -206,13 +202,13 @@ mod tests {
     fn directories_let_in_the_readers_of_their_files() {
         for (text, directory) in [("400", 0o700), ("0660", 0o750), ("0644", 0o755)] {
             let access = Access {
-                mode: Some(mode(text).unwrap()),
+                mode: Some(parse_mode(text).unwrap()),
                 ..Access::default()
             };
             assert_eq!(access.directory_mode(), directory, "{text}");
         }
         for bad in ["", "64", "0648", "4755", "g+r"] {
-            assert!(mode(bad).is_err(), "{bad:?}");
+            assert!(parse_mode(bad).is_err(), "{bad:?}");
         }
     }
 }

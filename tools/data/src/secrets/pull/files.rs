@@ -25,7 +25,7 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use super::access::{Access, PRIVATE};
-use crate::exit::Exit;
+use crate::DataError;
 use crate::secrets::beneath::{self, DIRECTORY, descend, locate};
 use crate::secrets::names::{MIRRORS_OWN, parents};
 
@@ -105,10 +105,10 @@ impl Files {
     }
 
     /// Finds out with an empty file whether this user may set the owner and the group of the options.
-    pub(super) fn check_access(self: &Arc<Self>) -> Result<(), Exit> {
+    pub(super) fn check_access(self: &Arc<Self>) -> Result<(), DataError> {
         let (file, _staged) = self.create("probe")?;
         let given = self.access.give(file);
-        given.map_err(|error| Exit::Usage(may_not_give(&error)))
+        given.map_err(|error| DataError::Usage(may_not_give(&error)))
     }
 
     /// The path of the directory.

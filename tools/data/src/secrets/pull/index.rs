@@ -23,7 +23,7 @@ use redb::{
 };
 
 use super::files::{FileStatus, Files};
-use crate::exit::Exit;
+use crate::DataError;
 use crate::secrets::names::{MIRRORS_OWN, parents};
 
 const FILE: &str = "index.redb";
@@ -84,7 +84,7 @@ const UNSEALED: &str = " unsealed";
 
 impl Index {
     /// Opens the index of a directory. A directory always mirrors the same prefix.
-    pub(super) fn open(files: &Files, prefix: &str, unsealed: bool) -> Result<Self, Exit> {
+    pub(super) fn open(files: &Files, prefix: &str, unsealed: bool) -> Result<Self, DataError> {
         let directory = files.directory();
         let file = directory.join(MIRRORS_OWN).join(FILE);
         let opened = FileBackend::new(files.open_own(FILE)?).and_then(|backend| {
@@ -93,12 +93,12 @@ impl Index {
                 .create_with_backend(backend)
         });
         let database = opened.map_err(|error| match Error::from(error) {
-            Error::DatabaseAlreadyOpen => Exit::Failed(format!(
+            Error::DatabaseAlreadyOpen => DataError::Failed(format!(
                 "another `hostctl pull` writes to {}",
                 directory.display()
             )),
-            Error::Io(error) => Exit::Io(error),
-            error => Exit::Failed(format!(
+            Error::Io(error) => DataError::Io(error),
+            error => DataError::Failed(format!(
                 "{}: {error}; delete this file and run the command again, which keeps files that are up to date",
                 file.display()
             )),
@@ -125,7 +125,7 @@ impl Index {
             Ok(before)
         })?;
         match before {
-            Some(other) if other != mirrored => Err(Exit::invalid(format!(
+            Some(other) if other != mirrored => Err(DataError::invalid(format!(
                 "{} is a mirror of {other}, not of {mirrored}; choose another directory",
                 directory.display()
             ))),
@@ -440,7 +440,7 @@ impl Index {
     }
 }
 
-impl From<Error> for Exit {
+impl From<Error> for DataError {
     fn from(error: Error) -> Self {
         match error {
             Error::Io(error) => Self::Io(error),

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hostd_client::Client;
-use indicatif::{ProgressBar, ProgressStyle};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
 
+use super::Supervisor;
 use super::files::{FileStatus, Files, Staged};
 use super::index::{Index, Missing};
 use super::triggers::{Trigger, Triggers};
-use crate::exit::Exit;
+use crate::DataError;
 use crate::secrets::names;
 use crate::secrets::seal::{Key, SEALED};
 
@@ -27,6 +27,7 @@ pub(super) struct Mirror {
     source: Arc<Source>,
     index: Arc<Index>,
     triggers: Option<Triggers>,
+    supervisor: Arc<dyn Supervisor>,
 }
 
 /// Where objects come from, and where their files are written.
@@ -43,14 +44,17 @@ struct Source {
 
 /// The result of an update.
 #[derive(Debug, Default)]
-pub(super) struct Done {
-    pub(super) written: u64,
-    pub(super) written_bytes: u64,
-    pub(super) removed: u64,
+pub struct Done {
+    /// Number of files that were written.
+    pub written: u64,
+    /// The size of their objects.
+    pub written_bytes: u64,
+    /// Number of files that were removed.
+    pub removed: u64,
     /// Messages about objects whose files are missing or old.
-    pub(super) refused: Vec<String>,
+    pub refused: Vec<String>,
     /// Messages about files that were written and need attention.
-    pub(super) doubtful: Vec<String>,
+    pub doubtful: Vec<String>,
     /// Paths of objects that could not be fetched in this version. Either there is a newer one, which the cluster is
     /// about to report, or the node that was asked does not have this one yet.
     pub(super) outdated: Vec<String>,
@@ -77,6 +81,7 @@ impl Mirror {
         files: Arc<Files>,
         index: Arc<Index>,
         triggers: Option<Triggers>,
+        supervisor: Arc<dyn Supervisor>,
     ) -> Self {
         let source = Source {
             client,
@@ -89,11 +94,12 @@ impl Mirror {
             source: Arc::new(source),
             index,
             triggers,
+            supervisor,
         }
     }
 
     /// Updates the files of some paths.
-    pub(super) async fn settle(&mut self, paths: &BTreeSet<String>) -> Result<Done, Exit> {
+    pub(super) async fn settle(&mut self, paths: &BTreeSet<String>) -> Result<Done, DataError> {
         let batch = self.begin()?;
         let mut done = Done::default();
         let (missing, surplus) = self.index.look(&self.source.files, paths)?;
@@ -111,7 +117,7 @@ impl Mirror {
     }
 
     /// Updates all files.
-    pub(super) async fn settle_all(&mut self) -> Result<Done, Exit> {
+    pub(super) async fn settle_all(&mut self) -> Result<Done, DataError> {
         let batch = self.begin()?;
         let mut done = Done::default();
         self.compare(&batch, &mut done).await?;
@@ -119,7 +125,7 @@ impl Mirror {
         Ok(done)
     }
 
-    async fn compare(&self, batch: &Batch, done: &mut Done) -> Result<(), Exit> {
+    async fn compare(&self, batch: &Batch, done: &mut Done) -> Result<(), DataError> {
         loop {
             let removed = done.removed;
             done.refused.clear();
@@ -133,34 +139,30 @@ impl Mirror {
     }
 
     /// Runs the triggers that are due, once, and returns the names of those that failed.
-    pub(super) async fn run_triggers(&self) -> Result<Vec<String>, Exit> {
+    pub(super) async fn run_triggers(&self) -> Result<Vec<String>, DataError> {
         match &self.triggers {
             Some(triggers) => triggers.run_once().await,
             None => Ok(Vec::new()),
         }
     }
 
-    async fn write_missing(&self, batch: &Batch, done: &mut Done) -> Result<(), Exit> {
-        let bar = ProgressBar::new(self.index.count()?).with_style(
-            ProgressStyle::with_template("updating {bar:30} {pos} of {len} objects, {eta} left")
-                .unwrap_or_else(|_| ProgressStyle::default_bar()),
-        );
+    async fn write_missing(&self, batch: &Batch, done: &mut Done) -> Result<(), DataError> {
+        let advance = self.supervisor.progress(self.index.count()?);
         let mut after = String::new();
         loop {
             let (missing, looked_at) = self.index.missing(&self.source.files, &after)?;
             let Some(last) = missing.last() else {
-                bar.finish_and_clear();
                 return Ok(());
             };
             after.clone_from(&last.name);
             let (staged, all) = self.fetch(missing, done).await;
             self.place(staged, Vec::new(), batch, done)?;
             all?;
-            bar.inc(looked_at);
+            advance(looked_at);
         }
     }
 
-    fn remove_surplus(&self, batch: &Batch, done: &mut Done) -> Result<(), Exit> {
+    fn remove_surplus(&self, batch: &Batch, done: &mut Done) -> Result<(), DataError> {
         let mut after = String::new();
         loop {
             let surplus = self.index.surplus(&after)?;
@@ -172,7 +174,7 @@ impl Mirror {
         }
     }
 
-    fn begin(&self) -> Result<Batch, Exit> {
+    fn begin(&self) -> Result<Batch, DataError> {
         let triggers = self.triggers.as_ref();
         Ok(Batch {
             number: triggers.map_or(0, Triggers::next_batch),
@@ -180,7 +182,7 @@ impl Mirror {
         })
     }
 
-    fn end(&mut self, batch: &Batch) -> Result<(), Exit> {
+    fn end(&mut self, batch: &Batch) -> Result<(), DataError> {
         match &mut self.triggers {
             Some(triggers) => triggers.placed(batch.number),
             None => Ok(()),
@@ -194,7 +196,7 @@ impl Mirror {
         surplus: Vec<String>,
         batch: &Batch,
         done: &mut Done,
-    ) -> Result<(), Exit> {
+    ) -> Result<(), DataError> {
         if staged.is_empty() && surplus.is_empty() {
             return Ok(());
         }
@@ -261,7 +263,7 @@ impl Mirror {
         &self,
         missing: Vec<Missing>,
         done: &mut Done,
-    ) -> (Vec<(Missing, Staged)>, Result<(), Exit>) {
+    ) -> (Vec<(Missing, Staged)>, Result<(), DataError>) {
         let mut fetches = JoinSet::new();
         for missing in missing {
             fetches.spawn(Arc::clone(&self.source).fetch(missing));
@@ -272,9 +274,9 @@ impl Mirror {
                 Ok(Ok(Fetched::Staged(missing, file))) => staged.push((missing, file)),
                 Ok(Ok(Fetched::Outdated(path))) => done.outdated.push(path),
                 Ok(Ok(Fetched::Refused(why))) => done.refused.push(why),
-                Ok(Err(exit)) => {
+                Ok(Err(error)) => {
                     fetches.abort_all();
-                    all = all.and(Err(exit));
+                    all = all.and(Err(error));
                 }
                 Err(error) if error.is_cancelled() => {}
                 Err(error) => all = Err(io::Error::other(error).into()),
@@ -286,7 +288,7 @@ impl Mirror {
 }
 
 impl Source {
-    async fn fetch(self: Arc<Self>, missing: Missing) -> Result<Fetched, Exit> {
+    async fn fetch(self: Arc<Self>, missing: Missing) -> Result<Fetched, DataError> {
         let path = &missing.object.path;
         if let Err(why) = names::check(&missing.name) {
             return Ok(Fetched::Refused(format!(

@@ -13,7 +13,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hostd_data::input;
 use humantime::format_duration;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
@@ -22,11 +21,11 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::BACKOFF;
 use super::index::Index;
 use super::process::Processes;
-use crate::exit::Exit;
-use crate::{args, output};
+use super::{BACKOFF, Options, Supervisor};
+use crate::DataError;
+use crate::input;
 
 /// The time limit of a command whose trigger has none. systemd allows a service three minutes to restart.
 const TIMEOUT: Duration = Duration::from_mins(5);
@@ -52,10 +51,12 @@ pub(super) struct Trigger {
 /// Reads a time limit. Zero means that there is none.
 fn time_limit<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
     let text = String::deserialize(deserializer).unwrap_or_default();
-    match args::time(&text) {
-        Ok(Duration::ZERO) => Ok(Some(Duration::MAX)),
-        Ok(limit) => Ok(Some(limit)),
-        Err(why) => Err(D::Error::custom(format!("timeout: {why}, in quotes"))),
+    match hostd_schema::parse_duration(&text) {
+        Some(Duration::ZERO) => Ok(Some(Duration::MAX)),
+        Some(limit) => Ok(Some(limit)),
+        None => Err(D::Error::custom(
+            "timeout: write a time such as 500ms, 10s or 1m, in quotes",
+        )),
     }
 }
 
@@ -71,6 +72,7 @@ struct Runner {
     /// The umask that hostctl was started with.
     umask: u32,
     processes: Processes,
+    supervisor: Arc<dyn Supervisor>,
 }
 
 #[derive(Debug)]
@@ -90,16 +92,16 @@ impl Triggers {
     /// Reads the triggers of a directory. With `once` they run only when [`run_once`](Self::run_once) is called.
     pub(super) fn open(
         directory: &Path,
-        mirror: &Path,
-        index: Arc<Index>,
-        once: bool,
+        options: &Options,
+        index: &Arc<Index>,
         umask: u32,
-    ) -> Result<Self, Exit> {
+        supervisor: &Arc<dyn Supervisor>,
+    ) -> Result<Self, DataError> {
         let refuse =
-            |why: &str| Exit::Usage(format!("--triggers-dir {}: {why}", directory.display()));
+            |why: &str| DataError::Usage(format!("--triggers-dir {}: {why}", directory.display()));
         let real = directory.canonicalize();
         let real = real.map_err(|error| refuse(&error.to_string()))?;
-        let mirror = mirror.canonicalize()?;
+        let mirror = options.directory.canonicalize()?;
         if real.starts_with(&mirror) {
             return Err(refuse(
                 "it is inside the mirrored directory, where everybody who may store objects could add commands",
@@ -110,16 +112,17 @@ impl Triggers {
             runner: Arc::new(Runner {
                 directory: real,
                 mirror,
-                index,
+                index: Arc::clone(index),
                 left,
                 umask,
                 processes: Processes::default(),
+                supervisor: Arc::clone(supervisor),
             }),
             placed: watch::Sender::new(left),
             served: BTreeSet::new(),
             tasks: JoinSet::new(),
             warned: Mutex::default(),
-            once,
+            once: options.once,
         })
     }
 
@@ -165,12 +168,12 @@ impl Triggers {
     fn warn_once(&self, name: &str, why: &str) {
         let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
         if warned.insert(name.to_owned()) {
-            warn(name, why);
+            self.runner.warn(name, why);
         }
     }
 
     /// All files of a batch are up to date: runs its triggers, and those of earlier batches that have not succeeded.
-    pub(super) fn placed(&mut self, batch: u64) -> Result<(), Exit> {
+    pub(super) fn placed(&mut self, batch: u64) -> Result<(), DataError> {
         self.placed.send_replace(batch);
         if self.once {
             return Ok(());
@@ -186,14 +189,14 @@ impl Triggers {
     }
 
     /// Runs all triggers that are due and waits for them. Returns the names of those that failed, which stay due.
-    pub(super) async fn run_once(&self) -> Result<Vec<String>, Exit> {
+    pub(super) async fn run_once(&self) -> Result<Vec<String>, DataError> {
         let batch = *self.placed.borrow();
         let run = async |name: String| loop {
             match self.runner.step(&name, batch, self.runner.left).await {
                 Ok(true) => {}
                 Ok(false) => return None,
                 Err(why) => {
-                    warn(&name, &why);
+                    self.runner.warn(&name, &why);
                     return Some(name);
                 }
             }
@@ -267,7 +270,7 @@ impl Runner {
                 }
                 Err(why) => {
                     let pause = backoff.next_pause();
-                    warn(&name, &format!("{why}; next attempt in {pause:?}"));
+                    self.warn(&name, &format!("{why}; next attempt in {pause:?}"));
                     sleep(pause).await;
                     // The next run is for everything that has changed meanwhile.
                     together = *placed.borrow();
@@ -308,15 +311,14 @@ impl Runner {
             .env("HOSTD_CHANGED", paths)
             .env("HOSTD_DIR", &self.mirror)
             .stdin(Stdio::null())
-            // Standard output is for the mirror's own reports.
-            .stdout(output::stdio());
+            .stdout(self.supervisor.trigger_output());
         let limit = trigger.timeout.unwrap_or(TIMEOUT);
         let mut running = pin!(self.processes.run(&mut command, limit));
         let ended = if let Ok(ended) = timeout(SLOW, &mut running).await {
             ended
         } else {
             let why = format!("its command still runs after {SLOW:?}");
-            warn(&trigger.name, &why);
+            self.warn(&trigger.name, &why);
             running.await
         };
         match ended {
@@ -330,6 +332,10 @@ impl Runner {
         }
     }
 
+    fn warn(&self, name: &str, why: &str) {
+        self.supervisor.warn(&format!("trigger {name}: {why}"));
+    }
+
     fn read(&self, name: &str) -> io::Result<Trigger> {
         let text = input::text_file(&self.directory.join(name))?;
         let trigger: Trigger = serde_json::from_str(&text)?;
@@ -341,10 +347,6 @@ impl Runner {
             ..trigger
         })
     }
-}
-
-fn warn(name: &str, why: &str) {
-    output::warn(&format!("trigger {name}: {why}"));
 }
 
 #[cfg(test)]

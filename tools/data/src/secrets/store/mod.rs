@@ -1,4 +1,4 @@
-//! `hostctl store`: stores the files of a directory as objects of the plugin `secrets`.
+//! Stores the files of a directory as objects of the plugin `secrets`.
 //!
 //! The tag of each object is a digest of its file, so that only files that have changed are sent. A client that may
 //! watch a path sees the tags, and could use them to check a guess of the content; but the same access rule also lets
@@ -11,175 +11,154 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::os::fd::OwnedFd;
-use std::path::PathBuf;
+use std::path::Path;
+use std::time::Duration;
 
 use hostd_client::{Client, TreeItem};
-use indicatif::{ProgressBar, ProgressStyle};
-use serde_json::json;
 
 use self::batch::Batch;
 use self::local::Local;
-use crate::args::{Format, Global};
-use crate::exit::Exit;
+use crate::DataError;
 use crate::secrets::seal::{Key, SEALED};
-use crate::secrets::{beneath, names};
-use crate::{connect, output};
+use crate::secrets::{beneath, first_reasons, names};
 
 /// The most bytes that the plugin accepts for an object, and how many of them encryption may need.
 const OBJECT_BYTES_MAX: u64 = 15 << 20;
 const SEAL_BYTES_MAX: u64 = 8 << 10;
 
-/// The most reasons that are printed.
-const REASONS_MAX: usize = 10;
+/// The result of an upload.
+#[derive(Default, serde::Serialize)]
+pub struct Done {
+    /// Number of files that were sent.
+    pub stored: u64,
+    /// Their size before sealing.
+    pub stored_bytes: u64,
+    /// Number of objects that were removed.
+    pub removed: u64,
+    /// Number of files whose objects were up to date.
+    pub unchanged: u64,
+    /// Number of directories that were left out, because the tree has only objects.
+    #[serde(skip)]
+    pub empty_directories: u64,
+}
 
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Examples:
-  hostctl store ./config /app
-  hostctl store ./config /app --delete        also remove objects without a file
-  hostctl store ./config /app --seal key.txt  encrypt the objects first
-
-The file ./config/tls/key becomes the object /app/tls/key.
-
-Sends only files that have changed. Up to 4 MiB in up to 1000 files take effect together; more are sent in several \
-steps. If a file cannot be an object, hostctl says so and stores nothing.
-
-The key file is one of age (`age-keygen -o key.txt`). Names and sizes are not encrypted.
-
-Exit codes: 0 done; 2 the directory does not exist; 3 a file cannot be an object; 4 refused, such as a file where the \
-tree has a directory (--delete removes it); 5 not allowed; 7 the cluster did not answer: run the command again, and it \
-continues.")]
-pub(crate) struct Arguments {
-    /// Directory with the files
-    #[arg(value_name = "DIR")]
-    directory: PathBuf,
-
-    /// Path in the tree at which to store them, such as /app
-    #[arg(value_parser = names::directory)]
-    prefix: String,
-
-    /// Remove objects below PREFIX that have no file
-    #[arg(long)]
-    delete: bool,
-
-    /// Follow symbolic links to files
-    #[arg(long)]
+/// A directory whose files can all be objects.
+pub struct Upload<'a> {
+    directory: &'a Path,
+    prefix: &'a str,
+    key: Option<Key>,
     follow_links: bool,
-
-    /// Seal (encrypt) the objects with the first key in this file
-    #[arg(long, value_name = "KEY-FILE")]
-    seal: Option<PathBuf>,
+    root: OwnedFd,
+    local: Local,
 }
 
-/// The result that is printed.
-#[derive(Default)]
-struct Done {
-    stored: u64,
-    stored_bytes: u64,
-    removed: u64,
-    unchanged: u64,
-}
+impl<'a> Upload<'a> {
+    /// Checks the files. `prefix` is a result of [`parse_prefix`](super::parse_prefix), and `key` seals the objects.
+    pub fn new(
+        directory: &'a Path,
+        prefix: &'a str,
+        key: Option<Key>,
+        follow_links: bool,
+    ) -> Result<Self, DataError> {
+        let bytes_max = OBJECT_BYTES_MAX - key.as_ref().map_or(0, |_| SEAL_BYTES_MAX);
+        let local = Local::read(directory, prefix.len(), bytes_max, follow_links)
+            .map_err(|error| DataError::Usage(format!("{}: {error}", directory.display())))?;
+        refuse(&local.refused)?;
+        Ok(Self {
+            directory,
+            prefix,
+            key,
+            follow_links,
+            root: File::open(directory)?.into(),
+            local,
+        })
+    }
 
-pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exit> {
-    let Arguments {
-        directory, prefix, ..
-    } = arguments;
-    let follow_links = arguments.follow_links;
-    let key = arguments.seal.as_deref().map(Key::read).transpose()?;
-    let bytes_max = OBJECT_BYTES_MAX - key.as_ref().map_or(0, |_| SEAL_BYTES_MAX);
-    let local = Local::read(&directory, prefix.len(), bytes_max, follow_links)
-        .map_err(|error| Exit::Usage(format!("{}: {error}", directory.display())))?;
-    refuse(&local.refused)?;
-    let root = OwnedFd::from(File::open(&directory)?);
-    let client = connect::builder(global)?.connect().await?;
-    let mut tags = tags(&client, &prefix).await?;
-    let is_sealed = tags.values().any(|tag| tag.starts_with(SEALED));
-    if is_sealed && key.is_none() && !local.files.is_empty() {
-        return Err(Exit::invalid(format!(
-            "nothing was stored: the objects below {prefix} are sealed, so name their key file with --seal. To store files \
-             there without encryption, remove the sealed objects first"
-        )));
+    /// The size of all files.
+    pub fn bytes(&self) -> u64 {
+        self.local.files.values().sum()
     }
-    let misleading = local.files.keys().filter_map(|name| {
-        let why = names::misleads(name).filter(|_| !tags.contains_key(name))?;
-        Some(format!("{}: {why}", directory.join(name).display()))
-    });
-    refuse(&misleading.collect::<Vec<_>>())?;
-    let surplus = tags.extract_if(.., |name, _| {
-        arguments.delete && !local.files.contains_key(name)
-    });
-    let (first, last): (Vec<_>, Vec<_>) = surplus
-        .map(|(name, _)| name)
-        .partition(|name| is_in_the_way(name, &local.files));
-    let mut done = Done {
-        removed: (first.len() + last.len()) as u64,
-        ..Done::default()
-    };
-    let bar = ProgressBar::new(local.files.values().sum()).with_style(
-        ProgressStyle::with_template("storing {bar:30} {bytes} of {total_bytes}, {eta} left")
-            .unwrap_or_else(|_| ProgressStyle::default_bar()),
-    );
-    let mut batch = Batch::new(&client, global.timeout);
-    for name in first {
-        batch
-            .add("remove".into(), prefix.clone() + &name, Vec::new())
-            .await?;
-    }
-    for (name, size) in &local.files {
-        let bytes = read(&root, name, follow_links).map_err(|error| {
-            let file = directory.join(name);
-            io::Error::new(error.kind(), format!("{}: {error}", file.display()))
-        })?;
-        bar.inc(*size);
-        let path = prefix.clone() + name;
-        let tag = match &key {
-            Some(key) => key.tag(&path, &bytes),
-            None => format!("blake3:{}", blake3::hash(&bytes).to_hex()),
-        };
-        if tags.get(name) == Some(&tag) {
-            done.unchanged += 1;
-            continue;
+
+    /// Sends the files that have changed. With `delete`, it removes objects without a file. `advance` gets each file's size.
+    pub async fn run(
+        self,
+        client: &Client,
+        delete: bool,
+        timeout: Duration,
+        advance: impl Fn(u64),
+    ) -> Result<Done, DataError> {
+        let (directory, prefix, key, local) = (self.directory, self.prefix, self.key, self.local);
+        let mut tags = tags(client, prefix).await?;
+        let is_sealed = tags.values().any(|tag| tag.starts_with(SEALED));
+        if is_sealed && key.is_none() && !local.files.is_empty() {
+            return Err(DataError::invalid(format!(
+                "nothing was stored: the objects below {prefix} are sealed, so name their key file with --seal. To store files \
+                 there without encryption, remove the sealed objects first"
+            )));
         }
-        done.stored += 1;
-        done.stored_bytes += bytes.len() as u64;
-        let bytes = match &key {
-            Some(key) => key.seal(&bytes).map_err(io::Error::other)?,
-            None => bytes,
+        let misleading = local.files.keys().filter_map(|name| {
+            let why = names::misleads(name).filter(|_| !tags.contains_key(name))?;
+            Some(format!("{}: {why}", directory.join(name).display()))
+        });
+        refuse(&misleading.collect::<Vec<_>>())?;
+        let surplus = tags.extract_if(.., |name, _| delete && !local.files.contains_key(name));
+        let (first, last): (Vec<_>, Vec<_>) = surplus
+            .map(|(name, _)| name)
+            .partition(|name| is_in_the_way(name, &local.files));
+        let mut done = Done {
+            removed: (first.len() + last.len()) as u64,
+            empty_directories: local.empty,
+            ..Done::default()
         };
-        batch.add(format!("store:{tag}"), path, bytes).await?;
+        let mut batch = Batch::new(client, timeout);
+        for name in first {
+            let path = format!("{prefix}{name}");
+            batch.add("remove".into(), path, Vec::new()).await?;
+        }
+        for (name, size) in &local.files {
+            let bytes = read(&self.root, name, self.follow_links).map_err(|error| {
+                let file = directory.join(name);
+                io::Error::new(error.kind(), format!("{}: {error}", file.display()))
+            })?;
+            advance(*size);
+            let path = format!("{prefix}{name}");
+            let tag = match &key {
+                Some(key) => key.tag(&path, &bytes),
+                None => format!("blake3:{}", blake3::hash(&bytes).to_hex()),
+            };
+            if tags.get(name) == Some(&tag) {
+                done.unchanged += 1;
+                continue;
+            }
+            done.stored += 1;
+            done.stored_bytes += bytes.len() as u64;
+            let bytes = match &key {
+                Some(key) => key.seal(&bytes).map_err(io::Error::other)?,
+                None => bytes,
+            };
+            batch.add(format!("store:{tag}"), path, bytes).await?;
+        }
+        // Removals come last, so that a file that was only renamed is never missing.
+        for name in last {
+            let path = format!("{prefix}{name}");
+            batch.add("remove".into(), path, Vec::new()).await?;
+        }
+        batch.send().await?;
+        Ok(done)
     }
-    // Removals come last, so that a file that was only renamed is never missing.
-    for name in last {
-        batch
-            .add("remove".into(), prefix.clone() + &name, Vec::new())
-            .await?;
-    }
-    batch.send().await?;
-    bar.finish_and_clear();
-    client.close().await;
-    if local.empty > 0 {
-        output::warn(&format!(
-            "empty directories were left out ({}): the tree has only objects",
-            local.empty
-        ));
-    }
-    Ok(tell(&done, global.output)?)
 }
 
-fn refuse(refused: &[String]) -> Result<(), Exit> {
+fn refuse(refused: &[String]) -> Result<(), DataError> {
     if refused.is_empty() {
         return Ok(());
     }
-    let mut reasons: Vec<_> = refused.iter().take(REASONS_MAX).cloned().collect();
-    if refused.len() > REASONS_MAX {
-        reasons.push(format!("and {} more", refused.len() - REASONS_MAX));
-    }
+    let reasons = first_reasons(refused).collect();
     let message = "nothing was stored, because these files cannot be objects:";
-    Err(Exit::Invalid(message.to_owned(), reasons))
+    Err(DataError::Invalid(message.to_owned(), reasons))
 }
 
 /// The tags of the stored objects, by their path below the prefix.
-async fn tags(client: &Client, prefix: &str) -> Result<BTreeMap<String, String>, Exit> {
+async fn tags(client: &Client, prefix: &str) -> Result<BTreeMap<String, String>, DataError> {
     let mut tree = client.tree(prefix, None, 0);
     let mut tags = BTreeMap::new();
     loop {
@@ -215,27 +194,6 @@ fn read(root: &OwnedFd, name: &str, follow_link: bool) -> io::Result<Vec<u8>> {
         ));
     }
     Ok(bytes)
-}
-
-fn tell(done: &Done, format: Format) -> io::Result<()> {
-    let Done {
-        stored,
-        stored_bytes: bytes,
-        removed,
-        unchanged,
-    } = done;
-    match format {
-        Format::Text => output::line(&format!(
-            "stored {stored} ({}), removed {removed}, unchanged {unchanged}",
-            output::size(*bytes)
-        )),
-        Format::Json => output::json(&json!({
-            "stored": stored,
-            "stored_bytes": bytes,
-            "removed": removed,
-            "unchanged": unchanged,
-        })),
-    }
 }
 
 #[cfg(test)]

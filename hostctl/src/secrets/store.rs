@@ -1,0 +1,79 @@
+//! `hostctl store`: stores the files of a directory as objects of the plugin `secrets`.
+
+use std::path::PathBuf;
+
+use hostd_data::secrets::parse_prefix;
+use hostd_data::secrets::store::Upload;
+use serde_json::json;
+
+use crate::args::{Format, Global};
+use crate::exit::Exit;
+use crate::output::progress;
+use crate::{connect, output};
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  hostctl store ./config /app
+  hostctl store ./config /app --delete        also remove objects without a file
+  hostctl store ./config /app --seal key.txt  encrypt the objects first
+
+The file ./config/tls/key becomes the object /app/tls/key.
+
+Sends only files that have changed. Up to 4 MiB in up to 1000 files take effect together; more are sent in several \
+steps. If a file cannot be an object, hostctl says so and stores nothing.
+
+The key file is one of age (`age-keygen -o key.txt`). Names and sizes are not encrypted.
+
+Exit codes: 0 done; 2 the directory does not exist; 3 a file cannot be an object; 4 refused, such as a file where the \
+tree has a directory (--delete removes it); 5 not allowed; 7 the cluster did not answer: run the command again, and it \
+continues.")]
+pub(crate) struct Arguments {
+    /// Directory with the files
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+
+    /// Path in the tree at which to store them, such as /app
+    #[arg(value_parser = parse_prefix)]
+    prefix: String,
+
+    /// Remove objects below PREFIX that have no file
+    #[arg(long)]
+    delete: bool,
+
+    /// Follow symbolic links to files
+    #[arg(long)]
+    follow_links: bool,
+
+    /// Seal (encrypt) the objects with the first key in this file
+    #[arg(long, value_name = "KEY-FILE")]
+    seal: Option<PathBuf>,
+}
+
+pub(crate) async fn run(global: &Global, given: Arguments) -> Result<(), Exit> {
+    let key = given.seal.as_deref().map(super::key).transpose()?;
+    let upload = Upload::new(&given.directory, &given.prefix, key, given.follow_links)?;
+    let client = connect::builder(global)?.connect().await?;
+    let template = "storing {bar:30} {bytes} of {total_bytes}, {eta} left";
+    let bar = progress::bar(upload.bytes(), template);
+    let advance = move |bytes| bar.inc(bytes);
+    let done = upload
+        .run(&client, given.delete, global.timeout, advance)
+        .await?;
+    client.close().await;
+    if let empty @ 1.. = done.empty_directories {
+        output::warn(&format!(
+            "empty directories were left out ({empty}): the tree has only objects"
+        ));
+    }
+    Ok(match global.output {
+        Format::Text => output::line(&format!(
+            "stored {} ({}), removed {}, unchanged {}",
+            done.stored,
+            output::size(done.stored_bytes),
+            done.removed,
+            done.unchanged
+        )),
+        Format::Json => output::json(&json!(done)),
+    }?)
+}
