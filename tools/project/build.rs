@@ -1,4 +1,4 @@
-//! Collects the sources of the SDKs without their tests. They become part of the program: see `src/plugin/sdk`.
+//! Collects the sources of the SDKs without their tests. They become part of the program: see `src/sdk`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -35,7 +35,7 @@ const SHARED: [&str; 5] = [
 const OTHER_SDKS: [&str; 2] = ["guest-sdk/go", "guest-sdk/typescript"];
 
 /// The workspace, seen from this package. No path is absolute, so the result stays right if the checkout is moved.
-const ROOT: &str = "../";
+const ROOT: &str = "../../";
 
 /// Begins the unit tests of a file. Clippy allows no items after them.
 const UNIT_TESTS: &str = "\n#[cfg(test)]\nmod tests {\n";

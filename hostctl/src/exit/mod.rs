@@ -174,6 +174,15 @@ impl From<DataError> for Exit {
     }
 }
 
+impl From<hostd_project::Error> for Exit {
+    fn from(error: hostd_project::Error) -> Self {
+        match error {
+            hostd_project::Error::Usage(message) => Self::Usage(message),
+            hostd_project::Error::Io(error) => Self::Io(error),
+        }
+    }
+}
+
 impl From<io::Error> for Exit {
     fn from(error: io::Error) -> Self {
         Self::Io(error)

@@ -71,7 +71,7 @@ fn write(schema: &Schema, client: &Client, format: Format) -> Result<(), Exit> {
         })?;
     let file = client.out.join(&made.file_name);
     check_replaceable(&file)?;
-    super::write_file(&file, made.source.as_bytes())?;
+    hostd_project::write_file(&file, made.source.as_bytes())?;
     Ok(match format {
         Format::Json => output::json(&json!({
             "plugin": made.plugin,

@@ -25,7 +25,6 @@ mod show;
 mod test;
 mod world;
 
-use std::io;
 use std::path::Path;
 use std::time::Duration;
 
@@ -143,16 +142,6 @@ fn read(file: &Path) -> Result<Vec<u8>, Exit> {
         Exit::Usage(format!(
             "cannot read {file}: {error}; name a file that `hostctl plugin build` made"
         ))
-    })
-}
-
-/// Writes a file, and makes its directory. The error names the file.
-fn write_file(path: &Path, content: &[u8]) -> io::Result<()> {
-    let written = std::fs::create_dir_all(path.parent().unwrap_or(Path::new("")))
-        .and_then(|()| std::fs::write(path, content));
-    written.map_err(|error| {
-        let message = format!("cannot write {}: {error}", path.display());
-        io::Error::new(error.kind(), message)
     })
 }
 

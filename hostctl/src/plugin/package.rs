@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use hostd_plugin_build::{Language, Options};
+use hostd_project::sdk::{self, VERSION};
 
-use super::sdk;
 use crate::exit::Exit;
 use crate::output;
 
@@ -25,7 +25,12 @@ pub(super) fn build(directory: &Path, options: Options) -> Result<Built, Exit> {
                 .into(),
         ));
     }
-    sdk::note_other_version(directory, language);
+    if let Some(version) = sdk::other_version(directory, language) {
+        output::note(&format!(
+            "the plugin has SDK {version}; `hostctl plugin sdk {}` replaces it by {VERSION}",
+            directory.display()
+        ));
+    }
     let failed = |error| Exit::Build(format!("{error:#}").trim().to_owned());
     let mut options = Options {
         verbose: true,

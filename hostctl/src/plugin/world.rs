@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use hostd_plugin_build::wit;
+use hostd_project::write_file;
 use serde_json::json;
 use wit_bindgen_core::Files;
 
-use super::write_file;
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output;

@@ -7,7 +7,7 @@ use wit_parser::{Function, Handle, Resolve, Type, TypeDefKind, WorldId, WorldIte
 
 /// What is different, one line for each function. Empty as well when the component cannot be
 /// read as a world.
-pub(super) fn differences(component: &[u8]) -> Vec<String> {
+pub fn differences(component: &[u8]) -> Vec<String> {
     let Ok(DecodedWasm::Component(resolve, world)) = decode(component) else {
         return Vec::new();
     };

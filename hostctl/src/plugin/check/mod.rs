@@ -2,7 +2,6 @@
 
 mod advice;
 mod report;
-mod world;
 
 use std::path::PathBuf;
 

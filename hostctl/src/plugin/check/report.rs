@@ -10,7 +10,6 @@ use hostd_schema::Schema;
 use serde_json::{Value, json};
 
 use super::advice::Problem;
-use super::world;
 use crate::args::Format;
 use crate::call::commands;
 use crate::exit::Exit;
@@ -116,7 +115,7 @@ impl Report {
         if mistyped.is_empty() {
             return;
         }
-        let differences = world::differences(component);
+        let differences = hostd_project::world::differences(component);
         if differences.is_empty() {
             self.problems
                 .extend(mistyped.into_iter().map(Problem::from));

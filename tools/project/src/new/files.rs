@@ -1,21 +1,20 @@
-//! The files of a new plugin. They are in `templates` as they come out, but for the names.
+//! The files of a new plugin. They are in `hostctl/templates` as they come out, but for the names.
 
 use std::path::Path;
 
 use hostd_plugin_build::Language;
 use serde_json::json;
 
-use super::name::Name;
+use super::name::type_name;
 use super::sdk::Sdk;
-use crate::exit::Exit;
-use crate::plugin::write_file;
+use crate::{Error, write_file};
 
 /// A file's path in the plugin's directory, and its text.
 type Template = (&'static str, &'static str);
 
 macro_rules! templates {
     ($($path:literal: $template:literal,)*) => {
-        &[$(($path, include_str!(concat!("../../../templates/", $template)))),*]
+        &[$(($path, include_str!(concat!("../../../../hostctl/templates/", $template)))),*]
     };
 }
 
@@ -67,11 +66,11 @@ fn guide_line() -> Option<String> {
 /// Writes the files of a new plugin, and returns their paths.
 pub(super) fn write(
     directory: &Path,
-    name: &Name,
+    name: &str,
     language: Language,
     sdk: &Sdk,
     is_member: bool,
-) -> Result<Vec<&'static str>, Exit> {
+) -> Result<Vec<&'static str>, Error> {
     let path = sdk.path(language).to_string_lossy().into_owned();
     let rust_sdk = match sdk {
         Sdk::Copy { .. } if is_member => "{ workspace = true }".to_owned(),
@@ -91,8 +90,8 @@ pub(super) fn write(
         .flatten()
     {
         let text = template
-            .replace("@NAME@", name.as_str())
-            .replace("@TYPE@", &name.type_name())
+            .replace("@NAME@", name)
+            .replace("@TYPE@", &type_name(name))
             .replace("@SDK@", &dependency)
             .replace("@GUIDE@\n", &guide)
             .replace("@WORKSPACE@\n", if is_member { "" } else { OWN_WORKSPACE });

@@ -1,4 +1,4 @@
-//! `hostctl plugin new`: the directory of a small plugin that works, to change into one's own.
+//! Makes the directory of a small plugin that works, to change into one's own.
 
 mod files;
 mod name;
@@ -7,99 +7,65 @@ mod sdk;
 use std::path::{Path, PathBuf};
 
 use hostd_plugin_build::Language;
-use serde_json::json;
 
 use super::sdk::{is_checkout, workspace};
-use crate::args::{Format, Global};
-use crate::exit::Exit;
-use crate::output;
-use name::Name;
-use sdk::Sdk;
+use crate::Error;
+pub use sdk::Sdk;
 
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Examples:
-  hostctl plugin new ~/votes
-  hostctl plugin new ~/votes --lang go
-  hostctl plugin new . --name votes
-  hostctl plugin new ~/votes --sdk ~/src/hostd
-
-The plugin gets a copy of the SDK in DIR/hostd-sdk, so it builds wherever it is cloned. `hostctl plugin sdk` updates \
-that copy. In a workspace of Cargo, Go or npm, all plugins share one copy in its root, and the plugin is added to its \
-Cargo.toml or go.work.")]
-pub(crate) struct New {
-    /// The directory, which is made, or is empty
-    #[arg(value_name = "DIR")]
-    directory: PathBuf,
-
-    /// The plugin's name; by default the directory's
-    #[arg(long)]
-    name: Option<String>,
-
-    /// The plugin's language
-    #[arg(long, value_enum, default_value = "rust")]
-    lang: Lang,
-
-    /// Use the SDK in this checkout of hostd instead of a copy
-    #[arg(long, value_name = "PATH")]
-    sdk: Option<PathBuf>,
-
-    /// Ignore a workspace that DIR is in
-    #[arg(long)]
-    standalone: bool,
+/// A plugin that was just made.
+pub struct Project {
+    /// The name of the plugin.
+    pub name: String,
+    /// The SDK that it depends on.
+    pub sdk: Sdk,
+    /// Its files, seen from its directory.
+    pub files: Vec<&'static str>,
+    /// The file that a build writes, seen from its directory.
+    pub component: PathBuf,
+    /// The root of the workspace that it has joined.
+    pub workspace: Option<PathBuf>,
+    /// What could not be changed in that workspace.
+    pub warnings: Vec<String>,
 }
 
-/// The values of `--lang`.
-#[derive(Clone, Copy, Debug, clap::ValueEnum)]
-enum Lang {
-    Rust,
-    #[value(alias = "golang")]
-    Go,
-    #[value(alias = "ts")]
-    Typescript,
-}
+impl Project {
+    /// Fills a directory, whose path is absolute. By default the plugin has the directory's name, gets a copy of the SDK
+    /// instead of using a `checkout` of hostd, and joins a workspace above it.
+    pub fn create(
+        directory: &Path,
+        name: Option<&str>,
+        language: Language,
+        checkout: Option<&Path>,
+        standalone: bool,
+    ) -> Result<Self, Error> {
+        let of_directory = directory.file_name().unwrap_or_default().to_string_lossy();
+        let name = name.unwrap_or(&of_directory);
+        name::check(name, language)?;
+        is_free(directory)?;
+        let checkout = checkout.map(Sdk::at).transpose()?;
 
-pub(super) fn run(global: &Global, new: New) -> Result<(), Exit> {
-    let directory = std::path::absolute(&new.directory)?;
-    let language = match new.lang {
-        Lang::Rust => Language::Rust,
-        Lang::Go => Language::Go,
-        Lang::Typescript => Language::TypeScript,
-    };
-    let of_directory = directory.file_name().unwrap_or_default().to_string_lossy();
-    let name = Name::new(new.name.as_deref().unwrap_or(&of_directory), language)?;
-    is_free(&directory)?;
-    let checkout = new.sdk.as_deref().map(Sdk::at).transpose()?;
-
-    let canonical = std::fs::create_dir_all(&directory).and_then(|()| directory.canonicalize());
-    let canonical = canonical.map_err(|error| {
-        let message = format!("cannot make {}: {error}", directory.display());
-        std::io::Error::new(error.kind(), message)
-    })?;
-    // Newcomers make their first plugin in a checkout of hostd, which must stay as it is.
-    let root =
-        workspace::above(&canonical, language).filter(|root| !new.standalone && !is_checkout(root));
-    let sdk = checkout.map_or_else(|| Sdk::copy(&canonical, root, language), Ok)?;
-    let files = files::write(&directory, &name, language, &sdk, root.is_some())?;
-    if let Some(root) = root {
-        workspace::join(root, &canonical, language, new.sdk.is_none())?;
-        output::note(&format!(
-            "the plugin is in the workspace {}",
-            root.display()
-        ));
+        let canonical = std::fs::create_dir_all(directory).and_then(|()| directory.canonicalize());
+        let canonical = canonical.map_err(|error| {
+            let message = format!("cannot make {}: {error}", directory.display());
+            std::io::Error::new(error.kind(), message)
+        })?;
+        // Newcomers make their first plugin in a checkout of hostd, which must stay as it is.
+        let root =
+            workspace::above(&canonical, language).filter(|root| !standalone && !is_checkout(root));
+        let sdk = checkout.map_or_else(|| Sdk::copy(&canonical, root, language), Ok)?;
+        let files = files::write(directory, name, language, &sdk, root.is_some())?;
+        let shares_sdk = matches!(sdk, Sdk::Copy { .. });
+        let joined = root.map(|root| workspace::join(root, &canonical, language, shares_sdk));
+        Ok(Self {
+            name: name.to_owned(),
+            sdk,
+            files,
+            warnings: joined.transpose()?.unwrap_or_default(),
+            component: plugins_directory(&canonical, root.unwrap_or(&canonical), language)
+                .join(format!("{name}.wasm")),
+            workspace: root.map(Path::to_owned),
+        })
     }
-    let built = plugins_directory(&canonical, root.unwrap_or(&canonical), language)
-        .join(format!("{name}.wasm"));
-    match global.output {
-        Format::Json => output::json(&json!({
-            "directory": directory.to_string_lossy(),
-            "name": name.as_str(),
-            "sdk": sdk.to_json(&directory, language),
-            "files": files,
-        }))?,
-        Format::Text => output::lines(&next_steps(&new.directory, &name, &sdk, &files, &built))?,
-    }
-    Ok(())
 }
 
 /// Where `plugin build` writes, seen from the plugin's directory.
@@ -114,41 +80,16 @@ fn plugins_directory(directory: &Path, root: &Path, language: Language) -> PathB
 }
 
 /// Checks that no existing file would be overwritten.
-fn is_free(directory: &Path) -> Result<(), Exit> {
+fn is_free(directory: &Path) -> Result<(), Error> {
     let shown = directory.display();
     match directory.read_dir() {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(Exit::Usage(format!("cannot use {shown}: {error}"))),
+        Err(error) => Err(Error::Usage(format!("cannot use {shown}: {error}"))),
         Ok(mut entries) => match entries.next() {
             None => Ok(()),
-            Some(_) => Err(Exit::Usage(format!(
+            Some(_) => Err(Error::Usage(format!(
                 "{shown} is not empty; name a directory that is, or that does not exist"
             ))),
         },
     }
-}
-
-fn next_steps(directory: &Path, name: &Name, sdk: &Sdk, files: &[&str], built: &Path) -> String {
-    let shown = directory.display();
-    let files: Vec<_> = files.iter().map(|file| format!("  {file}\n")).collect();
-    let enter = if directory == Path::new(".") {
-        String::new()
-    } else {
-        format!("  cd {}\n", quoted(directory))
-    };
-    format!(
-        "made the plugin {name} in {shown}:\n{files}{sdk}\n\nnext:\n{enter}\
-         \x20 hostctl plugin test       build it, and run tests/scripts in the real machine\n\
-         \x20 hostctl plugin build      build it into {built}\n\
-         \x20 hostd --plugin {built}\n\
-         \x20 hostctl call visit home   from another terminal, in this directory",
-        files = files.concat(),
-        built = quoted(built),
-    )
-}
-
-/// A path as one word for a shell.
-fn quoted(path: &Path) -> String {
-    let path = path.to_string_lossy();
-    shlex::try_quote(&path).unwrap_or(path.clone()).into_owned()
 }

@@ -1,10 +1,9 @@
 //! Names that can be a plugin's, a package's and a type's.
 
-use std::fmt;
-
+use heck::ToUpperCamelCase as _;
 use hostd_plugin_build::Language;
 
-use crate::exit::Exit;
+use crate::Error;
 
 /// Longest name that hostd takes.
 const BYTES_MAX: usize = 64;
@@ -68,50 +67,28 @@ const RESERVED_TOO: [&str; 9] = [
     "typeof", "unsafe", "unsized", "use", "virtual", "where", "while", "yield", "union",
 ];
 
-/// A plugin's name.
-#[derive(Debug)]
-pub(super) struct Name(String);
-
-impl Name {
-    /// Takes what both hostd and the language's build tool take.
-    pub(super) fn new(name: &str, language: Language) -> Result<Self, Exit> {
-        let mut bytes = name.bytes();
-        let is_well_formed = bytes.next().is_some_and(|first| first.is_ascii_lowercase())
-            && bytes.all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
-            && name.len() <= BYTES_MAX;
-        if !is_well_formed {
-            return Err(Exit::Usage(format!(
-                "{name:?} cannot be a plugin's name: a lowercase letter, then lowercase letters, digits and dashes, {BYTES_MAX} at most; choose one with --name"
-            )));
-        }
-        if language == Language::Rust && (RESERVED.contains(&name) || RESERVED_TOO.contains(&name))
-        {
-            return Err(Exit::Usage(format!(
-                "{name:?} cannot be a crate's name: Rust keeps it for itself; choose another with --name"
-            )));
-        }
-        Ok(Self(name.to_owned()))
+/// Checks that both hostd and the language's build tool take a name.
+pub(super) fn check(name: &str, language: Language) -> Result<(), Error> {
+    let mut bytes = name.bytes();
+    let is_well_formed = bytes.next().is_some_and(|first| first.is_ascii_lowercase())
+        && bytes.all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
+        && name.len() <= BYTES_MAX;
+    if !is_well_formed {
+        return Err(Error::Usage(format!(
+            "{name:?} cannot be a plugin's name: a lowercase letter, then lowercase letters, digits and dashes, {BYTES_MAX} at most; choose one with --name"
+        )));
     }
-
-    pub(super) fn as_str(&self) -> &str {
-        &self.0
+    if language == Language::Rust && (RESERVED.contains(&name) || RESERVED_TOO.contains(&name)) {
+        return Err(Error::Usage(format!(
+            "{name:?} cannot be a crate's name: Rust keeps it for itself; choose another with --name"
+        )));
     }
-
-    /// The name of the type: `page-votes` becomes `PageVotes`.
-    pub(super) fn type_name(&self) -> String {
-        let capitalised = |word: &str| {
-            let mut letters = word.chars();
-            let first = letters.next().map(|first| first.to_ascii_uppercase());
-            first.into_iter().chain(letters).collect::<String>()
-        };
-        self.0.split('-').map(capitalised).collect()
-    }
+    Ok(())
 }
 
-impl fmt::Display for Name {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
+/// The name of the type: `page-votes` becomes `PageVotes`.
+pub(super) fn type_name(name: &str) -> String {
+    name.to_upper_camel_case()
 }
 
 #[cfg(test)]
@@ -120,22 +97,20 @@ mod tests {
 
     #[test]
     fn names_and_their_types() {
-        for (name, type_name) in [
+        for (name, expected) in [
             ("votes", "Votes"),
             ("page-votes2", "PageVotes2"),
             ("a--b-", "AB"),
         ] {
-            assert_eq!(
-                Name::new(name, Language::Rust).unwrap().type_name(),
-                type_name
-            );
+            check(name, Language::Rust).unwrap();
+            assert_eq!(type_name(name), expected);
         }
         let long = "x".repeat(65);
         for name in [
             "", "Votes", "2nd", "-a", "my_votes", "é", "a b", "fn", "std", &long,
         ] {
-            assert!(Name::new(name, Language::Rust).is_err(), "{name}");
+            assert!(check(name, Language::Rust).is_err(), "{name}");
         }
-        assert!(Name::new("match", Language::Go).is_ok());
+        assert!(check("match", Language::Go).is_ok());
     }
 }

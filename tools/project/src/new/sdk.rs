@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use hostd_plugin_build::Language;
 use serde_json::{Value, json};
 
-use crate::exit::Exit;
-use crate::plugin::sdk::sources::{self, Contents};
-use crate::plugin::sdk::{is_checkout, workspace};
+use crate::Error;
+use crate::sdk::sources::{self, Contents};
+use crate::sdk::{is_checkout, workspace};
 
 /// Where the SDK comes from.
 #[derive(Debug)]
-pub(super) enum Sdk {
+pub enum Sdk {
     /// A copy of this program's own, in the plugin's directory or in its workspace.
     Copy {
         /// Its directory, seen from the plugin.
@@ -26,11 +26,11 @@ pub(super) enum Sdk {
 
 impl Sdk {
     /// The one that was asked for: a checkout, or the SDK's directory in one.
-    pub(super) fn at(path: &Path) -> Result<Self, Exit> {
+    pub(super) fn at(path: &Path) -> Result<Self, Error> {
         let mut roots = [path.to_owned(), path.join("..")].into_iter();
         let root = roots.find(|root| is_checkout(root)).ok_or_else(|| {
             let shown = path.display();
-            Exit::Usage(format!(
+            Error::Usage(format!(
                 "{shown} has no hostd-sdk; name a checkout of hostd with --sdk"
             ))
         })?;
@@ -42,7 +42,7 @@ impl Sdk {
         directory: &Path,
         root: Option<&Path>,
         language: Language,
-    ) -> Result<Self, Exit> {
+    ) -> Result<Self, Error> {
         let path: PathBuf = match root {
             Some(root) => {
                 let shared = workspace::shared_copy(root, language);
@@ -81,7 +81,8 @@ impl Sdk {
         }
     }
 
-    pub(super) fn to_json(&self, directory: &Path, language: Language) -> Value {
+    /// Its path for the plugin in `directory`, and the version of a copy.
+    pub fn to_json(&self, directory: &Path, language: Language) -> Value {
         let path: PathBuf = directory.join(self.path(language)).components().collect();
         let mut sdk = json!({ "path": path.to_string_lossy() });
         if let Self::Copy { found, .. } = self {

@@ -6,30 +6,29 @@ use toml_edit::{Array, DocumentMut, InlineTable, Item, TableLike, value};
 
 use super::dependencies::{for_each_list, package};
 use super::sources::{DIRECTORY, path_of};
-use crate::exit::Exit;
-use crate::plugin::write_file;
+use crate::{Error, write_file};
 
 /// Keys of a dependency that say where it comes from, besides `path`.
 const ORIGINS: [&str; 6] = ["version", "registry", "git", "rev", "tag", "branch"];
 
-pub(super) fn read(directory: &Path) -> Result<DocumentMut, Exit> {
+pub(super) fn read(directory: &Path) -> Result<DocumentMut, Error> {
     let file = directory.join("Cargo.toml");
     let shown = file.display();
     let text = std::fs::read_to_string(&file).map_err(|error| {
-        Exit::Usage(format!(
+        Error::Usage(format!(
             "cannot read {shown}: {error}; name a plugin's directory, or make one with `hostctl plugin new DIR`"
         ))
     })?;
     text.parse().map_err(|error: toml_edit::TomlError| {
         let problem = error.message();
-        Exit::Usage(format!(
+        Error::Usage(format!(
             "{shown} is not valid TOML: {problem}; `cargo check` shows where"
         ))
     })
 }
 
 /// Changes the manifest in a directory. Returns whether it had to be written.
-pub(super) fn edit(directory: &Path, change: impl FnOnce(&mut DocumentMut)) -> Result<bool, Exit> {
+pub(super) fn edit(directory: &Path, change: impl FnOnce(&mut DocumentMut)) -> Result<bool, Error> {
     let mut manifest = read(directory)?;
     let before = manifest.to_string();
     change(&mut manifest);

@@ -1,4 +1,4 @@
-//! `hostctl plugin sdk`: gives a plugin or a workspace a copy of the SDK that this program was built with.
+//! Gives a plugin or a workspace a copy of the SDK that this program was built with.
 //!
 //! hostd's packages are in no registry. With a copy, a plugin builds wherever it is cloned, also without hostd.
 
@@ -11,97 +11,49 @@ pub(super) mod workspace;
 use std::path::{Path, PathBuf};
 
 use hostd_plugin_build::Language;
-use serde_json::{Value, json};
 
-use crate::args::{Format, Global};
-use crate::exit::Exit;
-use crate::output;
-use sources::{Contents, DIRECTORY, VERSION};
+use crate::Error;
+use sources::{Contents, DIRECTORY};
+pub use sources::{VERSION, version_of};
 
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Examples:
-  hostctl plugin sdk
-  hostctl plugin sdk ~/votes
-  hostctl plugin sdk --no-testing
-
-Replaces the plugin's copy of the SDK by the SDK that is part of this hostctl. Changes in the copy are lost. In a \
-workspace it replaces the copy that the plugins share. In Rust it also points the dependencies in Cargo.toml to the \
-copy, which has hostd-testing only if a crate depends on that.")]
-pub(crate) struct Sdk {
-    /// Directory of the plugin, or of a workspace
-    #[arg(value_name = "DIR", default_value = ".")]
-    directory: PathBuf,
-
-    /// Add hostd-testing, for tests that are written in Rust, and the host's sources that it needs
-    #[arg(long)]
-    testing: bool,
-
-    /// Remove hostd-testing; `cargo test` then runs the scripts with hostctl
-    #[arg(long, conflicts_with = "testing")]
-    no_testing: bool,
-}
-
-pub(super) fn run(global: &Global, arguments: Sdk) -> Result<(), Exit> {
-    let directory = &arguments.directory;
+/// The copies that a plugin or a workspace uses, at least one. With `needs_testing`, the first is that for Rust.
+pub fn copies(directory: &Path, needs_testing: bool) -> Result<Vec<(Language, PathBuf)>, Error> {
     let copies: Vec<_> = (Language::ALL.into_iter())
         .filter_map(|language| Some((language, workspace::copy_of(directory, language)?)))
         .collect();
     let Some(&(first, _)) = copies.first() else {
-        return Err(Exit::Usage(why_no_copy(directory)?));
+        return Err(Error::Usage(why_no_copy(directory)?));
     };
-    if arguments.testing && first != Language::Rust {
-        return Err(Exit::Usage(format!(
+    if needs_testing && first != Language::Rust {
+        return Err(Error::Usage(format!(
             "--testing is for Rust; test a plugin in {first} with `hostctl plugin test`"
         )));
     }
 
-    let mut reports = Vec::new();
-    for (language, copy) in copies {
-        let before = sources::version_of(&copy);
-        let changed = match language {
-            Language::Rust => update_crates(&arguments)?,
-            _ => sources::write(&copy, Contents::Sdk(language))?,
-        };
-        let shown = copy.display();
-        match global.output {
-            Format::Json => reports.push(json!({
-                "path": std::path::absolute(&copy)?.to_string_lossy(),
-                "version": VERSION,
-                "before": before,
-                "changed": changed,
-            })),
-            Format::Text if changed => {
-                let before = before
-                    .filter(|before| before != VERSION)
-                    .map_or_else(String::new, |before| format!(" (it was {before})"));
-                output::line(&format!(
-                    "the plugin uses SDK {VERSION} in {shown} now{before}; test it, and commit the changes"
-                ))?;
-            }
-            Format::Text => output::line(&format!("{shown} is up to date: SDK {VERSION}"))?,
-        }
-    }
-    if let Some((report, others)) = reports.split_first_mut() {
-        if !others.is_empty() {
-            report["others"] = Value::Array(others.to_vec());
-        }
-        output::json(&*report)?;
-    }
-    Ok(())
+    Ok(copies)
 }
 
-/// Replaces the copy for Rust, and makes the crate or its workspace depend on it. Returns whether anything has changed.
-fn update_crates(arguments: &Sdk) -> Result<bool, Exit> {
-    let root = workspace::cargo_root(&arguments.directory)?;
+/// Replaces one of the [`copies`], and returns whether anything has changed. In Rust, it also makes the crate or its
+/// workspace depend on the copy, and `with_testing` adds or removes `hostd-testing`. `note` gets advice for the author.
+pub fn update(
+    directory: &Path,
+    language: Language,
+    copy: &Path,
+    with_testing: Option<bool>,
+    note: impl Fn(&str),
+) -> Result<bool, Error> {
+    if language != Language::Rust {
+        return sources::write(copy, Contents::Sdk(language));
+    }
+    let root = workspace::cargo_root(directory)?;
     if is_checkout(&root) {
-        return Err(Exit::Usage(format!(
+        return Err(Error::Usage(format!(
             "{} has the SDK's own sources; name a plugin's directory",
             root.display()
         )));
     }
-    let mut changed = arguments.no_testing && testing::remove(&arguments.directory)?;
-    let contents = if arguments.testing || testing::is_needed(&root) {
+    let mut changed = with_testing == Some(false) && testing::remove(directory)?;
+    let contents = if with_testing == Some(true) || testing::is_needed(&root) {
         Contents::WithTesting
     } else {
         Contents::Sdk(Language::Rust)
@@ -110,10 +62,10 @@ fn update_crates(arguments: &Sdk) -> Result<bool, Exit> {
     changed |= manifest::edit(&root, |manifest| {
         manifest::use_copy(manifest);
     })?;
-    if arguments.testing {
-        changed |= testing::add(&arguments.directory, &root)?;
+    if with_testing == Some(true) {
+        changed |= testing::add(directory, &root)?;
     } else if changed && contents == Contents::WithTesting {
-        output::note(&format!(
+        note(&format!(
             "the copy has the host's sources, for hostd-testing; if all tests are scripts, \
              `hostctl plugin sdk {} --no-testing` removes them",
             root.display()
@@ -123,7 +75,7 @@ fn update_crates(arguments: &Sdk) -> Result<bool, Exit> {
 }
 
 /// What to do about a directory that uses no copy.
-fn why_no_copy(directory: &Path) -> Result<String, Exit> {
+fn why_no_copy(directory: &Path) -> Result<String, Error> {
     let language = language(directory)?;
     let file = directory.join(language.manifest());
     let file = file.display();
@@ -151,20 +103,14 @@ fn why_no_copy(directory: &Path) -> Result<String, Exit> {
 }
 
 /// The language of the plugin in a directory.
-pub(super) fn language(directory: &Path) -> Result<Language, Exit> {
-    Language::of(directory).map_err(|error| Exit::Usage(format!("{} {error}", directory.display())))
+pub fn language(directory: &Path) -> Result<Language, Error> {
+    Language::of(directory)
+        .map_err(|error| Error::Usage(format!("{} {error}", directory.display())))
 }
 
-/// Tells the author if a plugin has the SDK of another hostctl.
-pub(super) fn note_other_version(directory: &Path, language: Language) {
-    if let Some(copy) = workspace::copy_of(directory, language)
-        && let Some(version) = sources::version_of(&copy).filter(|version| version != VERSION)
-    {
-        output::note(&format!(
-            "the plugin has SDK {version}; `hostctl plugin sdk {}` replaces it by {VERSION}",
-            directory.display()
-        ));
-    }
+/// The version of a plugin's copy, if it is that of another hostctl.
+pub fn other_version(directory: &Path, language: Language) -> Option<String> {
+    version_of(&workspace::copy_of(directory, language)?).filter(|version| version != VERSION)
 }
 
 /// Whether a directory is laid out like a checkout of hostd.

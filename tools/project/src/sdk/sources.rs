@@ -10,14 +10,13 @@ use serde_json::{Map, Value};
 use toml_edit::{Array, DocumentMut, Item, Table, value};
 
 use super::dependencies::for_each_list;
-use crate::exit::Exit;
-use crate::plugin::write_file;
+use crate::{Error, write_file};
 
 /// The directory of the copy, in the directory of the plugin.
-pub(in crate::plugin) const DIRECTORY: &str = "hostd-sdk";
+pub(crate) const DIRECTORY: &str = "hostd-sdk";
 
 /// The version of these sources.
-pub(in crate::plugin) const VERSION: &str = env!("CARGO_PKG_VERSION");
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Each file's path in hostd's workspace, and its text. `build.rs` lists them.
 const SOURCES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/sdk.rs"));
@@ -29,7 +28,7 @@ const HEADING: &str = "# hostd's SDK, copied by hostctl";
 const ADDED: [(&str, &str); 3] = [
     (
         "README.md",
-        include_str!("../../../templates/sdk-README.md"),
+        include_str!("../../../../hostctl/templates/sdk-README.md"),
     ),
     (".gitattributes", "* linguist-generated\n"),
     (VERSION_FILE, VERSION),
@@ -45,7 +44,7 @@ const GUEST_CRATES: [&str; 2] = ["guest-sdk", "guest-sdk/macros"];
 
 /// What a copy holds.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::plugin) enum Contents {
+pub(crate) enum Contents {
     /// What is needed to build a plugin in this language.
     Sdk(Language),
     /// The SDK for Rust, and `hostd-testing` with the machine.
@@ -53,7 +52,7 @@ pub(in crate::plugin) enum Contents {
 }
 
 /// Makes a copy equal to the sources. Returns whether it had to be written.
-pub(in crate::plugin) fn write(copy: &Path, contents: Contents) -> Result<bool, Exit> {
+pub(crate) fn write(copy: &Path, contents: Contents) -> Result<bool, Error> {
     let read = |path: &str| std::fs::read_to_string(copy.join(path));
     if files(contents).all(|(path, text)| read(path).is_ok_and(|found| found == text)) {
         return Ok(false);
@@ -61,7 +60,7 @@ pub(in crate::plugin) fn write(copy: &Path, contents: Contents) -> Result<bool, 
     if copy.symlink_metadata().is_ok() {
         let shown = copy.display();
         if !read("README.md").is_ok_and(|text| text.starts_with(HEADING)) {
-            return Err(Exit::Usage(format!(
+            return Err(Error::Usage(format!(
                 "{shown} is not a copy of the SDK that hostctl made; move it away"
             )));
         }
@@ -76,7 +75,7 @@ pub(in crate::plugin) fn write(copy: &Path, contents: Contents) -> Result<bool, 
 }
 
 /// The version of a copy, if it is one. Older copies for Rust have no `VERSION`.
-pub(in crate::plugin) fn version_of(copy: &Path) -> Option<String> {
+pub fn version_of(copy: &Path) -> Option<String> {
     let read = |file| std::fs::read_to_string(copy.join(file)).ok();
     let Some(manifest) = read("Cargo.toml") else {
         return Some(read(VERSION_FILE)?.trim().to_owned());
@@ -102,7 +101,7 @@ pub(super) fn testing_packages() -> Vec<String> {
 }
 
 /// The versions of the SDK's dependencies with which it was tested. Cargo adds the plugin at its first build.
-pub(in crate::plugin) fn lock_file() -> String {
+pub(crate) fn lock_file() -> String {
     let found = SOURCES.iter().find(|(path, _)| *path == "Cargo.lock");
     let mut lock = parsed(found.expect("build.rs lists Cargo.lock").1);
     let packages = lock["package"].as_array_of_tables_mut();

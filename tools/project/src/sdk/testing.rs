@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::sources::{self, DIRECTORY};
 use super::{dependencies, manifest, workspace};
-use crate::exit::Exit;
-use crate::plugin::write_file;
+use crate::{Error, write_file};
 
 const PACKAGE: &str = "hostd-testing";
 
@@ -13,7 +12,7 @@ const PACKAGE: &str = "hostd-testing";
 const RELEASED_TEST: &str = r#"#[test]fnscripts(){hostd_testing::scripts!("tests/scripts");}"#;
 
 /// Runs the same scripts with `hostctl`.
-const TEST: &str = include_str!("../../../templates/plugin/golden.rs.in");
+const TEST: &str = include_str!("../../../../hostctl/templates/plugin/golden.rs.in");
 
 /// Whether a crate in or below `root` depends on it, or on one of the host's crates that come with it.
 pub(super) fn is_needed(root: &Path) -> bool {
@@ -31,7 +30,7 @@ pub(super) fn is_needed(root: &Path) -> bool {
 }
 
 /// Adds it to a crate that uses the copy in `root`. Returns whether the crate has changed.
-pub(super) fn add(directory: &Path, root: &Path) -> Result<bool, Exit> {
+pub(super) fn add(directory: &Path, root: &Path) -> Result<bool, Error> {
     let path = sources::path_of(PACKAGE).expect("build.rs lists the crate");
     let path = workspace::way_up(&directory.canonicalize()?, &root.canonicalize()?).join(path);
     let path = path.to_string_lossy();
@@ -46,7 +45,7 @@ pub(super) fn add(directory: &Path, root: &Path) -> Result<bool, Exit> {
 
 /// Removes it from the crates in and below a directory, unless the author's own code uses it. Returns whether any has
 /// changed.
-pub(super) fn remove(directory: &Path) -> Result<bool, Exit> {
+pub(super) fn remove(directory: &Path) -> Result<bool, Error> {
     let mut tests = Vec::new();
     for file in files(directory, "rs") {
         let text = std::fs::read_to_string(&file).unwrap_or_default();
@@ -55,7 +54,7 @@ pub(super) fn remove(directory: &Path) -> Result<bool, Exit> {
         if code == RELEASED_TEST {
             tests.push(file);
         } else if code.contains("hostd_testing") {
-            return Err(Exit::Usage(format!(
+            return Err(Error::Usage(format!(
                 "{} uses {PACKAGE}; turn its tests into scripts, or leave out --no-testing",
                 file.display()
             )));

@@ -11,13 +11,12 @@ use serde_json::Value;
 
 use super::manifest;
 use super::sources::DIRECTORY;
-use crate::exit::Exit;
-use crate::output;
+use crate::Error;
 
 const GO_MODULE: &str = "hostd.local/sdk";
 
 /// The root of the workspace above a directory, whose path is canonical.
-pub(in crate::plugin) fn above(directory: &Path, language: Language) -> Option<&Path> {
+pub(crate) fn above(directory: &Path, language: Language) -> Option<&Path> {
     let mut parents = directory.ancestors().skip(1);
     match language {
         Language::Rust => parents.find(|root| {
@@ -33,13 +32,13 @@ pub(in crate::plugin) fn above(directory: &Path, language: Language) -> Option<&
 }
 
 /// The relative path from a directory to one above it.
-pub(in crate::plugin) fn way_up(directory: &Path, root: &Path) -> PathBuf {
+pub(crate) fn way_up(directory: &Path, root: &Path) -> PathBuf {
     let below = directory.ancestors().take_while(|above| *above != root);
     below.map(|_| Component::ParentDir).collect()
 }
 
 /// The SDK that a workspace shares, seen from its root. One directory can be the root for all three languages.
-pub(in crate::plugin) fn shared_copy(root: &Path, language: Language) -> PathBuf {
+pub(crate) fn shared_copy(root: &Path, language: Language) -> PathBuf {
     match language {
         Language::Rust => cargo_sdk(root).unwrap_or_else(|| DIRECTORY.into()),
         Language::Go => go_replacement(&root.join("go.work"))
@@ -49,7 +48,7 @@ pub(in crate::plugin) fn shared_copy(root: &Path, language: Language) -> PathBuf
 }
 
 /// The directory of the manifest that says which SDK a crate uses: that of its workspace, or its own.
-pub(super) fn cargo_root(directory: &Path) -> Result<PathBuf, Exit> {
+pub(super) fn cargo_root(directory: &Path) -> Result<PathBuf, Error> {
     let is_root = manifest::read(directory)?.contains_key("workspace");
     let canonical = directory.canonicalize()?;
     let root = above(&canonical, Language::Rust).filter(|_| !is_root);
@@ -122,15 +121,16 @@ fn go_words(file: &Path) -> Vec<Vec<String>> {
     lines.filter_map(shlex::split).collect()
 }
 
-/// Makes a new plugin a member. With `shares_sdk`, the workspace names the SDK for all members.
+/// Makes a new plugin a member. With `shares_sdk`, the workspace names the SDK for all members. Returns warnings.
 ///
 /// npm's `workspaces` stays as it is: a plugin that it does not match installs its packages by itself.
-pub(in crate::plugin) fn join(
+pub(crate) fn join(
     root: &Path,
     directory: &Path,
     language: Language,
     shares_sdk: bool,
-) -> Result<(), Exit> {
+) -> Result<Vec<String>, Error> {
+    let mut warnings = Vec::new();
     let member = directory.strip_prefix(root).unwrap_or(directory);
     let member = member.to_string_lossy();
     match language {
@@ -147,27 +147,24 @@ pub(in crate::plugin) fn join(
                     manifest::add_path(manifest, "exclude", DIRECTORY);
                 }
             })?;
-            ignore(root, "/target");
+            warnings.extend(ignore(root, "/target"));
         }
         Language::Go => {
             if shares_sdk {
                 // Without this, Go refuses a workspace in which another plugin has its own copy.
                 let copy = shared_copy(root, language);
-                go_work(
-                    root,
-                    "edit",
-                    &format!("-replace={GO_MODULE}={}", copy.display()),
-                );
+                let replace = format!("-replace={GO_MODULE}={}", copy.display());
+                warnings.extend(go_work(root, "edit", &replace));
             }
-            go_work(root, "use", &format!("./{member}"));
+            warnings.extend(go_work(root, "use", &format!("./{member}")));
         }
-        Language::TypeScript => ignore(root, "node_modules"),
+        Language::TypeScript => warnings.extend(ignore(root, "node_modules")),
     }
-    Ok(())
+    Ok(warnings)
 }
 
-/// Adds a directory that builds fill to the root's `.gitignore`, unless a line names it.
-fn ignore(root: &Path, pattern: &str) {
+/// Adds a directory that builds fill to the root's `.gitignore`, unless a line names it. Returns a warning if it cannot.
+fn ignore(root: &Path, pattern: &str) -> Option<String> {
     let path = root.join(".gitignore");
     let bytes = std::fs::read(&path).unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
@@ -177,17 +174,16 @@ fn ignore(root: &Path, pattern: &str) {
         .lines()
         .any(|line| line.trim_matches(decoration) == name)
     {
-        return;
+        return None;
     }
     let is_ended = text.is_empty() || text.ends_with('\n');
     let start = if is_ended { "" } else { "\n" };
     let file = File::options().create(true).append(true).open(&path);
-    if let Err(error) = file.and_then(|mut file| writeln!(file, "{start}{pattern}")) {
-        let shown = path.display();
-        output::warn(&format!(
-            "cannot change {shown} ({error}); add {pattern} to it"
-        ));
-    }
+    let written = file.and_then(|mut file| writeln!(file, "{start}{pattern}"));
+    let (error, shown) = (written.err()?, path.display());
+    Some(format!(
+        "cannot change {shown} ({error}); add {pattern} to it"
+    ))
 }
 
 /// Whether an entry of Cargo's `members` stands for a path.
@@ -199,16 +195,16 @@ fn matches(pattern: &str, path: &str) -> bool {
 }
 
 /// A failure is only a warning, because the plugin also builds without its workspace.
-fn go_work(root: &Path, command: &str, argument: &str) {
+fn go_work(root: &Path, command: &str, argument: &str) -> Option<String> {
     let mut go = Command::new("go");
     go.args(["work", command, argument]).env_remove("GOWORK");
     let problem = match go.current_dir(root).output() {
-        Ok(output) if output.status.success() => return,
+        Ok(output) if output.status.success() => return None,
         Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
         Err(error) => format!("go does not start: {error}"),
     };
-    output::warn(&format!(
+    Some(format!(
         "cannot change go.work ({problem}); run `go work {command} {argument}` in {}",
         root.display()
-    ));
+    ))
 }

@@ -1,0 +1,107 @@
+//! `hostctl plugin new`: makes the directory of a small plugin that works, and says what to do next.
+
+use std::path::{Path, PathBuf};
+
+use hostd_plugin_build::Language;
+use hostd_project::new::Project;
+use serde_json::json;
+
+use crate::args::{Format, Global};
+use crate::exit::Exit;
+use crate::output;
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  hostctl plugin new ~/votes
+  hostctl plugin new ~/votes --lang go
+  hostctl plugin new . --name votes
+  hostctl plugin new ~/votes --sdk ~/src/hostd
+
+The plugin gets a copy of the SDK in DIR/hostd-sdk, so it builds wherever it is cloned. `hostctl plugin sdk` updates \
+that copy. In a workspace of Cargo, Go or npm, all plugins share one copy in its root, and the plugin is added to its \
+Cargo.toml or go.work.")]
+pub(crate) struct New {
+    /// The directory, which is made, or is empty
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+
+    /// The plugin's name; by default the directory's
+    #[arg(long)]
+    name: Option<String>,
+
+    /// The plugin's language
+    #[arg(long, value_enum, default_value = "rust")]
+    lang: Lang,
+
+    /// Use the SDK in this checkout of hostd instead of a copy
+    #[arg(long, value_name = "PATH")]
+    sdk: Option<PathBuf>,
+
+    /// Ignore a workspace that DIR is in
+    #[arg(long)]
+    standalone: bool,
+}
+
+/// The values of `--lang`.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Lang {
+    Rust,
+    #[value(alias = "golang")]
+    Go,
+    #[value(alias = "ts")]
+    Typescript,
+}
+
+pub(super) fn run(global: &Global, new: New) -> Result<(), Exit> {
+    let directory = std::path::absolute(&new.directory)?;
+    let language = match new.lang {
+        Lang::Rust => Language::Rust,
+        Lang::Go => Language::Go,
+        Lang::Typescript => Language::TypeScript,
+    };
+    let (name, checkout) = (new.name.as_deref(), new.sdk.as_deref());
+    let project = Project::create(&directory, name, language, checkout, new.standalone)?;
+    for warning in &project.warnings {
+        output::warn(warning);
+    }
+    if let Some(root) = project.workspace.as_deref().map(Path::display) {
+        output::note(&format!("the plugin is in the workspace {root}"));
+    }
+    match global.output {
+        Format::Json => output::json(&json!({
+            "directory": directory.to_string_lossy(),
+            "name": project.name,
+            "sdk": project.sdk.to_json(&directory, language),
+            "files": project.files,
+        }))?,
+        Format::Text => output::lines(&next_steps(&new.directory, &project))?,
+    }
+    Ok(())
+}
+
+fn next_steps(directory: &Path, project: &Project) -> String {
+    let (name, sdk, files) = (&project.name, &project.sdk, &project.files);
+    let shown = directory.display();
+    let files: Vec<_> = files.iter().map(|file| format!("  {file}\n")).collect();
+    let enter = if directory == Path::new(".") {
+        String::new()
+    } else {
+        format!("  cd {}\n", quoted(directory))
+    };
+    format!(
+        "made the plugin {name} in {shown}:\n{files}{sdk}\n\nnext:\n{enter}\
+         \x20 hostctl plugin test       build it, and run tests/scripts in the real machine\n\
+         \x20 hostctl plugin build      build it into {built}\n\
+         \x20 hostd --plugin {built}\n\
+         \x20 hostctl call visit home   from another terminal, in this directory",
+        files = files.concat(),
+        built = quoted(&project.component),
+    )
+}
+
+/// A path as one word for a shell.
+fn quoted(path: &Path) -> String {
+    let path = path.to_string_lossy();
+    shlex::try_quote(&path).unwrap_or(path.clone()).into_owned()
+}
