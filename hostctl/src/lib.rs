@@ -2,7 +2,7 @@
 //! as text or JSON.
 //!
 //! The commands are grouped by what the user does: `call`, `data`, `past`, `plugin`, `secrets`, `outbox`, `cluster`, `access` and
-//! `backup`. `cli` lists them, and all share `args`, `connect`, `output` and `exit`. Client generators and data tools are crates
+//! `backup`. `cli` lists them, and all share `args`, `connect`, `output` and `exit`. All larger work is done by the crates
 //! in `tools/`.
 //!
 //! Exit codes: 0 done; 2 wrong usage; otherwise see [`CallError::exit_code`](hostd_protocol::CallError::exit_code).

@@ -3,9 +3,9 @@
 //! `snapshot` has the other kind of backup: a file with one state.
 
 mod new_node;
+pub(crate) mod options;
 mod restore;
 pub(crate) mod snapshot;
-pub(crate) mod source;
 mod status;
 mod timeline;
 mod verify;
@@ -44,7 +44,7 @@ The JSON is an array, one object per member: id role location recipients keep_ms
 uploaded_bytes failures snapshot_bytes error coverage. With FROM, one per timeline: timeline parent keep_ms coverage problems.")]
     Status {
         /// List this archive, which needs neither cluster nor key: DIR or s3://BUCKET/PREFIX
-        #[arg(value_parser = source::LocationParser)]
+        #[arg(value_parser = options::LocationParser)]
         from: Option<Location>,
     },
     /// Prove that an archive restores, and name missing or damaged objects

@@ -2,14 +2,16 @@
 
 use hostd_archive::Location;
 use hostd_backup::{ArchiveError, restore_moment};
+use hostd_past::source;
 use hostd_protocol::backup::Target;
 use serde_json::json;
 
-use super::source;
+use super::options;
 use crate::args::{Format, Global};
 use crate::backup::new_node::NewNode;
 use crate::exit::Exit;
 use crate::output;
+use crate::output::progress::Terminal;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -25,29 +27,30 @@ its own identity and timeline, so it can use the same --backup-to.
 The JSON is an object: data node cluster timeline index revision time outbox_paused problems.")]
 pub(crate) struct Restore {
     /// The archive: DIR or s3://BUCKET/PREFIX
-    #[arg(value_parser = source::LocationParser)]
+    #[arg(value_parser = options::LocationParser)]
     from: Location,
     #[command(flatten)]
     node: NewNode,
     /// Last moment to include, such as 2026-03-01T14:05:00Z, '10m ago', 1200 or 1200-3
-    #[arg(long, value_name = "TIME|REVISION", default_value = "latest", value_parser = source::target)]
+    #[arg(long, value_name = "TIME|REVISION", default_value = "latest", value_parser = options::target)]
     to: Target,
     /// First command to leave out
-    #[arg(long, value_name = "REVISION", conflicts_with = "to", value_parser = source::before)]
+    #[arg(long, value_name = "REVISION", conflicts_with = "to", value_parser = options::before)]
     before: Option<Target>,
     #[command(flatten)]
-    options: source::Options,
+    options: options::Options,
 }
 
 pub(super) async fn run(global: &Global, restore: Restore) -> Result<(), Exit> {
     let (node, target) = (&restore.node, restore.before.unwrap_or(restore.to));
-    let source = restore.options.open(&restore.from)?;
-    let progress = source::progress("restoring", &source);
+    let key_files = restore.options.key_files();
+    let source = source::open(&restore.from, &key_files, restore.options.timeline)?;
+    let progress = source::progress("restoring", &source, &Terminal);
     let restoring = node.restore(move |directory, engine, restoration| {
         let reader = source.open(target)?;
-        source::check_dates(&reader, target);
+        source::check_dates(&reader, target, &Terminal);
         restore_moment(reader, target, directory, &engine, restoration)
-            .map_err(|error| Exit::of_archive(&error, advice(&error, target)))
+            .map_err(|error| source::error(&error, advice(&error, target)).into())
     });
     let (cluster, restored) = restoring.await?;
     drop(progress);

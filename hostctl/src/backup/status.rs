@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hostd_archive::Location;
 use hostd_backup::ArchiveReader;
+use hostd_past::source;
 use hostd_protocol::NodeId;
 use hostd_protocol::backup::{BackupStatus, MemberBackup};
 use hostd_protocol::json::of_backups;
 
-use super::source;
 use super::timeline::{self, field, span};
 use crate::args::{Format, Global};
 use crate::connect;
 use crate::exit::Exit;
+use crate::output::progress::Terminal;
 use crate::output::{self, Page, Table, size};
 
 /// A longer lag is a failure, as for the alert `HostdBackupLagging`.
@@ -61,8 +62,8 @@ pub(super) async fn of_cluster(global: &Global) -> Result<(), Exit> {
 }
 
 pub(super) fn of_archive(global: &Global, from: &Location) -> Result<(), Exit> {
-    let source = source::without_key(from)?;
-    let progress = source::progress("listing", &source);
+    let source = source::open(from, &[], None)?;
+    let progress = source::progress("listing", &source, &Terminal);
     let readers = source.timelines()?;
     drop(progress);
     let (mut page, mut objects, mut incomplete) = (Page::default(), Vec::new(), Vec::new());

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use hostd_backup::ArchiveReader;
+use hostd_past::source::date;
 use hostd_protocol::backup::Coverage;
 use hostd_protocol::json::of_coverage;
 use serde_json::{Value, json};
 
-use super::source::date;
 use crate::output::{self, Page};
 
 /// The error for a timeline with several branches.

@@ -2,11 +2,13 @@
 
 use hostd_archive::Location;
 use hostd_backup::{ArchiveReader, Depth};
+use hostd_past::source;
 use serde_json::json;
 
-use super::{source, timeline};
+use super::{options, timeline};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
+use crate::output::progress::Terminal;
 use crate::output::{self, Page};
 
 #[derive(Debug, clap::Args)]
@@ -26,7 +28,7 @@ otherwise a timeline could not be verified, as without its key.
 The JSON is an array, one object per timeline: timeline parent keep_ms coverage problems checkpoints replayed_intervals.")]
 pub(crate) struct Verify {
     /// The archive: DIR or s3://BUCKET/PREFIX
-    #[arg(value_parser = source::LocationParser)]
+    #[arg(value_parser = options::LocationParser)]
     from: Location,
     /// Compare only the checksum of each object, which needs no key
     #[arg(long, conflicts_with = "replay")]
@@ -35,9 +37,9 @@ pub(crate) struct Verify {
     #[arg(long)]
     replay: bool,
     #[command(flatten)]
-    options: source::Options,
+    options: options::Options,
     #[command(flatten)]
-    scratch: source::Scratch,
+    scratch: options::Scratch,
 }
 
 pub(super) fn run(global: &Global, verify: &Verify) -> Result<(), Exit> {
@@ -46,14 +48,15 @@ pub(super) fn run(global: &Global, verify: &Verify) -> Result<(), Exit> {
         (_, true) => Depth::Replay,
         _ => Depth::Restore,
     };
-    let source = verify.options.open(&verify.from)?;
-    let progress = source::progress("verifying", &source);
+    let key_files = verify.options.key_files();
+    let source = source::open(&verify.from, &key_files, verify.options.timeline.clone())?;
+    let progress = source::progress("verifying", &source, &Terminal);
     let (mut page, mut objects) = (Page::default(), Vec::new());
     let (mut damaged, mut failed) = (Vec::new(), None);
     let readers = source.timelines()?;
     let is_forked = readers.iter().any(ArchiveReader::is_forked);
     for reader in readers {
-        let mut recovery = verify.scratch.recovery(reader)?;
+        let mut recovery = source::recovery(reader, verify.scratch.scratch.clone())?;
         let verified = recovery.verify(depth);
         let reader = &recovery.reader;
         let problems = match &verified {

@@ -3,6 +3,7 @@
 use std::io;
 
 use hostd_client::{CallError, CallOptions, Outcome, RejectionCode};
+use hostd_data::error_message;
 use hostd_protocol::json::of_reply;
 use serde_json::{Value, json};
 
@@ -11,8 +12,8 @@ use crate::call::advice;
 use crate::call::typed::{self, Declared};
 use crate::call::watch::show_outages;
 use crate::connect;
+use crate::exit::Exit;
 use crate::exit::stop::stopped;
-use crate::exit::{self, Exit};
 use crate::output::{self, reply};
 
 /// Runs until a signal, a closed pipe or an error ends it.
@@ -76,7 +77,7 @@ fn print(
         }
         (Format::Text, Err(rejection)) => {
             let error = CallError::from(rejection);
-            output::note(&format!("{}: {}", error.code(), exit::message(&error)));
+            output::note(&format!("{}: {}", error.code(), error_message(&error)));
             Ok(())
         }
     }

@@ -15,13 +15,15 @@ use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStringExt;
 
 use hostd_client::{ARGUMENTS_BYTES_MAX, CallError, CallOptions, Reply};
+use hostd_data::DataError;
+use hostd_past::Past;
 
 use self::typed::Declared;
 use crate::args::{Format, Global, Read};
 use crate::connect;
 use crate::exit::Exit;
 use crate::output::{self, reply};
-use crate::past::{self, At, Past};
+use crate::past::{self, At};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -116,7 +118,7 @@ pub(crate) async fn run(global: &Global, call: Call) -> Result<(), Exit> {
                 timeout_ms: 0,
             };
             let mut answer = past.call(&moment, read).await;
-            if let Err(Exit::Call(CallError::Rejected(rejection))) = &mut answer {
+            if let Err(DataError::Call(CallError::Rejected(rejection))) = &mut answer {
                 advice::in_the_past(
                     rejection,
                     &moment.commands,

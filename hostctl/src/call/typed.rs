@@ -10,7 +10,6 @@ use serde_json::Value;
 
 use crate::connect::schemas;
 use crate::exit::Exit;
-use crate::past;
 
 /// A command with its plugin's schema.
 #[derive(Clone)]
@@ -50,7 +49,7 @@ impl Declared {
         let (plugin, description) = find(&moment.commands, command, options)?;
         Some(Self {
             description,
-            schema: past::schema(moment, &plugin).ok()?,
+            schema: hostd_past::schema(moment, &plugin).ok()?,
             dates: Dates(moment.time_correction_ns),
         })
     }

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hostd_client::Client;
 use hostd_data::Cuts;
+use hostd_past::{Past, revision_of, source};
 use hostd_protocol::past::Moment;
 use hostd_protocol::rows::sizes::TableSize;
 use hostd_protocol::text::one_line;
@@ -13,11 +14,10 @@ use hostd_schema::{Dates, Index, Schema, Type, parse_duration};
 use serde_json::{Value, json};
 
 use crate::args::{Format, Global, Read};
-use crate::backup::source;
 use crate::connect::{self, schemas};
 use crate::exit::Exit;
 use crate::output::{self, Page, Table};
-use crate::past::{self, At, Past};
+use crate::past::{self, At};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -107,8 +107,8 @@ pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exi
     if let Some((target, source)) = at.chosen() {
         let then = async |past: &mut Past| {
             let moment = past.moment(target).await?;
-            let schema = past::schema(&moment, &selection.plugin)?;
-            let page = async |query| past.rows(&moment, query).await;
+            let schema = hostd_past::schema(&moment, &selection.plugin)?;
+            let page = async |query| Ok(past.rows(&moment, query).await?);
             show(global.output, selection, &schema, Some(&moment), page).await
         };
         return past::with(global, source, then).await;
@@ -162,7 +162,8 @@ async fn show(
             let mut document = json!({ "rows": null, "next": next });
             document["rows"] = rows.into();
             if let Some(at) = at {
-                document["at"] = json!({ "revision": past::revision_of(at), "time": source::date(at.point.date) });
+                document["at"] =
+                    json!({ "revision": revision_of(at), "time": source::date(at.point.date) });
             }
             output::json(&document)?;
         }
@@ -177,7 +178,7 @@ async fn show(
     }
     if let Some(next) = next {
         // A time such as "10m ago" is another moment when the command is repeated.
-        let at = at.map_or_else(String::new, |at| format!("--at {} ", past::revision_of(at)));
+        let at = at.map_or_else(String::new, |at| format!("--at {} ", revision_of(at)));
         output::note(&format!(
             "there are more rows: repeat the command with {at}--after {next}"
         ));

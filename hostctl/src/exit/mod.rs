@@ -6,11 +6,10 @@ use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 
-use hostd_archive::ReadError;
 use hostd_backup::ArchiveError;
-use hostd_data::DataError;
+use hostd_data::{DataError, error_message};
 use hostd_pki::PkiError;
-use hostd_protocol::{CallError, Failure, FailureCode, Rejection, RejectionCode};
+use hostd_protocol::{CallError, Failure, FailureCode};
 
 use crate::output;
 
@@ -50,27 +49,10 @@ impl Exit {
         Self::Call(Failure::new(FailureCode::TooLarge, message).into())
     }
 
-    /// An error of an archive, with a last line that says what to run instead.
-    pub(crate) fn of_archive(error: &ArchiveError, advice: Option<String>) -> Self {
-        let text = error.to_string();
-        match error {
-            // Not `Io`, for which a broken pipe is no error.
-            ArchiveError::Read(ReadError::Store(_))
-            | ArchiveError::Io(_)
-            | ArchiveError::Fault(_)
-            | ArchiveError::Open(_) => Self::Failed(text),
-            ArchiveError::Replay { .. } => Self::Differs(text),
-            _ => {
-                let mut lines = text.lines().map(str::to_owned).chain(advice);
-                Self::Invalid(lines.next().unwrap_or_default(), lines.collect())
-            }
-        }
-    }
-
     /// Prints the error and returns the exit code.
     pub(crate) fn report(self) -> ExitCode {
         let (code, message, exit) = match &self {
-            Self::Call(error) => (error.code(), message(error), error.exit_code()),
+            Self::Call(error) => (error.code(), error_message(error), error.exit_code()),
             Self::Invalid(message, reasons) => {
                 let message = format!("invalid_argument: {message}");
                 let reasons: Vec<_> = reasons.iter().map(|reason| format!("  {reason}")).collect();
@@ -129,26 +111,6 @@ fn may_not_read(directory: &Path) -> bool {
     looked.is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
 }
 
-/// The message of an error, after the plugin's own code if it has one.
-pub(crate) fn message(error: &CallError) -> String {
-    let message = error.message();
-    match error {
-        CallError::Rejected(Rejection {
-            code: RejectionCode::Rejected(own),
-            ..
-        }) if !own.is_empty() && !message.starts_with(own.as_str()) => {
-            // Codes in capitals are written as Redis does: `WRONGTYPE Operation against ...`.
-            let colon = if own.contains(|of: char| of.is_lowercase()) {
-                ":"
-            } else {
-                ""
-            };
-            format!("{own}{colon} {message}")
-        }
-        _ => message.to_owned(),
-    }
-}
-
 impl From<CallError> for Exit {
     fn from(error: CallError) -> Self {
         Self::Call(error)
@@ -157,7 +119,7 @@ impl From<CallError> for Exit {
 
 impl From<ArchiveError> for Exit {
     fn from(error: ArchiveError) -> Self {
-        Self::of_archive(&error, None)
+        hostd_past::source::error(&error, None).into()
     }
 }
 
@@ -167,6 +129,7 @@ impl From<DataError> for Exit {
             DataError::Call(error) => Self::Call(error),
             DataError::Invalid(message, reasons) => Self::Invalid(message, reasons),
             DataError::Usage(message) => Self::Usage(message),
+            DataError::Differs(message) => Self::Differs(message),
             DataError::Incomplete(message) => Self::Incomplete(message),
             DataError::Failed(message) => Self::Failed(message),
             DataError::Io(error) => Self::Io(error),

@@ -56,7 +56,7 @@ pub(crate) async fn run(global: &Global, history: History) -> Result<(), Exit> {
         is_exhaustive: history.exhaustive,
     };
     let found = past::with(global, history.source, async |past| {
-        past.history(query).await
+        Ok(past.history(query).await?)
     })
     .await?;
     match global.output {

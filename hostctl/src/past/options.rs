@@ -5,7 +5,7 @@ use hostd_protocol::Revision;
 use hostd_protocol::backup::Target;
 use hostd_protocol::past::Period;
 
-use crate::backup::source;
+use crate::backup::options;
 use crate::exit::Exit;
 
 /// Where the past is read.
@@ -13,12 +13,12 @@ use crate::exit::Exit;
 #[group(skip)]
 pub(crate) struct Source {
     /// Read only this archive, DIR or S3 URL, and need no cluster [default: a node, then its archive]
-    #[arg(long, value_name = "ARCHIVE", value_parser = source::LocationParser)]
+    #[arg(long, value_name = "ARCHIVE", value_parser = options::LocationParser)]
     pub(super) archive: Option<Location>,
     #[command(flatten)]
-    pub(super) options: source::Options,
+    pub(super) options: options::Options,
     #[command(flatten)]
-    pub(super) scratch: source::Scratch,
+    pub(super) scratch: options::Scratch,
 }
 
 /// A moment of the past.
@@ -86,11 +86,11 @@ impl During {
 fn target(text: &str) -> Result<Target, String> {
     let dashed = text.replacen('.', "-", 1);
     let is_revision = dashed.parse::<Revision>().is_ok();
-    source::target(if is_revision { &dashed } else { text })
+    options::target(if is_revision { &dashed } else { text })
 }
 
 fn before(text: &str) -> Result<Target, String> {
-    source::before(&text.replacen('.', "-", 1))
+    options::before(&text.replacen('.', "-", 1))
 }
 
 /// A period begins just before the revision that the user names.

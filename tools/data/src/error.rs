@@ -13,6 +13,8 @@ pub enum DataError {
     Invalid(String, Vec<String>),
     /// An option is wrong, or names a file that cannot be used.
     Usage(String),
+    /// A replay has another result than the cluster had.
+    Differs(String),
     /// The tool has done a part of its work, and left something out.
     Incomplete(String),
     /// The tool began and could not finish.
@@ -23,7 +25,7 @@ pub enum DataError {
 
 impl DataError {
     /// A query, or another argument, has the wrong content.
-    pub(crate) fn invalid(message: impl Into<String>) -> Self {
+    pub fn invalid(message: impl Into<String>) -> Self {
         Self::Call(Failure::new(FailureCode::InvalidArgument, message).into())
     }
 

@@ -28,6 +28,8 @@ pub mod source;
 pub mod sql;
 pub mod zones;
 
+use hostd_protocol::{CallError, Rejection, RejectionCode};
+
 pub use cuts::Cuts;
 pub use error::DataError;
 pub use observer::{Observer, Progress};
@@ -35,4 +37,24 @@ pub use observer::{Observer, Progress};
 /// A name in a statement of SQL.
 fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// The message of an error, after the plugin's own code if it has one.
+pub fn error_message(error: &CallError) -> String {
+    let message = error.message();
+    match error {
+        CallError::Rejected(Rejection {
+            code: RejectionCode::Rejected(own),
+            ..
+        }) if !own.is_empty() && !message.starts_with(own.as_str()) => {
+            // Codes in capitals are written as Redis does: `WRONGTYPE Operation against ...`.
+            let colon = if own.contains(|of: char| of.is_lowercase()) {
+                ":"
+            } else {
+                ""
+            };
+            format!("{own}{colon} {message}")
+        }
+        _ => message.to_owned(),
+    }
 }

@@ -5,15 +5,12 @@ use std::sync::mpsc;
 
 use hostd_archive::Location;
 use hostd_backup::{ArchiveSource, ArchivedPast, HistoryError};
-use hostd_client::Client;
+use hostd_data::{DataError, Observer, error_message};
 use hostd_protocol::backup::{MemberBackup, Target};
 use hostd_protocol::past::{Answer, HistoryQuery, LogQuery, Question, Secrets};
 use tokio::sync::oneshot;
 
-use super::{STACK_BYTES, Source, unexpected};
-use crate::backup::source;
-use crate::exit::{self, Exit};
-use crate::output;
+use crate::{Past, STACK_BYTES, source};
 
 const STORE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 
@@ -23,24 +20,17 @@ type Job = Box<dyn FnOnce(&mut ArchivedPast) + Send>;
 pub(super) struct Archive {
     source: ArchiveSource,
     jobs: mpsc::Sender<Job>,
+    observer: &'static dyn Observer,
 }
 
 impl Archive {
     /// Opens the archive of the options, or else the first of the members' archives that has the cluster's timeline.
-    pub(super) async fn find(
-        options: &Source,
-        client: Option<&Client>,
-        question: &Question,
-    ) -> Result<Self, Exit> {
-        let Some(client) = client else {
-            let location = options.archive.as_ref().ok_or_else(unexpected)?;
-            return Self::open(
-                options,
-                options.options.open(location)?,
-                target_of(question),
-                None,
-            )
-            .await;
+    pub(super) async fn find(past: &Past, question: &Question) -> Result<Self, DataError> {
+        let options = &past.options;
+        let Some(client) = &past.client else {
+            let location = options.archive.as_ref().ok_or_else(DataError::unexpected)?;
+            let source = source::open(location, &options.key_files, options.timeline.clone())?;
+            return Self::open(past, source, target_of(question), None).await;
         };
         let mut places = BTreeSet::new();
         for (_, member) in client.backup_status().await? {
@@ -50,17 +40,16 @@ impl Archive {
         }
         let timeline = client.identity().await?;
         let Answer::Secrets(secrets) = client.past(Question::Secrets).await? else {
-            return Err(unexpected());
+            return Err(DataError::unexpected());
         };
         let mut message = "no node that answers keeps an archive (hostd --backup-to); if you have one, name it with --archive".to_owned();
         for place in places {
             let opened = async {
-                let location: Location = place.parse().map_err(Exit::Usage)?;
-                let mut source = options.options.open(&location)?;
-                source.timeline = Some(timeline.clone());
+                let location: Location = place.parse().map_err(DataError::Usage)?;
+                let source = source::open(&location, &options.key_files, Some(timeline.clone()))?;
                 // The user has not chosen this server, and nothing was sent to it yet.
                 if location.directory().is_none() {
-                    output::note(&format!(
+                    past.observer.note(&format!(
                         "reading {location}, which the cluster names as its archive, with your credentials for S3"
                     ));
                 }
@@ -68,8 +57,8 @@ impl Archive {
                 // show that, because it can be slow in a healthy bucket.
                 let probe = source.store.get(format!("{timeline}/probe"));
                 let answer = tokio::time::timeout(STORE_TIMEOUT, probe).await;
-                answer.map_err(|_| Exit::Failed("it does not answer".into()))??;
-                Self::open(options, source, Target::Latest, Some(secrets.clone())).await
+                answer.map_err(|_| DataError::Failed("it does not answer".into()))??;
+                Self::open(past, source, Target::Latest, Some(secrets.clone())).await
             };
             match opened.await {
                 Ok(archive) => return Ok(archive),
@@ -81,23 +70,24 @@ impl Archive {
                 }
             }
         }
-        Err(Exit::Failed(message))
+        Err(DataError::Failed(message))
     }
 
     async fn open(
-        options: &Source,
+        past: &Past,
         source: ArchiveSource,
         target: Target,
         secrets: Option<Secrets>,
-    ) -> Result<Self, Exit> {
-        let _progress = source::progress("opening the archive", &source);
+    ) -> Result<Self, DataError> {
+        let observer = past.observer;
+        let _progress = source::progress("opening the archive", &source, observer);
         let (jobs, queue) = mpsc::channel::<Job>();
         let (report, opened) = oneshot::channel();
-        let (scratch, listed) = (options.scratch.clone(), source.clone());
+        let (scratch, listed) = (past.options.scratch.clone(), source.clone());
         let serve = move || {
-            let reader = listed.open(target).map_err(Exit::from);
-            let reader = reader.inspect(|it| source::check_dates(it, target));
-            match reader.and_then(|reader| scratch.recovery(reader)) {
+            let reader = listed.open(target).map_err(|why| source::error(&why, None));
+            let reader = reader.inspect(|it| source::check_dates(it, target, observer));
+            match reader.and_then(|reader| source::recovery(reader, scratch)) {
                 Ok(recovery) => {
                     _ = report.send(Ok(()));
                     let mut past = ArchivedPast::new(recovery, secrets);
@@ -112,26 +102,30 @@ impl Archive {
             .stack_size(STACK_BYTES)
             .spawn(serve)?;
         opened.await.map_err(|_| panicked())??;
-        Ok(Self { source, jobs })
+        Ok(Self {
+            source,
+            jobs,
+            observer,
+        })
     }
 
     /// The answer, and the objects that were found missing or damaged so far.
     pub(super) async fn run<T: Send + 'static>(
         &self,
         ask: impl FnOnce(&mut ArchivedPast) -> Result<T, HistoryError> + Send + 'static,
-    ) -> Result<(T, Vec<String>), Exit> {
-        let _progress = source::progress("reading the archive", &self.source);
+    ) -> Result<(T, Vec<String>), DataError> {
+        let _progress = source::progress("reading the archive", &self.source, self.observer);
         let (report, answered) = oneshot::channel();
         _ = self.jobs.send(Box::new(move |past| {
             _ = report.send((ask(past), past.problems()));
         }));
         match answered.await.map_err(|_| panicked())? {
             (Ok(answer), problems) => Ok((answer, problems)),
-            (Err(HistoryError::Archive(error)), _) => Err(error.into()),
+            (Err(HistoryError::Archive(error)), _) => Err(source::error(&error, None)),
             (Err(error @ (HistoryError::Rejected(_) | HistoryError::Absent(_))), _) => {
-                Err(Exit::Call(error.into()))
+                Err(DataError::Call(error.into()))
             }
-            (Err(error), _) => Err(Exit::Failed(error.to_string())),
+            (Err(error), _) => Err(DataError::Failed(error.to_string())),
         }
     }
 }
@@ -149,24 +143,22 @@ fn target_of(question: &Question) -> Target {
 }
 
 /// Why the archive has not answered, as a part of another message.
-pub(crate) fn reason(why: &Exit) -> String {
+pub(crate) fn reason(why: &DataError) -> String {
     match why {
-        Exit::Call(error) => exit::message(error),
-        Exit::Invalid(message, more) if !more.is_empty() => {
+        DataError::Call(error) => error_message(error),
+        DataError::Invalid(message, more) if !more.is_empty() => {
             let more: Vec<_> = more.iter().map(|line| line.trim()).collect();
             format!("{message}. {}", more.join("; ").replace(":; ", ": "))
         }
-        Exit::Invalid(message, _)
-        | Exit::Usage(message)
-        | Exit::Build(message)
-        | Exit::Differs(message)
-        | Exit::Incomplete(message)
-        | Exit::Failed(message) => message.clone(),
-        Exit::Credentials(error) | Exit::Pki(error) => error.to_string(),
-        Exit::Io(error) => error.to_string(),
+        DataError::Invalid(message, _)
+        | DataError::Usage(message)
+        | DataError::Differs(message)
+        | DataError::Incomplete(message)
+        | DataError::Failed(message) => message.clone(),
+        DataError::Io(error) => error.to_string(),
     }
 }
 
-fn panicked() -> Exit {
-    Exit::Failed("reading the archive ended with a panic, which is an error in hostctl".into())
+fn panicked() -> DataError {
+    DataError::Failed("reading the archive ended with a panic, which is an error in hostctl".into())
 }

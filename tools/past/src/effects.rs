@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use hostd_client::Client;
+use hostd_data::DataError;
 use hostd_protocol::backup::Target;
 use hostd_protocol::past::{Answer, Effects, LogQuery, LoggedCommand, Period, Question};
 use hostd_protocol::{Logged, Revision};
 
-use super::{Past, join, reason, unexpected};
-use crate::exit::Exit;
+use super::{Past, join, reason};
 
 impl Past {
     /// The undos from the first of some commands on, each with the command that it takes back. It asks a node also
@@ -54,7 +54,7 @@ impl Past {
     pub(crate) async fn transaction(
         &mut self,
         command: Revision,
-    ) -> Result<Option<RangeInclusive<Revision>>, Exit> {
+    ) -> Result<Option<RangeInclusive<Revision>>, DataError> {
         let mut next = Some(Box::new(LogQuery {
             period: Period {
                 since: Some(Target::Before(Revision::start_of(command.index))),
@@ -66,7 +66,7 @@ impl Past {
         }));
         while let Some(query) = next {
             let Answer::Log(page) = self.read(Question::Log(*query)).await? else {
-                return Err(unexpected());
+                return Err(DataError::unexpected());
             };
             for found in &page.commands {
                 let Some(detail) = detail(found) else {
@@ -74,7 +74,9 @@ impl Past {
                 };
                 let calls = detail.split(' ').find_map(|word| word.parse::<u32>().ok());
                 let first = join::revision(found);
-                let position = first.position.saturating_add(calls.ok_or_else(unexpected)?);
+                let position = first
+                    .position
+                    .saturating_add(calls.ok_or_else(DataError::unexpected)?);
                 if position >= command.position {
                     return Ok(Some(first..=Revision { position, ..first }));
                 }
@@ -89,20 +91,17 @@ impl Past {
         &mut self,
         cluster: &str,
         revision: Revision,
-    ) -> Result<Effects, Exit> {
+    ) -> Result<Effects, DataError> {
         let mut rows = Vec::new();
         loop {
             let Answer::Effects(mut page) = self
                 .read(Question::Effects(revision, rows.len() as u64))
                 .await?
             else {
-                return Err(unexpected());
+                return Err(DataError::unexpected());
             };
-            if !page.rows.is_empty()
-                && page.cluster != cluster
-                && self.source.options.timeline.is_none()
-            {
-                return Err(Exit::invalid(format!(
+            if !page.rows.is_empty() && page.cluster != cluster && self.options.timeline.is_none() {
+                return Err(DataError::invalid(format!(
                     "this archive has {revision} from another cluster; if this one was restored from it, add --timeline {}",
                     page.cluster
                 )));

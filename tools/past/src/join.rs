@@ -3,17 +3,17 @@
 
 use std::io;
 
+use hostd_data::DataError;
 use hostd_protocol::Revision;
 use hostd_protocol::backup::{Point, Target};
 use hostd_protocol::past::{
     Answer, HistoryQuery, LogExcerpt, LogQuery, LoggedCommand, Period, Question, Reach, RowHistory,
 };
 
-use super::{Past, out_of_reach, point_words, shortfall, unexpected};
-use crate::exit::Exit;
+use super::{Past, out_of_reach, point_words, shortfall};
 
 /// Takes the commands of the log, the oldest first.
-type Print<'a> = &'a mut dyn FnMut(&[LoggedCommand]) -> io::Result<()>;
+pub(crate) type Print<'a> = &'a mut dyn FnMut(&[LoggedCommand]) -> io::Result<()>;
 
 /// What was printed of the log.
 struct Listing<'a> {
@@ -36,11 +36,11 @@ impl Listing<'_> {
 
 impl Past {
     /// The versions of a row. The notes of its reach say all that is left out.
-    pub(crate) async fn history(&mut self, query: HistoryQuery) -> Result<RowHistory, Exit> {
+    pub async fn history(&mut self, query: HistoryQuery) -> Result<RowHistory, DataError> {
         let mut newer = match self.read(Question::History(query.clone())).await? {
             Answer::History(history) if history.reach.is_complete => return Ok(history),
             Answer::History(history) => history,
-            _ => return Err(unexpected()),
+            _ => return Err(DataError::unexpected()),
         };
         if self.archive.is_some() {
             newer.reach.notes.push(archive_begins(newer.reach.first));
@@ -55,9 +55,9 @@ impl Past {
         };
         let mut older = match self.ask_archive(Question::History(rest.clone())).await {
             Ok(Answer::History(older)) => older,
-            Ok(_) => return Err(unexpected()),
+            Ok(_) => return Err(DataError::unexpected()),
             // The table is younger than the seam, unless the node has missed it too.
-            Err(Exit::Call(error)) if error.code() == "not_found" => {
+            Err(DataError::Call(error)) if error.code() == "not_found" => {
                 if newer.reach.notes.iter().any(|it| it == error.message()) {
                     return Err(error.into());
                 }
@@ -94,7 +94,7 @@ impl Past {
     }
 
     /// Prints commands of the log page by page, and notes about all that is left out.
-    pub(crate) async fn log(&mut self, query: LogQuery, print: Print<'_>) -> Result<(), Exit> {
+    pub async fn log(&mut self, query: LogQuery, print: Print<'_>) -> Result<(), DataError> {
         let mut listing = Listing {
             print,
             left: query.count,
@@ -137,7 +137,7 @@ impl Past {
         mut query: LogQuery,
         page: &mut LogExcerpt,
         listing: &mut Listing<'_>,
-    ) -> Result<(), Exit> {
+    ) -> Result<(), DataError> {
         let seam = page.reach.first;
         let wanted = usize::try_from(query.count).unwrap_or(usize::MAX);
         // Which commands are the last ones is known only when both sources have answered.
@@ -188,7 +188,7 @@ impl Past {
         mut query: LogQuery,
         seam: Point,
         take: &mut dyn FnMut(Vec<LoggedCommand>) -> io::Result<()>,
-    ) -> Result<Option<Exit>, Exit> {
+    ) -> Result<Option<DataError>, DataError> {
         let period = up_to(query.period, seam);
         query.period = period;
         let mut answer = match self.ask_archive(Question::Log(query)).await {
@@ -197,7 +197,7 @@ impl Past {
         };
         loop {
             let Answer::Log(page) = answer else {
-                return Err(unexpected());
+                return Err(DataError::unexpected());
             };
             self.note(missing(&page.reach, period, seam));
             self.note(page.reach.notes);
@@ -210,7 +210,11 @@ impl Past {
     }
 
     /// Adds the rows that did not fit into an answer, and takes its notes.
-    async fn whole_page(&mut self, query: &LogQuery, answer: Answer) -> Result<LogExcerpt, Exit> {
+    async fn whole_page(
+        &mut self,
+        query: &LogQuery,
+        answer: Answer,
+    ) -> Result<LogExcerpt, DataError> {
         let Answer::Log(mut page) = answer else {
             return Err(moved());
         };
@@ -295,8 +299,8 @@ fn archive_begins(first: Point) -> String {
     format!("the archive reaches back only to {}", point_words(first))
 }
 
-fn moved() -> Exit {
-    Exit::Failed("the node has dropped these entries meanwhile; repeat the command to read them from the archive".into())
+fn moved() -> DataError {
+    DataError::Failed("the node has dropped these entries meanwhile; repeat the command to read them from the archive".into())
 }
 
 #[cfg(test)]

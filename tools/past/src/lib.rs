@@ -1,21 +1,30 @@
 //! Chooses who answers a question about the past: a node as far as its log reaches, and the archive for what is older.
 //!
-//! The commands `log` and `history` ask such questions and print the answers.
+//! [`undo`] uses the answers to put back the rows of a call.
+//!
+//! This crate must not know: the command line, the terminal, exit codes. It reports as the tools of [`hostd_data`] do.
+
+#![forbid(unsafe_code)]
+#![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
 mod archive;
 mod effects;
-pub(crate) mod history;
 mod join;
-pub(crate) mod log;
-mod options;
+pub mod older_nodes;
+pub mod source;
+pub mod undo;
 
+use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
+use hostd_archive::Location;
 use hostd_client::Client;
-use hostd_client::read::{Contents, Open, ReadSnapshot};
-use hostd_machine::View;
+use hostd_client::read::Open;
+use hostd_data::source::{Fetch, Source};
+use hostd_data::{DataError, Observer};
+use hostd_machine::Fault;
 use hostd_protocol::backup::{Point, Target};
 use hostd_protocol::past::{Answer, Moment, Question};
 use hostd_protocol::{
@@ -24,183 +33,144 @@ use hostd_protocol::{
 use hostd_schema::Schema;
 use tokio::time::timeout;
 
-use self::archive::Archive;
-pub(crate) use self::archive::reason;
-pub(crate) use self::options::{At, During, Source, revision};
-use crate::args::Global;
-use crate::exit::Exit;
-use crate::output::progress::Progress;
-use crate::{connect, output};
+use self::archive::{Archive, reason};
 
 /// Native stack for guest code: as much as on a node, so that plugins may recurse as deeply.
-pub(crate) const STACK_BYTES: usize = 16 << 20;
+pub const STACK_BYTES: usize = 16 << 20;
 
 /// A node that answers within this time needs no spinner.
 const QUIET_FOR: Duration = Duration::from_millis(500);
 
+/// How an archive is found and read.
+pub struct Options {
+    /// The archive that is read if there is no cluster to name one.
+    pub archive: Option<Location>,
+    /// Files with the keys of an encrypted archive.
+    pub key_files: Vec<PathBuf>,
+    /// The timeline of `archive`, if it has several.
+    pub timeline: Option<String>,
+    /// The directory for temporary states.
+    pub scratch: Option<PathBuf>,
+    /// The caller that a query sees.
+    pub caller: String,
+}
+
 /// The sources of one command.
-pub(crate) struct Past {
-    source: Source,
+pub struct Past {
+    options: Options,
     /// `None` with `--archive`.
     client: Option<Client>,
     /// Opened when it is first needed.
     archive: Option<Archive>,
-    /// The caller that a query sees.
-    identity: String,
-    /// Printed at the end, where a long listing does not push them off the screen.
+    observer: &'static dyn Observer,
+    /// Reported at the end, where a long listing does not push them off the screen.
     notes: Vec<String>,
 }
 
-/// Connects, unless the options name an archive, and runs a command.
-pub(crate) async fn with<T>(
-    global: &Global,
-    source: Source,
-    command: impl AsyncFnOnce(&mut Past) -> Result<T, Exit>,
-) -> Result<T, Exit> {
-    let mut past = Past::connect(global, source).await?;
-    let mut done = command(&mut past).await;
-    if let Err(Exit::Call(CallError::Failed(failure))) = &mut done
-        && failure.code == FailureCode::Unreachable
-    {
-        failure.message += "; --archive reads the past without a cluster";
-    }
-    if let Some(client) = past.end() {
-        client.close().await;
-    }
-    done
-}
-
-/// All tables of a moment.
-pub(crate) enum State {
-    Node(ReadSnapshot, Contents),
-    Archive(Arc<ArchivedState>),
-}
-
-/// A state that was built from an archive.
-pub(crate) struct ArchivedState {
-    /// The first revision that it lacks.
-    pub(crate) until: Revision,
-    pub(crate) view: View,
-    /// Keeps the view's file open.
-    _archive: Archive,
-}
-
 impl Past {
-    /// Connects, unless the options name an archive.
-    pub(crate) async fn connect(global: &Global, source: Source) -> Result<Self, Exit> {
-        let mut past = Self {
-            source,
-            client: None,
+    /// Without a client, only the archive of the options answers.
+    pub fn new(options: Options, client: Option<Client>, observer: &'static dyn Observer) -> Self {
+        Self {
+            options,
+            client,
             archive: None,
-            identity: global.identity.clone(),
+            observer,
             notes: Vec::new(),
-        };
-        if past.source.archive.is_none() {
-            if past.source.options.timeline.is_some() {
-                let message =
-                    "--timeline needs --archive: a running cluster has only its own timeline";
-                return Err(Exit::Usage(message.into()));
-            }
-            let credentials = connect::credentials(global)?;
-            if let hostd_pki::Identity::Client { name } = credentials.identity() {
-                past.identity.clone_from(name);
-            }
-            let builder = connect::builder_with(global, credentials);
-            past.client = Some(builder.one_shot().connect().await?);
         }
-        Ok(past)
     }
 
-    /// Prints the notes, and returns the client for closing.
-    pub(crate) fn end(self) -> Option<Client> {
+    /// Reports the notes, and returns the client for closing.
+    pub fn end(self) -> Option<Client> {
         for note in &self.notes {
-            output::note(note);
+            self.observer.note(note);
         }
         self.client
     }
 
     /// Keeps the state of a moment for reading. `purpose` is for the audit log.
-    pub(crate) async fn state(
+    pub async fn state(
         &mut self,
         target: Target,
         purpose: &str,
         secrets: bool,
-    ) -> Result<State, Exit> {
+    ) -> Result<Source, DataError> {
         match self.client.clone() {
             Some(client) => self.state_through(&client, target, purpose, secrets).await,
-            None => self.archived_state(target).await,
+            None => self.archived_state(target, secrets).await,
         }
     }
 
     /// As [`Self::state`], but it asks a node first also with `--archive`, which lacks the newest moments.
-    pub(crate) async fn state_through(
+    async fn state_through(
         &mut self,
         client: &Client,
         target: Target,
         purpose: &str,
         secrets: bool,
-    ) -> Result<State, Exit> {
+    ) -> Result<Source, DataError> {
         let open = Open {
             at: Some(target),
             secrets,
             purpose: purpose.into(),
         };
-        match with_spinner(client.read_snapshot(open)).await? {
-            Ok((snapshot, contents)) => Ok(State::Node(snapshot, contents)),
+        match with_spinner(self.observer, client.read_snapshot(open)).await? {
+            Ok((snapshot, contents)) => Source::of_node(snapshot, contents, secrets),
             Err(oldest) => self
-                .archived_state(target)
+                .archived_state(target, secrets)
                 .await
                 .map_err(|why| out_of_reach(oldest, &why)),
         }
     }
 
-    async fn archived_state(&mut self, target: Target) -> Result<State, Exit> {
-        let archive = Archive::find(
-            &self.source,
-            self.client.as_ref(),
-            &Question::Moment(target),
-        )
-        .await?;
+    async fn archived_state(&mut self, target: Target, secrets: bool) -> Result<Source, DataError> {
+        let archive = Archive::find(self, &Question::Moment(target)).await?;
         let ((until, view), problems) = archive.run(move |past| past.state(target)).await?;
         self.note(problems.iter().map(|it| format!("warning: {it}")));
-        Ok(State::Archive(Arc::new(ArchivedState {
-            until,
-            view,
-            _archive: archive,
-        })))
+        let failed = |fault: Fault| DataError::Failed(fault.to_string());
+        let contents = view.contents(Some(until)).map_err(failed)?;
+        // The archive keeps the view's file open.
+        let state = Arc::new((view, archive));
+        let fetch: Fetch = Arc::new(move |scan| {
+            let state = Arc::clone(&state);
+            Box::pin(async move {
+                let batch = state.0.batch(&scan, secrets).map_err(failed)?;
+                Ok(batch.map_err(CallError::from)?)
+            })
+        });
+        Source::new(contents, secrets, fetch)
     }
 
     /// `None` with `--archive`.
-    pub(crate) fn client(&self) -> Option<&Client> {
+    pub fn client(&self) -> Option<&Client> {
         self.client.as_ref()
     }
 
     /// The plugins of a moment.
-    pub(crate) async fn moment(&mut self, target: Target) -> Result<Moment, Exit> {
+    pub async fn moment(&mut self, target: Target) -> Result<Moment, DataError> {
         match self.read(Question::Moment(target)).await? {
             Answer::Moment(moment) => Ok(moment),
-            _ => Err(unexpected()),
+            _ => Err(DataError::unexpected()),
         }
     }
 
     /// A page of a table as it was.
-    pub(crate) async fn rows(&mut self, at: &Moment, query: TableQuery) -> Result<TablePage, Exit> {
+    pub async fn rows(&mut self, at: &Moment, query: TableQuery) -> Result<TablePage, DataError> {
         match self.read(Question::Rows(at.target, query)).await? {
             Answer::Rows(page) => Ok(page),
-            _ => Err(unexpected()),
+            _ => Err(DataError::unexpected()),
         }
     }
 
     /// What a command would have replied.
-    pub(crate) async fn call(&mut self, at: &Moment, call: Call) -> Result<Reply, Exit> {
+    pub async fn call(&mut self, at: &Moment, call: Call) -> Result<Reply, DataError> {
         match self.read(Question::Call(at.target, call)).await? {
             Answer::Call(reply) => Ok(reply),
-            _ => Err(unexpected()),
+            _ => Err(DataError::unexpected()),
         }
     }
 
     /// Asks about one moment. A command reads only one, so it stays with the archive once the node lacks that.
-    async fn read(&mut self, question: Question) -> Result<Answer, Exit> {
+    async fn read(&mut self, question: Question) -> Result<Answer, DataError> {
         if self.archive.is_some() {
             return self.ask_archive(question).await;
         }
@@ -214,21 +184,21 @@ impl Past {
     }
 
     /// Asks the source that has the newest moments.
-    async fn ask_first(&mut self, question: Question) -> Result<Answer, Exit> {
+    async fn ask_first(&mut self, question: Question) -> Result<Answer, DataError> {
         let Some(client) = &self.client else {
             return self.ask_archive(question).await;
         };
-        Ok(with_spinner(client.past(question)).await?)
+        Ok(with_spinner(self.observer, client.past(question)).await?)
     }
 
-    async fn ask_archive(&mut self, question: Question) -> Result<Answer, Exit> {
+    async fn ask_archive(&mut self, question: Question) -> Result<Answer, DataError> {
         let archive = if let Some(archive) = &self.archive {
             archive
         } else {
-            let found = Archive::find(&self.source, self.client.as_ref(), &question).await?;
+            let found = Archive::find(self, &question).await?;
             self.archive.insert(found)
         };
-        let identity = self.identity.clone();
+        let identity = self.options.caller.clone();
         let (answer, problems) = archive
             .run(move |past| past.answer(&identity, &question))
             .await?;
@@ -246,17 +216,17 @@ impl Past {
     }
 }
 
-async fn with_spinner<T>(answer: impl Future<Output = T>) -> T {
+async fn with_spinner<T>(observer: &dyn Observer, answer: impl Future<Output = T>) -> T {
     let mut answer = pin!(answer);
     if let Ok(answer) = timeout(QUIET_FOR, &mut answer).await {
         return answer;
     }
-    let _progress = Progress::start("the node reads its log");
+    let _progress = observer.start("the node reads its log");
     answer.await
 }
 
 /// The schema that a plugin had. Its name may be followed by a database.
-pub(crate) fn schema(at: &Moment, plugin: &str) -> Result<Schema, Exit> {
+pub fn schema(at: &Moment, plugin: &str) -> Result<Schema, DataError> {
     let name = hostd_protocol::database::split(plugin).0;
     let mut all = at.schemas.iter();
     let Some((_, json)) = all.find(|(known, _)| known.eq_ignore_ascii_case(name)) else {
@@ -266,16 +236,16 @@ pub(crate) fn schema(at: &Moment, plugin: &str) -> Result<Schema, Exit> {
         } else {
             names.join(", ")
         };
-        return Err(Exit::invalid(format!(
+        return Err(DataError::invalid(format!(
             "there was no plugin {name:?} at {}; installed then: {names}",
             point_words(at.point)
         )));
     };
-    serde_json::from_str(json).map_err(|_| unexpected())
+    serde_json::from_str(json).map_err(|_| DataError::unexpected())
 }
 
 /// The value of `--at` that names exactly this moment.
-pub(crate) fn revision_of(at: &Moment) -> String {
+pub fn revision_of(at: &Moment) -> String {
     match at.target {
         Target::Before(next) if next.position > 0 => next.previous().to_string(),
         Target::After(last) if last.position < u32::MAX => last.to_string(),
@@ -284,14 +254,15 @@ pub(crate) fn revision_of(at: &Moment) -> String {
 }
 
 fn point_words(point: Point) -> String {
+    let date = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_nanos(point.date));
     match point.date {
         0 => format!("revision {}", point.index),
-        date => format!("revision {} ({})", point.index, output::date(date)),
+        _ => format!("revision {} ({date})", point.index),
     }
 }
 
 /// How far back the node reaches, and why the archive does not help.
-fn shortfall(oldest: Point, why: &Exit) -> String {
+fn shortfall(oldest: Point, why: &DataError) -> String {
     let oldest = point_words(oldest);
     format!(
         "the node reaches back only to {oldest}; for what is older: {}",
@@ -299,11 +270,7 @@ fn shortfall(oldest: Point, why: &Exit) -> String {
     )
 }
 
-fn out_of_reach(oldest: Point, why: &Exit) -> Exit {
+fn out_of_reach(oldest: Point, why: &DataError) -> DataError {
     let code = FailureCode::Compacted(Revision::start_of(oldest.index));
-    Exit::Call(Failure::new(code, shortfall(oldest, why)).into())
-}
-
-pub(crate) fn unexpected() -> Exit {
-    hostd_data::DataError::unexpected().into()
+    DataError::Call(Failure::new(code, shortfall(oldest, why)).into())
 }

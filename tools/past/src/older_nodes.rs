@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 
 use hostd_client::Client;
+use hostd_data::DataError;
 use hostd_protocol::LogLine;
 use hostd_protocol::past::LoggedCommand;
 
-use super::print::Printer;
-use crate::exit::Exit;
+use crate::join::Print;
 
 /// Most lines that a node is asked for at once.
 const PAGE_LINES: u32 = 10_000;
@@ -16,32 +16,32 @@ const PAGE_LINES: u32 = 10_000;
 const GROWTH: u64 = 8;
 
 /// Prints the commands from an entry on, page by page.
-pub(super) async fn onwards(
+pub async fn onwards(
     client: &Client,
     plugin: Option<String>,
     from: u64,
     mut left: u64,
-    printer: &mut Printer,
-) -> Result<(), Exit> {
+    print: Print<'_>,
+) -> Result<(), DataError> {
     let mut next = Some(from);
     while let Some(from) = next.filter(|_| left > 0) {
         let count = u64::from(PAGE_LINES).min(left) as u32;
         let page = client.log(from, plugin.clone(), count).await?;
         let commands: Vec<_> = commands(&page.lines).take(left as usize).collect();
         left -= commands.len() as u64;
-        printer.print(&commands)?;
+        print(&commands)?;
         next = page.next;
     }
     Ok(())
 }
 
 /// Prints the newest commands. It looks at ever more of the last entries until they have enough.
-pub(super) async fn newest(
+pub async fn newest(
     client: &Client,
     plugin: Option<String>,
     count: u64,
-    printer: &mut Printer,
-) -> Result<(), Exit> {
+    print: Print<'_>,
+) -> Result<(), DataError> {
     let mut found = VecDeque::new();
     let ends = client.log(0, None, 1).await?;
     let (mut entries, mut end) = (count, u64::MAX);
@@ -58,7 +58,7 @@ pub(super) async fn newest(
         end = start;
         entries = entries.saturating_mul(GROWTH);
     }
-    Ok(printer.print(found.make_contiguous())?)
+    Ok(print(found.make_contiguous())?)
 }
 
 /// The last `count` lines of the entries from `start` to before `end`.
@@ -68,7 +68,7 @@ async fn last_lines(
     start: u64,
     end: u64,
     count: u64,
-) -> Result<VecDeque<LoggedCommand>, Exit> {
+) -> Result<VecDeque<LoggedCommand>, DataError> {
     let mut last = VecDeque::new();
     let mut next = Some(start);
     while let Some(from) = next.filter(|from| *from < end) {

@@ -18,13 +18,15 @@ const TARGET: &str = "aarch64-apple-darwin";
 const SYSTEM: &str = "host/files/src/system";
 
 /// Crates of the two programs, beside those in `host`.
-const CRATES: [&str; 6] = [
+const CRATES: [&str; 8] = [
     "client",
     "guest-sdk/build",
     "guest-sdk/testing",
     "hostctl",
     "tools/codegen",
     "tools/data",
+    "tools/past",
+    "tools/project",
 ];
 
 /// What macOS lacks or does differently. Several of these compile there, and fail only at run time.

@@ -1,40 +1,109 @@
-//! Says what an undo has done, and what it has left. It shows no secret.
+//! `hostctl table undo`: says what an undo has put back, and what it has left. It shows no secret.
 
+use hostd_client::Client;
+use hostd_past::undo::{Plan, Row, Verdict, Writer, find};
+use hostd_protocol::Revision;
 use hostd_protocol::json::of_row_change;
-use hostd_protocol::past::{ChangeKind, Effects, RowChange};
-use hostd_protocol::{Revision, hex};
-use hostd_schema::{Dates, StoredRow, changed_fields};
+use hostd_protocol::past::Period;
 use serde_json::{Value, json};
 
-use super::plan::{Row, Verdict};
-use crate::args::Format;
+use crate::args::{Format, Global};
 use crate::data::table::rows;
 use crate::exit::Exit;
+use crate::output::progress::Terminal;
 use crate::output::{self, Page};
 use crate::past::log::{call_words, caller, row_name, row_words};
+use crate::{connect, past};
 
 /// Rows that the text lists as put back, unless it is a dry run.
 const SHOWN_ROWS: usize = 20;
 
-pub(super) struct Report {
-    /// The command that is undone.
-    pub(super) revision: Revision,
-    pub(super) effects: Effects,
-    pub(super) rows: Vec<Row>,
+#[derive(Debug, clap::Args)]
+#[command(mut_arg("archive", |it| it.help("Read the call from this archive, DIR or S3 URL [default: a node, then its archive]")))]
+#[command(after_help = "\
+Examples:
+  hostctl history shop orders 42         find the call that changed a row
+  hostctl table undo 2107-0 --dry-run
+  hostctl table undo 2107-0
+
+It puts back whole rows with their secrets, in all plugins that the call reached. A call of a transaction is undone with \
+all of its other calls. If a row was written again since, or the call has also changed other keys, timers or the outbox, \
+nothing is written and the exit code is 4. An undo can be repeated, and undone. It is for admins.")]
+pub(crate) struct Undo {
+    /// The call, as `hostctl history` and `hostctl log show` name it
+    #[arg(value_parser = past::revision)]
+    revision: Period,
+    /// Show what would change, and write nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Put back the rows that can be, even if the rest of the call or transaction stays
+    #[arg(long)]
+    partial: bool,
+    #[command(flatten)]
+    source: past::Source,
+}
+
+pub(crate) async fn run(global: &Global, options: Undo) -> Result<(), Exit> {
+    let client = connect::one_shot(global).await?;
+    let done = undo(global, &client, options).await;
+    client.close().await;
+    done
+}
+
+async fn undo(global: &Global, client: &Client, options: Undo) -> Result<(), Exit> {
+    let planned = past::with(global, options.source, async |past| {
+        let (commands, effects) = find(past, client, options.revision, options.partial).await?;
+        if effects.rows.is_empty() && effects.others.is_empty() {
+            return Err(Exit::invalid(format!(
+                "{} ({}) has changed no row; `hostctl history` finds the call that has changed one",
+                commands.start(),
+                call_words(&effects.line.logged).trim_end()
+            )));
+        }
+        Ok(Plan::new(past, client, commands, effects).await?)
+    });
+    let mut plan = Box::pin(planned).await?;
+    let mut writer = Writer {
+        client,
+        observer: &Terminal,
+        dry_run: options.dry_run,
+        revisions: Vec::new(),
+    };
+    let written = if options.partial {
+        writer.partial(&mut plan).await
+    } else {
+        writer.whole(&mut plan).await
+    };
+    if written.is_err() && !writer.revisions.is_empty() {
+        output::note(&format!(
+            "some rows were put back at revision {}; repeat the command for the rest",
+            listed(&writer.revisions)
+        ));
+    }
+    written?;
+    let report = Report {
+        plan,
+        revisions: writer.revisions,
+        dry_run: options.dry_run,
+    };
+    report.print(global.output)
+}
+
+struct Report {
+    plan: Plan,
     /// The commands of the undo.
-    pub(super) revisions: Vec<Revision>,
-    pub(super) dates: Dates,
-    pub(super) dry_run: bool,
+    revisions: Vec<Revision>,
+    dry_run: bool,
 }
 
 impl Report {
     /// Fails if a row stays, or the command has changed only what cannot be undone.
-    pub(super) fn print(&self, format: Format) -> Result<(), Exit> {
+    fn print(&self, format: Format) -> Result<(), Exit> {
         match format {
             Format::Json => output::json(&self.json())?,
             Format::Text => self.page().print()?,
         }
-        let revision = self.revision;
+        let revision = self.plan.revision;
         if let withheld @ 1.. = self.with(Verdict::Withheld).count() {
             return Err(Exit::Incomplete(format!(
                 "{revision} cannot be undone as a whole, so nothing was written: {}. --partial puts back up to {} all the same; \
@@ -44,98 +113,83 @@ impl Report {
             )));
         }
         match self.left().count() {
-            0 if self.rows.is_empty() => Err(Exit::Incomplete(format!(
+            0 if self.plan.rows.is_empty() => Err(Exit::Incomplete(format!(
                 "{revision} has changed no row of a table; `hostctl log show {revision}` shows what it did"
             ))),
             0 => Ok(()),
             left => Err(Exit::Incomplete(format!(
                 "{} of {} cannot be put back; see `hostctl log show {revision}` and `hostctl history`, and repair with `hostctl table put`",
                 rows(left as u64),
-                self.rows.len()
+                self.plan.rows.len()
             ))),
         }
     }
 
     /// Why rows are withheld.
     fn obstacle(&self) -> String {
-        let others: Vec<_> = self.effects.others.keys().map(String::as_str).collect();
+        let others: Vec<_> = self
+            .plan
+            .effects
+            .others
+            .keys()
+            .map(String::as_str)
+            .collect();
         match self.left().count() {
             0 if others.is_empty() => "its rows do not fit into one atomic command".into(),
             0 => format!("an undo does not take back {}", others.join(", ")),
             left => format!(
                 "{} of {} cannot be put back. Undo later calls first, or repair with `hostctl table put`",
                 rows(left as u64),
-                self.rows.len()
+                self.plan.rows.len()
             ),
         }
     }
 
     fn with(&self, verdict: Verdict) -> impl Iterator<Item = &Row> {
-        self.rows.iter().filter(move |it| it.verdict == verdict)
+        self.plan
+            .rows
+            .iter()
+            .filter(move |it| it.verdict == verdict)
     }
 
     fn left(&self) -> impl Iterator<Item = (&Row, &str)> {
-        self.rows.iter().filter_map(|row| match &row.verdict {
+        self.plan.rows.iter().filter_map(|row| match &row.verdict {
             Verdict::Left(reason) => Some((row, &**reason)),
             _ => None,
         })
     }
 
-    /// The reverse of what the command did to a row.
-    fn reverse(&self, Row { change, schema, .. }: &Row) -> RowChange {
-        let table = schema.table(&change.table);
-        let rows = [&change.new, &change.old].map(|value| {
-            Some(StoredRow {
-                schema,
-                table: table?,
-                value: value.as_ref()?,
-            })
-        });
-        let key = table.and_then(|table| schema.key_words(table, &change.key, self.dates));
-        RowChange {
-            plugin: change.plugin.clone(),
-            table: change.table.clone(),
-            key: key.unwrap_or_else(|| vec![hex(&change.key)]),
-            kind: match rows {
-                [None, _] => ChangeKind::Inserted,
-                [_, None] => ChangeKind::Deleted,
-                _ => ChangeKind::Updated,
-            },
-            fields: changed_fields(rows, self.dates),
-        }
-    }
-
     fn json(&self) -> Value {
         let left = self.left().map(|(row, reason)| {
-            let mut json = of_row_change(&self.reverse(row));
+            let mut json = of_row_change(&row.reverse(self.plan.dates));
             json["reason"] = reason.into();
             json
         });
         json!({
-            "undoes": self.revision.to_string(),
+            "undoes": self.plan.revision.to_string(),
             "dry_run": self.dry_run,
             "revisions": self.revisions.iter().map(Revision::to_string).collect::<Value>(),
-            "rows": self.with(Verdict::Undone).map(|it| of_row_change(&self.reverse(it))).collect::<Value>(),
+            "rows": self.with(Verdict::Undone).map(|it| of_row_change(&it.reverse(self.plan.dates))).collect::<Value>(),
             "already": self.with(Verdict::Already).count(),
             "withheld": self.with(Verdict::Withheld).count(),
             "left": left.collect::<Value>(),
-            "not_undone": self.effects.others,
+            "not_undone": self.plan.effects.others,
         })
     }
 
     fn page(&self) -> Page {
-        let (mut page, line) = (Page::default(), &self.effects.line);
+        let (mut page, line) = (Page::default(), &self.plan.effects.line);
         let time = line.time.map_or_else(|| "-".into(), output::date);
         let who = caller(&line.logged).unwrap_or("-");
         page.line(&format!(
             "{}  {time}  {who}  {}",
-            self.revision,
+            self.plan.revision,
             call_words(&line.logged)
         ));
         let undone = self.with(Verdict::Undone).count();
         let shown = if self.dry_run { undone } else { SHOWN_ROWS };
         for row in self.with(Verdict::Undone).take(shown) {
-            page.line(&format!("    {}", row_words(&self.reverse(row))));
+            page.line(&format!("    {}", row_words(&row.reverse(self.plan.dates))));
         }
         if undone > shown {
             page.line(&format!("    and {} more", undone - shown));
@@ -143,10 +197,10 @@ impl Report {
         for (row, reason) in self.left() {
             page.line(&format!(
                 "    left {}: {reason}",
-                row_name(&self.reverse(row))
+                row_name(&row.reverse(self.plan.dates))
             ));
         }
-        for (what, count) in &self.effects.others {
+        for (what, count) in &self.plan.effects.others {
             page.line(&format!("not undone: {what} ({count})"));
         }
         if let already @ 1.. = self.with(Verdict::Already).count() {
@@ -165,16 +219,6 @@ impl Report {
             ),
         });
         page
-    }
-}
-
-/// Notes which commands of an undo have taken effect before an error.
-pub(super) fn interrupted(revisions: &[Revision]) {
-    if !revisions.is_empty() {
-        output::note(&format!(
-            "some rows were put back at revision {}; repeat the command for the rest",
-            listed(revisions)
-        ));
     }
 }
 

@@ -1,6 +1,5 @@
 //! `hostctl log`: prints the log, and rebuilds the state as it was at an entry.
 
-mod older_nodes;
 mod print;
 mod replay;
 mod show;

@@ -16,7 +16,6 @@ use indicatif::{ProgressBar, ProgressStyle};
 use crate::args::{Format, Global, node_id};
 use crate::exit::Exit;
 use crate::output::{self, reply};
-use crate::past::STACK_BYTES;
 
 /// Bytes of one line on standard input.
 const LINE_BYTES_MAX: u64 = ARGUMENTS_BYTES_MAX as u64;
@@ -54,7 +53,7 @@ pub(crate) struct Replay {
 pub(super) fn run(global: &Global, replay: Replay) -> Result<(), Exit> {
     std::thread::scope(|scope| {
         std::thread::Builder::new()
-            .stack_size(STACK_BYTES)
+            .stack_size(hostd_past::STACK_BYTES)
             .spawn_scoped(scope, || rebuild(global, replay))
             .map_err(Exit::Io)?
             .join()

@@ -1,14 +1,15 @@
 //! `hostctl log show`: who called what and when, with which outcome, and which rows it changed.
 
+use hostd_data::DataError;
+use hostd_past::{Past, older_nodes};
 use hostd_protocol::Revision;
 use hostd_protocol::backup::Target;
 use hostd_protocol::past::{Detail, LogQuery, Period};
 
-use super::older_nodes;
 use super::print::Printer;
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::past::{self, During, Past, Source};
+use crate::past::{self, During, Source};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -82,21 +83,21 @@ pub(super) async fn run(global: &Global, show: Show) -> Result<(), Exit> {
     };
     let mut printer = Printer::new(global.output);
     let list = async |past: &mut Past| {
-        let listed = past.log(query.clone(), &mut |it| printer.print(it)).await;
-        match (listed, past.client()) {
-            (Err(Exit::Call(error)), Some(client))
+        let print = &mut |commands: &[_]| printer.print(commands);
+        let listed = past.log(query.clone(), print).await;
+        Ok(match (listed, past.client()) {
+            (Err(DataError::Call(error)), Some(client))
                 if older_nodes_can && error.code() == "unsupported" =>
             {
                 if query.is_newest {
-                    older_nodes::newest(client, query.plugin, query.count, &mut printer).await
+                    older_nodes::newest(client, query.plugin, query.count, print).await
                 } else {
                     let from = show.from.unwrap_or(0);
-                    older_nodes::onwards(client, query.plugin, from, query.count, &mut printer)
-                        .await
+                    older_nodes::onwards(client, query.plugin, from, query.count, print).await
                 }
             }
             (listed, _) => listed,
-        }
+        }?)
     };
     past::with(global, show.source, list).await?;
     if show.revision.is_some() && printer.printed == 0 {

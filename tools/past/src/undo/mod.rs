@@ -1,8 +1,7 @@
-//! `hostctl table undo`: gets the rows that a command has changed from the past, compares them with the present (`plan`,
-//! `rewritten`), writes the old ones back in one atomic command, and says what became of each (`report`).
+//! Undoes a command: [`find`] gets the rows that it has changed from the past, [`Plan::new`] compares them with the present
+//! (`plan`, `rewritten`), and [`Writer`] puts the old ones back.
 
 mod plan;
-mod report;
 mod rewritten;
 
 use std::ops::RangeInclusive;
@@ -12,104 +11,65 @@ use hostd_client::write::{
     DUPLICATE, PARTS_MAX, Part, Purpose, ROW_CHANGED, ROWS_MAX, has_code, refused_row,
 };
 use hostd_data::source::Source;
+use hostd_data::{DataError, Observer};
 use hostd_protocol::backup::Target;
 use hostd_protocol::cluster_version::VERSION_TRANSACTION_EFFECTS;
 use hostd_protocol::past::{Effects, Period};
 use hostd_protocol::{CallError, Rejection, Revision};
+use hostd_schema::Dates;
 
-use self::plan::{Row, Verdict};
-use crate::args::Global;
-use crate::exit::Exit;
-use crate::output::progress::Progress;
-use crate::past::log::call_words;
-use crate::past::{self, Past};
-use crate::{connect, output};
+pub use self::plan::{Row, Verdict};
+use crate::Past;
 
 /// More bytes of rows than this need several commands.
 const BYTES_MAX: usize = 16 << 20;
 
-#[derive(Debug, clap::Args)]
-#[command(mut_arg("archive", |it| it.help("Read the call from this archive, DIR or S3 URL [default: a node, then its archive]")))]
-#[command(after_help = "\
-Examples:
-  hostctl history shop orders 42         find the call that changed a row
-  hostctl table undo 2107-0 --dry-run
-  hostctl table undo 2107-0
-
-It puts back whole rows with their secrets, in all plugins that the call reached. A call of a transaction is undone with \
-all of its other calls. If a row was written again since, or the call has also changed other keys, timers or the outbox, \
-nothing is written and the exit code is 4. An undo can be repeated, and undone. It is for admins.")]
-pub(crate) struct Undo {
-    /// The call, as `hostctl history` and `hostctl log show` name it
-    #[arg(value_parser = past::revision)]
-    revision: Period,
-    /// Show what would change, and write nothing
-    #[arg(long)]
-    dry_run: bool,
-    /// Put back the rows that can be, even if the rest of the call or transaction stays
-    #[arg(long)]
-    partial: bool,
-    #[command(flatten)]
-    source: past::Source,
+/// What becomes of each row that a command has changed.
+pub struct Plan {
+    /// The command that is undone.
+    pub revision: Revision,
+    /// Its call, and what it has changed besides rows.
+    pub effects: Effects,
+    /// The rows, each with its verdict.
+    pub rows: Vec<Row>,
+    /// How times in these rows are shown.
+    pub dates: Dates,
 }
 
-pub(crate) async fn run(global: &Global, options: Undo) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let done = undo(global, &client, options).await;
-    client.close().await;
-    done
-}
-
-async fn undo(global: &Global, client: &Client, options: Undo) -> Result<(), Exit> {
-    let planned = past::with(global, options.source, async |past| {
-        let (commands, mut effects) = find(past, client, options.revision, options.partial).await?;
-        let revision = *commands.start();
-        if effects.rows.is_empty() && effects.others.is_empty() {
-            return Err(Exit::invalid(format!(
-                "{revision} ({}) has changed no row; `hostctl history` finds the call that has changed one",
-                call_words(&effects.line.logged).trim_end()
-            )));
-        }
-        let progress = Progress::start(&format!("comparing {} rows", effects.rows.len()));
+impl Plan {
+    /// Compares the result of [`find`] with the present rows.
+    pub async fn new(
+        past: &mut Past,
+        client: &Client,
+        commands: RangeInclusive<Revision>,
+        mut effects: Effects,
+    ) -> Result<Self, DataError> {
+        let (revision, count) = (*commands.start(), effects.rows.len());
+        let progress = past.observer.start(&format!("comparing {count} rows"));
         let source = Source::live(client, &format!("table undo {revision}"), true).await?;
         let rows = plan::rows(client, &source, &mut effects).await;
         source.close().await;
         drop(progress);
         let mut rows = rows?;
         rewritten::leave(past, client, &commands, &mut rows).await;
-        Ok((revision, effects, rows, source.dates()))
-    });
-    let (revision, effects, mut rows, dates) = Box::pin(planned).await?;
-    let writer = Writer {
-        client,
-        purpose: Purpose::Undo(revision),
-        dry_run: options.dry_run,
-    };
-    let revisions = if options.partial {
-        writer.partial(&mut rows).await?
-    } else {
-        Vec::from_iter(writer.whole(&effects, &mut rows).await?)
-    };
-    let report = report::Report {
-        revision,
-        effects,
-        rows,
-        revisions,
-        dates,
-        dry_run: options.dry_run,
-    };
-    report.print(global.output)
+        Ok(Self {
+            revision,
+            effects,
+            rows,
+            dates: source.dates(),
+        })
+    }
 }
 
 /// The commands that are undone, and what they have changed together.
-async fn find(
+pub async fn find(
     past: &mut Past,
     client: &Client,
     named: Period,
     is_partial: bool,
-) -> Result<(RangeInclusive<Revision>, Effects), Exit> {
+) -> Result<(RangeInclusive<Revision>, Effects), DataError> {
     let Some(Target::Before(revision)) = named.since else {
-        return Err(Exit::Usage("a revision looks like 2107-0".into()));
+        return Err(DataError::Usage("a revision looks like 2107-0".into()));
     };
     let cluster = client.identity().await?;
     let mut effects = past.effects(&cluster, revision).await?;
@@ -123,21 +83,21 @@ async fn find(
         .filter(|it| !is_partial || *it.start() == revision)
         .map_or((revision, revision), RangeInclusive::into_inner);
     if named.until != Some(Target::After(revision)) && last.position + 1 < count {
-        return Err(Exit::invalid(format!(
+        return Err(DataError::invalid(format!(
             "the entry {index} has {count} commands: name one, such as {revision}; `hostctl log show {index}` lists them"
         )));
     }
     if first != last {
         let engine = client.node_status().await?.engine;
         if engine.is_none_or(|it| it.rules < VERSION_TRANSACTION_EFFECTS) {
-            return Err(Exit::invalid(format!(
+            return Err(DataError::invalid(format!(
                 "{first} to {last} are a transaction, whose undo needs cluster version {VERSION_TRANSACTION_EFFECTS}; upgrade \
                  all nodes, or undo single calls with --partial"
             )));
         }
     }
     if first != revision {
-        output::note(&format!(
+        past.observer.note(&format!(
             "{revision} belongs to the transaction {first}, which is undone as a whole"
         ));
         effects = past.effects(&cluster, first).await?;
@@ -174,66 +134,65 @@ fn batches(rows: &mut [Row]) -> Vec<Vec<&mut Row>> {
     batches
 }
 
-struct Writer<'a> {
-    client: &'a Client,
-    purpose: Purpose,
-    dry_run: bool,
-}
-
-enum Attempt {
-    /// With the command's revision, unless it is a dry run.
-    Accepted(Option<Revision>),
-    /// Nothing is written, and the verdict of at least one row says why.
-    Refused,
+/// Writes the rows of a plan, and changes the verdicts of those that the cluster refuses.
+pub struct Writer<'a> {
+    /// The cluster.
+    pub client: &'a Client,
+    /// Is told the progress.
+    pub observer: &'a dyn Observer,
+    /// Only check the rows.
+    pub dry_run: bool,
+    /// The commands that have taken effect, also after an error.
+    pub revisions: Vec<Revision>,
 }
 
 impl Writer<'_> {
     /// Puts back all rows in one command, or none.
-    async fn whole(&self, effects: &Effects, rows: &mut [Row]) -> Result<Option<Revision>, Exit> {
-        let _progress = Progress::start("putting back rows");
+    pub async fn whole(&mut self, plan: &mut Plan) -> Result<(), DataError> {
+        let rows = &mut plan.rows;
+        let _progress = self.observer.start("putting back rows");
         plan::leave_deleted(rows);
-        if effects.others.is_empty()
+        if plan.effects.others.is_empty()
             && !rows.iter().any(|it| matches!(it.verdict, Verdict::Left(_)))
             && let [batch] = &mut batches(rows)[..]
-            && let Attempt::Accepted(revision) = self.attempt(batch).await?
+            && self.attempt(plan.revision, batch).await?
         {
-            return Ok(revision);
+            return Ok(());
         }
         for row in rows.iter_mut().filter(|it| it.verdict == Verdict::Undone) {
             row.verdict = Verdict::Withheld;
         }
-        Ok(None)
+        Ok(())
     }
 
     /// Puts back all rows that the cluster does not refuse. One that stays can keep a unique value from another, so a batch
     /// is tried until it passes.
-    async fn partial(&self, rows: &mut [Row]) -> Result<Vec<Revision>, Exit> {
-        let (progress, mut revisions) = (Progress::start("putting back rows"), Vec::new());
-        let batches = batches(rows);
+    pub async fn partial(&mut self, plan: &mut Plan) -> Result<(), DataError> {
+        let progress = self.observer.start("putting back rows");
+        let batches = batches(&mut plan.rows);
         let count = batches.len();
         for (number, mut batch) in (1..).zip(batches) {
             progress.set(&format!("putting back rows: part {number} of {count}"));
-            while !batch.is_empty() {
-                let attempt = self.attempt(&mut batch).await;
-                if let Attempt::Accepted(revision) =
-                    attempt.inspect_err(|_| report::interrupted(&revisions))?
-                {
-                    revisions.extend(revision);
-                    break;
-                }
+            while !batch.is_empty() && !self.attempt(plan.revision, &mut batch).await? {
                 batch.retain(|it| it.verdict == Verdict::Undone);
             }
         }
-        Ok(revisions)
+        Ok(())
     }
 
+    /// Whether the rows are accepted. If not, nothing is written, and the verdict of at least one row says why.
+    ///
     /// The check names all rows that are refused. The write itself is refused too if a row has changed after the check.
-    async fn attempt(&self, rows: &mut [&mut Row]) -> Result<Attempt, Exit> {
-        let (client, purpose) = (self.client, self.purpose);
+    async fn attempt(
+        &mut self,
+        undone: Revision,
+        rows: &mut [&mut Row],
+    ) -> Result<bool, DataError> {
+        let (client, purpose) = (self.client, Purpose::Undo(undone));
         let mut refused = client.check_rows(purpose, parts(rows)).await?.refused;
         if refused.is_empty() {
             if self.dry_run {
-                return Ok(Attempt::Accepted(None));
+                return Ok(true);
             }
             match client.write_rows(purpose, parts(rows)).await {
                 Err(CallError::Rejected(it))
@@ -242,15 +201,18 @@ impl Writer<'_> {
                     let (number, message) = refused_row(&it.message).unwrap_or((0, &it.message));
                     refused.push((number, Rejection::new(it.code.clone(), message)));
                 }
-                written => return Ok(Attempt::Accepted(Some(written?.revision))),
+                written => {
+                    self.revisions.push(written?.revision);
+                    return Ok(true);
+                }
             }
         }
         for (number, refusal) in refused {
             rows.get_mut(number as usize)
-                .ok_or_else(past::unexpected)?
+                .ok_or_else(DataError::unexpected)?
                 .verdict = Verdict::Left(refusal.message);
         }
-        Ok(Attempt::Refused)
+        Ok(false)
     }
 }
 

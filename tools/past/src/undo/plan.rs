@@ -5,29 +5,30 @@ use std::sync::Arc;
 
 use hostd_client::Client;
 use hostd_client::write::Expect;
+use hostd_data::DataError;
 use hostd_data::source::{Source, SourceTable};
-use hostd_protocol::past::{Effects, StoredChange};
+use hostd_protocol::past::{ChangeKind, Effects, RowChange, StoredChange};
 use hostd_protocol::rows::read::KeyRange;
-use hostd_protocol::{Consistency, Revision, database};
-use hostd_schema::{Dates, Schema, Secrets};
+use hostd_protocol::{Consistency, Revision, database, hex};
+use hostd_schema::{Dates, Schema, Secrets, StoredRow, changed_fields};
 use serde_json::Value;
 
-use crate::exit::Exit;
-use crate::past::unexpected;
-
 /// A row that the command has changed.
-pub(super) struct Row {
+pub struct Row {
     pub(super) change: StoredChange,
     /// The schema of the command's time, with today's secrets too.
     pub(super) schema: Arc<Schema>,
-    pub(super) verdict: Verdict,
+    /// Whether it is put back.
+    pub verdict: Verdict,
     /// The table's type and the stored row, as they are now.
     pub(super) fingerprint: u64,
     pub(super) expect: Expect,
 }
 
+/// What becomes of a row.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub enum Verdict {
+    /// It is put back.
     Undone,
     /// It is as before the command.
     Already,
@@ -38,6 +39,31 @@ pub(super) enum Verdict {
 }
 
 impl Row {
+    /// The reverse of what the command did to it. It has no secret.
+    pub fn reverse(&self, dates: Dates) -> RowChange {
+        let Self { change, schema, .. } = self;
+        let table = schema.table(&change.table);
+        let rows = [&change.new, &change.old].map(|value| {
+            Some(StoredRow {
+                schema,
+                table: table?,
+                value: value.as_ref()?,
+            })
+        });
+        let key = table.and_then(|table| schema.key_words(table, &change.key, dates));
+        RowChange {
+            plugin: change.plugin.clone(),
+            table: change.table.clone(),
+            key: key.unwrap_or_else(|| vec![hex(&change.key)]),
+            kind: match rows {
+                [None, _] => ChangeKind::Inserted,
+                [_, None] => ChangeKind::Deleted,
+                _ => ChangeKind::Updated,
+            },
+            fields: changed_fields(rows, dates),
+        }
+    }
+
     /// Whether both are in the same table.
     pub(super) fn is_beside(&self, other: &Self) -> bool {
         (&self.change.plugin, &self.change.table) == (&other.change.plugin, &other.change.table)
@@ -78,10 +104,10 @@ pub(super) async fn rows(
     client: &Client,
     source: &Source,
     effects: &mut Effects,
-) -> Result<Vec<Row>, Exit> {
+) -> Result<Vec<Row>, DataError> {
     let mut schemas = BTreeMap::new();
     for (name, json) in &effects.schemas {
-        let mut schema: Schema = serde_json::from_str(json).map_err(|_| unexpected())?;
+        let mut schema: Schema = serde_json::from_str(json).map_err(|_| DataError::unexpected())?;
         // An archive may end before a field became secret.
         if let Some(now) = source.tables(name).unwrap_or_default().first() {
             Secrets::default().add(&mut schema, &Secrets::default().names(&now.schema));
@@ -93,7 +119,7 @@ pub(super) async fn rows(
         let schema = Arc::clone(
             schemas
                 .get(database::split(&change.plugin).0)
-                .ok_or_else(unexpected)?,
+                .ok_or_else(DataError::unexpected)?,
         );
         let verdict = Verdict::Left("its table is gone".into());
         rows.push(Row {
@@ -140,7 +166,7 @@ fn is_converted(then: &Schema, now: &Schema, table: &str) -> bool {
     old_key != key || (then.state_version != now.state_version && !is_spared)
 }
 
-async fn compare(source: &Source, table: &SourceTable, rows: &mut [Row]) -> Result<(), Exit> {
+async fn compare(source: &Source, table: &SourceTable, rows: &mut [Row]) -> Result<(), DataError> {
     let row_type = table.schema.row_type(table.table());
     for row in &mut *rows {
         row.fingerprint = row_type;

@@ -9,15 +9,14 @@ use std::ops::RangeInclusive;
 
 use hostd_client::Client;
 use hostd_client::write::Expect;
+use hostd_data::DataError;
 use hostd_data::source::Source;
 use hostd_protocol::Revision;
 use hostd_protocol::backup::Target;
 use hostd_protocol::rows::read::KeyRange;
 
 use super::plan::{Row, Verdict, changed_again};
-use crate::data::source;
-use crate::exit::Exit;
-use crate::past::{Past, reason};
+use crate::{Past, reason};
 
 /// A row, and the command to which its value is traced back so far.
 struct Trace<'a> {
@@ -117,14 +116,14 @@ async fn step_back(
     client: &Client,
     command: Revision,
     traces: &mut [Trace<'_>],
-) -> Result<(), Exit> {
+) -> Result<(), DataError> {
     let state = past.state_through(client, Target::Before(command), "table undo", true);
-    let source = source::of_state(state.await?, true)?;
+    let source = state.await?;
     // The past has no state between the calls of a transaction, and gives the one before all of them.
     let read = if source.contents().until == command {
         read_writers(&source, traces).await
     } else {
-        Err(Exit::Failed(
+        Err(DataError::Failed(
             "only a part of its transaction was undone".into(),
         ))
     };
@@ -132,7 +131,7 @@ async fn step_back(
     read
 }
 
-async fn read_writers(source: &Source, traces: &mut [Trace<'_>]) -> Result<(), Exit> {
+async fn read_writers(source: &Source, traces: &mut [Trace<'_>]) -> Result<(), DataError> {
     for traces in traces.chunk_by_mut(|one, next| one.row.is_beside(next.row)) {
         traces.sort_by(|one, other| one.row.change.key.cmp(&other.row.change.key));
         let first = &traces[0].row.change;

@@ -31,7 +31,7 @@ const LAYERED: [&str; 6] = [
 ];
 
 /// Crates whose first lines say it for all of their modules.
-const FLAT: [&str; 9] = [
+const FLAT: [&str; 11] = [
     "client",
     "host/pki",
     "host/protocol",
@@ -41,6 +41,8 @@ const FLAT: [&str; 9] = [
     "tests/history",
     "tools/codegen",
     "tools/data",
+    "tools/past",
+    "tools/project",
 ];
 
 /// (crate, child, owner): in this crate, `feature::child` counts as `owner::feature`.
