@@ -11,7 +11,7 @@ use hostd_protocol::text::check_address;
 use hostd_protocol::{Consistency, DEFAULT_ADDRESS, NodeId};
 
 /// Options of every command.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Global options")]
 pub(crate) struct Global {
     /// Address of a node; repeat the option to name several, which are tried in turn
@@ -82,6 +82,16 @@ pub(crate) struct Global {
         value_parser = time
     )]
     pub(crate) timeout: Duration,
+}
+
+impl Global {
+    /// The same options with a timeout of at least `min`.
+    pub(crate) fn with_timeout(&self, min: Duration) -> Self {
+        Self {
+            timeout: self.timeout.max(min),
+            ..self.clone()
+        }
+    }
 }
 
 /// How output is printed.

@@ -27,9 +27,11 @@ mod secrets;
 use std::process::ExitCode;
 
 use clap::CommandFactory;
+use hostd_client::Client;
 use tokio::runtime::Builder;
 
 use access::{pki, policy, token, user};
+use args::Global;
 use backup::snapshot;
 use call::{bench, commands, follow, watch};
 use cli::{Arguments, Command, command_line, completion};
@@ -45,19 +47,19 @@ pub fn run(version: &'static str) -> ExitCode {
     let Arguments { global, command } = command_line::read(version);
     let done = match command {
         Command::Call(call) => run_here(call::run(&global, call)),
-        Command::Commands(commands) => run_here(commands::run(&global, commands)),
+        Command::Commands(commands) => run_connected(&global, commands::run, commands),
         Command::Data(data) => run_here(rows::run(&global, data)),
         Command::Sql(sql) => run_beside(sql::run(&global, sql)),
         Command::Table(command) => run_beside(table::run(&global, command)),
         Command::History(history) => run_here(history::run(&global, history)),
-        Command::Status(status) => run_here(status::run(&global, status)),
+        Command::Status(status) => run_connected(&global, status::run, status),
         Command::Verify => run_here(verify::run(&global)),
         Command::Watch(watch) => run_here(watch::run(&global, watch)),
         Command::Follow(follow) => run_here(follow::run(&global, follow)),
-        Command::Member(member) => run_here(member::run(&global, member)),
+        Command::Member(member) => run_connected(&global, member::run, member),
         Command::Pki(command) => pki::run(&global, command),
         Command::Policy(command) => run_here(policy::run(&global, command)),
-        Command::User(command) => run_here(user::run(&global, command)),
+        Command::User(command) => run_connected(&global, user::run, command),
         Command::Bench(arguments) => bench::run(&global, arguments),
         Command::Log(command) => log::run(&global, command),
         Command::Plugin(command) => plugin::run(&global, command),
@@ -65,13 +67,13 @@ pub fn run(version: &'static str) -> ExitCode {
         Command::InstallFiles(to) => {
             hostd_install::install_files(Arguments::command(), &to).map_err(Exit::Io)
         }
-        Command::Timer(command) => run_here(timer::run(&global, command)),
-        Command::Zones(command) => run_here(zones::run(&global, command)),
-        Command::Endpoint(command) => run_here(endpoint::run(&global, command)),
-        Command::Outbox(command) => run_here(outbox::run(&global, command)),
-        Command::Token(command) => run_here(token::run(&global, command)),
+        Command::Timer(command) => run_connected(&global, timer::run, command),
+        Command::Zones(command) => run_connected(&global, zones::run, command),
+        Command::Endpoint(command) => endpoint::run(&global, command),
+        Command::Outbox(command) => run_connected(&global, outbox::run, command),
+        Command::Token(command) => run_connected(&global, token::run, command),
         Command::Backup(command) => run_here(backup::run(&global, command)),
-        Command::Snapshot(command) => run_here(snapshot::run(&global, command)),
+        Command::Snapshot(command) => snapshot::run(&global, command),
         Command::Store(store) => run_here(store::run(&global, store)),
         Command::Pull(pull) => run_beside(pull::run(&global, pull)),
         Command::Import(arguments) => run_here(redis::run(&global, arguments)),
@@ -82,6 +84,16 @@ pub fn run(version: &'static str) -> ExitCode {
     };
     output::flush();
     code
+}
+
+/// Runs a command that has nothing to do before it connects.
+fn run_connected<A>(
+    global: &Global,
+    command: impl AsyncFnOnce(&Global, &Client, A) -> Result<(), Exit>,
+    arguments: A,
+) -> Result<(), Exit> {
+    let requests = async |client: &Client| command(global, client, arguments).await;
+    run_here(connect::with(global, requests))
 }
 
 /// Runs a command that computes or blocks, while another thread serves its connections.

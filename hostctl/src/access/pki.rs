@@ -11,7 +11,7 @@ use crate::access::revocation;
 use crate::args::{Format, Global, node_id};
 use crate::exit::Exit;
 use crate::output::{self, Page, Table};
-use crate::run_here;
+use crate::run_connected;
 
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
@@ -101,9 +101,9 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
             list(global)
         }
         Command::Show => list(global),
-        Command::Revoke { name, undo: false } => run_here(revocation::revoke(global, &name)),
-        Command::Revoke { name, undo: true } => run_here(revocation::accept(global, name)),
-        Command::Revoked => run_here(revocation::list(global)),
+        Command::Revoke { name, undo: false } => run_connected(global, revocation::revoke, &*name),
+        Command::Revoke { name, undo: true } => run_connected(global, revocation::accept, name),
+        Command::Revoked => run_connected(global, revocation::list, ()),
     }
 }
 

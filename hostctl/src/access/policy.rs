@@ -86,23 +86,17 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
         Command::Allow(lines) => PolicyChange::Allow(lines.rules()?),
         Command::Revoke(lines) => PolicyChange::Revoke(lines.rules()?),
     };
-    let client = connect::one_shot(global).await?;
     let added = match &change {
         PolicyChange::Allow(rules) => rules.iter().cloned().collect(),
         _ => BTreeSet::new(),
     };
-    let changed = client.change_policy(change).await;
-    let warnings = if changed.is_ok() {
-        warnings(&client, &added).await.unwrap_or_else(|error| {
-            vec![format!(
-                "the rules are in force, but were not checked for mistakes: {error}"
-            )]
-        })
-    } else {
-        Vec::new()
-    };
-    client.close().await;
-    let changed = changed?;
+    let done = connect::with(global, async |client| {
+        let changed = client.change_policy(change).await?;
+        Ok((changed, warnings(client, &added).await))
+    });
+    let (changed, warnings) = done.await?;
+    let unchecked = "the rules are in force, but were not checked for mistakes";
+    let warnings = warnings.unwrap_or_else(|error| vec![format!("{unchecked}: {error}")]);
     match global.output {
         Format::Json => output::json(&changed)?,
         Format::Text if changed.is_empty() => output::line("no change was necessary")?,
@@ -180,10 +174,7 @@ fn warning(grant: &Grant, plugins: &[PluginDescription]) -> Option<String> {
 }
 
 async fn show(global: &Global) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let policy = client.policy().await;
-    client.close().await;
-    let policy = policy?;
+    let policy = connect::with(global, async |client| Ok(client.policy().await?)).await?;
     match global.output {
         Format::Json => {
             let rule = |rule: Rule| {

@@ -1,6 +1,5 @@
 //! `hostctl pki revoke` and `hostctl pki revoked`: unlike the other commands of `hostctl pki`, these ask the cluster.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hostd_client::Client;
@@ -12,30 +11,25 @@ use tokio::time::sleep;
 
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::{connect, output};
+use crate::output;
 
 /// The longest that `revoke` waits until a certificate that is issued next counts as a later one.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Revokes all certificates of a client that were issued until now.
-pub(crate) async fn revoke(global: &Global, name: &str) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let done = async {
-        check_cluster_version(&client).await?;
-        let change = PolicyChange::RevokeCertificates {
-            name: name.to_owned(),
-        };
-        client.change_policy(change).await?;
-        // It is done, whatever happens to the questions that follow.
-        let revoked = client.revoked().await.unwrap_or_default();
-        let policy = client.policy().await.unwrap_or_default();
-        let has_rules = policy.rules.contains_key(name);
-        Ok::<_, Exit>((revoked.get(name).copied(), has_rules))
-    }
-    .await;
-    client.close().await;
-    let (until, has_rules) = done?;
-    let Some(until) = until else { return Ok(()) };
+pub(crate) async fn revoke(global: &Global, client: &Client, name: &str) -> Result<(), Exit> {
+    check_cluster_version(client).await?;
+    let change = PolicyChange::RevokeCertificates {
+        name: name.to_owned(),
+    };
+    client.change_policy(change).await?;
+    // It is done, whatever happens to the questions that follow.
+    let revoked = client.revoked().await.unwrap_or_default();
+    let policy = client.policy().await.unwrap_or_default();
+    let has_rules = policy.rules.contains_key(name);
+    let Some(&until) = revoked.get(name) else {
+        return Ok(());
+    };
     match global.output {
         Format::Json => output::json(&row(name, until))?,
         Format::Text => output::line(&format!(
@@ -62,28 +56,16 @@ pub(crate) async fn revoke(global: &Global, name: &str) -> Result<(), Exit> {
 }
 
 /// Accepts the revoked certificates of a client again.
-pub(crate) async fn accept(global: &Global, name: String) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let done = async {
-        check_cluster_version(&client).await?;
-        let change = PolicyChange::AcceptCertificates { name };
-        Ok(client.change_policy(change).await.map(drop)?)
-    }
-    .await;
-    client.close().await;
-    done
+pub(crate) async fn accept(_: &Global, client: &Client, name: String) -> Result<(), Exit> {
+    check_cluster_version(client).await?;
+    let change = PolicyChange::AcceptCertificates { name };
+    Ok(client.change_policy(change).await.map(drop)?)
 }
 
 /// Lists the clients whose certificates were revoked.
-pub(crate) async fn list(global: &Global) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let revoked = async {
-        check_cluster_version(&client).await?;
-        Ok::<BTreeMap<_, _>, Exit>(client.revoked().await?)
-    }
-    .await;
-    client.close().await;
-    let revoked = revoked?;
+pub(crate) async fn list(global: &Global, client: &Client, (): ()) -> Result<(), Exit> {
+    check_cluster_version(client).await?;
+    let revoked = client.revoked().await?;
     if global.output == Format::Json {
         let rows = revoked.iter().map(|(name, until)| row(name, *until));
         return Ok(output::json(&rows.collect::<Vec<_>>())?);

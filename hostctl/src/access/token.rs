@@ -43,45 +43,39 @@ pub(crate) enum Command {
     },
 }
 
-pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
+pub(crate) async fn run(global: &Global, client: &Client, command: Command) -> Result<(), Exit> {
     let credentials = connect::credentials(global)?;
-    let client = connect::one_shot(global).await?;
-    let done = async {
-        match command {
-            Command::Create { ttl, node } => {
-                if let Some(id) = node {
-                    refuse_member(&client, id).await?;
-                }
-                let authority = credentials.authority_sha256().map_err(Exit::Pki)?;
-                let token = JoinToken::generate(authority).map_err(Exit::Pki)?;
-                let change = TokenChange::Create {
-                    id: token.id().to_owned(),
-                    digest: token.digest(),
-                    node,
-                    ttl_ns: u64::try_from(ttl.as_nanos()).unwrap_or(u64::MAX),
-                };
-                client.change_tokens(change).await?;
-                match global.output {
-                    Format::Json => output::json(&json!({
-                        "id": token.id(),
-                        "token": token.to_string(),
-                        "node": node,
-                    }))?,
-                    Format::Text => output::line(&token.to_string())?,
-                }
+    match command {
+        Command::Create { ttl, node } => {
+            if let Some(id) = node {
+                refuse_member(client, id).await?;
             }
-            Command::List => list(global, &client.tokens().await?)?,
-            Command::Revoke { id } => {
-                // People may paste the whole token.
-                let id = id.split('.').next().unwrap_or_default().to_owned();
-                client.change_tokens(TokenChange::Revoke { id }).await?;
+            let authority = credentials.authority_sha256().map_err(Exit::Pki)?;
+            let token = JoinToken::generate(authority).map_err(Exit::Pki)?;
+            let change = TokenChange::Create {
+                id: token.id().to_owned(),
+                digest: token.digest(),
+                node,
+                ttl_ns: u64::try_from(ttl.as_nanos()).unwrap_or(u64::MAX),
+            };
+            client.change_tokens(change).await?;
+            match global.output {
+                Format::Json => output::json(&json!({
+                    "id": token.id(),
+                    "token": token.to_string(),
+                    "node": node,
+                }))?,
+                Format::Text => output::line(&token.to_string())?,
             }
         }
-        Ok(())
+        Command::List => list(global, client.tokens().await?)?,
+        Command::Revoke { id } => {
+            // People may paste the whole token.
+            let id = id.split('.').next().unwrap_or_default().to_owned();
+            client.change_tokens(TokenChange::Revoke { id }).await?;
+        }
     }
-    .await;
-    client.close().await;
-    done
+    Ok(())
 }
 
 /// Refuses a token for a member: it would fail only on the other machine.

@@ -1,11 +1,12 @@
 //! `hostctl user`: manages users, with whose secrets RESP and HTTP clients log in.
 
+use hostd_client::Client;
 use hostd_protocol::{PolicyChange, check_new_identity, hex};
 use serde_json::json;
 
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::{connect, output};
+use crate::output;
 
 /// Random bytes in a secret.
 const SECRET_BYTES: usize = 24;
@@ -40,45 +41,39 @@ fn name(text: &str) -> Result<String, String> {
     check_new_identity(text).map(|()| text.to_owned())
 }
 
-pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let done = async {
-        match command {
-            Command::Add { name } => {
-                let mut bytes = [0; SECRET_BYTES];
-                getrandom::fill(&mut bytes).map_err(|error| Exit::Io(error.into()))?;
-                let secret = hex(&bytes);
-                let change = PolicyChange::PutUser {
-                    name: name.clone(),
-                    secret: *blake3::hash(secret.as_bytes()).as_bytes(),
-                };
-                client.change_policy(change).await?;
-                match global.output {
-                    Format::Json => output::json(&json!({"name": name, "secret": secret}))?,
-                    Format::Text => output::line(&secret)?,
-                }
+pub(crate) async fn run(global: &Global, client: &Client, command: Command) -> Result<(), Exit> {
+    match command {
+        Command::Add { name } => {
+            let mut bytes = [0; SECRET_BYTES];
+            getrandom::fill(&mut bytes).map_err(|error| Exit::Io(error.into()))?;
+            let secret = hex(&bytes);
+            let change = PolicyChange::PutUser {
+                name: name.clone(),
+                secret: *blake3::hash(secret.as_bytes()).as_bytes(),
+            };
+            client.change_policy(change).await?;
+            match global.output {
+                Format::Json => output::json(&json!({"name": name, "secret": secret}))?,
+                Format::Text => output::line(&secret)?,
             }
-            Command::List => {
-                let policy = client.policy().await?;
-                let names: Vec<&String> = policy.users.keys().collect();
-                match global.output {
-                    Format::Json => output::json(&names)?,
-                    Format::Text => {
-                        for name in names {
-                            output::line(name)?;
-                        }
+        }
+        Command::List => {
+            let policy = client.policy().await?;
+            let names: Vec<&String> = policy.users.keys().collect();
+            match global.output {
+                Format::Json => output::json(&names)?,
+                Format::Text => {
+                    for name in names {
+                        output::line(name)?;
                     }
                 }
             }
-            Command::Remove { name } => {
-                client
-                    .change_policy(PolicyChange::RemoveUser { name })
-                    .await?;
-            }
         }
-        Ok(())
+        Command::Remove { name } => {
+            client
+                .change_policy(PolicyChange::RemoveUser { name })
+                .await?;
+        }
     }
-    .await;
-    client.close().await;
-    done
+    Ok(())
 }

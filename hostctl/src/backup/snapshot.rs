@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use hostd_backup::{Checked, SnapshotError, SnapshotFile, Syncing, restore};
-use hostd_client::{CallError, Snapshots};
+use hostd_client::{CallError, Client, Snapshots};
 use hostd_protocol::{NOTHING_NEW_TO_SNAPSHOT, SnapshotInfo, hex};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ use tokio::task::spawn_blocking;
 use crate::args::{Format, Global};
 use crate::backup::new_node::NewNode;
 use crate::exit::Exit;
-use crate::{connect, output};
+use crate::{output, run_connected, run_here};
 
 /// A node may make no progress for at least so long: it shows none while it writes a checkpoint.
 const STALL_MIN: Duration = Duration::from_mins(2);
@@ -61,25 +61,18 @@ pub(crate) enum Command {
     },
 }
 
-pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
+pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
     match command {
-        Command::Check { file } => return check(global, &file),
-        Command::Restore { file, node } => return restore_file(global, &file, &node).await,
-        Command::Now | Command::List | Command::Save { .. } => {}
+        Command::Now => run_connected(global, now, ()),
+        Command::List => run_connected(global, list, ()),
+        Command::Save { file } => run_connected(global, save, &*file),
+        Command::Check { file } => check(global, &file),
+        Command::Restore { file, node } => run_here(restore_file(global, &file, &node)),
     }
-    let client = connect::one_shot(global).await?;
-    let node = client.snapshots().await?;
-    let done = match command {
-        Command::Now => now(global, &node).await,
-        Command::List => list(global, &node).await,
-        Command::Save { file } => save(global, &node, &file).await,
-        Command::Check { .. } | Command::Restore { .. } => Ok(()),
-    };
-    client.close().await;
-    done
 }
 
-async fn now(global: &Global, node: &Snapshots) -> Result<(), Exit> {
+async fn now(global: &Global, client: &Client, (): ()) -> Result<(), Exit> {
+    let node = &client.snapshots().await?;
     let (taken, new) = take_or_newest(global, node).await?;
     match global.output {
         Format::Json => output::json(&object(&taken))?,
@@ -139,8 +132,8 @@ fn spinner(node: &Snapshots) -> impl FnMut(u64) {
     move |bytes| spinner.set_message(format!("{what}: {} read", output::size(bytes)))
 }
 
-async fn list(global: &Global, node: &Snapshots) -> Result<(), Exit> {
-    let kept = node.list().await?;
+async fn list(global: &Global, client: &Client, (): ()) -> Result<(), Exit> {
+    let kept = client.snapshots().await?.list().await?;
     if global.output == Format::Json {
         return Ok(output::json(&kept.iter().map(object).collect::<Vec<_>>())?);
     }
@@ -163,7 +156,8 @@ async fn list(global: &Global, node: &Snapshots) -> Result<(), Exit> {
 }
 
 /// Downloads a snapshot and checks it. The file appears only when it is complete.
-async fn save(global: &Global, node: &Snapshots, file: &Path) -> Result<(), Exit> {
+async fn save(global: &Global, client: &Client, file: &Path) -> Result<(), Exit> {
+    let node = &client.snapshots().await?;
     if file.exists() {
         return Err(Exit::invalid(format!(
             "{} exists already; choose another name",

@@ -35,10 +35,7 @@ type Member = (NodeId, MemberBackup);
 type Writer<'a> = (NodeId, &'a BackupStatus);
 
 pub(super) async fn of_cluster(global: &Global) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let members = client.backup_status().await;
-    client.close().await;
-    let members = members?;
+    let members = connect::with(global, async |client| Ok(client.backup_status().await?)).await?;
     let archives = archives(&members);
     if global.output == Format::Json {
         output::json(&of_backups(&members, humantime::format_rfc3339_nanos))?;

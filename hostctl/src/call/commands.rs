@@ -2,6 +2,7 @@
 
 use std::io;
 
+use hostd_client::Client;
 use hostd_protocol::json::of_command;
 use hostd_protocol::{
     Access, CommandDescription, Consistency, PluginDescription, Rejection, RejectionCode,
@@ -11,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::args::{Format, Global};
 use crate::call::advice;
-use crate::connect::{self, schemas};
+use crate::connect::schemas;
 use crate::exit::Exit;
 use crate::output::{self, Page};
 
@@ -31,24 +32,25 @@ const ONE_LINE_WIDTH: usize = 120;
 
 type Match<'a> = (&'a PluginDescription, &'a CommandDescription);
 
-pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let plugins = client.commands().await;
+pub(crate) async fn run(
+    global: &Global,
+    client: &Client,
+    arguments: Arguments,
+) -> Result<(), Exit> {
+    let plugins = client.commands().await?;
     let mut declared = Vec::new();
-    if let (Format::Text, Some(name), Ok(plugins)) = (global.output, &arguments.command, &plugins) {
-        for plugin in plugins {
+    if let (Format::Text, Some(name)) = (global.output, &arguments.command) {
+        for plugin in &plugins {
             if plugin
                 .commands
                 .iter()
                 .any(|command| is_named((plugin, command), name))
             {
                 // An older cluster has no schemas, and its access rules use none.
-                declared.extend(schemas::fetch(&client, &plugin.name, Consistency::Stale).await);
+                declared.extend(schemas::fetch(client, &plugin.name, Consistency::Stale).await);
             }
         }
     }
-    client.close().await;
-    let plugins = plugins?;
     let found: Vec<Match<'_>> = plugins
         .iter()
         .flat_map(|plugin| plugin.commands.iter().map(move |command| (plugin, command)))

@@ -6,7 +6,7 @@ use hostd_protocol::{Member, MemberChange, NodeId};
 use crate::args::{Format, Global, member_address, node_id};
 use crate::cluster::status::is_removed;
 use crate::exit::Exit;
-use crate::{connect, output};
+use crate::output;
 
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
@@ -59,17 +59,12 @@ pub(crate) enum Command {
     },
 }
 
-pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
+pub(crate) async fn run(global: &Global, client: &Client, command: Command) -> Result<(), Exit> {
     let change = match command {
         Command::List => {
-            let members = client.members().await;
-            let removed = match &members {
-                Ok(members) => removed(&client, members).await,
-                Err(_) => None,
-            };
-            client.close().await;
-            return Ok(list(global.output, &members?, removed)?);
+            let members = client.members().await?;
+            let removed = removed(client, &members).await;
+            return Ok(list(global.output, &members, removed)?);
         }
         Command::Add {
             id,
@@ -85,10 +80,8 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
         Command::Remove { id } => MemberChange::Remove(id),
         Command::Transfer { id } => MemberChange::Transfer(id),
     };
-    let unknown_member = unknown_member(&client, &change).await;
-    let changed = client.change_member(change).await;
-    client.close().await;
-    changed?;
+    let unknown_member = unknown_member(client, &change).await;
+    client.change_member(change).await?;
     if let Some(id) = unknown_member {
         // Not an error: a removal may be repeated.
         output::note(&format!("node {id} is not a member; nothing to do"));

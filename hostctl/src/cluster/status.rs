@@ -3,21 +3,22 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hostd_protocol::cluster_version::VERSION_OUTBOX;
+use hostd_client::Client;
 use hostd_protocol::cluster_version::{
-    VERSION_BACKUP, VERSION_CERTIFICATES, VERSION_DATES, VERSION_FAILED_TIMERS,
+    VERSION_BACKUP, VERSION_CERTIFICATES, VERSION_DATES, VERSION_FAILED_TIMERS, VERSION_OUTBOX,
 };
 use hostd_protocol::operation::JOBS;
 use hostd_protocol::{
     CertificateWarning, ClockComparison, EngineIdentity, Failure, FailureCode, Health, NodeId,
     NodeStatus, Role, StatusRow, show_apart,
 };
+use tokio::time::timeout;
 
 use crate::args::{Format, Global};
 use crate::cluster::timer;
 use crate::exit::Exit;
 use crate::output::{self, Page, Table};
-use crate::{backup, connect, outbox};
+use crate::{backup, outbox};
 
 /// Digits of a digest that people compare.
 const DIGEST_DIGITS: usize = 8;
@@ -85,55 +86,41 @@ pub(crate) struct Status {
     wide: bool,
 }
 
-pub(crate) async fn run(global: &Global, status: Status) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let rows = client.status().await;
-    // Nodes of an older hostd do not know the other requests.
-    let cluster_version = rows.as_ref().map_or(0, |rows| {
-        let engines = rows.iter().filter_map(|row| row.engine.as_ref());
-        engines.map(|engine| engine.rules).max().unwrap_or(0)
-    });
-    let clocks = if cluster_version >= VERSION_DATES {
-        client.clocks().await
-    } else {
-        Ok(ClockComparison::default())
-    };
-    let certificates = match &rows {
-        Ok(rows) if cluster_version >= VERSION_CERTIFICATES => {
-            let reachable = rows.iter().filter(|row| row.reachable).map(|row| row.id);
-            client.certificate_warnings(reachable.collect()).await
-        }
-        _ => Ok(BTreeMap::new()),
-    };
-    let failed_timers = if cluster_version >= VERSION_FAILED_TIMERS {
-        client.failed_timer_counts().await.unwrap_or_default()
-    } else {
-        BTreeMap::new()
-    };
-    let mut warnings: Vec<_> = timer::warnings(&failed_timers).collect();
+pub(crate) async fn run(global: &Global, client: &Client, status: Status) -> Result<(), Exit> {
+    let rows = client.status().await?;
+    // Nodes of an older hostd do not know the other requests. The status is also useful if these fail.
+    let engines = rows.iter().filter_map(|row| row.engine.as_ref());
+    let cluster_version = engines.map(|engine| engine.rules).max().unwrap_or(0);
+    let (mut clocks, mut certificates) = (ClockComparison::default(), BTreeMap::new());
+    let mut warnings = Vec::new();
+    if cluster_version >= VERSION_DATES {
+        clocks = client.clocks().await.unwrap_or_default();
+    }
+    if cluster_version >= VERSION_CERTIFICATES {
+        let reachable = rows.iter().filter(|row| row.reachable).map(|row| row.id);
+        let asked = client.certificate_warnings(reachable.collect()).await;
+        certificates = asked.unwrap_or_default();
+    }
+    if cluster_version >= VERSION_FAILED_TIMERS {
+        let failed = client.failed_timer_counts().await.unwrap_or_default();
+        warnings.extend(timer::warnings(&failed));
+    }
     if cluster_version >= JOBS.version {
         let backoffs = client.backoffs().await.unwrap_or_default();
         warnings.extend(backoffs.iter().map(timer::backoff_warning));
     }
-    if cluster_version >= VERSION_OUTBOX
-        && global.output == Format::Text
-        && rows.iter().flatten().any(|row| row.leader)
-        && let Ok(Ok(endpoints)) = tokio::time::timeout(WARNINGS_TIMEOUT, client.endpoints()).await
-    {
-        warnings.extend(outbox::warnings(&endpoints));
+    if global.output == Format::Text && rows.iter().any(|row| row.leader) {
+        if cluster_version >= VERSION_OUTBOX
+            && let Ok(Ok(endpoints)) = timeout(WARNINGS_TIMEOUT, client.endpoints()).await
+        {
+            warnings.extend(outbox::warnings(&endpoints));
+        }
+        if cluster_version >= VERSION_BACKUP
+            && let Ok(Ok(members)) = timeout(WARNINGS_TIMEOUT, client.backup_status()).await
+        {
+            warnings.extend(backup::warning(&members));
+        }
     }
-    if cluster_version >= VERSION_BACKUP
-        && global.output == Format::Text
-        && rows.iter().flatten().any(|row| row.leader)
-        && let Ok(Ok(members)) =
-            tokio::time::timeout(WARNINGS_TIMEOUT, client.backup_status()).await
-    {
-        warnings.extend(backup::warning(&members));
-    }
-    client.close().await;
-    // The status is useful without them.
-    let (rows, clocks) = (rows?, clocks.unwrap_or_default());
-    let certificates = certificates.unwrap_or_default();
     match global.output {
         Format::Json => {
             let rows = clocks.rows(&rows, &certificates);
@@ -330,10 +317,7 @@ fn row(shown: &StatusRow<'_>) -> Vec<String> {
         node.last_log.to_string(),
         node.applied.to_string(),
         node.checkpoint.to_string(),
-        match node.digest.get(..DIGEST_DIGITS) {
-            Some(digits) => digits.to_owned(),
-            None => "-".to_owned(),
-        },
+        node.digest.get(..DIGEST_DIGITS).unwrap_or("-").to_owned(),
         output::size(node.data_bytes),
         plugins.join(", "),
         health(shown).to_owned(),

@@ -13,8 +13,8 @@ use serde_json::json;
 
 use crate::args::{Format, Global};
 use crate::exit::Exit;
+use crate::output;
 use crate::output::{Page, Table, date};
-use crate::{connect, output};
 
 /// Characters of a job's state in a table. The JSON has all of it.
 const STATE_CHARS_MAX: usize = 80;
@@ -94,9 +94,8 @@ pub(crate) struct Selection {
     all: bool,
 }
 
-pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let done = match command {
+pub(crate) async fn run(global: &Global, client: &Client, command: Command) -> Result<(), Exit> {
+    match command {
         Command::List {
             plugin,
             pending,
@@ -104,14 +103,12 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
             limit,
         } => {
             let query = TimerQuery::new(plugin.as_deref(), !pending);
-            list(global, &client, query, schedules, limit).await
+            list(global, client, query, schedules, limit).await
         }
-        Command::Cancel { plugin, jobs } => cancel(global, &client, &plugin, &jobs).await,
-        Command::Retry(selection) => change(global, &client, TimerAction::Retry, selection).await,
-        Command::Drop(selection) => change(global, &client, TimerAction::Drop, selection).await,
-    };
-    client.close().await;
-    done
+        Command::Cancel { plugin, jobs } => cancel(global, client, &plugin, &jobs).await,
+        Command::Retry(selection) => change(global, client, TimerAction::Retry, selection).await,
+        Command::Drop(selection) => change(global, client, TimerAction::Drop, selection).await,
+    }
 }
 
 /// A line for each plugin that has failed timers, with the next command.

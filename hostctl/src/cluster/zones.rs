@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::{connect, output};
+use crate::output;
 
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
@@ -33,14 +33,11 @@ pub(crate) enum Command {
     },
 }
 
-pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let done = match command {
-        Command::Show => show(global, &client).await,
-        Command::Update { directory, force } => update(global, &client, directory, force).await,
-    };
-    client.close().await;
-    done
+pub(crate) async fn run(global: &Global, client: &Client, command: Command) -> Result<(), Exit> {
+    match command {
+        Command::Show => show(global, client).await,
+        Command::Update { directory, force } => update(global, client, directory, force).await,
+    }
 }
 
 async fn show(global: &Global, client: &Client) -> Result<(), Exit> {

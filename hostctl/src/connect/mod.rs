@@ -40,3 +40,14 @@ pub(crate) fn builder_with(global: &Global, credentials: Credentials) -> Builder
 pub(crate) async fn one_shot(global: &Global) -> Result<Client, Exit> {
     Ok(builder(global)?.one_shot().connect().await?)
 }
+
+/// Makes requests with a [`one_shot`] client, and closes it also after an error.
+pub(crate) async fn with<T>(
+    global: &Global,
+    requests: impl AsyncFnOnce(&Client) -> Result<T, Exit>,
+) -> Result<T, Exit> {
+    let client = one_shot(global).await?;
+    let done = Box::pin(requests(&client)).await;
+    client.close().await;
+    done
+}

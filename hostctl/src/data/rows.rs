@@ -113,20 +113,17 @@ pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exi
         };
         return past::with(global, source, then).await;
     }
-    let client = connect::one_shot(global).await?;
-    let now = async {
-        let schema = schemas::fetch(&client, &selection.plugin, selection.read.into()).await?;
+    let now = async |client: &Client| {
+        let schema = schemas::fetch(client, &selection.plugin, selection.read.into()).await?;
         let is_list = selection.table.is_none() && !schema.tables.is_empty();
         if is_list && matches!(selection.read, Read::Linearizable) {
-            let sizes = sizes(&client, &selection.plugin).await?;
+            let sizes = sizes(client, &selection.plugin).await?;
             return Ok(print_tables(&schema, &sizes, global.output)?);
         }
         let page = async |query| Ok(client.rows(query).await?);
         show(global.output, selection, &schema, None, page).await
     };
-    let done = now.await;
-    client.close().await;
-    done
+    connect::with(global, now).await
 }
 
 async fn show(

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::{connect, output};
+use crate::output;
 
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
@@ -56,17 +56,14 @@ A pending request may have reached the endpoint already. On a terminal, --all as
     },
 }
 
-pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let done = match command {
-        Command::List(list) => list::run(global, &client, list).await,
-        Command::Retry(selection) => change::retry(global, &client, selection).await,
-        Command::Drop { selection, yes } => change::drop(global, &client, selection, yes).await,
-        Command::Pause { endpoint } => pause(global, &client, endpoint.as_deref()).await,
-        Command::Resume { endpoint } => resume(global, &client, endpoint.as_deref()).await,
-    };
-    client.close().await;
-    done
+pub(crate) async fn run(global: &Global, client: &Client, command: Command) -> Result<(), Exit> {
+    match command {
+        Command::List(list) => list::run(global, client, list).await,
+        Command::Retry(selection) => change::retry(global, client, selection).await,
+        Command::Drop { selection, yes } => change::drop(global, client, selection, yes).await,
+        Command::Pause { endpoint } => pause(global, client, endpoint.as_deref()).await,
+        Command::Resume { endpoint } => resume(global, client, endpoint.as_deref()).await,
+    }
 }
 
 /// A line for each thing about the outbox that needs an operator, with the next command.

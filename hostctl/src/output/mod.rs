@@ -28,6 +28,7 @@ use tokio::io::Interest;
 use tokio::net::unix::pipe;
 
 use self::unwaited::Unwaited;
+use crate::args::Format;
 pub(crate) use hostd_protocol::text::show_size as size;
 pub(crate) use table::Table;
 
@@ -106,6 +107,14 @@ pub(crate) fn table(header: &[&'static str], rows: Vec<Vec<String>>) -> io::Resu
 pub(crate) fn json<T: Serialize + ?Sized>(value: &T) -> io::Result<()> {
     let document = serde_json::to_string(value)?;
     write(format!("{}\n", text::json(&document)).as_bytes())
+}
+
+/// Prints a result whose text is one line.
+pub(crate) fn result(format: Format, document: &impl Serialize, text: &str) -> io::Result<()> {
+    match format {
+        Format::Json => json(document),
+        Format::Text => line(text),
+    }
 }
 
 /// Prints one JSON document on several lines, for people.

@@ -6,15 +6,14 @@ use std::time::Duration;
 
 use hostd_client::{CallError, Client, MigrationReport};
 use hostd_protocol::{Activated, Candidate, PluginChange, PluginDescription, RejectionCode, hex};
-use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Map, Value, json};
 
 use super::compatibility::{Compatibility, Consent, note_unsupported};
-use super::{connect_with_long_timeout, dry_run, find, refusal, report};
+use super::{dry_run, find, refusal, report};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::output;
-use crate::output::progress::Progress;
+use crate::output::progress::{self, Progress};
+use crate::{connect, output};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Install {
@@ -102,21 +101,18 @@ pub(super) async fn upgrade(global: &Global, upgrade: Upgrade) -> Result<(), Exi
 
 async fn file(global: &Global, file: PathBuf, how: Activation) -> Result<(), Exit> {
     let component = read(&file)?;
-    let client = connect_with_long_timeout(global).await?;
-    if how.replace {
-        check_upgrade(&client, &component, &file).await?;
-    }
-    let bar = bar(component.len() as u64);
-    let uploaded = client
-        .upload(&component, |bytes| bar.set_position(bytes))
-        .await;
-    bar.finish_and_clear();
-    let done = match uploaded {
-        Ok(digest) => activate(global, &client, digest, how).await,
-        Err(error) => Err(error.into()),
+    let upload = async |client: &Client| {
+        if how.replace {
+            check_upgrade(client, &component, &file).await?;
+        }
+        let template = "uploading {bar:30} {bytes}/{total_bytes}";
+        let bar = progress::bar(component.len() as u64, template);
+        let advance = |bytes| bar.set_position(bytes);
+        let digest = client.upload(&component, advance).await?;
+        drop(bar);
+        activate(global, client, digest, how).await
     };
-    client.close().await;
-    done
+    connect::with(global, upload).await
 }
 
 fn read(file: &Path) -> Result<Vec<u8>, Exit> {
@@ -347,12 +343,4 @@ fn print(
         ))?;
     }
     Ok(())
-}
-
-fn bar(bytes: u64) -> ProgressBar {
-    let bar = ProgressBar::new(bytes);
-    if let Ok(style) = ProgressStyle::with_template("uploading {bar:30} {bytes}/{total_bytes}") {
-        bar.set_style(style);
-    }
-    bar
 }

@@ -4,7 +4,7 @@ use hostd_client::Client;
 use hostd_protocol::PluginInfo;
 use serde_json::json;
 
-use super::{connect_with_long_timeout, find};
+use super::find;
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output;
@@ -21,12 +21,8 @@ pub(crate) struct Cancel {
     name: String,
 }
 
-pub(super) async fn run(global: &Global, cancel: Cancel) -> Result<(), Exit> {
-    let client = connect_with_long_timeout(global).await?;
-    let done =
-        async { migration(global, &client, &find(&client, &cancel.name).await?).await }.await;
-    client.close().await;
-    done
+pub(super) async fn run(global: &Global, client: &Client, cancel: Cancel) -> Result<(), Exit> {
+    migration(global, client, &find(client, &cancel.name).await?).await
 }
 
 /// Cancels a plugin's migration, and prints the result.

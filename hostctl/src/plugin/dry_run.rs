@@ -13,8 +13,9 @@ use hostd_protocol::{
 use serde_json::{Value, json};
 
 use super::compatibility::{Compatibility, Consent, note_unsupported};
-use super::{connect_with_long_timeout, refusal, report};
+use super::{refusal, report};
 use crate::args::{Format, Global};
+use crate::connect;
 use crate::exit::Exit;
 use crate::output::progress::Progress;
 use crate::output::{self, Page};
@@ -39,18 +40,13 @@ pub(super) async fn run(
             format!("{}: {error}", file.display()),
         )
     })?;
-    let client = connect_with_long_timeout(global).await?;
-    let checked = Compatibility::of(&client, Candidate::Component(component.clone())).await;
-    client.close().await;
-    let checked = checked?;
-    let builder = crate::connect::builder(global)?.one_shot();
-    let client = builder
-        .timeout(global.timeout.max(REPLAY_TIMEOUT_MIN))
-        .connect()
-        .await?;
-    let done = compare(&client, global.output, checked, component, last, consent).await;
-    client.close().await;
-    done
+    let candidate = Candidate::Component(component.clone());
+    let check = async |client: &Client| Compatibility::of(client, candidate).await;
+    let checked = connect::with(global, check).await?;
+    let replay = async |client: &Client| {
+        compare(client, global.output, checked, component, last, consent).await
+    };
+    connect::with(&global.with_timeout(REPLAY_TIMEOUT_MIN), replay).await
 }
 
 async fn compare(

@@ -1,10 +1,11 @@
 //! `hostctl plugin limits`: shows and changes how much plugins may use.
 
+use hostd_client::Client;
 use hostd_protocol::text::size;
 use hostd_protocol::{Limits as Values, PluginChange};
 use serde_json::json;
 
-use super::{connect_with_long_timeout, find};
+use super::find;
 use crate::args::{Format, Global, time};
 use crate::exit::Exit;
 use crate::output;
@@ -26,26 +27,19 @@ pub(crate) struct Limits {
     changes: Vec<(String, Option<u64>)>,
 }
 
-pub(super) async fn run(global: &Global, limits: Limits) -> Result<(), Exit> {
-    let client = connect_with_long_timeout(global).await?;
-    let shown = async {
-        if !limits.changes.is_empty() {
-            let change = PluginChange::Limit {
-                plugin: limits.plugin.clone(),
-                values: limits.changes,
-            };
-            client.change_plugins(change).await?;
-        }
-        let (_, cluster) = client.plugins().await?;
-        let own = match &limits.plugin {
-            Some(name) => Some(find(&client, name).await?.limits),
-            None => None,
+pub(super) async fn run(global: &Global, client: &Client, limits: Limits) -> Result<(), Exit> {
+    if !limits.changes.is_empty() {
+        let change = PluginChange::Limit {
+            plugin: limits.plugin.clone(),
+            values: limits.changes,
         };
-        Ok::<_, Exit>((cluster, own))
+        client.change_plugins(change).await?;
     }
-    .await;
-    client.close().await;
-    let (cluster, own) = shown?;
+    let (_, cluster) = client.plugins().await?;
+    let own = match &limits.plugin {
+        Some(name) => Some(find(client, name).await?.limits),
+        None => None,
+    };
     print(global.output, &cluster, own.as_deref())
 }
 

@@ -1,23 +1,21 @@
 //! `hostctl plugin list`: lists the plugins of the cluster.
 
+use hostd_client::Client;
 use hostd_protocol::PluginInfo;
 use hostd_protocol::json::of_plugin;
 
 use super::short;
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::{connect, output};
+use crate::output;
 
-pub(super) async fn run(global: &Global) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let plugins = client.plugins().await;
+pub(super) async fn run(global: &Global, client: &Client, (): ()) -> Result<(), Exit> {
+    let (plugins, _) = client.plugins().await?;
     let mut keeps = Vec::new();
-    for plugin in plugins.iter().flat_map(|(plugins, _)| plugins) {
+    for plugin in &plugins {
         // A removed plugin has no answer, nor has a node of hostd 0.2.
         keeps.push(client.keeps_memory(&plugin.name).await.ok());
     }
-    client.close().await;
-    let (plugins, _) = plugins?;
     let plugins = plugins.iter().zip(keeps);
     match global.output {
         Format::Json => {

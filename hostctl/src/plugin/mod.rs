@@ -33,7 +33,7 @@ use hostd_protocol::{PluginInfo, Rejection, RejectionCode};
 
 use crate::args::Global;
 use crate::exit::Exit;
-use crate::{connect, run_here};
+use crate::{run_connected, run_here};
 
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
@@ -95,20 +95,21 @@ pub(crate) enum Command {
 }
 
 pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
+    let changing = &global.with_timeout(TIMEOUT_MIN);
     match command {
-        Command::List => run_here(list::run(global)),
-        Command::Show(show) => run_here(show::run(global, show)),
+        Command::List => run_connected(global, list::run, ()),
+        Command::Show(show) => run_connected(global, show::run, show),
         Command::Logs(logs) => run_here(logs::run(global, logs)),
         Command::Profile(profile) => run_here(profile::run(global, profile)),
         Command::Schema(schema) => schema::run(global, schema),
         Command::Client(client) => client::run(global, client),
-        Command::Install(install) => run_here(activate::install(global, install)),
-        Command::Upgrade(upgrade) => run_here(activate::upgrade(global, upgrade)),
-        Command::Cancel(cancel) => run_here(cancel::run(global, cancel)),
-        Command::Rollback(rollback) => run_here(rollback::run(global, rollback)),
-        Command::Forget(forget) => run_here(forget::run(global, forget)),
-        Command::Remove(remove) => run_here(remove::run(global, remove)),
-        Command::Limits(limits) => run_here(limits::run(global, limits)),
+        Command::Install(install) => run_here(activate::install(changing, install)),
+        Command::Upgrade(upgrade) => run_here(activate::upgrade(changing, upgrade)),
+        Command::Cancel(cancel) => run_connected(changing, cancel::run, cancel),
+        Command::Rollback(rollback) => run_connected(changing, rollback::run, rollback),
+        Command::Forget(forget) => run_connected(changing, forget::run, forget),
+        Command::Remove(remove) => run_connected(changing, remove::run, remove),
+        Command::Limits(limits) => run_connected(changing, limits::run, limits),
         Command::Settings(settings) => run_here(settings::run(global, settings)),
         Command::New(new) => new::run(global, new),
         Command::Sdk(sdk) => sdk::run(global, sdk),
@@ -119,20 +120,11 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
     }
 }
 
-/// The shortest deadline. Nodes of hostd 0.2.0 and before report no progress while they compile.
+/// The shortest deadline for changes of plugins. Nodes of hostd 0.2.0 and before report no progress while they compile.
 const TIMEOUT_MIN: Duration = Duration::from_mins(1);
 
 /// Bytes of a plugin's file. A component may have less; this leaves room for debug information, which is removed.
 const FILE_BYTES_MAX: u64 = 256 << 20;
-
-/// A client with a deadline that is long enough for changes of plugins.
-async fn connect_with_long_timeout(global: &Global) -> Result<Client, Exit> {
-    let builder = connect::builder(global)?.one_shot();
-    Ok(builder
-        .timeout(global.timeout.max(TIMEOUT_MIN))
-        .connect()
-        .await?)
-}
 
 /// A plugin's file, or the shipped plugin of that name.
 fn read(file: &Path) -> Result<Vec<u8>, Exit> {

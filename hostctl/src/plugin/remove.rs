@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::calls::schemas_of;
 use super::show::counted;
-use super::{compatibility, connect_with_long_timeout, refusal};
+use super::{compatibility, refusal};
 use crate::args::{Format, Global};
 use crate::connect::schemas;
 use crate::exit::Exit;
@@ -35,19 +35,7 @@ pub(crate) struct Remove {
     allow_breaking: bool,
 }
 
-pub(super) async fn run(global: &Global, remove: Remove) -> Result<(), Exit> {
-    let client = connect_with_long_timeout(global).await?;
-    let removed = checked_removal(&client, global.output, &remove).await;
-    client.close().await;
-    removed?;
-    match global.output {
-        Format::Json => output::json(&"OK")?,
-        Format::Text => output::line("OK")?,
-    }
-    Ok(())
-}
-
-async fn checked_removal(client: &Client, format: Format, remove: &Remove) -> Result<(), Exit> {
+pub(super) async fn run(global: &Global, client: &Client, remove: Remove) -> Result<(), Exit> {
     let name = &remove.name;
     let (plugins, _) = client.plugins().await?;
     let is_known = plugins.iter().any(|plugin| plugin.name == *name);
@@ -59,7 +47,7 @@ async fn checked_removal(client: &Client, format: Format, remove: &Remove) -> Re
     let page = compatibility::page(&report, false);
     if report.has(Severity::Breaks) && !remove.allow_breaking {
         // The refusal decides the exit code, even if nobody reads the output.
-        let _ = match format {
+        let _ = match global.output {
             Format::Text => page.print(),
             Format::Json => output::json(
                 &json!({ "result": "refused", "plugin": name, "findings": report.findings }),
@@ -82,7 +70,7 @@ async fn checked_removal(client: &Client, format: Format, remove: &Remove) -> Re
         // Not an error: a removal may be repeated.
         output::note(&format!("no plugin is named '{name}'; nothing to do"));
     }
-    Ok(())
+    Ok(output::result(global.output, &"OK", "OK")?)
 }
 
 /// What the removal means for other plugins and for the outbox. Older nodes have neither calls nor an outbox.

@@ -1,10 +1,11 @@
 //! `hostctl plugin rollback`: makes an earlier version of a plugin run again.
 
+use hostd_client::Client;
 use hostd_protocol::RejectionCode;
 
 use super::activate::{Activation, activate};
 use super::compatibility::Consent;
-use super::{cancel, connect_with_long_timeout, digest, find, refusal, version_of};
+use super::{cancel, digest, find, refusal, version_of};
 use crate::args::Global;
 use crate::exit::Exit;
 
@@ -29,39 +30,33 @@ pub(crate) struct Rollback {
     consent: Consent,
 }
 
-pub(super) async fn run(global: &Global, rollback: Rollback) -> Result<(), Exit> {
-    let client = connect_with_long_timeout(global).await?;
-    let done = async {
-        let plugin = find(&client, &rollback.name).await?;
-        let to = rollback
-            .to
-            .as_ref()
-            .map(|to| version_of(&plugin, to))
-            .transpose()?;
-        let running = plugin.digest.as_deref().map(digest).transpose()?;
-        if plugin.migration.is_some() && (to.is_none() || to == running) {
-            return cancel::migration(global, &client, &plugin).await;
-        }
-        let target = if let Some(to) = to {
-            to
-        } else {
-            let before = plugin.versions.iter().rfind(|kept| !kept.active);
-            let before = before.ok_or_else(|| {
-                refusal(
-                    RejectionCode::NotFound,
-                    format!("the cluster keeps no other version of '{}'", plugin.name),
-                )
-            })?;
-            digest(&before.digest)?
-        };
-        let how = Activation {
-            replace: true,
-            no_wait: false,
-            consent: rollback.consent,
-        };
-        activate(global, &client, target, how).await
+pub(super) async fn run(global: &Global, client: &Client, rollback: Rollback) -> Result<(), Exit> {
+    let plugin = find(client, &rollback.name).await?;
+    let to = rollback
+        .to
+        .as_ref()
+        .map(|to| version_of(&plugin, to))
+        .transpose()?;
+    let running = plugin.digest.as_deref().map(digest).transpose()?;
+    if plugin.migration.is_some() && (to.is_none() || to == running) {
+        return cancel::migration(global, client, &plugin).await;
     }
-    .await;
-    client.close().await;
-    done
+    let target = if let Some(to) = to {
+        to
+    } else {
+        let before = plugin.versions.iter().rfind(|kept| !kept.active);
+        let before = before.ok_or_else(|| {
+            refusal(
+                RejectionCode::NotFound,
+                format!("the cluster keeps no other version of '{}'", plugin.name),
+            )
+        })?;
+        digest(&before.digest)?
+    };
+    let how = Activation {
+        replace: true,
+        no_wait: false,
+        consent: rollback.consent,
+    };
+    activate(global, client, target, how).await
 }

@@ -47,16 +47,13 @@ pub(crate) struct Settings {
 
 pub(super) async fn run(global: &Global, arguments: Settings) -> Result<(), Exit> {
     let (plugin, values) = (&arguments.plugin, arguments.changes()?);
-    let client = connect::one_shot(global).await?;
-    let listed = async {
+    let listed = connect::with(global, async |client| {
         if !values.is_empty() {
             client.change_settings(plugin, values).await?;
         }
-        client.settings(plugin).await
-    }
-    .await;
-    client.close().await;
-    let settings = listed?;
+        Ok(client.settings(plugin).await?)
+    });
+    let settings = listed.await?;
     match global.output {
         Format::Json => {
             let shown = |setting| of_setting(setting, humantime::format_rfc3339_seconds);

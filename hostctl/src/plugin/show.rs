@@ -2,13 +2,13 @@
 
 use std::time::{Duration, SystemTime};
 
+use hostd_client::Client;
 use hostd_protocol::json::of_plugin;
 use hostd_protocol::{Consistency, PluginInfo};
 
 use super::calls::{Relations, schemas_of};
 use super::{among, list, report, short};
 use crate::args::{Format, Global};
-use crate::connect;
 use crate::exit::Exit;
 use crate::output::{self, Page, Table};
 
@@ -18,24 +18,21 @@ pub(crate) struct Show {
     name: String,
 }
 
-pub(super) async fn run(global: &Global, show: Show) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
+pub(super) async fn run(global: &Global, client: &Client, show: Show) -> Result<(), Exit> {
     let (plugins, _) = client.plugins().await?;
     // The rest is worth showing without them.
-    let schemas = schemas_of(&client, &plugins, Consistency::Stale).await;
+    let schemas = schemas_of(client, &plugins, Consistency::Stale).await;
     let relations = Relations::of(&show.name, &schemas.unwrap_or_default());
-    let plugin = among(plugins, &show.name);
+    let plugin = among(plugins, &show.name)?;
     // An older cluster keeps none.
-    let counts = match &plugin {
-        Ok(plugin) if plugin.timers > 0 => client.failed_timer_counts().await.ok(),
-        _ => None,
+    let counts = match plugin.timers {
+        0 => None,
+        _ => client.failed_timer_counts().await.ok(),
     };
     let failed_timers = counts
         .and_then(|mut all| all.remove(&show.name))
         .unwrap_or(0);
-    let migration = report::fetch(&client, &show.name).await;
-    client.close().await;
-    let plugin = plugin?;
+    let migration = report::fetch(client, &show.name).await;
     match global.output {
         Format::Json => {
             let mut json = of_plugin(&plugin);

@@ -92,39 +92,33 @@ fn revision(text: &str) -> Result<Revision, String> {
     parsed.map_err(|_| "a revision looks like 2107-0".into())
 }
 
-pub(crate) async fn put(global: &Global, put: Put) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let done = async {
-        let mut edit = put.row.edit(
-            Action::Put,
-            if put.if_absent {
-                Expect::Absent
-            } else {
-                Expect::Any
-            },
-        );
-        let schema = client
-            .schema(&edit.plugin, Consistency::Linearizable)
-            .await?;
-        // The node refuses an unknown table.
-        if let Some(table) = schema.table(&edit.table) {
-            let fields: Vec<_> = schema
-                .row_fields(table)
-                .iter()
-                .map(|it| &*it.name)
-                .collect();
-            read_words(&put.words, (&table.key, &fields), &mut edit)?;
-        }
-        edit.fields.extend(
-            put.unset
-                .iter()
-                .map(|name| (name.clone(), Input::Json("null".into()))),
-        );
-        run(global, &client, edit, put.row.dry_run).await
+pub(crate) async fn put(global: &Global, client: &Client, put: Put) -> Result<(), Exit> {
+    let mut edit = put.row.edit(
+        Action::Put,
+        if put.if_absent {
+            Expect::Absent
+        } else {
+            Expect::Any
+        },
+    );
+    let schema = client
+        .schema(&edit.plugin, Consistency::Linearizable)
+        .await?;
+    // The node refuses an unknown table.
+    if let Some(table) = schema.table(&edit.table) {
+        let fields: Vec<_> = schema
+            .row_fields(table)
+            .iter()
+            .map(|it| &*it.name)
+            .collect();
+        read_words(&put.words, (&table.key, &fields), &mut edit)?;
     }
-    .await;
-    client.close().await;
-    done
+    edit.fields.extend(
+        put.unset
+            .iter()
+            .map(|name| (name.clone(), Input::Json("null".into()))),
+    );
+    run(global, client, edit, put.row.dry_run).await
 }
 
 pub(crate) async fn delete(global: &Global, delete: Delete) -> Result<(), Exit> {
@@ -133,10 +127,8 @@ pub(crate) async fn delete(global: &Global, delete: Delete) -> Result<(), Exit> 
         fields: json_fields(delete.key_json.as_deref().unwrap_or("{}"))?,
         ..delete.row.edit(Action::Delete, Expect::Present)
     };
-    let client = connect::one_shot(global).await?;
-    let done = run(global, &client, edit, delete.row.dry_run).await;
-    client.close().await;
-    done
+    let write = async |client: &Client| run(global, client, edit, delete.row.dry_run).await;
+    connect::with(global, write).await
 }
 
 impl Row {

@@ -9,6 +9,7 @@ mod undo;
 use hostd_data::files::FileFormat;
 
 use crate::args::{Choice, Global};
+use crate::connect;
 use crate::exit::Exit;
 
 #[derive(Debug, clap::Subcommand)]
@@ -29,9 +30,13 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
     match command {
         Command::Export(export) => export::run(global, *export).await,
         Command::Import(load) => load::run(global, *load).await,
-        Command::Put(put) => edit::put(global, *put).await,
+        Command::Put(put) => {
+            connect::with(global, async |it| edit::put(global, it, *put).await).await
+        }
         Command::Delete(delete) => edit::delete(global, *delete).await,
-        Command::Undo(undo) => undo::run(global, *undo).await,
+        Command::Undo(undo) => {
+            connect::with(global, async |it| undo::run(global, it, *undo).await).await
+        }
     }
 }
 

@@ -12,8 +12,8 @@ use crate::data::table::rows;
 use crate::exit::Exit;
 use crate::output::progress::Terminal;
 use crate::output::{self, Page};
+use crate::past;
 use crate::past::log::{call_words, caller, row_name, row_words};
-use crate::{connect, past};
 
 /// Rows that the text lists as put back, unless it is a dry run.
 const SHOWN_ROWS: usize = 20;
@@ -43,14 +43,7 @@ pub(crate) struct Undo {
     source: past::Source,
 }
 
-pub(crate) async fn run(global: &Global, options: Undo) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let done = undo(global, &client, options).await;
-    client.close().await;
-    done
-}
-
-async fn undo(global: &Global, client: &Client, options: Undo) -> Result<(), Exit> {
+pub(super) async fn run(global: &Global, client: &Client, options: Undo) -> Result<(), Exit> {
     let planned = past::with(global, options.source, async |past| {
         let (commands, effects) = find(past, client, options.revision, options.partial).await?;
         if effects.rows.is_empty() && effects.others.is_empty() {

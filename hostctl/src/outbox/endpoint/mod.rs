@@ -4,19 +4,17 @@ mod add;
 mod options;
 mod settings;
 
-use std::collections::BTreeMap;
-
 use hostd_client::Client;
 use hostd_protocol::json::of_endpoint;
-use hostd_protocol::outbox::{EndpointOptions, EndpointStatus, Pause};
+use hostd_protocol::outbox::{EndpointStatus, Pause};
 use hostd_protocol::{Rejection, RejectionCode};
 use serde_json::json;
 
 use crate::args::{Format, Global};
 use crate::call::advice;
-use crate::connect;
 use crate::exit::Exit;
-use crate::output::{self, Page, Table};
+use crate::output;
+use crate::{run_connected, run_here};
 
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
@@ -48,28 +46,11 @@ rate, secret-url, idempotency-header and the oauth options, if they are set.")]
     },
 }
 
-pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
+pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
     match command {
-        Command::Add(add) => add::run(global, *add).await,
-        Command::List { name } => {
-            let client = connect::one_shot(global).await?;
-            let found = async {
-                Ok::<_, Exit>((
-                    fetch(&client, name.as_deref()).await?,
-                    client.endpoint_options().await?,
-                ))
-            }
-            .await;
-            client.close().await;
-            let (endpoints, options) = found?;
-            list(global, &endpoints, &options, name.is_some())
-        }
-        Command::Remove { name } => {
-            let client = connect::one_shot(global).await?;
-            let removed = remove(global, &client, &name).await;
-            client.close().await;
-            removed
-        }
+        Command::Add(add) => run_here(add::run(global, *add)),
+        Command::List { name } => run_connected(global, list, name.as_deref()),
+        Command::Remove { name } => run_connected(global, remove, &*name),
     }
 }
 
@@ -110,12 +91,9 @@ pub(crate) fn state(status: &EndpointStatus) -> String {
     }
 }
 
-fn list(
-    global: &Global,
-    endpoints: &[EndpointStatus],
-    options: &BTreeMap<String, EndpointOptions>,
-    in_detail: bool,
-) -> Result<(), Exit> {
+async fn list(global: &Global, client: &Client, name: Option<&str>) -> Result<(), Exit> {
+    let endpoints = fetch(client, name).await?;
+    let options = client.endpoint_options().await?;
     let object = |status: &EndpointStatus| {
         of_endpoint(
             status,
@@ -123,10 +101,10 @@ fn list(
             humantime::format_rfc3339_seconds,
         )
     };
-    match (global.output, endpoints) {
+    match (global.output, &endpoints[..]) {
         (Format::Json, _) => output::json(&endpoints.iter().map(object).collect::<Vec<_>>())?,
         (Format::Text, []) => output::note(NONE),
-        (Format::Text, [status]) if in_detail => {
+        (Format::Text, [status]) if name.is_some() => {
             let options = options
                 .get(&status.endpoint.name)
                 .cloned()
@@ -138,9 +116,7 @@ fn list(
         }
         (Format::Text, _) => {
             let columns = ["NAME", "URL", "PLUGINS", ">PENDING", ">FAILED", "STATE"];
-            let mut page = Page::default();
-            page.table(&Table::new(&columns, endpoints.iter().map(row).collect()));
-            page.print()?;
+            output::table(&columns, endpoints.iter().map(row).collect())?;
         }
     }
     Ok(())
