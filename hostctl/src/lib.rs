@@ -63,7 +63,7 @@ pub fn run(version: &'static str) -> ExitCode {
         Command::Bench(arguments) => bench::run(&global, arguments),
         Command::Log(command) => log::run(&global, command),
         Command::Plugin(command) => plugin::run(&global, command),
-        Command::Completion { shell } => completion::run(shell),
+        Command::Completion { shell } => completion(shell),
         Command::InstallFiles(to) => {
             hostd_install::install_files(Arguments::command(), &to).map_err(Exit::Io)
         }
@@ -102,14 +102,14 @@ fn run_beside(command: impl Future<Output = Result<(), Exit>>) -> Result<(), Exi
 }
 
 /// Runs a command that makes few calls, for which one thread is enough.
-fn run_here(command: impl Future<Output = Result<(), Exit>>) -> Result<(), Exit> {
+fn run_here<T>(command: impl Future<Output = Result<T, Exit>>) -> Result<T, Exit> {
     run_on(&mut Builder::new_current_thread(), command)
 }
 
-fn run_on(
+fn run_on<T>(
     runtime: &mut Builder,
-    command: impl Future<Output = Result<(), Exit>>,
-) -> Result<(), Exit> {
+    command: impl Future<Output = Result<T, Exit>>,
+) -> Result<T, Exit> {
     let runtime = runtime.enable_all().build()?;
     let ended = runtime.block_on(command);
     // A thread may still wait for the reader of its output.

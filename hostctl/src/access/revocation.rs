@@ -30,13 +30,11 @@ pub(crate) async fn revoke(global: &Global, client: &Client, name: &str) -> Resu
     let Some(&until) = revoked.get(name) else {
         return Ok(());
     };
-    match global.output {
-        Format::Json => output::json(&row(name, until))?,
-        Format::Text => output::line(&format!(
-            "certificates of {name} that were issued until {} are refused",
-            date(until)
-        ))?,
-    }
+    let text = format!(
+        "certificates of {name} that were issued until {} are refused",
+        date(until)
+    );
+    output::result(global.output, &row(name, until), &text)?;
     let file = certificate_file(&global.pki, name);
     let here = CertificateInfo::read(&file).ok();
     if here.is_none() && !has_rules {

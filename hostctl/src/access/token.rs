@@ -1,6 +1,6 @@
 //! `hostctl token`: makes join tokens, with which nodes on other machines get their certificates.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use hostd_client::Client;
 use hostd_pki::JoinToken;
@@ -59,16 +59,10 @@ pub(crate) async fn run(global: &Global, client: &Client, command: Command) -> R
                 ttl_ns: u64::try_from(ttl.as_nanos()).unwrap_or(u64::MAX),
             };
             client.change_tokens(change).await?;
-            match global.output {
-                Format::Json => output::json(&json!({
-                    "id": token.id(),
-                    "token": token.to_string(),
-                    "node": node,
-                }))?,
-                Format::Text => output::line(&token.to_string())?,
-            }
+            let json = json!({"id": token.id(), "token": token.to_string(), "node": node});
+            output::result(global.output, &json, &token.to_string())?;
         }
-        Command::List => list(global, client.tokens().await?)?,
+        Command::List => list(global, &client.tokens().await?)?,
         Command::Revoke { id } => {
             // People may paste the whole token.
             let id = id.split('.').next().unwrap_or_default().to_owned();
@@ -91,10 +85,7 @@ async fn refuse_member(client: &Client, id: NodeId) -> Result<(), Exit> {
 }
 
 fn list(global: &Global, tokens: &[TokenInfo]) -> Result<(), Exit> {
-    let expires = |token: &TokenInfo| {
-        let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(token.expires);
-        humantime::format_rfc3339_seconds(time).to_string()
-    };
+    let expires = |token: &TokenInfo| output::date(token.expires);
     if global.output == Format::Json {
         let rows: Vec<_> = tokens
             .iter()

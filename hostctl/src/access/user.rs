@@ -52,10 +52,8 @@ pub(crate) async fn run(global: &Global, client: &Client, command: Command) -> R
                 secret: *blake3::hash(secret.as_bytes()).as_bytes(),
             };
             client.change_policy(change).await?;
-            match global.output {
-                Format::Json => output::json(&json!({"name": name, "secret": secret}))?,
-                Format::Text => output::line(&secret)?,
-            }
+            let json = json!({"name": name, "secret": secret});
+            output::result(global.output, &json, &secret)?;
         }
         Command::List => {
             let policy = client.policy().await?;

@@ -5,12 +5,12 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use hostd_backup::{Checked, SnapshotError, SnapshotFile, Syncing, restore};
 use hostd_client::{CallError, Client, Snapshots};
 use hostd_protocol::{NOTHING_NEW_TO_SNAPSHOT, SnapshotInfo, hex};
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use indicatif::{ProgressBar, ProgressFinish};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
@@ -84,10 +84,17 @@ async fn now(global: &Global, client: &Client, (): ()) -> Result<(), Exit> {
 
 /// A snapshot of the present state, and whether it is a new one. If nothing has changed since the last one, it is that one.
 async fn take_or_newest(global: &Global, node: &Snapshots) -> Result<(SnapshotInfo, bool), Exit> {
-    match take(global, node).await {
-        Err(Exit::Call(error)) if error.message().starts_with(NOTHING_NEW_TO_SNAPSHOT) => {
-            let newest = node.list().await?.pop();
-            Ok((newest.ok_or(Exit::Call(error))?, false))
+    let taken = node.take_with_progress(global.timeout.max(STALL_MIN), spinner(node));
+    or_newest(node, taken.await).await
+}
+
+async fn or_newest(
+    node: &Snapshots,
+    taken: Result<SnapshotInfo, CallError>,
+) -> Result<(SnapshotInfo, bool), Exit> {
+    match taken {
+        Err(error) if error.message().starts_with(NOTHING_NEW_TO_SNAPSHOT) => {
+            Ok((node.list().await?.pop().ok_or(error)?, false))
         }
         taken => Ok((taken?, true)),
     }
@@ -99,27 +106,14 @@ async fn take_alone(
     node: &Snapshots,
     why: &CallError,
 ) -> Result<SnapshotInfo, Exit> {
-    let taken = node
-        .take_alone_with_progress(global.timeout.max(STALL_MIN), spinner(node))
-        .await;
-    let taken = match taken {
-        Err(error) if error.message().starts_with(NOTHING_NEW_TO_SNAPSHOT) => {
-            let newest = node.list().await?.pop();
-            newest.ok_or(Exit::Call(error))?
-        }
-        taken => taken?,
-    };
+    let taken = node.take_alone_with_progress(global.timeout.max(STALL_MIN), spinner(node));
+    let (taken, _) = or_newest(node, taken.await).await?;
     output::warn(&format!(
         "{} reaches no majority ({}), so the snapshot has only what this node has applied. It may lack the newest writes",
         node.address(),
         why.code(),
     ));
     Ok(taken)
-}
-
-async fn take(global: &Global, node: &Snapshots) -> Result<SnapshotInfo, Exit> {
-    let stall = global.timeout.max(STALL_MIN);
-    Ok(node.take_with_progress(stall, spinner(node)).await?)
 }
 
 /// Shows how much a node has read, until it is dropped.
@@ -143,7 +137,7 @@ async fn list(global: &Global, client: &Client, (): ()) -> Result<(), Exit> {
             vec![
                 info.id.clone(),
                 info.index.to_string(),
-                time(info.time),
+                output::date(info.time),
                 output::size(info.size_bytes),
                 hex(&info.digest).chars().take(DIGEST_DIGITS).collect(),
             ]
@@ -222,9 +216,7 @@ async fn download(
     // In this order, because each failure looks like a truncated file to the next step.
     received?;
     written.map_err(io::Error::other)??;
-    checked
-        .map_err(io::Error::other)?
-        .map_err(|error| refusal(&error))
+    checked.map_err(io::Error::other)?.map_err(refusal)
 }
 
 fn write_pieces(
@@ -244,12 +236,12 @@ fn write_pieces(
 
 fn check(global: &Global, file: &Path) -> Result<(), Exit> {
     let checked = open(file, "checking")?.check();
-    tell(global, file, &checked.map_err(|error| refusal(&error))?)
+    tell(global, file, &checked.map_err(refusal)?)
 }
 
 /// Opens a snapshot that shows how much of it was read.
 fn open(file: &Path, step: &'static str) -> Result<SnapshotFile, Exit> {
-    let opened = SnapshotFile::open(file).map_err(|error| refusal(&error))?;
+    let opened = SnapshotFile::open(file).map_err(refusal)?;
     Ok(opened.with_progress(bar(step, file.metadata()?.len())))
 }
 
@@ -267,7 +259,7 @@ fn tell(global: &Global, file: &Path, checked: &Checked) -> Result<(), Exit> {
             "cluster": header.cluster,
             "term": header.term,
             "index": header.index,
-            "taken": time(header.time),
+            "taken": output::date(header.time),
             "version": header.version,
             "size_bytes": size_bytes,
             "rows": rows,
@@ -284,7 +276,7 @@ fn tell(global: &Global, file: &Path, checked: &Checked) -> Result<(), Exit> {
             file.display().to_string(),
             header.cluster.clone(),
             header.index.to_string(),
-            time(header.time),
+            output::date(header.time),
             output::size(*size_bytes),
             rows.to_string(),
             digest,
@@ -295,7 +287,7 @@ fn tell(global: &Global, file: &Path, checked: &Checked) -> Result<(), Exit> {
 async fn restore_file(global: &Global, file: &Path, node: &NewNode) -> Result<(), Exit> {
     let snapshot = open(file, "restoring")?;
     let restoring = node.restore(|directory, engine, restoration| {
-        restore(snapshot, directory, Arc::new(engine), restoration).map_err(|error| refusal(&error))
+        restore(snapshot, directory, Arc::new(engine), restoration).map_err(refusal)
     });
     let (cluster, it) = restoring.await?;
     Ok(node.report(
@@ -307,7 +299,7 @@ async fn restore_file(global: &Global, file: &Path, node: &NewNode) -> Result<()
     )?)
 }
 
-fn refusal(error: &SnapshotError) -> Exit {
+fn refusal(error: SnapshotError) -> Exit {
     match error {
         error if error.is_missing() => Exit::Usage(format!(
             "{error}; name a file that `hostctl snapshot save` has written"
@@ -322,7 +314,7 @@ fn object(info: &SnapshotInfo) -> Value {
         "id": info.id,
         "file": info.file,
         "size_bytes": info.size_bytes,
-        "taken": time(info.time),
+        "taken": output::date(info.time),
         "cluster": info.cluster,
         "term": info.term,
         "index": info.index,
@@ -330,17 +322,9 @@ fn object(info: &SnapshotInfo) -> Value {
     })
 }
 
-fn time(ns: u64) -> String {
-    let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(ns);
-    humantime::format_rfc3339_seconds(time).to_string()
-}
-
 /// Shows how many bytes are done, until it is dropped.
 fn bar(step: &'static str, total_bytes: u64) -> impl FnMut(u64) + Send + Sync {
-    let style = ProgressStyle::with_template("{msg} {bar:30} {bytes} of {total_bytes}, {eta} left");
-    let bar = ProgressBar::new(total_bytes)
-        .with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
-        .with_message(step)
-        .with_finish(ProgressFinish::AndClear);
+    let template = "{msg} {bar:30} {bytes} of {total_bytes}, {eta} left";
+    let bar = output::progress::bar(total_bytes, template).with_message(step);
     move |bytes| bar.set_position(bytes)
 }

@@ -4,9 +4,7 @@ use std::io;
 
 use hostd_client::Client;
 use hostd_protocol::json::of_command;
-use hostd_protocol::{
-    Access, CommandDescription, Consistency, PluginDescription, Rejection, RejectionCode,
-};
+use hostd_protocol::{Access, CommandDescription, Consistency, PluginDescription, RejectionCode};
 use hostd_schema::{Keys, Schema};
 use serde_json::{Value, json};
 
@@ -66,8 +64,7 @@ pub(crate) async fn run(
     {
         let advice = advice::about_name(Some(&plugins), None, name);
         let message = format!("no plugin has the command {name:?}; {advice}");
-        let rejection = Rejection::new(RejectionCode::UnknownCommand, message);
-        return Err(Exit::Call(rejection.into()));
+        return Err(Exit::rejected(RejectionCode::UnknownCommand, message));
     }
     match (global.output, &arguments.command) {
         (Format::Json, _) => {

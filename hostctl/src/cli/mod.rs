@@ -1,10 +1,9 @@
 //! The top level of the command line: the list of commands.
 
 pub(crate) mod command_line;
-pub(crate) mod completion;
 
-use clap::{Parser, Subcommand};
-use clap_complete::Shell;
+use clap::{CommandFactory as _, Parser, Subcommand};
+use clap_complete::{Shell, generate};
 use hostd_install::InstallFiles;
 
 use crate::access::{pki, policy, token, user};
@@ -13,10 +12,11 @@ use crate::backup::{self, snapshot};
 use crate::call::{self, bench, commands, follow, watch};
 use crate::cluster::{member, status, timer, zones};
 use crate::data::{redis, rows, sql, table};
+use crate::exit::Exit;
 use crate::outbox::{self, endpoint};
 use crate::past::{history, log};
-use crate::plugin;
 use crate::secrets::{pull, store};
+use crate::{output, plugin};
 
 /// The command line of hostd: calls commands of plugins and manages the cluster.
 #[derive(Debug, Parser)]
@@ -144,10 +144,17 @@ Examples:
     Import(redis::Arguments),
 }
 
+/// Prints a completion script for a shell.
+pub(crate) fn completion(shell: Shell) -> Result<(), Exit> {
+    // Into memory first: `generate` panics when its writer fails, as a closed pipe does.
+    let mut script = Vec::new();
+    generate(shell, &mut Arguments::command(), "hostctl", &mut script);
+    Ok(output::write(&script)?)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory;
 
     #[test]
     fn the_definition_is_consistent() {

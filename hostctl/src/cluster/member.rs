@@ -86,11 +86,7 @@ pub(crate) async fn run(global: &Global, client: &Client, command: Command) -> R
         // Not an error: a removal may be repeated.
         output::note(&format!("node {id} is not a member; nothing to do"));
     }
-    match global.output {
-        Format::Json => output::json(&"OK")?,
-        Format::Text => output::line("OK")?,
-    }
-    Ok(())
+    Ok(output::result(global.output, &"OK", "OK")?)
 }
 
 /// The number of the node to remove if it is not a member, perhaps because it was mistyped.

@@ -8,7 +8,7 @@ use hostd_protocol::text::shortened;
 use hostd_protocol::timers::{
     Backoff, JOB_PREFIX, Job, ListedTimer, TIMERS_MAX, TimerQuery, TimerStatus, is_named, parse_id,
 };
-use hostd_protocol::{CallError, Rejection, RejectionCode, TimerAction, TimerChange, database};
+use hostd_protocol::{CallError, RejectionCode, TimerAction, TimerChange, database};
 use serde_json::json;
 
 use crate::args::{Format, Global};
@@ -137,8 +137,7 @@ pub(crate) fn backoff_warning(backoff: &Backoff) -> String {
 }
 
 fn counted(count: u64) -> String {
-    let plural = if count == 1 { "" } else { "s" };
-    format!("{count} failed timer{plural}")
+    output::counted(count, "failed timer")
 }
 
 async fn list(
@@ -291,7 +290,9 @@ async fn cancel(
     let mut jobs = find(client, plugin, names, false).await?;
     jobs.extend(find(client, plugin, names, true).await?);
     if let Some(job) = first_missing(names, &jobs) {
-        return Err(not_found(format!("'{plugin}' has no job {job}; {see}")));
+        return Err(Exit::not_found(format!(
+            "'{plugin}' has no job {job}; {see}"
+        )));
     }
     let mut count = 0;
     for jobs in jobs.chunks(TIMERS_MAX) {
@@ -302,12 +303,9 @@ async fn cancel(
             changed => changed?,
         };
     }
-    let plural = if count == 1 { "" } else { "s" };
-    match global.output {
-        Format::Json => output::json(&json!({"plugin": plugin, "timers": count}))?,
-        Format::Text => output::line(&format!("cancelled {count} job{plural}"))?,
-    }
-    Ok(())
+    let json = json!({"plugin": plugin, "timers": count});
+    let text = format!("cancelled {}", output::counted(count, "job"));
+    Ok(output::result(global.output, &json, &text)?)
 }
 
 /// The ids of failed timers by their names.
@@ -327,7 +325,7 @@ async fn failed_ids(
         let found = find(client, plugin, &jobs, true).await?;
         if let Some(job) = first_missing(&jobs, &found) {
             let (name, _) = database::split(plugin);
-            return Err(not_found(format!(
+            return Err(Exit::not_found(format!(
                 "'{plugin}' has no failed timer {job}; see `hostctl timer list {name}`"
             )));
         }
@@ -361,8 +359,4 @@ async fn find(
 fn first_missing<'a>(names: &'a [String], found: &[ListedTimer]) -> Option<&'a String> {
     let is_found = |name: &str| found.iter().any(|it| is_named(name, &it.name, &it.id));
     names.iter().find(|name| !is_found(name))
-}
-
-fn not_found(message: String) -> Exit {
-    Exit::Call(Rejection::new(RejectionCode::NotFound, message).into())
 }

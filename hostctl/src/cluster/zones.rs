@@ -82,13 +82,7 @@ async fn update(
             missing.join(" ")
         ));
     }
-    match global.output {
-        Format::Json => {
-            output::json(
-                &json!({"version": version, "before": before, "zones": count, "missing": missing}),
-            )?;
-        }
-        Format::Text => output::line(&format!("updated {count} time zones to {version}"))?,
-    }
-    Ok(())
+    let json = json!({"version": version, "before": before, "zones": count, "missing": missing});
+    let text = format!("updated {count} time zones to {version}");
+    Ok(output::result(global.output, &json, &text)?)
 }

@@ -8,7 +8,7 @@ use hostd_data::input;
 use hostd_data::redis::{Address, LISTED_MAX, Options, Redis, Report, Tally, TlsFiles, Transfer};
 use hostd_protocol::json::of_bytes;
 use hostd_protocol::text;
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use serde_json::json;
 
 use crate::args::{Format, Global};
@@ -140,12 +140,9 @@ pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exi
     .await?;
     let client = connect::builder(global)?.connect().await?;
     let transfer = Transfer::new(&redis, client.clone(), options).await?;
-    let style = ProgressStyle::with_template("{bar:30} {pos} of {len} keys, {msg}, {eta} left");
-    let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
-    let (bar, report) = (
-        ProgressBar::new(redis.keys()).with_style(style),
-        &transfer.report,
-    );
+    let template = "{bar:30} {pos} of {len} keys, {msg}, {eta} left";
+    let bar = output::progress::bar(redis.keys(), template);
+    let report = &transfer.report;
 
     let stopped = stop::stopped()?;
     let ended = tokio::select! {

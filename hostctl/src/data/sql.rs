@@ -1,6 +1,6 @@
 //! `hostctl sql`: runs a query over the tables of all plugins, and prints its result.
 
-use std::io::{self, IsTerminal as _, Read as _};
+use std::io::{self, IsTerminal as _};
 
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use clap::{Arg, ArgAction, ArgMatches, Command};
@@ -8,7 +8,6 @@ use hostd_data::sql::{self, Printer, Query, Style};
 use hostd_protocol::text;
 use tokio::runtime::Handle;
 
-use super::source;
 use crate::args::{Format, Global};
 use crate::exit::{Exit, stop};
 use crate::output::{self, progress::Terminal};
@@ -112,27 +111,17 @@ impl clap::FromArgMatches for StyleOptions {
 }
 
 pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exit> {
-    let Arguments {
-        query,
-        tables,
-        stats,
-        secrets,
-        style: StyleOptions(style),
-        at,
-    } = arguments;
-    if tables {
-        let source = source::open(global, at, "sql --tables", false).await?;
+    let (StyleOptions(style), secrets, at) = (arguments.style, arguments.secrets, arguments.at);
+    if arguments.tables {
+        let source = super::open(global, at, "sql --tables", false).await?;
         source.close().await;
         let mut printer = Printer::new(style, source.revision(), output::values);
         sql::list(&source, &mut printer)?;
         return Ok(finish(printer)?);
     }
-    let query = Query::new(
-        &query
-            .filter(|it| it != "-")
-            .map_or_else(standard_input, Ok)?,
-    );
-    let source = source::open(global, at, &format!("sql {}", query.outline()), secrets).await?;
+    let given = arguments.query.filter(|it| it != "-");
+    let query = Query::new(&given.map_or_else(standard_input, Ok)?);
+    let source = super::open(global, at, &format!("sql {}", query.outline()), secrets).await?;
     let (read, stopped) = (source.clone(), stop::stopped()?);
     let answer = tokio::task::spawn_blocking(move || {
         let mut progress = Some(read.progress(&Terminal, "running the query"));
@@ -153,7 +142,7 @@ pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exi
     for note in &report.notes {
         output::note(note);
     }
-    if stats {
+    if arguments.stats {
         output::note(&format!("revision {}", source.revision()));
         for (access, (rows, requests)) in &report.fetched {
             output::note(&format!(
@@ -176,16 +165,7 @@ fn standard_input() -> Result<String, Exit> {
         let message = "give a query, as an argument or on standard input; `hostctl sql --tables` lists the tables";
         return Err(Exit::Usage(message.into()));
     }
-    let mut bytes = Vec::new();
-    if io::stdin()
-        .take(QUERY_BYTES_MAX + 1)
-        .read_to_end(&mut bytes)? as u64
-        > QUERY_BYTES_MAX
-    {
-        return Err(Exit::too_large(format!(
-            "a query has at most {}",
-            output::size(QUERY_BYTES_MAX)
-        )));
-    }
+    let too_large = format!("a query has at most {}", output::size(QUERY_BYTES_MAX));
+    let bytes = super::standard_input(QUERY_BYTES_MAX, &too_large)?;
     text::decode(&bytes).map_err(|error| Exit::invalid(format!("standard input: {error}")))
 }

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use hostd_backup::ArchiveError;
 use hostd_data::{DataError, error_message};
 use hostd_pki::PkiError;
-use hostd_protocol::{CallError, Failure, FailureCode};
+use hostd_protocol::{CallError, Failure, FailureCode, Rejection, RejectionCode};
 
 use crate::output;
 
@@ -49,15 +49,25 @@ impl Exit {
         Self::Call(Failure::new(FailureCode::TooLarge, message).into())
     }
 
+    /// hostctl refuses what the cluster would refuse, or must not be asked.
+    pub(crate) fn rejected(code: RejectionCode, message: String) -> Self {
+        Self::Call(Rejection::new(code, message).into())
+    }
+
+    /// The cluster has nothing with the name that the user gave.
+    pub(crate) fn not_found(message: String) -> Self {
+        Self::rejected(RejectionCode::NotFound, message)
+    }
+
     /// Prints the error and returns the exit code.
     pub(crate) fn report(self) -> ExitCode {
         let (code, message, exit) = match &self {
             Self::Call(error) => (error.code(), error_message(error), error.exit_code()),
             Self::Invalid(message, reasons) => {
-                let message = format!("invalid_argument: {message}");
-                let reasons: Vec<_> = reasons.iter().map(|reason| format!("  {reason}")).collect();
-                let reasons = reasons.iter().map(String::as_str);
-                output::notes(&[&*message].into_iter().chain(reasons).collect::<Vec<_>>());
+                output::note(&format!("invalid_argument: {message}"));
+                for reason in reasons {
+                    output::note(&format!("  {reason}"));
+                }
                 return ExitCode::from(3);
             }
             Self::Credentials(PkiError::NoDirectory(directory)) if may_not_read(directory) => (

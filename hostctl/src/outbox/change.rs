@@ -3,16 +3,16 @@
 use std::io::{self, IsTerminal as _};
 
 use hostd_client::{Client, Requests};
+use hostd_protocol::CallError;
 use hostd_protocol::outbox::{EndpointStatus, RequestId};
-use hostd_protocol::{CallError, Rejection, RejectionCode};
 use serde_json::json;
 
-use super::{counted, pauses};
+use super::pauses;
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::outbox::endpoint;
-use crate::output;
 use crate::output::progress::Progress;
+use crate::output::{self, counted};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Selection {
@@ -73,7 +73,7 @@ async fn confirm(status: &EndpointStatus) -> Result<(), Exit> {
     }
     output::note(&format!(
         "This also drops {} of {}; --failed drops only the failed ones. Continue? Type yes:",
-        counted(status.pending, "pending "),
+        counted(status.pending, "pending request"),
         status.endpoint.name
     ));
     // The connection needs this thread to stay alive.
@@ -118,7 +118,7 @@ impl Selected {
         change: impl AsyncFnOnce(&mut dyn FnMut(u64)) -> Result<u64, CallError>,
     ) -> Result<(), Exit> {
         let (name, expected) = (self.name(), self.expected());
-        let so_far = |count| format!("{done} {count} of {}", counted(expected, ""));
+        let so_far = |count| format!("{done} {count} of {}", counted(expected, "request"));
         let mut reached = 0;
         let changed = {
             let progress = Progress::start(&so_far(0));
@@ -140,8 +140,7 @@ impl Selected {
             let see = format!("see `hostctl outbox list {name}`");
             if count == 0 {
                 let message = format!("{name} has no such request, or it has ended; {see}");
-                let rejection = Rejection::new(RejectionCode::NotFound, message);
-                return Err(Exit::Call(rejection.into()));
+                return Err(Exit::not_found(message));
             }
             let missing = expected - count;
             output::warn(&format!(
@@ -149,13 +148,13 @@ impl Selected {
             ));
         }
         let kind = if self.which == Requests::Failed {
-            "failed "
+            "failed request"
         } else {
-            ""
+            "request"
         };
         match global.output {
             Format::Json => output::json(&json!({"endpoint": name, "requests": count}))?,
-            Format::Text if count == 0 => output::line(&format!("{name} has no {kind}requests"))?,
+            Format::Text if count == 0 => output::line(&format!("{name} has no {kind}s"))?,
             Format::Text => output::line(&format!("{done} {}{advice}", counted(count, kind)))?,
         }
         Ok(())

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::output;
+use crate::output::{self, counted};
 
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
@@ -70,7 +70,8 @@ pub(crate) async fn run(global: &Global, client: &Client, command: Command) -> R
 pub(crate) fn warnings(endpoints: &[EndpointStatus]) -> Vec<String> {
     let mut lines = Vec::new();
     for status in endpoints.iter().filter(|status| status.failed > 0) {
-        let (name, failed) = (&status.endpoint.name, counted(status.failed, "failed "));
+        let name = &status.endpoint.name;
+        let failed = counted(status.failed, "failed request");
         lines.push(format!(
             "the endpoint {name} has {failed}; see `hostctl outbox list {name} --failed`"
         ));
@@ -93,7 +94,8 @@ fn pauses(endpoints: &[EndpointStatus]) -> impl Iterator<Item = String> {
     kinds.filter_map(|pause| {
         let paused = endpoints.iter().filter(|status| status.paused == Some(pause));
         let names: Vec<_> = paused.clone().map(|status| &*status.endpoint.name).collect();
-        let pending = counted(paused.map(|status| status.pending).sum(), "pending ");
+        let pending = paused.map(|status| status.pending).sum();
+        let pending = counted(pending, "pending request");
         let advice = match pause {
             Pause::Operator => "`hostctl outbox resume` sends them",
             Pause::Restored => {
@@ -104,12 +106,6 @@ fn pauses(endpoints: &[EndpointStatus]) -> impl Iterator<Item = String> {
         let names = Some(names.join(", ")).filter(|names| !names.is_empty())?;
         Some(format!("the outbox is paused for {names}, with {pending}; {advice}"))
     })
-}
-
-/// Such as "2 failed requests". `kind` is empty or ends with a space.
-fn counted(count: u64, kind: &str) -> String {
-    let plural = if count == 1 { "" } else { "s" };
-    format!("{count} {kind}request{plural}")
 }
 
 async fn pause(global: &Global, client: &Client, name: Option<&str>) -> Result<(), Exit> {
@@ -136,7 +132,7 @@ async fn resume(global: &Global, client: &Client, name: Option<&str>) -> Result<
         Format::Text => output::line(&format!(
             "resumed {}, with {}",
             name.unwrap_or("all endpoints"),
-            counted(pending, "pending ")
+            counted(pending, "pending request")
         ))?,
     }
     Ok(())

@@ -76,6 +76,15 @@ impl Page {
         &self.0
     }
 
+    /// Prints it on standard error.
+    pub(crate) fn note(&self) {
+        if let Some([_, error]) = UNWAITED.get() {
+            return error.push(self.text().as_bytes());
+        }
+        // Where standard error is closed, nobody reads it.
+        let _ = io::stderr().write_all(self.text().as_bytes());
+    }
+
     /// Prints it.
     pub(crate) fn print(&self) -> io::Result<()> {
         write(self.text().as_bytes())
@@ -205,11 +214,7 @@ pub(crate) fn notes(lines: &[&str]) {
     for line in lines {
         page.line(line);
     }
-    if let Some([_, error]) = UNWAITED.get() {
-        return error.push(page.text().as_bytes());
-    }
-    // Where standard error is closed, nobody reads it.
-    let _ = io::stderr().write_all(page.text().as_bytes());
+    page.note();
 }
 
 /// Standard error, for a program that hostctl starts.
@@ -237,6 +242,12 @@ pub(crate) fn width() -> Option<usize> {
 pub(crate) fn date(time: TimeNs) -> String {
     let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(time);
     humantime::format_rfc3339_seconds(time).to_string()
+}
+
+/// `1 key`, `2 keys`.
+pub(crate) fn counted(number: u64, what: &str) -> String {
+    let plural = if number == 1 { "" } else { "s" };
+    format!("{number} {what}{plural}")
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use hostd_protocol::Revision;
 use hostd_protocol::json::of_history;
-use hostd_protocol::past::{COUNT_MAX, HistoryQuery, RowHistory, RowVersion};
+use hostd_protocol::past::{COUNT_MAX, HistoryQuery, RowChange, RowHistory, RowVersion};
 
 use crate::args::{Format, Global};
 use crate::exit::Exit;
@@ -147,15 +147,15 @@ fn page(history: &RowHistory) -> Page {
         if change.fields.is_empty() {
             page.line("    (no field changed)");
         }
-        fields(
-            &mut page,
-            change
-                .fields
-                .iter()
-                .map(|it| (&it.name, field_words(change.kind, it, SHOWN_BYTES))),
-        );
+        changed_fields(&mut page, change);
     }
     page
+}
+
+/// Adds a line for each field that has changed.
+pub(crate) fn changed_fields(page: &mut Page, change: &RowChange) {
+    let words = |field| field_words(change.kind, field, SHOWN_BYTES);
+    fields(page, change.fields.iter().map(|it| (&it.name, words(it))));
 }
 
 /// Adds names and values in two columns.

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use hostd_client::{CallError, Client, MigrationReport};
 use hostd_protocol::{Activated, Candidate, PluginChange, PluginDescription, RejectionCode, hex};
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
+use super::check::Report;
 use super::compatibility::{Compatibility, Consent, note_unsupported};
-use super::{dry_run, find, refusal, report};
+use super::{dry_run, find, report};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output::progress::{self, Progress};
@@ -81,15 +82,7 @@ pub(super) async fn install(global: &Global, install: Install) -> Result<(), Exi
 
 pub(super) async fn upgrade(global: &Global, upgrade: Upgrade) -> Result<(), Exit> {
     if upgrade.dry_run {
-        let component = read(&upgrade.file)?;
-        return dry_run::run(
-            global,
-            &upgrade.file,
-            component,
-            upgrade.last,
-            upgrade.consent,
-        )
-        .await;
+        return dry_run::run(global, &upgrade.file, upgrade.last, upgrade.consent).await;
     }
     let how = Activation {
         replace: true,
@@ -100,7 +93,7 @@ pub(super) async fn upgrade(global: &Global, upgrade: Upgrade) -> Result<(), Exi
 }
 
 async fn file(global: &Global, file: PathBuf, how: Activation) -> Result<(), Exit> {
-    let component = read(&file)?;
+    let component = super::read_component(&file)?;
     let upload = async |client: &Client| {
         if how.replace {
             check_upgrade(client, &component, &file).await?;
@@ -115,23 +108,14 @@ async fn file(global: &Global, file: PathBuf, how: Activation) -> Result<(), Exi
     connect::with(global, upload).await
 }
 
-fn read(file: &Path) -> Result<Vec<u8>, Exit> {
-    let component = super::read(file)?;
-    if component.is_empty() {
-        return Err(refusal(
-            RejectionCode::InvalidArgument,
-            format!("{}: the file is empty", file.display()),
-        ));
-    }
-    Ok(component)
-}
-
 /// Refuses to upgrade a plugin that the cluster does not have: the cluster or the file may be the wrong one. Warns about an
 /// upgrade that cannot be undone.
 async fn check_upgrade(client: &Client, component: &[u8], file: &Path) -> Result<(), Exit> {
     // What this hostctl cannot read may be a plugin for a newer cluster, which reports what is wrong with it.
     let progress = Progress::start("compiling the new version here, to check it");
-    let next = super::check::description_of(component);
+    let next = Report::of(component)
+        .ok()
+        .and_then(Report::into_description);
     drop(progress);
     let Some(next) = next else {
         return Ok(());
@@ -141,14 +125,11 @@ async fn check_upgrade(client: &Client, component: &[u8], file: &Path) -> Result
     let Some((plugin, present)) =
         plugin.and_then(|plugin| Some((plugin, plugin.description.as_ref()?)))
     else {
-        return Err(refusal(
-            RejectionCode::InvalidArgument,
-            format!(
-                "the cluster has no plugin {} to upgrade; to add it: hostctl plugin install {}",
-                next.name,
-                file.display()
-            ),
-        ));
+        return Err(Exit::invalid(format!(
+            "the cluster has no plugin {} to upgrade; to add it: hostctl plugin install {}",
+            next.name,
+            file.display()
+        )));
     };
     if plugin.keys > 0 && !can_use(present, next.state_version) {
         output::warn(&format!(
@@ -174,6 +155,8 @@ pub(super) async fn activate(
     digest: [u8; 32],
     how: Activation,
 ) -> Result<(), Exit> {
+    // A kept version stays. If this fails, the upload is deleted once it is too old.
+    let discard = || client.change_plugins(PluginChange::Discard { digest });
     let checked = if how.replace {
         Compatibility::of(client, Candidate::Stored(digest)).await?
     } else {
@@ -182,10 +165,7 @@ pub(super) async fn activate(
     if let Some(checked) = &checked
         && let Err(refused) = checked.verdict(how.consent)
     {
-        // A kept version stays. If this fails, the upload is deleted once it is too old.
-        let _ = client
-            .change_plugins(PluginChange::Discard { digest })
-            .await;
+        let _ = discard().await;
         // The refusal decides the exit code, even if nobody reads the output.
         let _ = match global.output {
             Format::Text => checked.page(false).print(),
@@ -208,39 +188,31 @@ pub(super) async fn activate(
     drop(progress);
     if matches!(&activated, Err(CallError::Rejected(it)) if it.code == RejectionCode::Rejected("removed_values".into()))
     {
-        let _ = client
-            .change_plugins(PluginChange::Discard { digest })
-            .await;
+        let _ = discard().await;
     }
     let mut activation = activated?;
     match &checked {
         Some(checked) if activation.result != "unchanged" => {
             if global.output == Format::Text {
                 // Scripts read the result from standard output.
-                output::notes(&checked.page(false).text().lines().collect::<Vec<_>>());
+                checked.page(false).note();
             }
             checked.note_unchecked();
         }
         None if how.replace => note_unsupported(),
         _ => {}
     }
-    let mut migration = None;
+    let (checked, format, mut migration) = (checked.as_ref(), global.output, None);
     if activation.result == "migrating" && !how.no_wait {
         let followed = follow(client, &activation, digest).await;
         migration = report::fetch(client, &activation.plugin).await;
-        match (&migration, global.output) {
+        match (&migration, format) {
             (Some(it), Format::Text) => {
-                output::notes(&report::page(it).text().lines().collect::<Vec<_>>());
+                report::page(it).note();
             }
             (Some(_), Format::Json) if followed.is_err() => {
                 activation.result = "refused".into();
-                let _ = print(
-                    &activation,
-                    checked.as_ref(),
-                    migration.as_ref(),
-                    Format::Json,
-                    digest,
-                );
+                let _ = print(&activation, checked, migration.as_ref(), format, digest);
             }
             _ => {}
         }
@@ -250,13 +222,7 @@ pub(super) async fn activate(
     if checked.is_some() && !matches!(&*activation.result, "migrating" | "unchanged") {
         crate::connect::schemas::warn(client, &activation.plugin).await;
     }
-    print(
-        &activation,
-        checked.as_ref(),
-        migration.as_ref(),
-        global.output,
-        digest,
-    )
+    print(&activation, checked, migration.as_ref(), format, digest)
 }
 
 /// Checks a version against the other plugins, and against the state of a removed one. If the plugin runs, the result does
@@ -289,7 +255,7 @@ async fn follow(client: &Client, activation: &Activated, digest: [u8; 32]) -> Re
             || "the plugin was changed again meanwhile".to_owned(),
             |failed| failed.reason,
         );
-        return Err(refusal(
+        return Err(Exit::rejected(
             RejectionCode::Rejected("migration_failed".into()),
             format!(
                 "the state could not be migrated; the old version continues with the unchanged state: {why}"
@@ -313,17 +279,13 @@ fn print(
         shared,
     } = activated;
     if let Format::Json = format {
-        let mut object = Map::new();
-        for (name, value) in [("result", result), ("plugin", plugin), ("version", version)] {
-            object.insert(name.into(), Value::String(value.clone()));
-        }
-        object.insert("digest".into(), json!(hex(&digest)));
-        object.insert("shared".into(), json!(shared));
+        let digest = hex(&digest);
+        let mut object = json!({"result": result, "plugin": plugin, "version": version, "digest": digest, "shared": shared});
         if let Some(checked) = checked.filter(|checked| checked.has_changes()) {
-            object.insert("findings".into(), checked.to_json());
+            object["findings"] = checked.to_json();
         }
         if let Some(migration) = migration {
-            object.insert("migration_report".into(), report::to_json(migration));
+            object["migration_report"] = report::to_json(migration);
         }
         return Ok(output::json(&object)?);
     }

@@ -4,10 +4,8 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use hostd_codegen::{Caller, GenerateError, Language};
-use hostd_schema::Schema;
 use serde_json::json;
 
-use super::schema::with_schema;
 use crate::args::{Choice, Format, Global};
 use crate::exit::Exit;
 use crate::output;
@@ -53,12 +51,7 @@ fn languages() -> Choice<Language> {
 }
 
 pub(super) fn run(global: &Global, client: Client) -> Result<(), Exit> {
-    with_schema(global, &client.plugin, |schema| {
-        write(schema, &client, global.output)
-    })
-}
-
-fn write(schema: &Schema, client: &Client, format: Format) -> Result<(), Exit> {
+    let schema = &super::schema::load(global, &client.plugin)?;
     let caller = if client.in_plugin {
         Caller::Plugin(&client.commands)
     } else {
@@ -72,7 +65,7 @@ fn write(schema: &Schema, client: &Client, format: Format) -> Result<(), Exit> {
     let file = client.out.join(&made.file_name);
     check_replaceable(&file)?;
     hostd_project::write_file(&file, made.source.as_bytes())?;
-    Ok(match format {
+    Ok(match global.output {
         Format::Json => output::json(&json!({
             "plugin": made.plugin,
             "language": client.lang,

@@ -5,7 +5,6 @@ use hostd_protocol::{Candidate, RejectionCode, UpgradeCheck};
 use hostd_schema::{Finding, Report, Severity};
 use serde_json::{Value, json};
 
-use super::refusal;
 use crate::connect::schemas;
 use crate::exit::Exit;
 use crate::output::progress::Progress;
@@ -91,7 +90,10 @@ impl Compatibility {
         } else {
             return Ok(());
         };
-        Err(refusal(RejectionCode::Rejected(code.into()), message))
+        Err(Exit::rejected(
+            RejectionCode::Rejected(code.into()),
+            message,
+        ))
     }
 
     /// The findings in groups, each followed by an empty line.

@@ -13,7 +13,7 @@ use hostd_protocol::{
 use serde_json::{Value, json};
 
 use super::compatibility::{Compatibility, Consent, note_unsupported};
-use super::{refusal, report};
+use super::report;
 use crate::args::{Format, Global};
 use crate::connect;
 use crate::exit::Exit;
@@ -30,16 +30,12 @@ const SHOWN_BYTES: usize = 60;
 pub(super) async fn run(
     global: &Global,
     file: &Path,
-    component: Vec<u8>,
     last: u32,
     consent: Consent,
 ) -> Result<(), Exit> {
-    let component = hostd_machine::Plugin::component_bytes(&component).map_err(|error| {
-        refusal(
-            hostd_protocol::RejectionCode::InvalidArgument,
-            format!("{}: {error}", file.display()),
-        )
-    })?;
+    let component = super::read_component(file)?;
+    let component = hostd_machine::Plugin::component_bytes(&component)
+        .map_err(|error| Exit::invalid(format!("{}: {error}", file.display())))?;
     let candidate = Candidate::Component(component.clone());
     let check = async |client: &Client| Compatibility::of(client, candidate).await;
     let checked = connect::with(global, check).await?;

@@ -1,14 +1,12 @@
-//! `hostctl plugin`: one file for each subcommand. Those for authors (`new`, `sdk`, `build`, `test`, `check`, `world`) need no server.
+//! `hostctl plugin`: its subcommands. Those for authors (`new`, `sdk`, `build`, `test`, `check`, `world`) need no server.
 
 mod activate;
 mod build;
 mod calls;
-mod cancel;
 mod check;
 mod client;
 mod compatibility;
 mod dry_run;
-mod forget;
 mod limits;
 mod list;
 mod logs;
@@ -17,19 +15,19 @@ mod package;
 mod profile;
 mod remove;
 mod report;
-mod rollback;
 mod schema;
 mod sdk;
 mod settings;
 mod show;
 mod test;
+mod versions;
 mod world;
 
 use std::path::Path;
 use std::time::Duration;
 
 use hostd_client::Client;
-use hostd_protocol::{PluginInfo, Rejection, RejectionCode};
+use hostd_protocol::PluginInfo;
 
 use crate::args::Global;
 use crate::exit::Exit;
@@ -69,11 +67,11 @@ pub(crate) enum Command {
     /// Replace a plugin by another version while it runs
     Upgrade(activate::Upgrade),
     /// End a migration or an index build; the old version goes on
-    Cancel(cancel::Cancel),
+    Cancel(versions::Cancel),
     /// Go back to an earlier version that the cluster keeps
-    Rollback(rollback::Rollback),
+    Rollback(versions::Rollback),
     /// Delete a version that the cluster keeps for a rollback
-    Forget(forget::Forget),
+    Forget(versions::Forget),
     /// Remove a plugin
     Remove(remove::Remove),
     /// Show and change how much plugins may use
@@ -105,9 +103,9 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
         Command::Client(client) => client::run(global, client),
         Command::Install(install) => run_here(activate::install(changing, install)),
         Command::Upgrade(upgrade) => run_here(activate::upgrade(changing, upgrade)),
-        Command::Cancel(cancel) => run_connected(changing, cancel::run, cancel),
-        Command::Rollback(rollback) => run_connected(changing, rollback::run, rollback),
-        Command::Forget(forget) => run_connected(changing, forget::run, forget),
+        Command::Cancel(cancel) => run_connected(changing, versions::cancel, cancel),
+        Command::Rollback(rollback) => run_connected(changing, versions::rollback, rollback),
+        Command::Forget(forget) => run_connected(changing, versions::forget, forget),
         Command::Remove(remove) => run_connected(changing, remove::run, remove),
         Command::Limits(limits) => run_connected(changing, limits::run, limits),
         Command::Settings(settings) => run_here(settings::run(global, settings)),
@@ -137,6 +135,18 @@ fn read(file: &Path) -> Result<Vec<u8>, Exit> {
     })
 }
 
+/// As [`read`], for a file that is sent to the cluster.
+fn read_component(file: &Path) -> Result<Vec<u8>, Exit> {
+    let component = read(file)?;
+    if component.is_empty() {
+        return Err(Exit::invalid(format!(
+            "{}: the file is empty",
+            file.display()
+        )));
+    }
+    Ok(component)
+}
+
 /// One of the cluster's plugins.
 async fn find(client: &Client, name: &str) -> Result<PluginInfo, Exit> {
     among(client.plugins().await?.0, name)
@@ -154,57 +164,11 @@ fn among(plugins: Vec<PluginInfo>, name: &str) -> Result<PluginInfo, Exit> {
             } else {
                 format!("the cluster has: {}", names.join(", "))
             };
-            refusal(
-                RejectionCode::NotFound,
-                format!("no plugin is named '{name}'; {known}"),
-            )
-        })
-}
-
-/// The kept version with this number, or with a digest that begins so.
-fn version_of(plugin: &PluginInfo, asked: &str) -> Result<[u8; 32], Exit> {
-    let named: Vec<_> = plugin
-        .versions
-        .iter()
-        .filter(|kept| {
-            kept.version == asked || (asked.len() >= 4 && kept.digest.starts_with(asked))
-        })
-        .collect();
-    match named.as_slice() {
-        [one] => digest(&one.digest),
-        [] => Err(refusal(
-            RejectionCode::NotFound,
-            format!(
-                "the cluster keeps no version {asked} of '{}'; `hostctl plugin show {}` lists those that it keeps",
-                plugin.name, plugin.name
-            ),
-        )),
-        _ => Err(refusal(
-            RejectionCode::InvalidArgument,
-            format!(
-                "the cluster keeps several versions {asked}; name one by the first digits of its digest"
-            ),
-        )),
-    }
-}
-
-/// Parses a digest in hexadecimal.
-fn digest(text: &str) -> Result<[u8; 32], Exit> {
-    blake3::Hash::from_hex(text)
-        .map(|digest| *digest.as_bytes())
-        .map_err(|_| {
-            refusal(
-                RejectionCode::InvalidArgument,
-                format!("'{text}' is not a digest"),
-            )
+            Exit::not_found(format!("no plugin is named '{name}'; {known}"))
         })
 }
 
 /// The first digits of a digest, for tables.
 fn short(digest: &str) -> String {
     digest.chars().take(12).collect()
-}
-
-fn refusal(code: RejectionCode, message: String) -> Exit {
-    Exit::Call(Rejection::new(code, message).into())
 }

@@ -7,12 +7,11 @@ use hostd_schema::{Finding, Report, Severity};
 use serde_json::json;
 
 use super::calls::schemas_of;
-use super::show::counted;
-use super::{compatibility, refusal};
+use super::compatibility;
 use crate::args::{Format, Global};
 use crate::connect::schemas;
 use crate::exit::Exit;
-use crate::output;
+use crate::output::{self, counted};
 
 /// Pages of an endpoint's pending requests, and of its failed ones, in which those of the plugin are counted.
 const PAGES_MAX: usize = 10;
@@ -58,14 +57,14 @@ pub(super) async fn run(global: &Global, client: &Client, remove: Remove) -> Res
              with --allow-breaking"
         );
         let code = RejectionCode::Rejected("breaking_changes".into());
-        return Err(refusal(code, message));
+        return Err(Exit::rejected(code, message));
     }
     let change = PluginChange::Remove {
         plugin: name.clone(),
         purge: remove.purge,
     };
     client.change_plugins(change).await?;
-    output::notes(&page.text().lines().collect::<Vec<_>>());
+    page.note();
     if !is_known {
         // Not an error: a removal may be repeated.
         output::note(&format!("no plugin is named '{name}'; nothing to do"));

@@ -26,25 +26,20 @@ pub(crate) struct Schema {
 }
 
 pub(super) fn run(global: &Global, schema: Schema) -> Result<(), Exit> {
-    with_schema(global, &schema.plugin, |schema| {
-        print(schema, global.output)
-    })
+    let schema = load(global, &schema.plugin)?;
+    Ok(match global.output {
+        Format::Text => output::indented_json(&schema),
+        Format::Json => output::json(&schema),
+    }?)
 }
 
-/// Passes on the schema that a `NAME|FILE` stands for. Only a name needs a server.
-pub(super) fn with_schema(
-    global: &Global,
-    plugin: &Path,
-    then: impl FnOnce(&hostd_schema::Schema) -> Result<(), Exit>,
-) -> Result<(), Exit> {
+/// The schema that a `NAME|FILE` stands for. Only a name needs a server.
+pub(super) fn load(global: &Global, plugin: &Path) -> Result<hostd_schema::Schema, Exit> {
     match plugin.to_str().filter(|text| !text.contains(['/', '.'])) {
-        Some(name) => run_here(async {
-            let client = connect::one_shot(global).await?;
-            let schema = schemas::fetch(&client, name, Consistency::Linearizable).await;
-            client.close().await;
-            then(&schema?)
-        }),
-        None => then(&of_file(plugin)?),
+        Some(name) => run_here(connect::with(global, async |client| {
+            Ok(schemas::fetch(client, name, Consistency::Linearizable).await?)
+        })),
+        None => of_file(plugin),
     }
 }
 
@@ -76,11 +71,4 @@ fn of_json(content: &[u8]) -> Result<hostd_schema::Schema, Box<dyn Error>> {
         return Err("it needs a `name` and `commands`".into());
     }
     Ok(schema)
-}
-
-fn print(schema: &hostd_schema::Schema, format: Format) -> Result<(), Exit> {
-    Ok(match format {
-        Format::Text => output::indented_json(schema),
-        Format::Json => output::json(schema),
-    }?)
 }

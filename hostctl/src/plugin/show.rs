@@ -1,7 +1,5 @@
 //! `hostctl plugin show`: shows a plugin with its versions, its state and its limits.
 
-use std::time::{Duration, SystemTime};
-
 use hostd_client::Client;
 use hostd_protocol::json::of_plugin;
 use hostd_protocol::{Consistency, PluginInfo};
@@ -10,7 +8,7 @@ use super::calls::{Relations, schemas_of};
 use super::{among, list, report, short};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::output::{self, Page, Table};
+use crate::output::{self, Page, Table, counted, date};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Show {
@@ -89,7 +87,7 @@ fn page(plugin: &PluginInfo, relations: &Relations, failed_timers: u64) -> Page 
             "",
             &format!(
                 "since {}; {writes}; to end it: hostctl plugin cancel {}",
-                when(migration.since),
+                date(migration.since),
                 plugin.name
             ),
         );
@@ -101,7 +99,7 @@ fn page(plugin: &PluginInfo, relations: &Relations, failed_timers: u64) -> Page 
             "",
             &format!(
                 "{} after {}: {}",
-                when(failed.time),
+                date(failed.time),
                 counted(failed.keys, "key"),
                 failed.reason
             ),
@@ -133,7 +131,7 @@ fn page(plugin: &PluginInfo, relations: &Relations, failed_timers: u64) -> Page 
             kept.version.clone(),
             short(&kept.digest),
             kept.state_version.to_string(),
-            when(kept.time),
+            date(kept.time),
             kept.principal.clone(),
         ]
     });
@@ -142,15 +140,4 @@ fn page(plugin: &PluginInfo, relations: &Relations, failed_timers: u64) -> Page 
         versions.collect(),
     ));
     page
-}
-
-fn when(time: u64) -> String {
-    let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(time);
-    humantime::format_rfc3339_seconds(time).to_string()
-}
-
-/// `1 key`, `2 keys`.
-pub(super) fn counted(number: u64, what: &str) -> String {
-    let plural = if number == 1 { "" } else { "s" };
-    format!("{number} {what}{plural}")
 }

@@ -134,15 +134,10 @@ impl Supervisor for Printer {
         if written == 0 && removed == 0 {
             return Ok(());
         }
+        let json = json!({"written": written, "written_bytes": bytes, "removed": removed});
         let size = output::size(bytes);
-        match self.0 {
-            Format::Text => output::line(&format!("written {written} ({size}), removed {removed}")),
-            Format::Json => output::json(&json!({
-                "written": written,
-                "written_bytes": bytes,
-                "removed": removed,
-            })),
-        }
+        let text = format!("written {written} ({size}), removed {removed}");
+        output::result(self.0, &json, &text)
     }
 
     fn failed(&self, error: DataError) {

@@ -6,7 +6,7 @@ use hostd_data::secrets::parse_prefix;
 use hostd_data::secrets::store::Upload;
 use serde_json::json;
 
-use crate::args::{Format, Global};
+use crate::args::Global;
 use crate::exit::Exit;
 use crate::output::progress;
 use crate::{connect, output};
@@ -66,14 +66,8 @@ pub(crate) async fn run(global: &Global, given: Arguments) -> Result<(), Exit> {
             "empty directories were left out ({empty}): the tree has only objects"
         ));
     }
-    Ok(match global.output {
-        Format::Text => output::line(&format!(
-            "stored {} ({}), removed {}, unchanged {}",
-            done.stored,
-            output::size(done.stored_bytes),
-            done.removed,
-            done.unchanged
-        )),
-        Format::Json => output::json(&json!(done)),
-    }?)
+    let (stored, removed, unchanged) = (done.stored, done.removed, done.unchanged);
+    let size = output::size(done.stored_bytes);
+    let text = format!("stored {stored} ({size}), removed {removed}, unchanged {unchanged}");
+    Ok(output::result(global.output, &json!(done), &text)?)
 }

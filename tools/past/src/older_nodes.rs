@@ -48,13 +48,9 @@ pub async fn newest(
     while (found.len() as u64) < count && end > ends.first {
         let start = (ends.last + 1).saturating_sub(entries).max(ends.first);
         let room = count - found.len() as u64;
-        for line in last_lines(client, plugin.clone(), start, end, room)
-            .await?
-            .into_iter()
-            .rev()
-        {
-            found.push_front(line);
-        }
+        let mut older = last_lines(client, plugin.clone(), start, end, room).await?;
+        older.append(&mut found);
+        found = older;
         end = start;
         entries = entries.saturating_mul(GROWTH);
     }

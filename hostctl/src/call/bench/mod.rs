@@ -13,7 +13,6 @@ use std::time::{Duration, Instant};
 use hdrhistogram::Histogram;
 use hostd_client::{CallOptions, Client};
 use hostd_protocol::CallError;
-use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 use tokio::task::JoinSet;
 
@@ -135,7 +134,7 @@ async fn measure(global: &Global, arguments: Bench) -> Result<Report, Exit> {
     });
 
     let mut loops = JoinSet::new();
-    let mut seed = random_seed()?;
+    let mut seed = getrandom::u64().map_err(std::io::Error::other)?;
     let mut measured = Vec::new();
     for client in &clients {
         let of_client = Arc::new(Mutex::new(Measured::new()));
@@ -157,10 +156,7 @@ async fn measure(global: &Global, arguments: Bench) -> Result<Report, Exit> {
     for of_client in measured {
         all.add(&mut lock(&of_client));
     }
-    let mut leaving = JoinSet::new();
-    for client in clients {
-        leaving.spawn(client.close());
-    }
+    let leaving: JoinSet<_> = clients.into_iter().map(Client::close).collect();
     leaving.join_all().await;
     match all.first_error {
         // No call succeeded, so there is nothing to report but the error.
@@ -180,11 +176,8 @@ async fn connect_all(global: &Global, count: u32) -> Result<Vec<Client>, Exit> {
             Ok::<_, CallError>(client)
         });
     }
-    let mut clients = Vec::new();
-    for connected in connecting.join_all().await {
-        clients.push(connected?);
-    }
-    Ok(clients)
+    let connected = connecting.join_all().await.into_iter();
+    Ok(connected.collect::<Result<_, _>>()?)
 }
 
 /// Makes one call after another.
@@ -222,10 +215,7 @@ async fn show_progress(load: &Load, loops: &mut JoinSet<()>, begun: Instant, dur
     if !output::notes_are_seen() {
         return all_done.await;
     }
-    let bar = ProgressBar::new(100);
-    if let Ok(style) = ProgressStyle::with_template("{bar:40} {percent:>3} %  {msg}") {
-        bar.set_style(style);
-    }
+    let bar = output::progress::bar(100, "{bar:40} {percent:>3} %  {msg}");
     let ticks = async {
         let mut ticker = tokio::time::interval(TICK);
         loop {
@@ -367,12 +357,6 @@ impl Report {
         }
         page
     }
-}
-
-fn random_seed() -> Result<u64, Exit> {
-    let mut bytes = [0; 8];
-    getrandom::fill(&mut bytes).map_err(|error| Exit::Io(std::io::Error::other(error)))?;
-    Ok(u64::from_le_bytes(bytes))
 }
 
 fn lock(measured: &Mutex<Measured>) -> MutexGuard<'_, Measured> {

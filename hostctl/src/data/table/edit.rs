@@ -1,6 +1,6 @@
 //! `hostctl table put` and `delete`: the node previews the change of one row, and writes it if the row is still the same.
 
-use std::io::{self, Read as _};
+use std::io;
 
 use hostd_client::write::{Action, Edit, Expect, Input, Preview};
 use hostd_client::{ARGUMENTS_BYTES_MAX, Client};
@@ -13,10 +13,8 @@ use crate::args::{Format, Global};
 use crate::connect;
 use crate::exit::Exit;
 use crate::output::{self, Page};
-use crate::past::log::{field_words, row_name};
-
-/// Bytes of a value that are shown.
-const SHOWN_BYTES: usize = 200;
+use crate::past::history::changed_fields;
+use crate::past::log::row_name;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -93,14 +91,10 @@ fn revision(text: &str) -> Result<Revision, String> {
 }
 
 pub(crate) async fn put(global: &Global, client: &Client, put: Put) -> Result<(), Exit> {
-    let mut edit = put.row.edit(
-        Action::Put,
-        if put.if_absent {
-            Expect::Absent
-        } else {
-            Expect::Any
-        },
-    );
+    let mut edit = put.row.edit(Action::Put, Expect::Any);
+    if put.if_absent {
+        edit.expect = Expect::Absent;
+    }
     let schema = client
         .schema(&edit.plugin, Consistency::Linearizable)
         .await?;
@@ -198,15 +192,8 @@ fn json_fields(json: &str) -> Result<Vec<(String, Input)>, Exit> {
 }
 
 fn standard_input() -> Result<String, Exit> {
-    let mut bytes = Vec::new();
-    io::stdin()
-        .take(ARGUMENTS_BYTES_MAX as u64 + 1)
-        .read_to_end(&mut bytes)?;
-    if bytes.len() > ARGUMENTS_BYTES_MAX {
-        return Err(Exit::too_large(
-            "standard input is too large for one row; `hostctl table import` writes many",
-        ));
-    }
+    let too_large = "standard input is too large for one row; `hostctl table import` writes many";
+    let bytes = crate::data::standard_input(ARGUMENTS_BYTES_MAX as u64, too_large)?;
     Ok(text::decode(&bytes).map_err(io::Error::other)?)
 }
 
@@ -272,19 +259,7 @@ async fn run(global: &Global, client: &Client, edit: Edit, dry_run: bool) -> Res
     let mut page = Page::default();
     let would = if dry_run { "would be " } else { "" };
     page.line(&format!("{would}{verb}: {}", row_name(&change)));
-    let width = change
-        .fields
-        .iter()
-        .map(|it| it.name.chars().count())
-        .max()
-        .unwrap_or(0);
-    for field in &change.fields {
-        page.line(&format!(
-            "    {:width$}  {}",
-            field.name,
-            field_words(kind, field, SHOWN_BYTES)
-        ));
-    }
+    changed_fields(&mut page, &change);
     page.line(&match (revision, previous) {
         (Some(revision), _) => {
             format!("revision {revision}; `hostctl table undo {revision}` takes it back")

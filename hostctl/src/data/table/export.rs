@@ -1,19 +1,20 @@
 //! `hostctl table export`: writes tables, as they are at one revision, to files or to PostgreSQL.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use hostd_data::files::FileFormat;
 use hostd_data::files::save::{Exported, Files};
+use hostd_data::postgres::{self, Job, Loaded};
 use hostd_data::source::{Source, SourceTable};
+use serde_json::json;
 
-use super::{file_formats, postgres};
+use super::file_formats;
 use crate::args::{Format, Global};
-use crate::data::source;
 use crate::exit::{Exit, stop};
 use crate::output::{self, progress::Terminal};
-use crate::past;
+use crate::{connect, data, past};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -36,69 +37,47 @@ pub(crate) struct Export {
     /// The format of the file [default: by its name; csv for -]
     #[arg(long, value_parser = file_formats())]
     format: Option<FileFormat>,
-    #[command(flatten)]
-    csv: CsvOptions,
-    /// Include secret fields
-    #[arg(long)]
-    secrets: bool,
-    /// Keep PostgreSQL up to date until stopped
-    #[arg(long)]
-    follow: bool,
-    #[command(flatten)]
-    postgres: postgres::Options,
-    #[command(flatten)]
-    at: past::At,
-}
-
-#[derive(Clone, Copy, Debug, clap::Args)]
-#[group(skip)]
-struct CsvOptions {
     /// Begin CSV with a byte order mark, by which Excel recognises UTF-8
     #[arg(long)]
     bom: bool,
     /// In CSV, put no apostrophe before text that a spreadsheet would run as a formula
     #[arg(long)]
     no_apostrophes: bool,
+    /// Include secret fields
+    #[arg(long)]
+    secrets: bool,
+    /// Keep PostgreSQL up to date until stopped
+    #[arg(long)]
+    follow: bool,
+    /// PostgreSQL schema for the tables [default: the plugin's name]
+    #[arg(long, value_name = "NAME")]
+    schema: Option<String>,
+    /// File with the password for PostgreSQL [default: PGPASSWORD, then ~/.pgpass]
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+    #[command(flatten)]
+    at: past::At,
 }
 
 pub(super) async fn run(global: &Global, export: Export) -> Result<(), Exit> {
-    let Export {
-        plugin,
-        table,
-        to,
-        format,
-        csv,
-        secrets,
-        follow,
-        postgres: options,
-        at,
-    } = export;
+    let to = &export.to;
     let usage = |message: &str| Err(Exit::Usage(message.into()));
-    let is_for_csv = csv.bom || csv.no_apostrophes;
-    if postgres::is_url(&to) {
-        if format.is_some() || is_for_csv {
+    let is_for_csv = export.bom || export.no_apostrophes;
+    if to.starts_with("postgres://") || to.starts_with("postgresql://") {
+        if export.format.is_some() || is_for_csv {
             return usage("--format, --bom and --no-apostrophes are only for files");
         }
-        let export = postgres::Export {
-            plugin: &plugin,
-            table: table.as_deref(),
-            url: &to,
-            follow,
-            secrets,
-            at,
-            options: &options,
-        };
-        return Box::pin(postgres::export(global, export)).await;
+        return Box::pin(to_postgres(global, export)).await;
     }
-    if follow || options.is_given() {
+    if export.follow || export.schema.is_some() || export.password_file.is_some() {
         return usage(
             "--follow and the options of PostgreSQL need --to postgres://USER@HOST/DATABASE",
         );
     }
+    let (plugin, table, secrets) = (export.plugin, export.table, export.secrets);
     let is_piped = to == "-";
-    let format = format
-        .or(FileFormat::of_name(Path::new(&to)))
-        .or(is_piped.then_some(FileFormat::Csv));
+    let named = export.format.or(FileFormat::of_name(Path::new(to)));
+    let format = named.or(is_piped.then_some(FileFormat::Csv));
     let Some(format) = format.filter(|_| !to.contains("://")) else {
         return usage(
             "--to must be FILE.csv, FILE.jsonl, FILE.sqlite or a postgres:// URL; a file with another name needs --format",
@@ -108,17 +87,17 @@ pub(super) async fn run(global: &Global, export: Export) -> Result<(), Exit> {
         return usage("--bom and --no-apostrophes are only for CSV");
     }
     let files = Files {
-        to: Path::new(&to),
+        to: Path::new(to),
         format,
-        bom: csv.bom,
-        apostrophes: !csv.no_apostrophes,
+        bom: export.bom,
+        apostrophes: !export.no_apostrophes,
         secrets,
     };
     let purpose = format!(
         "table export {plugin} {}",
         table.as_deref().unwrap_or_default()
     );
-    let source = source::open(global, at, purpose.trim_end(), secrets).await?;
+    let source = data::open(global, export.at, purpose.trim_end(), secrets).await?;
     let work = async {
         let tables = match &table {
             Some(name) => vec![source.table(&plugin, name)?],
@@ -192,22 +171,69 @@ fn note_secrets(tables: &[Arc<SourceTable>]) {
 
 fn report(global: &Global, plugin: &str, revision: &str, tables: &[Exported]) -> io::Result<()> {
     if global.output == Format::Json {
+        return output::json(&json!({"plugin": plugin, "revision": revision, "tables": tables}));
+    }
+    tables.iter().try_for_each(|it| {
+        let (table, sequence) = (&it.table, super::sequence(it.sequence.as_ref()));
+        let (rows, file) = (super::rows(it.rows), it.file.display());
+        output::line(&format!(
+            "exported {rows} of {plugin}.{table} at revision {revision} to {file}{sequence}"
+        ))
+    })
+}
+
+/// Copies the tables once, or until it is stopped.
+async fn to_postgres(global: &Global, export: Export) -> Result<(), Exit> {
+    let options = postgres::Options {
+        plugin: &export.plugin,
+        table: export.table.as_deref(),
+        secrets: export.secrets,
+        url: &export.to,
+        password_file: export.password_file.clone(),
+        schema: export.schema.as_deref(),
+    };
+    let on_load = |loaded: &Loaded<'_>| report_load(global.output, loaded);
+    let job = Job::new(options, &Terminal, &on_load)?;
+    if !export.follow {
+        let open =
+            async |purpose: &str| data::open(global, export.at, purpose, export.secrets).await;
+        return Box::pin(job.once(open)).await;
+    }
+    if export.at.is_past() {
+        return Err(Exit::Usage(
+            "--follow is for the present of a running cluster; leave it out to export the past"
+                .into(),
+        ));
+    }
+    output::never_wait()?;
+    // PostgreSQL rolls back what is not committed.
+    tokio::select! {
+        () = stop::stopped()? => Ok(()),
+        failed = Box::pin(job.follow(|| connect::builder(global))) => failed,
+    }
+}
+
+fn report_load(format: Format, loaded: &Loaded<'_>) -> io::Result<()> {
+    let Loaded {
+        plugin,
+        schema,
+        revision,
+        tables,
+    } = loaded;
+    if format == Format::Json {
+        let tables = tables
+            .iter()
+            .map(|(table, rows)| json!({"table": table, "rows": rows}));
         return output::json(
-            &serde_json::json!({"plugin": plugin, "revision": revision, "tables": tables}),
+            &json!({"plugin": plugin, "schema": schema, "revision": revision, "tables": tables.collect::<Vec<_>>()}),
         );
     }
-    tables.iter().try_for_each(
-        |Exported {
-             table,
-             rows,
-             file,
-             sequence,
-         }| {
-            let sequence = super::sequence(sequence.as_ref());
-            let (rows, file) = (super::rows(*rows), file.display());
-            output::line(&format!(
-                "exported {rows} of {plugin}.{table} at revision {revision} to {file}{sequence}"
-            ))
-        },
-    )
+    let rows = tables.iter().map(|(table, rows)| {
+        vec![
+            format!("{schema}.{table}"),
+            rows.to_string(),
+            revision.clone(),
+        ]
+    });
+    output::table(&["TABLE", "ROWS", "REVISION"], rows.collect())
 }

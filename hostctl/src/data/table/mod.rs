@@ -3,7 +3,6 @@
 mod edit;
 mod export;
 mod load;
-mod postgres;
 mod undo;
 
 use hostd_data::files::FileFormat;
@@ -50,7 +49,7 @@ fn file_formats() -> Choice<FileFormat> {
 
 /// `1 row`, `2 rows`.
 fn rows(count: u64) -> String {
-    format!("{count} row{}", if count == 1 { "" } else { "s" })
+    crate::output::counted(count, "row")
 }
 
 /// The end of a line about a table.

@@ -120,13 +120,8 @@ impl Report {
 
     /// Why rows are withheld.
     fn obstacle(&self) -> String {
-        let others: Vec<_> = self
-            .plan
-            .effects
-            .others
-            .keys()
-            .map(String::as_str)
-            .collect();
+        let others = self.plan.effects.others.keys();
+        let others: Vec<_> = others.map(String::as_str).collect();
         match self.left().count() {
             0 if others.is_empty() => "its rows do not fit into one atomic command".into(),
             0 => format!("an undo does not take back {}", others.join(", ")),

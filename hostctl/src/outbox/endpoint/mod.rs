@@ -7,7 +7,6 @@ mod settings;
 use hostd_client::Client;
 use hostd_protocol::json::of_endpoint;
 use hostd_protocol::outbox::{EndpointStatus, Pause};
-use hostd_protocol::{Rejection, RejectionCode};
 use serde_json::json;
 
 use crate::args::{Format, Global};
@@ -77,8 +76,7 @@ pub(crate) async fn fetch(
     };
     let message =
         format!("no endpoint is named '{name}'; {guess}`hostctl endpoint list` shows all");
-    let rejection = Rejection::new(RejectionCode::NotFound, message);
-    Err(Exit::Call(rejection.into()))
+    Err(Exit::not_found(message))
 }
 
 /// Whether requests are being sent, and if not, why.

@@ -71,9 +71,9 @@ pub(super) fn differences(
 /// How many certificates there are, with a hash by which people can tell two sets apart.
 fn certificates(pem: &str) -> String {
     let count = pem.matches("-----BEGIN ").count();
-    let plural = if count == 1 { "" } else { "s" };
+    let count = output::counted(count as u64, "certificate");
     let hash = blake3::hash(pem.as_bytes()).to_hex();
-    format!("{count} certificate{plural} ({})", &hash[..8])
+    format!("{count} ({})", &hash[..8])
 }
 
 fn time(ms: u64) -> String {

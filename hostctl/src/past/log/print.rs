@@ -178,7 +178,7 @@ fn bytes_words(bytes: &[u8]) -> String {
     shortened(&show_bytes(bytes), SHOWN_CHARS).into_owned()
 }
 
-fn when(time: TimeNs) -> String {
+pub(super) fn when(time: TimeNs) -> String {
     let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(time);
     humantime::format_rfc3339_micros(time).to_string()
 }

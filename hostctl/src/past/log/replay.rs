@@ -4,14 +4,12 @@ use std::ffi::OsString;
 use std::io::{self, BufRead as _, Read as _};
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use hostd_backup::History;
 use hostd_client::ARGUMENTS_BYTES_MAX;
 use hostd_machine::{Budget, View};
 use hostd_protocol::{CallError, text};
 use hostd_replica::{JOURNAL_FILE, LOG_FILE, LogDisk, STATE_FILE, open_database};
-use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::args::{Format, Global, node_id};
 use crate::exit::Exit;
@@ -85,33 +83,21 @@ fn rebuild(global: &Global, replay: Replay) -> Result<(), Exit> {
     let log = LogDisk::open(scratch.path(), false)?;
     let history = History::open(state, log, node).map_err(|error| failed(&error))?;
     let until = replay.until.unwrap_or(history.last());
-    let bar = ProgressBar::new(until).with_style(
-        ProgressStyle::with_template("replaying {bar:30} entry {pos} of {len}")
-            .unwrap_or_else(|_| ProgressStyle::default_bar()),
-    );
+    let bar = output::progress::bar(until, "replaying {bar:30} entry {pos} of {len}");
     let view = history
         .replay(until, |index| bar.set_position(index))
         .map_err(|error| Exit::invalid(format!("{}: {error}", directory.display())))?;
     bar.finish_and_clear();
     // With several calls, say first which state answers them.
     if replay.command.is_none() && global.output == Format::Text {
-        let date = Duration::from_nanos(view.date(view.time()));
-        let time = std::time::SystemTime::UNIX_EPOCH + date;
-        output::note(&format!(
-            "state of node {node} after entry {until}, {}",
-            humantime::format_rfc3339_micros(time)
-        ));
+        let time = super::print::when(view.date(view.time()));
+        output::note(&format!("state of node {node} after entry {until}, {time}"));
     }
+    let plugin = replay.plugin.as_deref();
+    let arguments = replay.arguments.into_iter().map(OsStringExt::into_vec);
     match replay.command {
-        Some(command) => {
-            let arguments = replay
-                .arguments
-                .into_iter()
-                .map(OsStringExt::into_vec)
-                .collect();
-            ask(global, &view, replay.plugin.as_deref(), &command, arguments)
-        }
-        None => ask_lines(global, &view, replay.plugin.as_deref()),
+        Some(command) => ask(global, &view, plugin, &command, arguments.collect()),
+        None => ask_lines(global, &view, plugin),
     }
 }
 

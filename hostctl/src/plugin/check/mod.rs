@@ -5,8 +5,6 @@ mod report;
 
 use std::path::PathBuf;
 
-use hostd_protocol::PluginDescription;
-
 use crate::args::Global;
 use crate::exit::Exit;
 
@@ -36,9 +34,4 @@ pub(super) fn run(global: &Global, check: Check) -> Result<(), Exit> {
     let report = Report::of(&bytes)?;
     report.print(global.output, &check.file)?;
     report.verdict(&check.file)
-}
-
-/// The description of the plugin in a file, if this version of hostctl can read it.
-pub(super) fn description_of(file: &[u8]) -> Option<PluginDescription> {
-    Report::of(file).ok()?.into_description()
 }

@@ -17,6 +17,7 @@ use crate::output::{self, Page};
 use crate::plugin::calls::Relations;
 
 /// What a check found in a file.
+#[derive(Default)]
 pub(crate) struct Report {
     problems: Vec<Problem>,
     /// What the author should know about a file that nodes run.
@@ -47,12 +48,7 @@ impl Report {
     /// The same with an engine that may have compiled the file already.
     pub(crate) fn by(engine: &Engine, file: &[u8]) -> Result<Self, Exit> {
         let bytes_max = Limits::default().component_bytes_max;
-        let mut report = Self {
-            problems: Vec::new(),
-            warnings: Vec::new(),
-            plugin: None,
-            schema: None,
-        };
+        let mut report = Self::default();
         let component = match Plugin::component_bytes(file) {
             Ok(component) => component,
             Err(problem) => {
@@ -83,7 +79,7 @@ impl Report {
     }
 
     /// The plugin's description, if it has a usable one.
-    pub(super) fn into_description(self) -> Option<PluginDescription> {
+    pub(crate) fn into_description(self) -> Option<PluginDescription> {
         self.plugin.map(|plugin| plugin.description)
     }
 
@@ -160,14 +156,12 @@ impl Report {
 
     /// An error if the file is not a plugin.
     pub(crate) fn verdict(&self, file: &Path) -> Result<(), Exit> {
-        let file = file.display();
-        match self.problems.len() {
-            0 => Ok(()),
-            1 => Err(Exit::invalid(format!("{file} is not a plugin: 1 problem"))),
-            count => Err(Exit::invalid(format!(
-                "{file} is not a plugin: {count} problems"
-            ))),
+        if self.problems.is_empty() {
+            return Ok(());
         }
+        let problems = output::counted(self.problems.len() as u64, "problem");
+        let message = format!("{} is not a plugin: {problems}", file.display());
+        Err(Exit::invalid(message))
     }
 
     fn relations(&self) -> Relations {

@@ -1,19 +1,32 @@
 //! `hostctl plugin profile`: the calls, time, fuel and rows of each command, from all nodes.
 
-mod print;
 mod report;
 
+use std::io;
 use std::time::{Duration, Instant};
 
 use hostd_client::Client;
-use hostd_protocol::RejectionCode;
+use serde_json::json;
 
-use self::report::{Column, Report};
-use super::{find, refusal};
-use crate::args::{self, Global};
+use self::report::{Column, Report, Row};
+use super::find;
+use crate::args::{self, Format, Global};
+use crate::connect;
 use crate::exit::Exit;
 use crate::exit::stop::stopped;
-use crate::{connect, output};
+use crate::output::{self, Page, Table};
+
+const HEADER: [&str; 9] = [
+    "COMMAND",
+    "KIND",
+    ">CALLS",
+    ">FAILURES",
+    ">TIME",
+    ">MEAN-TIME",
+    ">MEAN-FUEL",
+    ">MEAN-READ",
+    ">MEAN-WRITTEN",
+];
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -52,7 +65,7 @@ pub(super) async fn run(global: &Global, options: Profile) -> Result<(), Exit> {
     client.close().await;
     let (mut report, interval) = measured?;
     report.sort(options.sort);
-    Ok(print::print(&report, interval, global.output)?)
+    Ok(print(&report, interval, global.output)?)
 }
 
 /// The report, and the real length of its interval.
@@ -62,7 +75,7 @@ async fn measure(client: &Client, options: &Profile) -> Result<(Report, Option<D
         && find(client, name).await?.digest.is_none()
     {
         let message = format!("the plugin '{name}' was removed, so it has no profile");
-        return Err(refusal(RejectionCode::NotFound, message));
+        return Err(Exit::not_found(message));
     }
     // Nodes read their counters at once, also if the answer waits for one that is down.
     let began = Instant::now();
@@ -81,4 +94,49 @@ async fn measure(client: &Client, options: &Profile) -> Result<(Report, Option<D
     let last = client.plugin_profiles().await?;
     let report = Report::new(Some(&first), &last, name).map_err(Exit::Failed)?;
     Ok((report, Some(interval)))
+}
+
+fn print(report: &Report, interval: Option<Duration>, format: Format) -> io::Result<()> {
+    for warning in &report.warnings {
+        output::warn(warning);
+    }
+    if format == Format::Json {
+        return output::json(&json!({
+            "interval_ns": interval.map(|interval| interval.as_nanos() as u64),
+            "warnings": report.warnings,
+            "commands": report.rows,
+        }));
+    }
+    if report.rows.is_empty() {
+        output::note(match interval {
+            _ if !report.warnings.is_empty() => "no call was counted",
+            Some(_) => "no command has run in this time",
+            None => "no command has run since the nodes started",
+        });
+        return Ok(());
+    }
+    let mut page = Page::default();
+    page.whole_table(&Table::new(
+        &HEADER,
+        report.rows.iter().map(cells).collect(),
+    ));
+    page.print()
+}
+
+fn cells(row: &Row) -> Vec<String> {
+    vec![
+        format!("{}.{}", row.plugin, row.command),
+        row.kind.to_owned(),
+        row.calls.to_string(),
+        row.failures.to_string(),
+        time(row.time_ns),
+        time(row.mean(row.time_ns) as u64),
+        format!("{:.0}", row.mean(row.fuel)),
+        format!("{:.1}", row.mean(row.rows_read)),
+        format!("{:.1}", row.mean(row.rows_written)),
+    ]
+}
+
+fn time(ns: u64) -> String {
+    format!("{:.1?}", Duration::from_nanos(ns))
 }

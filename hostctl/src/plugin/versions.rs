@@ -1,0 +1,147 @@
+//! `hostctl plugin rollback`, `cancel` and `forget`: go back to an earlier version, stay with the running one, or delete one.
+
+use hostd_client::Client;
+use hostd_protocol::{PluginChange, PluginInfo};
+use serde_json::json;
+
+use super::activate::{Activation, activate};
+use super::compatibility::Consent;
+use super::find;
+use crate::args::Global;
+use crate::exit::Exit;
+use crate::output;
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  hostctl plugin rollback votes              to the version that ran before
+  hostctl plugin rollback votes --to 1.2.0   to another one
+
+The state stays as it is. So a version is refused that cannot read it, such as the one before a migration. The way \
+back is then a snapshot from before the upgrade (`hostctl snapshot`). The version is checked as in an upgrade: \
+if it lacks a command that callers may use by now, it needs --allow-breaking.
+
+During a migration, a rollback cancels that.")]
+pub(crate) struct Rollback {
+    /// Name of the plugin
+    name: String,
+    /// A version, or the first digits of its digest [default: the version that ran before]
+    #[arg(long, value_name = "VERSION")]
+    to: Option<String>,
+    #[command(flatten)]
+    consent: Consent,
+}
+
+pub(super) async fn rollback(
+    global: &Global,
+    client: &Client,
+    rollback: Rollback,
+) -> Result<(), Exit> {
+    let plugin = find(client, &rollback.name).await?;
+    let to = rollback
+        .to
+        .as_ref()
+        .map(|to| version_of(&plugin, to))
+        .transpose()?;
+    let running = plugin.digest.as_deref().map(digest).transpose()?;
+    if plugin.migration.is_some() && (to.is_none() || to == running) {
+        return cancel_migration(global, client, &plugin).await;
+    }
+    let target = if let Some(to) = to {
+        to
+    } else {
+        let before = plugin.versions.iter().rfind(|kept| !kept.active);
+        let before = before.ok_or_else(|| {
+            Exit::not_found(format!(
+                "the cluster keeps no other version of '{}'",
+                plugin.name
+            ))
+        })?;
+        digest(&before.digest)?
+    };
+    let how = Activation {
+        replace: true,
+        no_wait: false,
+        consent: rollback.consent,
+    };
+    activate(global, client, target, how).await
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  hostctl plugin cancel votes
+
+The version that runs goes on with all of its data. Writes that waited continue, and timers that became due meanwhile fire. \
+What the migration has written is deleted in the background. If the new version has taken over already, hostctl ends with 4.")]
+pub(crate) struct Cancel {
+    /// Name of the plugin
+    name: String,
+}
+
+pub(super) async fn cancel(global: &Global, client: &Client, cancel: Cancel) -> Result<(), Exit> {
+    cancel_migration(global, client, &find(client, &cancel.name).await?).await
+}
+
+/// Cancels a plugin's migration, and prints the result.
+async fn cancel_migration(
+    global: &Global,
+    client: &Client,
+    plugin: &PluginInfo,
+) -> Result<(), Exit> {
+    let name = &plugin.name;
+    let cancelled = client.cancel_migration(name).await?;
+    let version = plugin
+        .description
+        .as_ref()
+        .map_or("", |running| &running.version);
+    let json =
+        json!({"result": "cancelled", "plugin": name, "version": version, "cancelled": cancelled});
+    let text = format!("cancelled: the migration to {cancelled}; {name} {version} goes on");
+    Ok(output::result(global.output, &json, &text)?)
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Forget {
+    /// Name of the plugin
+    name: String,
+    /// A version, or the first digits of its digest
+    version: String,
+}
+
+pub(super) async fn forget(global: &Global, client: &Client, forget: Forget) -> Result<(), Exit> {
+    let plugin = find(client, &forget.name).await?;
+    let digest = version_of(&plugin, &forget.version)?;
+    let plugin = plugin.name;
+    let change = PluginChange::Forget { plugin, digest };
+    client.change_plugins(change).await?;
+    Ok(output::result(global.output, &"OK", "OK")?)
+}
+
+/// The kept version with this number, or with a digest that begins so.
+fn version_of(plugin: &PluginInfo, asked: &str) -> Result<[u8; 32], Exit> {
+    let named: Vec<_> = plugin
+        .versions
+        .iter()
+        .filter(|kept| {
+            kept.version == asked || (asked.len() >= 4 && kept.digest.starts_with(asked))
+        })
+        .collect();
+    match named.as_slice() {
+        [one] => digest(&one.digest),
+        [] => Err(Exit::not_found(format!(
+            "the cluster keeps no version {asked} of '{}'; `hostctl plugin show {}` lists those that it keeps",
+            plugin.name, plugin.name
+        ))),
+        _ => Err(Exit::invalid(format!(
+            "the cluster keeps several versions {asked}; name one by the first digits of its digest"
+        ))),
+    }
+}
+
+/// Parses a digest in hexadecimal.
+fn digest(text: &str) -> Result<[u8; 32], Exit> {
+    blake3::Hash::from_hex(text)
+        .map(|digest| *digest.as_bytes())
+        .map_err(|_| Exit::invalid(format!("'{text}' is not a digest")))
+}
