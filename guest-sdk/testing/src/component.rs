@@ -1,6 +1,6 @@
 //! Builds the component under test, once in a process.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -21,10 +21,9 @@ pub fn component(manifest_dir: impl AsRef<Path>) -> Arc<[u8]> {
 
 /// The component of the plugin in a directory, in any language.
 pub(crate) fn built(directory: &Path) -> Result<Arc<[u8]>, String> {
-    static BUILT: Mutex<Option<HashMap<PathBuf, Arc<[u8]>>>> = Mutex::new(None);
+    static BUILT: Mutex<BTreeMap<PathBuf, Arc<[u8]>>> = Mutex::new(BTreeMap::new());
     // A build that failed left nothing half done: the next test may report it again.
     let mut built = BUILT.lock();
-    let built = built.get_or_insert_default();
     if let Some(component) = built.get(directory) {
         return Ok(Arc::clone(component));
     }

@@ -36,6 +36,9 @@ pub use routes::HttpAnswer;
 /// The time at which a test begins: 2025-01-01T00:00:00Z.
 const START: TimeNs = 1_735_689_600_000_000_000;
 
+/// Why a read of the state cannot fail.
+const IN_MEMORY: &str = "reading memory has no faults";
+
 /// A plugin in hostd's machine. The test controls the clock and the random numbers.
 ///
 /// Time moves only by [`Host::advance`], and by one nanosecond with every command.
@@ -134,8 +137,7 @@ impl Host {
     ///
     /// If several plugins have the command, it is that of the plugin under test. `plugin.command` names another.
     pub fn call(&mut self, command: &str, arguments: &[&str]) -> Outcome {
-        let arguments: Vec<&[u8]> = arguments.iter().map(|text| text.as_bytes()).collect();
-        self.call_bytes(command, &arguments)
+        self.measure(command, arguments).0
     }
 
     /// Whether the plugin under test has this command.
@@ -239,7 +241,7 @@ impl Host {
         let (mut timers, mut next) = (Vec::new(), Some(ByteBuf::new()));
         while let Some(from) = next {
             let page = view.failed_timers(None, &from, usize::MAX);
-            let page = page.expect("reading memory has no faults");
+            let page = page.expect(IN_MEMORY);
             let page = page.expect("no plugin is named");
             timers.extend(page.timers);
             next = page.next;
@@ -385,7 +387,7 @@ impl Host {
     fn prepare(&mut self, component: &[u8]) -> Result<Arc<Plugin>, String> {
         let plugin = compile(component)?;
         let zones = self.view().zones_for(&plugin);
-        if let Some(zones) = zones.expect("reading memory has no faults") {
+        if let Some(zones) = zones.expect(IN_MEMORY) {
             self.apply(zones).map_err(|it| it.to_string())?;
         }
         Ok(plugin)

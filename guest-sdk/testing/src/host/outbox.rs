@@ -6,7 +6,7 @@ use hostd_protocol::outbox::{
 };
 use hostd_protocol::{Command, Outcome, Rejection, RejectionCode, Reply};
 
-use super::Host;
+use super::{Host, IN_MEMORY};
 
 /// The URL of every endpoint. By RFC 2606 it names no host.
 const URL: &str = "https://endpoint.invalid";
@@ -45,10 +45,7 @@ impl Host {
 
     /// The names of the endpoints.
     pub(crate) fn endpoints(&self) -> Vec<String> {
-        let endpoints = self
-            .view()
-            .endpoints()
-            .expect("reading memory has no faults");
+        let endpoints = self.view().endpoints().expect(IN_MEMORY);
         endpoints
             .into_iter()
             .map(|status| status.endpoint.name)
@@ -62,10 +59,8 @@ impl Host {
         let mut requests = Vec::new();
         for endpoint in self.endpoints() {
             let ready = view.ready_requests(&endpoint, 0, usize::MAX);
-            for ready in ready.expect("reading memory has no faults") {
-                let request = view
-                    .request(&endpoint, ready.id)
-                    .expect("reading memory has no faults");
+            for ready in ready.expect(IN_MEMORY) {
+                let request = view.request(&endpoint, ready.id).expect(IN_MEMORY);
                 requests.extend(request.map(|request| Request {
                     id: ready.id,
                     endpoint: endpoint.clone(),
@@ -98,13 +93,7 @@ impl Host {
     pub fn respond_with(&mut self, request: &Request, mut response: HttpResponse) -> Outcome {
         if let status @ (408 | 425 | 429 | 500..) = response.status {
             let message = format!("the endpoint answered with status {status}");
-            return self.end(
-                request,
-                Err(Undelivered {
-                    code: UndeliveredCode::Status,
-                    message,
-                }),
-            );
+            return self.undelivered(request, UndeliveredCode::Status, &message);
         }
         for (name, _) in &mut response.headers {
             name.make_ascii_lowercase();
@@ -114,19 +103,18 @@ impl Host {
 
     /// Ends a request as undelivered because no attempt got a connection. Returns what [`Host::respond`] does.
     pub fn fail(&mut self, request: &Request) -> Outcome {
-        let (code, message) = (
-            UndeliveredCode::Unreachable,
-            "cannot connect to the endpoint".into(),
-        );
-        self.end(request, Err(Undelivered { code, message }))
+        let message = "cannot connect to the endpoint";
+        self.undelivered(request, UndeliveredCode::Unreachable, message)
     }
 
     /// Ends a request as undelivered because no attempt was answered in time. Returns what [`Host::respond`] does.
     pub fn timeout(&mut self, request: &Request) -> Outcome {
-        let (code, message) = (
-            UndeliveredCode::Timeout,
-            "the endpoint did not answer in time".into(),
-        );
+        let message = "the endpoint did not answer in time";
+        self.undelivered(request, UndeliveredCode::Timeout, message)
+    }
+
+    fn undelivered(&mut self, request: &Request, code: UndeliveredCode, message: &str) -> Outcome {
+        let message = message.into();
         self.end(request, Err(Undelivered { code, message }))
     }
 
@@ -157,10 +145,7 @@ impl Host {
                 from,
                 count: REQUESTS_MAX as u32,
             };
-            let page = self
-                .view()
-                .outbox(&query)
-                .expect("reading memory has no faults");
+            let page = self.view().outbox(&query).expect(IN_MEMORY);
             // An endpoint that does not exist has none.
             let page = page.unwrap_or_default();
             requests.extend(page.requests);

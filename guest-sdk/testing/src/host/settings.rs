@@ -3,7 +3,7 @@
 use hostd_protocol::settings::{SettingInfo, SettingValue, SettingsChange};
 use hostd_protocol::{Command, Outcome, Rejection};
 
-use super::Host;
+use super::{Host, IN_MEMORY};
 
 impl Host {
     /// Sets settings of the plugin under test, all or none. The values are written as for `hostctl plugin settings`.
@@ -31,6 +31,6 @@ impl Host {
     /// If no plugin has this name.
     pub fn settings(&self, plugin: Option<&str>) -> Result<Vec<SettingInfo>, Rejection> {
         let settings = self.view().settings(plugin.unwrap_or(&self.plugin));
-        settings.expect("reading memory has no faults")
+        settings.expect(IN_MEMORY)
     }
 }

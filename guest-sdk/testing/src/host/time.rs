@@ -6,7 +6,7 @@ use hostd_protocol::{Command, Reply, TimeNs};
 use hostd_schema::{Cell, Zone};
 use serde_bytes::ByteBuf;
 
-use super::Host;
+use super::{Host, IN_MEMORY};
 
 const SECOND_NS: TimeNs = 1_000_000_000;
 
@@ -100,7 +100,7 @@ impl Host {
             let page = self
                 .view()
                 .pending_timers(Some(&self.plugin), &from, usize::MAX);
-            let page = page.expect("reading memory has no faults");
+            let page = page.expect(IN_MEMORY);
             let page = page.expect("the plugin is installed");
             let timers = page.timers.into_iter();
             schedules.extend(timers.filter_map(|it| Some((it.name, it.schedule?.local))));

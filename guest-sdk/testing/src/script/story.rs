@@ -63,8 +63,7 @@ impl Story {
 
     fn call(&mut self, words: &[Vec<u8>]) -> Line {
         let (name, arguments) = words.split_first().ok_or("no command behind `>`")?;
-        let arguments: Vec<&[u8]> = arguments.iter().map(Vec::as_slice).collect();
-        let outcome = self.host.call_bytes(str::from_utf8(name)?, &arguments);
+        let (outcome, _) = self.host.measure(str::from_utf8(name)?, arguments);
         Ok(show(&outcome))
     }
 
