@@ -96,13 +96,14 @@ pub fn run_scripts(component: &[u8], directory: impl AsRef<Path>) {
 ///
 /// # Errors
 /// When it cannot be read, has no calls, or a line of it cannot be run. If the plugin keeps its memory, the script runs twice:
-/// with a new instance for each call, and with instances that last. It is an error if the outcomes differ.
+/// with a new instance for each call, and with instances that last. It is an error if the outcomes differ. So are
+/// other outcomes than written, if a timer, job or schedule has failed that no line `failed` shows.
 ///
 /// # Panics
 /// When the bytes are no plugin, or the plugin's timers never stop.
 pub fn run_script(component: &[u8], script: impl AsRef<Path>) -> io::Result<Transcript> {
     let script = script.as_ref();
-    let run = |engine| Transcript::of(&mut Story::new(engine, component, script), script);
+    let run = |engine| run_story(Story::new(engine, component, script), script);
     if !compile(component).is_ok_and(|plugin| plugin.keeps_memory(u32::MAX)) {
         return run(Engine::clone(&engine()));
     }
@@ -122,6 +123,19 @@ pub fn run_script(component: &[u8], script: impl AsRef<Path>) -> io::Result<Tran
             .unified_diff()
             .header("with new memory for each call", "with kept memory")
     )))
+}
+
+/// Refuses new outcomes that hide a failure, because their reviewer would accept it unseen. A script that passes is left alone.
+fn run_story(mut story: Story, script: &Path) -> io::Result<Transcript> {
+    let transcript = Transcript::of(&mut story, script)?;
+    match story.hidden_failure(&transcript.now) {
+        Some(failure) if transcript.now != transcript.written => Err(io::Error::other(format!(
+            "a timer, job or schedule has failed: {failure}\nCorrect the plugin. If the failure is intended, add the line \
+             `failed` after the `advance` or `outage`\n{}",
+            transcript.diff(script)
+        ))),
+        _ => Ok(transcript),
+    }
 }
 
 /// The golden scripts (`*.script`) in a directory, in order. Notepad saves one as `*.script.txt`, which counts too.

@@ -1,5 +1,6 @@
 //! Runs the lines of a script.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -16,6 +17,8 @@ pub(super) struct Story {
     host: Host,
     /// The directory of the plugin under test.
     base: PathBuf,
+    /// The lines of `failed` for all timers, jobs and schedules that have failed so far.
+    failures: BTreeSet<String>,
 }
 
 impl Runner for Story {
@@ -36,6 +39,7 @@ impl Runner for Story {
             let mut arguments = command.consume_args();
             let output = self.for_host(&command.name, &mut arguments)?;
             arguments.reject_next()?;
+            self.failures.extend(failed_timers(&self.host));
             output
         } else {
             self.call(&words::split(&command.name)?)?
@@ -58,7 +62,18 @@ impl Story {
         Self {
             host: Host::on(engine.into(), component, Limits::default()),
             base: Path::new(".").join(directory.ancestors().nth(above).unwrap_or(directory)),
+            failures: BTreeSet::new(),
         }
+    }
+
+    /// A failed timer, job or schedule that the script's text does not show: `advance` counts it like any other.
+    pub(super) fn hidden_failure(&self, script: &str) -> Option<&String> {
+        // A command of this name takes the place of the line.
+        if self.host.has_command("failed") {
+            return None;
+        }
+        let is_shown = |failure: &str| failure.lines().all(|line| script.contains(line.trim()));
+        self.failures.iter().find(|failure| !is_shown(failure))
     }
 
     fn call(&mut self, words: &[Vec<u8>]) -> Line {
@@ -188,14 +203,7 @@ fn pass_time(
 /// `failed [ENDPOINT]`
 fn failed(host: &Host, endpoint: Option<&str>) -> Line {
     let endpoints = outbox::chosen(host, endpoint)?;
-    let timers = host
-        .failed_timers()
-        .into_iter()
-        .filter(|_| endpoint.is_none());
-    let timers = timers.map(|timer| {
-        let name = host.timer_name(&timer);
-        format!("{name} {}: {}", timer.code, timer.message)
-    });
+    let timers = failed_timers(host).filter(|_| endpoint.is_none());
     let lines: Vec<_> = timers.chain(outbox::failed(host, &endpoints)).collect();
     Ok(joined(
         &lines,
@@ -205,6 +213,13 @@ fn failed(host: &Host, endpoint: Option<&str>) -> Line {
             "nothing has failed"
         },
     ))
+}
+
+fn failed_timers(host: &Host) -> impl Iterator<Item = String> {
+    host.failed_timers().into_iter().map(|timer| {
+        let name = host.timer_name(&timer);
+        format!("{name} {}: {}", timer.code, timer.message)
+    })
 }
 
 /// `retry [ENDPOINT]`

@@ -104,6 +104,20 @@ fn a_script_lists_and_retries_failed_jobs() {
 }
 
 #[test]
+fn new_outcomes_that_hide_a_failed_step_are_refused() {
+    let run = |text: &str| crate::script("poll", text);
+    let calls = "> start a 4\n> fail reject\nadvance 1s\n";
+    for rest in ["---\n", "> cancel a\nfailed\n---\n"] {
+        let error = run(&format!("{calls}{rest}")).unwrap_err().to_string();
+        assert!(error.contains("has failed: job:add:a "), "{error}");
+    }
+    // A script that passes needs no such line.
+    let listed = run(&format!("{calls}---\n\nfailed\n---\n")).unwrap().now;
+    let unlisted = run(listed.split_once("\nfailed\n").unwrap().0).unwrap();
+    assert_eq!(unlisted.now, unlisted.written);
+}
+
+#[test]
 fn timers_of_the_plugin_are_not_taken_for_steps() {
     let mut host = poll();
     host.call("start-ticks", &["3"]).unwrap();
