@@ -69,6 +69,8 @@ pub(super) struct Activation {
     /// Do not wait for the end of a migration.
     pub(super) no_wait: bool,
     pub(super) consent: Consent,
+    /// The version of the plugin's state, if this version of the plugin is not written for it.
+    pub(super) foreign_state: Option<u32>,
 }
 
 pub(super) async fn install(global: &Global, install: Install) -> Result<(), Exit> {
@@ -76,6 +78,7 @@ pub(super) async fn install(global: &Global, install: Install) -> Result<(), Exi
         replace: false,
         no_wait: false,
         consent: install.consent,
+        foreign_state: None,
     };
     file(global, install.file, how).await
 }
@@ -88,15 +91,16 @@ pub(super) async fn upgrade(global: &Global, upgrade: Upgrade) -> Result<(), Exi
         replace: true,
         no_wait: upgrade.no_wait,
         consent: upgrade.consent,
+        foreign_state: None,
     };
     file(global, upgrade.file, how).await
 }
 
-async fn file(global: &Global, file: PathBuf, how: Activation) -> Result<(), Exit> {
+async fn file(global: &Global, file: PathBuf, mut how: Activation) -> Result<(), Exit> {
     let component = super::read_component(&file)?;
     let upload = async |client: &Client| {
         if how.replace {
-            check_upgrade(client, &component, &file).await?;
+            how.foreign_state = check_upgrade(client, &component, &file).await?;
         }
         let template = "uploading {bar:30} {bytes}/{total_bytes}";
         let bar = progress::bar(component.len() as u64, template);
@@ -109,8 +113,12 @@ async fn file(global: &Global, file: PathBuf, how: Activation) -> Result<(), Exi
 }
 
 /// Refuses to upgrade a plugin that the cluster does not have: the cluster or the file may be the wrong one. Warns about an
-/// upgrade that cannot be undone.
-async fn check_upgrade(client: &Client, component: &[u8], file: &Path) -> Result<(), Exit> {
+/// upgrade that cannot be undone. Returns [`Activation::foreign_state`].
+async fn check_upgrade(
+    client: &Client,
+    component: &[u8],
+    file: &Path,
+) -> Result<Option<u32>, Exit> {
     // What this hostctl cannot read may be a plugin for a newer cluster, which reports what is wrong with it.
     let progress = Progress::start("compiling the new version here, to check it");
     let next = Report::of(component)
@@ -118,7 +126,7 @@ async fn check_upgrade(client: &Client, component: &[u8], file: &Path) -> Result
         .and_then(Report::into_description);
     drop(progress);
     let Some(next) = next else {
-        return Ok(());
+        return Ok(None);
     };
     let (plugins, _) = client.plugins().await?;
     let plugin = plugins.iter().find(|plugin| plugin.name == next.name);
@@ -138,7 +146,7 @@ async fn check_upgrade(client: &Client, component: &[u8], file: &Path) -> Result
             next.name, next.version, present.version
         ));
     }
-    Ok(())
+    Ok(Some(plugin.state_version).filter(|state| plugin.keys > 0 && !can_use(&next, *state)))
 }
 
 /// Whether a version of a plugin can run on a state of this version.
@@ -163,7 +171,7 @@ pub(super) async fn activate(
         check_install(client, digest).await?
     };
     if let Some(checked) = &checked
-        && let Err(refused) = checked.verdict(how.consent)
+        && let Err(refused) = checked.verdict(how.consent, how.foreign_state)
     {
         let _ = discard().await;
         // The refusal decides the exit code, even if nobody reads the output.

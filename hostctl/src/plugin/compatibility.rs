@@ -67,8 +67,9 @@ impl Compatibility {
         self.0.report.has(Severity::Misreads)
     }
 
-    /// An error if the version must not run.
-    pub(super) fn verdict(&self, consent: Consent) -> Result<(), Exit> {
+    /// An error if the version must not run. `foreign_state` is the version of a state that it is not written for. The cluster's
+    /// check leaves that out, and only the activation is refused for it.
+    pub(super) fn verdict(&self, consent: Consent, foreign_state: Option<u32>) -> Result<(), Exit> {
         let UpgradeCheck {
             plugin,
             version,
@@ -82,9 +83,17 @@ impl Compatibility {
             );
             ("incompatible_schema", message)
         } else if report.has(Severity::Breaks) && !consent.allow_breaking {
+            let advice = match foreign_state {
+                None => {
+                    "if you are ready for them, repeat the command with --allow-breaking".into()
+                }
+                Some(state) => format!(
+                    "it is also not written for the state's version {state}, so upgrade to a version that reads {state}, or \
+                     restore a snapshot. --allow-breaking helps only if {version} declares that it reads or migrates that state"
+                ),
+            };
             let message = format!(
-                "{plugin} {version} has breaking changes, so nothing was changed; if you are ready for them, repeat the \
-                 command with --allow-breaking"
+                "{plugin} {version} has breaking changes, so nothing was changed; {advice}"
             );
             ("breaking_changes", message)
         } else {
@@ -201,16 +210,24 @@ mod tests {
     #[test]
     fn only_breaking_changes_can_be_allowed() {
         let passes = |severity, allow_breaking| {
-            found(&[severity])
-                .verdict(Consent {
-                    allow_breaking,
-                    ..Consent::default()
-                })
-                .is_ok()
+            let consent = Consent {
+                allow_breaking,
+                ..Consent::default()
+            };
+            found(&[severity]).verdict(consent, None).is_ok()
         };
         assert!(passes(Severity::Safe, false) && passes(Severity::Unchecked, false));
         assert!(passes(Severity::Breaks, true) && !passes(Severity::Breaks, false));
         assert!(!passes(Severity::Misreads, true));
+    }
+
+    #[test]
+    fn consent_is_not_advised_for_a_state_of_another_version() {
+        let breaks = found(&[Severity::Breaks]);
+        let advice = |state| format!("{:?}", breaks.verdict(Consent::default(), state));
+        assert!(advice(None).contains("repeat the command with --allow-breaking"));
+        assert!(!advice(Some(2)).contains("repeat the command"));
+        assert!(advice(Some(2)).contains("a version that reads 2"));
     }
 
     #[test]

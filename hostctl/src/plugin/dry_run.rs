@@ -61,7 +61,7 @@ async fn compare(
         }
         if checked.misreads() {
             // Such a version cannot take over, so no call can be repeated on it.
-            return checked.verdict(consent);
+            return checked.verdict(consent, None);
         }
     }
     let progress =
@@ -99,7 +99,7 @@ async fn compare(
         Format::Text => page(&run, tables).print()?,
     }
     match &checked {
-        Some(checked) => checked.verdict(consent)?,
+        Some(checked) => checked.verdict(consent, None)?,
         None if run.differing == 0 => note_unsupported(),
         None => {}
     }

@@ -1,7 +1,7 @@
 //! `hostctl plugin rollback`, `cancel` and `forget`: go back to an earlier version, stay with the running one, or delete one.
 
 use hostd_client::Client;
-use hostd_protocol::{PluginChange, PluginInfo};
+use hostd_protocol::{PluginChange, PluginInfo, hex};
 use serde_json::json;
 
 use super::activate::{Activation, activate};
@@ -59,10 +59,15 @@ pub(super) async fn rollback(
         })?;
         digest(&before.digest)?
     };
+    // The cluster does not tell which other states a kept version reads.
+    let mut kept = plugin.versions.iter();
+    let is_older =
+        kept.any(|it| it.digest == hex(&target) && it.state_version < plugin.state_version);
     let how = Activation {
         replace: true,
         no_wait: false,
         consent: rollback.consent,
+        foreign_state: (is_older && plugin.keys > 0).then_some(plugin.state_version),
     };
     activate(global, client, target, how).await
 }
