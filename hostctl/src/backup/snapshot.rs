@@ -5,12 +5,12 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use hostd_backup::{Checked, SnapshotError, SnapshotFile, Syncing, restore};
-use hostd_client::{CallError, Snapshots};
+use hostd_client::{CallError, Client, Snapshots};
 use hostd_protocol::{NOTHING_NEW_TO_SNAPSHOT, SnapshotInfo, hex};
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use indicatif::{ProgressBar, ProgressFinish};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
@@ -18,7 +18,7 @@ use tokio::task::spawn_blocking;
 use crate::args::{Format, Global};
 use crate::backup::new_node::NewNode;
 use crate::exit::Exit;
-use crate::{connect, output};
+use crate::{output, run_connected, run_here};
 
 /// A node may make no progress for at least so long: it shows none while it writes a checkpoint.
 const STALL_MIN: Duration = Duration::from_mins(2);
@@ -61,25 +61,18 @@ pub(crate) enum Command {
     },
 }
 
-pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
+pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
     match command {
-        Command::Check { file } => return check(global, &file),
-        Command::Restore { file, node } => return restore_file(global, &file, &node).await,
-        Command::Now | Command::List | Command::Save { .. } => {}
+        Command::Now => run_connected(global, now, ()),
+        Command::List => run_connected(global, list, ()),
+        Command::Save { file } => run_connected(global, save, &*file),
+        Command::Check { file } => check(global, &file),
+        Command::Restore { file, node } => run_here(restore_file(global, &file, &node)),
     }
-    let client = connect::one_shot(global).await?;
-    let node = client.snapshots().await?;
-    let done = match command {
-        Command::Now => now(global, &node).await,
-        Command::List => list(global, &node).await,
-        Command::Save { file } => save(global, &node, &file).await,
-        Command::Check { .. } | Command::Restore { .. } => Ok(()),
-    };
-    client.close().await;
-    done
 }
 
-async fn now(global: &Global, node: &Snapshots) -> Result<(), Exit> {
+async fn now(global: &Global, client: &Client, (): ()) -> Result<(), Exit> {
+    let node = &client.snapshots().await?;
     let (taken, new) = take_or_newest(global, node).await?;
     match global.output {
         Format::Json => output::json(&object(&taken))?,
@@ -91,10 +84,17 @@ async fn now(global: &Global, node: &Snapshots) -> Result<(), Exit> {
 
 /// A snapshot of the present state, and whether it is a new one. If nothing has changed since the last one, it is that one.
 async fn take_or_newest(global: &Global, node: &Snapshots) -> Result<(SnapshotInfo, bool), Exit> {
-    match take(global, node).await {
-        Err(Exit::Call(error)) if error.message().starts_with(NOTHING_NEW_TO_SNAPSHOT) => {
-            let newest = node.list().await?.pop();
-            Ok((newest.ok_or(Exit::Call(error))?, false))
+    let taken = node.take_with_progress(global.timeout.max(STALL_MIN), spinner(node));
+    or_newest(node, taken.await).await
+}
+
+async fn or_newest(
+    node: &Snapshots,
+    taken: Result<SnapshotInfo, CallError>,
+) -> Result<(SnapshotInfo, bool), Exit> {
+    match taken {
+        Err(error) if error.message().starts_with(NOTHING_NEW_TO_SNAPSHOT) => {
+            Ok((node.list().await?.pop().ok_or(error)?, false))
         }
         taken => Ok((taken?, true)),
     }
@@ -106,27 +106,14 @@ async fn take_alone(
     node: &Snapshots,
     why: &CallError,
 ) -> Result<SnapshotInfo, Exit> {
-    let taken = node
-        .take_alone_with_progress(global.timeout.max(STALL_MIN), spinner(node))
-        .await;
-    let taken = match taken {
-        Err(error) if error.message().starts_with(NOTHING_NEW_TO_SNAPSHOT) => {
-            let newest = node.list().await?.pop();
-            newest.ok_or(Exit::Call(error))?
-        }
-        taken => taken?,
-    };
+    let taken = node.take_alone_with_progress(global.timeout.max(STALL_MIN), spinner(node));
+    let (taken, _) = or_newest(node, taken.await).await?;
     output::warn(&format!(
         "{} reaches no majority ({}), so the snapshot has only what this node has applied. It may lack the newest writes",
         node.address(),
         why.code(),
     ));
     Ok(taken)
-}
-
-async fn take(global: &Global, node: &Snapshots) -> Result<SnapshotInfo, Exit> {
-    let stall = global.timeout.max(STALL_MIN);
-    Ok(node.take_with_progress(stall, spinner(node)).await?)
 }
 
 /// Shows how much a node has read, until it is dropped.
@@ -139,8 +126,8 @@ fn spinner(node: &Snapshots) -> impl FnMut(u64) {
     move |bytes| spinner.set_message(format!("{what}: {} read", output::size(bytes)))
 }
 
-async fn list(global: &Global, node: &Snapshots) -> Result<(), Exit> {
-    let kept = node.list().await?;
+async fn list(global: &Global, client: &Client, (): ()) -> Result<(), Exit> {
+    let kept = client.snapshots().await?.list().await?;
     if global.output == Format::Json {
         return Ok(output::json(&kept.iter().map(object).collect::<Vec<_>>())?);
     }
@@ -150,7 +137,7 @@ async fn list(global: &Global, node: &Snapshots) -> Result<(), Exit> {
             vec![
                 info.id.clone(),
                 info.index.to_string(),
-                time(info.time),
+                output::date(info.time),
                 output::size(info.size_bytes),
                 hex(&info.digest).chars().take(DIGEST_DIGITS).collect(),
             ]
@@ -163,7 +150,8 @@ async fn list(global: &Global, node: &Snapshots) -> Result<(), Exit> {
 }
 
 /// Downloads a snapshot and checks it. The file appears only when it is complete.
-async fn save(global: &Global, node: &Snapshots, file: &Path) -> Result<(), Exit> {
+async fn save(global: &Global, client: &Client, file: &Path) -> Result<(), Exit> {
+    let node = &client.snapshots().await?;
     if file.exists() {
         return Err(Exit::invalid(format!(
             "{} exists already; choose another name",
@@ -228,9 +216,7 @@ async fn download(
     // In this order, because each failure looks like a truncated file to the next step.
     received?;
     written.map_err(io::Error::other)??;
-    checked
-        .map_err(io::Error::other)?
-        .map_err(|error| refusal(&error))
+    checked.map_err(io::Error::other)?.map_err(refusal)
 }
 
 fn write_pieces(
@@ -250,12 +236,12 @@ fn write_pieces(
 
 fn check(global: &Global, file: &Path) -> Result<(), Exit> {
     let checked = open(file, "checking")?.check();
-    tell(global, file, &checked.map_err(|error| refusal(&error))?)
+    tell(global, file, &checked.map_err(refusal)?)
 }
 
 /// Opens a snapshot that shows how much of it was read.
 fn open(file: &Path, step: &'static str) -> Result<SnapshotFile, Exit> {
-    let opened = SnapshotFile::open(file).map_err(|error| refusal(&error))?;
+    let opened = SnapshotFile::open(file).map_err(refusal)?;
     Ok(opened.with_progress(bar(step, file.metadata()?.len())))
 }
 
@@ -273,7 +259,7 @@ fn tell(global: &Global, file: &Path, checked: &Checked) -> Result<(), Exit> {
             "cluster": header.cluster,
             "term": header.term,
             "index": header.index,
-            "taken": time(header.time),
+            "taken": output::date(header.time),
             "version": header.version,
             "size_bytes": size_bytes,
             "rows": rows,
@@ -290,7 +276,7 @@ fn tell(global: &Global, file: &Path, checked: &Checked) -> Result<(), Exit> {
             file.display().to_string(),
             header.cluster.clone(),
             header.index.to_string(),
-            time(header.time),
+            output::date(header.time),
             output::size(*size_bytes),
             rows.to_string(),
             digest,
@@ -301,7 +287,7 @@ fn tell(global: &Global, file: &Path, checked: &Checked) -> Result<(), Exit> {
 async fn restore_file(global: &Global, file: &Path, node: &NewNode) -> Result<(), Exit> {
     let snapshot = open(file, "restoring")?;
     let restoring = node.restore(|directory, engine, restoration| {
-        restore(snapshot, directory, Arc::new(engine), restoration).map_err(|error| refusal(&error))
+        restore(snapshot, directory, Arc::new(engine), restoration).map_err(refusal)
     });
     let (cluster, it) = restoring.await?;
     Ok(node.report(
@@ -313,7 +299,7 @@ async fn restore_file(global: &Global, file: &Path, node: &NewNode) -> Result<()
     )?)
 }
 
-fn refusal(error: &SnapshotError) -> Exit {
+fn refusal(error: SnapshotError) -> Exit {
     match error {
         error if error.is_missing() => Exit::Usage(format!(
             "{error}; name a file that `hostctl snapshot save` has written"
@@ -328,7 +314,7 @@ fn object(info: &SnapshotInfo) -> Value {
         "id": info.id,
         "file": info.file,
         "size_bytes": info.size_bytes,
-        "taken": time(info.time),
+        "taken": output::date(info.time),
         "cluster": info.cluster,
         "term": info.term,
         "index": info.index,
@@ -336,17 +322,9 @@ fn object(info: &SnapshotInfo) -> Value {
     })
 }
 
-fn time(ns: u64) -> String {
-    let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(ns);
-    humantime::format_rfc3339_seconds(time).to_string()
-}
-
 /// Shows how many bytes are done, until it is dropped.
 fn bar(step: &'static str, total_bytes: u64) -> impl FnMut(u64) + Send + Sync {
-    let style = ProgressStyle::with_template("{msg} {bar:30} {bytes} of {total_bytes}, {eta} left");
-    let bar = ProgressBar::new(total_bytes)
-        .with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
-        .with_message(step)
-        .with_finish(ProgressFinish::AndClear);
+    let template = "{msg} {bar:30} {bytes} of {total_bytes}, {eta} left";
+    let bar = output::progress::bar(total_bytes, template).with_message(step);
     move |bytes| bar.set_position(bytes)
 }

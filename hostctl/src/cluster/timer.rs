@@ -8,13 +8,13 @@ use hostd_protocol::text::shortened;
 use hostd_protocol::timers::{
     Backoff, JOB_PREFIX, Job, ListedTimer, TIMERS_MAX, TimerQuery, TimerStatus, is_named, parse_id,
 };
-use hostd_protocol::{CallError, Rejection, RejectionCode, TimerAction, TimerChange, database};
+use hostd_protocol::{CallError, RejectionCode, TimerAction, TimerChange, database};
 use serde_json::json;
 
 use crate::args::{Format, Global};
 use crate::exit::Exit;
+use crate::output;
 use crate::output::{Page, Table, date};
-use crate::{connect, output};
 
 /// Characters of a job's state in a table. The JSON has all of it.
 const STATE_CHARS_MAX: usize = 80;
@@ -94,9 +94,8 @@ pub(crate) struct Selection {
     all: bool,
 }
 
-pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
-    let done = match command {
+pub(crate) async fn run(global: &Global, client: &Client, command: Command) -> Result<(), Exit> {
+    match command {
         Command::List {
             plugin,
             pending,
@@ -104,14 +103,12 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
             limit,
         } => {
             let query = TimerQuery::new(plugin.as_deref(), !pending);
-            list(global, &client, query, schedules, limit).await
+            list(global, client, query, schedules, limit).await
         }
-        Command::Cancel { plugin, jobs } => cancel(global, &client, &plugin, &jobs).await,
-        Command::Retry(selection) => change(global, &client, TimerAction::Retry, selection).await,
-        Command::Drop(selection) => change(global, &client, TimerAction::Drop, selection).await,
-    };
-    client.close().await;
-    done
+        Command::Cancel { plugin, jobs } => cancel(global, client, &plugin, &jobs).await,
+        Command::Retry(selection) => change(global, client, TimerAction::Retry, selection).await,
+        Command::Drop(selection) => change(global, client, TimerAction::Drop, selection).await,
+    }
 }
 
 /// A line for each plugin that has failed timers, with the next command.
@@ -140,8 +137,7 @@ pub(crate) fn backoff_warning(backoff: &Backoff) -> String {
 }
 
 fn counted(count: u64) -> String {
-    let plural = if count == 1 { "" } else { "s" };
-    format!("{count} failed timer{plural}")
+    output::counted(count, "failed timer")
 }
 
 async fn list(
@@ -294,7 +290,9 @@ async fn cancel(
     let mut jobs = find(client, plugin, names, false).await?;
     jobs.extend(find(client, plugin, names, true).await?);
     if let Some(job) = first_missing(names, &jobs) {
-        return Err(not_found(format!("'{plugin}' has no job {job}; {see}")));
+        return Err(Exit::not_found(format!(
+            "'{plugin}' has no job {job}; {see}"
+        )));
     }
     let mut count = 0;
     for jobs in jobs.chunks(TIMERS_MAX) {
@@ -305,12 +303,9 @@ async fn cancel(
             changed => changed?,
         };
     }
-    let plural = if count == 1 { "" } else { "s" };
-    match global.output {
-        Format::Json => output::json(&json!({"plugin": plugin, "timers": count}))?,
-        Format::Text => output::line(&format!("cancelled {count} job{plural}"))?,
-    }
-    Ok(())
+    let json = json!({"plugin": plugin, "timers": count});
+    let text = format!("cancelled {}", output::counted(count, "job"));
+    Ok(output::result(global.output, &json, &text)?)
 }
 
 /// The ids of failed timers by their names.
@@ -330,7 +325,7 @@ async fn failed_ids(
         let found = find(client, plugin, &jobs, true).await?;
         if let Some(job) = first_missing(&jobs, &found) {
             let (name, _) = database::split(plugin);
-            return Err(not_found(format!(
+            return Err(Exit::not_found(format!(
                 "'{plugin}' has no failed timer {job}; see `hostctl timer list {name}`"
             )));
         }
@@ -364,8 +359,4 @@ async fn find(
 fn first_missing<'a>(names: &'a [String], found: &[ListedTimer]) -> Option<&'a String> {
     let is_found = |name: &str| found.iter().any(|it| is_named(name, &it.name, &it.id));
     names.iter().find(|name| !is_found(name))
-}
-
-fn not_found(message: String) -> Exit {
-    Exit::Call(Rejection::new(RejectionCode::NotFound, message).into())
 }

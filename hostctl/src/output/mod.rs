@@ -28,6 +28,7 @@ use tokio::io::Interest;
 use tokio::net::unix::pipe;
 
 use self::unwaited::Unwaited;
+use crate::args::Format;
 pub(crate) use hostd_protocol::text::show_size as size;
 pub(crate) use table::Table;
 
@@ -75,6 +76,15 @@ impl Page {
         &self.0
     }
 
+    /// Prints it on standard error.
+    pub(crate) fn note(&self) {
+        if let Some([_, error]) = UNWAITED.get() {
+            return error.push(self.text().as_bytes());
+        }
+        // Where standard error is closed, nobody reads it.
+        let _ = io::stderr().write_all(self.text().as_bytes());
+    }
+
     /// Prints it.
     pub(crate) fn print(&self) -> io::Result<()> {
         write(self.text().as_bytes())
@@ -106,6 +116,14 @@ pub(crate) fn table(header: &[&'static str], rows: Vec<Vec<String>>) -> io::Resu
 pub(crate) fn json<T: Serialize + ?Sized>(value: &T) -> io::Result<()> {
     let document = serde_json::to_string(value)?;
     write(format!("{}\n", text::json(&document)).as_bytes())
+}
+
+/// Prints a result whose text is one line.
+pub(crate) fn result(format: Format, document: &impl Serialize, text: &str) -> io::Result<()> {
+    match format {
+        Format::Json => json(document),
+        Format::Text => line(text),
+    }
 }
 
 /// Prints one JSON document on several lines, for people.
@@ -196,11 +214,7 @@ pub(crate) fn notes(lines: &[&str]) {
     for line in lines {
         page.line(line);
     }
-    if let Some([_, error]) = UNWAITED.get() {
-        return error.push(page.text().as_bytes());
-    }
-    // Where standard error is closed, nobody reads it.
-    let _ = io::stderr().write_all(page.text().as_bytes());
+    page.note();
 }
 
 /// Standard error, for a program that hostctl starts.
@@ -228,6 +242,12 @@ pub(crate) fn width() -> Option<usize> {
 pub(crate) fn date(time: TimeNs) -> String {
     let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(time);
     humantime::format_rfc3339_seconds(time).to_string()
+}
+
+/// `1 key`, `2 keys`.
+pub(crate) fn counted(number: u64, what: &str) -> String {
+    let plural = if number == 1 { "" } else { "s" };
+    format!("{number} {what}{plural}")
 }
 
 #[cfg(test)]

@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use hostd_client::{CallError, Client, MigrationReport};
 use hostd_protocol::{Activated, Candidate, PluginChange, PluginDescription, RejectionCode, hex};
-use indicatif::{ProgressBar, ProgressStyle};
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
+use super::check::Report;
 use super::compatibility::{Compatibility, Consent, note_unsupported};
-use super::{connect_with_long_timeout, dry_run, find, refusal, report};
+use super::{dry_run, find, report};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::output;
-use crate::output::progress::Progress;
+use crate::output::progress::{self, Progress};
+use crate::{connect, output};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Install {
@@ -69,6 +69,8 @@ pub(super) struct Activation {
     /// Do not wait for the end of a migration.
     pub(super) no_wait: bool,
     pub(super) consent: Consent,
+    /// The version of the plugin's state, if this version of the plugin is not written for it.
+    pub(super) foreign_state: Option<u32>,
 }
 
 pub(super) async fn install(global: &Global, install: Install) -> Result<(), Exit> {
@@ -76,83 +78,66 @@ pub(super) async fn install(global: &Global, install: Install) -> Result<(), Exi
         replace: false,
         no_wait: false,
         consent: install.consent,
+        foreign_state: None,
     };
     file(global, install.file, how).await
 }
 
 pub(super) async fn upgrade(global: &Global, upgrade: Upgrade) -> Result<(), Exit> {
     if upgrade.dry_run {
-        let component = read(&upgrade.file)?;
-        return dry_run::run(
-            global,
-            &upgrade.file,
-            component,
-            upgrade.last,
-            upgrade.consent,
-        )
-        .await;
+        return dry_run::run(global, &upgrade.file, upgrade.last, upgrade.consent).await;
     }
     let how = Activation {
         replace: true,
         no_wait: upgrade.no_wait,
         consent: upgrade.consent,
+        foreign_state: None,
     };
     file(global, upgrade.file, how).await
 }
 
-async fn file(global: &Global, file: PathBuf, how: Activation) -> Result<(), Exit> {
-    let component = read(&file)?;
-    let client = connect_with_long_timeout(global).await?;
-    if how.replace {
-        check_upgrade(&client, &component, &file).await?;
-    }
-    let bar = bar(component.len() as u64);
-    let uploaded = client
-        .upload(&component, |bytes| bar.set_position(bytes))
-        .await;
-    bar.finish_and_clear();
-    let done = match uploaded {
-        Ok(digest) => activate(global, &client, digest, how).await,
-        Err(error) => Err(error.into()),
+async fn file(global: &Global, file: PathBuf, mut how: Activation) -> Result<(), Exit> {
+    let component = super::read_component(&file)?;
+    let upload = async |client: &Client| {
+        if how.replace {
+            how.foreign_state = check_upgrade(client, &component, &file).await?;
+        }
+        let template = "uploading {bar:30} {bytes}/{total_bytes}";
+        let bar = progress::bar(component.len() as u64, template);
+        let advance = |bytes| bar.set_position(bytes);
+        let digest = client.upload(&component, advance).await?;
+        drop(bar);
+        activate(global, client, digest, how).await
     };
-    client.close().await;
-    done
-}
-
-fn read(file: &Path) -> Result<Vec<u8>, Exit> {
-    let component = super::read(file)?;
-    if component.is_empty() {
-        return Err(refusal(
-            RejectionCode::InvalidArgument,
-            format!("{}: the file is empty", file.display()),
-        ));
-    }
-    Ok(component)
+    connect::with(global, upload).await
 }
 
 /// Refuses to upgrade a plugin that the cluster does not have: the cluster or the file may be the wrong one. Warns about an
-/// upgrade that cannot be undone.
-async fn check_upgrade(client: &Client, component: &[u8], file: &Path) -> Result<(), Exit> {
+/// upgrade that cannot be undone. Returns [`Activation::foreign_state`].
+async fn check_upgrade(
+    client: &Client,
+    component: &[u8],
+    file: &Path,
+) -> Result<Option<u32>, Exit> {
     // What this hostctl cannot read may be a plugin for a newer cluster, which reports what is wrong with it.
     let progress = Progress::start("compiling the new version here, to check it");
-    let next = super::check::description_of(component);
+    let next = Report::of(component)
+        .ok()
+        .and_then(Report::into_description);
     drop(progress);
     let Some(next) = next else {
-        return Ok(());
+        return Ok(None);
     };
     let (plugins, _) = client.plugins().await?;
     let plugin = plugins.iter().find(|plugin| plugin.name == next.name);
     let Some((plugin, present)) =
         plugin.and_then(|plugin| Some((plugin, plugin.description.as_ref()?)))
     else {
-        return Err(refusal(
-            RejectionCode::InvalidArgument,
-            format!(
-                "the cluster has no plugin {} to upgrade; to add it: hostctl plugin install {}",
-                next.name,
-                file.display()
-            ),
-        ));
+        return Err(Exit::invalid(format!(
+            "the cluster has no plugin {} to upgrade; to add it: hostctl plugin install {}",
+            next.name,
+            file.display()
+        )));
     };
     if plugin.keys > 0 && !can_use(present, next.state_version) {
         output::warn(&format!(
@@ -161,7 +146,7 @@ async fn check_upgrade(client: &Client, component: &[u8], file: &Path) -> Result
             next.name, next.version, present.version
         ));
     }
-    Ok(())
+    Ok(Some(plugin.state_version).filter(|state| plugin.keys > 0 && !can_use(&next, *state)))
 }
 
 /// Whether a version of a plugin can run on a state of this version.
@@ -178,18 +163,17 @@ pub(super) async fn activate(
     digest: [u8; 32],
     how: Activation,
 ) -> Result<(), Exit> {
+    // A kept version stays. If this fails, the upload is deleted once it is too old.
+    let discard = || client.change_plugins(PluginChange::Discard { digest });
     let checked = if how.replace {
         Compatibility::of(client, Candidate::Stored(digest)).await?
     } else {
         check_install(client, digest).await?
     };
     if let Some(checked) = &checked
-        && let Err(refused) = checked.verdict(how.consent)
+        && let Err(refused) = checked.verdict(how.consent, how.foreign_state)
     {
-        // A kept version stays. If this fails, the upload is deleted once it is too old.
-        let _ = client
-            .change_plugins(PluginChange::Discard { digest })
-            .await;
+        let _ = discard().await;
         // The refusal decides the exit code, even if nobody reads the output.
         let _ = match global.output {
             Format::Text => checked.page(false).print(),
@@ -212,39 +196,31 @@ pub(super) async fn activate(
     drop(progress);
     if matches!(&activated, Err(CallError::Rejected(it)) if it.code == RejectionCode::Rejected("removed_values".into()))
     {
-        let _ = client
-            .change_plugins(PluginChange::Discard { digest })
-            .await;
+        let _ = discard().await;
     }
     let mut activation = activated?;
     match &checked {
         Some(checked) if activation.result != "unchanged" => {
             if global.output == Format::Text {
                 // Scripts read the result from standard output.
-                output::notes(&checked.page(false).text().lines().collect::<Vec<_>>());
+                checked.page(false).note();
             }
             checked.note_unchecked();
         }
         None if how.replace => note_unsupported(),
         _ => {}
     }
-    let mut migration = None;
+    let (checked, format, mut migration) = (checked.as_ref(), global.output, None);
     if activation.result == "migrating" && !how.no_wait {
         let followed = follow(client, &activation, digest).await;
         migration = report::fetch(client, &activation.plugin).await;
-        match (&migration, global.output) {
+        match (&migration, format) {
             (Some(it), Format::Text) => {
-                output::notes(&report::page(it).text().lines().collect::<Vec<_>>());
+                report::page(it).note();
             }
             (Some(_), Format::Json) if followed.is_err() => {
                 activation.result = "refused".into();
-                let _ = print(
-                    &activation,
-                    checked.as_ref(),
-                    migration.as_ref(),
-                    Format::Json,
-                    digest,
-                );
+                let _ = print(&activation, checked, migration.as_ref(), format, digest);
             }
             _ => {}
         }
@@ -254,13 +230,7 @@ pub(super) async fn activate(
     if checked.is_some() && !matches!(&*activation.result, "migrating" | "unchanged") {
         crate::connect::schemas::warn(client, &activation.plugin).await;
     }
-    print(
-        &activation,
-        checked.as_ref(),
-        migration.as_ref(),
-        global.output,
-        digest,
-    )
+    print(&activation, checked, migration.as_ref(), format, digest)
 }
 
 /// Checks a version against the other plugins, and against the state of a removed one. If the plugin runs, the result does
@@ -293,7 +263,7 @@ async fn follow(client: &Client, activation: &Activated, digest: [u8; 32]) -> Re
             || "the plugin was changed again meanwhile".to_owned(),
             |failed| failed.reason,
         );
-        return Err(refusal(
+        return Err(Exit::rejected(
             RejectionCode::Rejected("migration_failed".into()),
             format!(
                 "the state could not be migrated; the old version continues with the unchanged state: {why}"
@@ -317,17 +287,13 @@ fn print(
         shared,
     } = activated;
     if let Format::Json = format {
-        let mut object = Map::new();
-        for (name, value) in [("result", result), ("plugin", plugin), ("version", version)] {
-            object.insert(name.into(), Value::String(value.clone()));
-        }
-        object.insert("digest".into(), json!(hex(&digest)));
-        object.insert("shared".into(), json!(shared));
+        let digest = hex(&digest);
+        let mut object = json!({"result": result, "plugin": plugin, "version": version, "digest": digest, "shared": shared});
         if let Some(checked) = checked.filter(|checked| checked.has_changes()) {
-            object.insert("findings".into(), checked.to_json());
+            object["findings"] = checked.to_json();
         }
         if let Some(migration) = migration {
-            object.insert("migration_report".into(), report::to_json(migration));
+            object["migration_report"] = report::to_json(migration);
         }
         return Ok(output::json(&object)?);
     }
@@ -347,12 +313,4 @@ fn print(
         ))?;
     }
     Ok(())
-}
-
-fn bar(bytes: u64) -> ProgressBar {
-    let bar = ProgressBar::new(bytes);
-    if let Ok(style) = ProgressStyle::with_template("uploading {bar:30} {bytes}/{total_bytes}") {
-        bar.set_style(style);
-    }
-    bar
 }

@@ -13,8 +13,9 @@ use hostd_protocol::{
 use serde_json::{Value, json};
 
 use super::compatibility::{Compatibility, Consent, note_unsupported};
-use super::{connect_with_long_timeout, refusal, report};
+use super::report;
 use crate::args::{Format, Global};
+use crate::connect;
 use crate::exit::Exit;
 use crate::output::progress::Progress;
 use crate::output::{self, Page};
@@ -29,28 +30,19 @@ const SHOWN_BYTES: usize = 60;
 pub(super) async fn run(
     global: &Global,
     file: &Path,
-    component: Vec<u8>,
     last: u32,
     consent: Consent,
 ) -> Result<(), Exit> {
-    let component = hostd_machine::Plugin::component_bytes(&component).map_err(|error| {
-        refusal(
-            hostd_protocol::RejectionCode::InvalidArgument,
-            format!("{}: {error}", file.display()),
-        )
-    })?;
-    let client = connect_with_long_timeout(global).await?;
-    let checked = Compatibility::of(&client, Candidate::Component(component.clone())).await;
-    client.close().await;
-    let checked = checked?;
-    let builder = crate::connect::builder(global)?.one_shot();
-    let client = builder
-        .timeout(global.timeout.max(REPLAY_TIMEOUT_MIN))
-        .connect()
-        .await?;
-    let done = compare(&client, global.output, checked, component, last, consent).await;
-    client.close().await;
-    done
+    let component = super::read_component(file)?;
+    let component = hostd_machine::Plugin::component_bytes(&component)
+        .map_err(|error| Exit::invalid(format!("{}: {error}", file.display())))?;
+    let candidate = Candidate::Component(component.clone());
+    let check = async |client: &Client| Compatibility::of(client, candidate).await;
+    let checked = connect::with(global, check).await?;
+    let replay = async |client: &Client| {
+        compare(client, global.output, checked, component, last, consent).await
+    };
+    connect::with(&global.with_timeout(REPLAY_TIMEOUT_MIN), replay).await
 }
 
 async fn compare(
@@ -69,7 +61,7 @@ async fn compare(
         }
         if checked.misreads() {
             // Such a version cannot take over, so no call can be repeated on it.
-            return checked.verdict(consent);
+            return checked.verdict(consent, None);
         }
     }
     let progress =
@@ -107,7 +99,7 @@ async fn compare(
         Format::Text => page(&run, tables).print()?,
     }
     match &checked {
-        Some(checked) => checked.verdict(consent)?,
+        Some(checked) => checked.verdict(consent, None)?,
         None if run.differing == 0 => note_unsupported(),
         None => {}
     }

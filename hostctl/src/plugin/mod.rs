@@ -1,14 +1,12 @@
-//! `hostctl plugin`: one file for each subcommand. Those for authors (`new`, `sdk`, `build`, `test`, `check`, `world`) need no server.
+//! `hostctl plugin`: its subcommands. Those for authors (`new`, `sdk`, `build`, `test`, `check`, `world`) need no server.
 
 mod activate;
 mod build;
 mod calls;
-mod cancel;
 mod check;
 mod client;
 mod compatibility;
 mod dry_run;
-mod forget;
 mod limits;
 mod list;
 mod logs;
@@ -17,24 +15,23 @@ mod package;
 mod profile;
 mod remove;
 mod report;
-mod rollback;
 mod schema;
 mod sdk;
 mod settings;
 mod show;
 mod test;
+mod versions;
 mod world;
 
-use std::io;
 use std::path::Path;
 use std::time::Duration;
 
 use hostd_client::Client;
-use hostd_protocol::{PluginInfo, Rejection, RejectionCode};
+use hostd_protocol::PluginInfo;
 
 use crate::args::Global;
 use crate::exit::Exit;
-use crate::{connect, run_here};
+use crate::{run_connected, run_here};
 
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
@@ -70,11 +67,11 @@ pub(crate) enum Command {
     /// Replace a plugin by another version while it runs
     Upgrade(activate::Upgrade),
     /// End a migration or an index build; the old version goes on
-    Cancel(cancel::Cancel),
+    Cancel(versions::Cancel),
     /// Go back to an earlier version that the cluster keeps
-    Rollback(rollback::Rollback),
+    Rollback(versions::Rollback),
     /// Delete a version that the cluster keeps for a rollback
-    Forget(forget::Forget),
+    Forget(versions::Forget),
     /// Remove a plugin
     Remove(remove::Remove),
     /// Show and change how much plugins may use
@@ -96,20 +93,21 @@ pub(crate) enum Command {
 }
 
 pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
+    let changing = &global.with_timeout(TIMEOUT_MIN);
     match command {
-        Command::List => run_here(list::run(global)),
-        Command::Show(show) => run_here(show::run(global, show)),
+        Command::List => run_connected(global, list::run, ()),
+        Command::Show(show) => run_connected(global, show::run, show),
         Command::Logs(logs) => run_here(logs::run(global, logs)),
         Command::Profile(profile) => run_here(profile::run(global, profile)),
         Command::Schema(schema) => schema::run(global, schema),
         Command::Client(client) => client::run(global, client),
-        Command::Install(install) => run_here(activate::install(global, install)),
-        Command::Upgrade(upgrade) => run_here(activate::upgrade(global, upgrade)),
-        Command::Cancel(cancel) => run_here(cancel::run(global, cancel)),
-        Command::Rollback(rollback) => run_here(rollback::run(global, rollback)),
-        Command::Forget(forget) => run_here(forget::run(global, forget)),
-        Command::Remove(remove) => run_here(remove::run(global, remove)),
-        Command::Limits(limits) => run_here(limits::run(global, limits)),
+        Command::Install(install) => run_here(activate::install(changing, install)),
+        Command::Upgrade(upgrade) => run_here(activate::upgrade(changing, upgrade)),
+        Command::Cancel(cancel) => run_connected(changing, versions::cancel, cancel),
+        Command::Rollback(rollback) => run_connected(changing, versions::rollback, rollback),
+        Command::Forget(forget) => run_connected(changing, versions::forget, forget),
+        Command::Remove(remove) => run_connected(changing, remove::run, remove),
+        Command::Limits(limits) => run_connected(changing, limits::run, limits),
         Command::Settings(settings) => run_here(settings::run(global, settings)),
         Command::New(new) => new::run(global, new),
         Command::Sdk(sdk) => sdk::run(global, sdk),
@@ -120,20 +118,11 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
     }
 }
 
-/// The shortest deadline. Nodes of hostd 0.2.0 and before report no progress while they compile.
+/// The shortest deadline for changes of plugins. Nodes of hostd 0.2.0 and before report no progress while they compile.
 const TIMEOUT_MIN: Duration = Duration::from_mins(1);
 
 /// Bytes of a plugin's file. A component may have less; this leaves room for debug information, which is removed.
 const FILE_BYTES_MAX: u64 = 256 << 20;
-
-/// A client with a deadline that is long enough for changes of plugins.
-async fn connect_with_long_timeout(global: &Global) -> Result<Client, Exit> {
-    let builder = connect::builder(global)?.one_shot();
-    Ok(builder
-        .timeout(global.timeout.max(TIMEOUT_MIN))
-        .connect()
-        .await?)
-}
 
 /// A plugin's file, or the shipped plugin of that name.
 fn read(file: &Path) -> Result<Vec<u8>, Exit> {
@@ -146,14 +135,16 @@ fn read(file: &Path) -> Result<Vec<u8>, Exit> {
     })
 }
 
-/// Writes a file, and makes its directory. The error names the file.
-fn write_file(path: &Path, content: &[u8]) -> io::Result<()> {
-    let written = std::fs::create_dir_all(path.parent().unwrap_or(Path::new("")))
-        .and_then(|()| std::fs::write(path, content));
-    written.map_err(|error| {
-        let message = format!("cannot write {}: {error}", path.display());
-        io::Error::new(error.kind(), message)
-    })
+/// As [`read`], for a file that is sent to the cluster.
+fn read_component(file: &Path) -> Result<Vec<u8>, Exit> {
+    let component = read(file)?;
+    if component.is_empty() {
+        return Err(Exit::invalid(format!(
+            "{}: the file is empty",
+            file.display()
+        )));
+    }
+    Ok(component)
 }
 
 /// One of the cluster's plugins.
@@ -173,57 +164,11 @@ fn among(plugins: Vec<PluginInfo>, name: &str) -> Result<PluginInfo, Exit> {
             } else {
                 format!("the cluster has: {}", names.join(", "))
             };
-            refusal(
-                RejectionCode::NotFound,
-                format!("no plugin is named '{name}'; {known}"),
-            )
-        })
-}
-
-/// The kept version with this number, or with a digest that begins so.
-fn version_of(plugin: &PluginInfo, asked: &str) -> Result<[u8; 32], Exit> {
-    let named: Vec<_> = plugin
-        .versions
-        .iter()
-        .filter(|kept| {
-            kept.version == asked || (asked.len() >= 4 && kept.digest.starts_with(asked))
-        })
-        .collect();
-    match named.as_slice() {
-        [one] => digest(&one.digest),
-        [] => Err(refusal(
-            RejectionCode::NotFound,
-            format!(
-                "the cluster keeps no version {asked} of '{}'; `hostctl plugin show {}` lists those that it keeps",
-                plugin.name, plugin.name
-            ),
-        )),
-        _ => Err(refusal(
-            RejectionCode::InvalidArgument,
-            format!(
-                "the cluster keeps several versions {asked}; name one by the first digits of its digest"
-            ),
-        )),
-    }
-}
-
-/// Parses a digest in hexadecimal.
-fn digest(text: &str) -> Result<[u8; 32], Exit> {
-    blake3::Hash::from_hex(text)
-        .map(|digest| *digest.as_bytes())
-        .map_err(|_| {
-            refusal(
-                RejectionCode::InvalidArgument,
-                format!("'{text}' is not a digest"),
-            )
+            Exit::not_found(format!("no plugin is named '{name}'; {known}"))
         })
 }
 
 /// The first digits of a digest, for tables.
 fn short(digest: &str) -> String {
     digest.chars().take(12).collect()
-}
-
-fn refusal(code: RejectionCode, message: String) -> Exit {
-    Exit::Call(Rejection::new(code, message).into())
 }

@@ -7,12 +7,11 @@ use hostd_schema::{Finding, Report, Severity};
 use serde_json::json;
 
 use super::calls::schemas_of;
-use super::show::counted;
-use super::{compatibility, connect_with_long_timeout, refusal};
+use super::compatibility;
 use crate::args::{Format, Global};
 use crate::connect::schemas;
 use crate::exit::Exit;
-use crate::output;
+use crate::output::{self, counted};
 
 /// Pages of an endpoint's pending requests, and of its failed ones, in which those of the plugin are counted.
 const PAGES_MAX: usize = 10;
@@ -35,19 +34,7 @@ pub(crate) struct Remove {
     allow_breaking: bool,
 }
 
-pub(super) async fn run(global: &Global, remove: Remove) -> Result<(), Exit> {
-    let client = connect_with_long_timeout(global).await?;
-    let removed = checked_removal(&client, global.output, &remove).await;
-    client.close().await;
-    removed?;
-    match global.output {
-        Format::Json => output::json(&"OK")?,
-        Format::Text => output::line("OK")?,
-    }
-    Ok(())
-}
-
-async fn checked_removal(client: &Client, format: Format, remove: &Remove) -> Result<(), Exit> {
+pub(super) async fn run(global: &Global, client: &Client, remove: Remove) -> Result<(), Exit> {
     let name = &remove.name;
     let (plugins, _) = client.plugins().await?;
     let is_known = plugins.iter().any(|plugin| plugin.name == *name);
@@ -59,7 +46,7 @@ async fn checked_removal(client: &Client, format: Format, remove: &Remove) -> Re
     let page = compatibility::page(&report, false);
     if report.has(Severity::Breaks) && !remove.allow_breaking {
         // The refusal decides the exit code, even if nobody reads the output.
-        let _ = match format {
+        let _ = match global.output {
             Format::Text => page.print(),
             Format::Json => output::json(
                 &json!({ "result": "refused", "plugin": name, "findings": report.findings }),
@@ -70,19 +57,19 @@ async fn checked_removal(client: &Client, format: Format, remove: &Remove) -> Re
              with --allow-breaking"
         );
         let code = RejectionCode::Rejected("breaking_changes".into());
-        return Err(refusal(code, message));
+        return Err(Exit::rejected(code, message));
     }
     let change = PluginChange::Remove {
         plugin: name.clone(),
         purge: remove.purge,
     };
     client.change_plugins(change).await?;
-    output::notes(&page.text().lines().collect::<Vec<_>>());
+    page.note();
     if !is_known {
         // Not an error: a removal may be repeated.
         output::note(&format!("no plugin is named '{name}'; nothing to do"));
     }
-    Ok(())
+    Ok(output::result(global.output, &"OK", "OK")?)
 }
 
 /// What the removal means for other plugins and for the outbox. Older nodes have neither calls nor an outbox.

@@ -1,16 +1,14 @@
 //! `hostctl plugin show`: shows a plugin with its versions, its state and its limits.
 
-use std::time::{Duration, SystemTime};
-
+use hostd_client::Client;
 use hostd_protocol::json::of_plugin;
 use hostd_protocol::{Consistency, PluginInfo};
 
 use super::calls::{Relations, schemas_of};
 use super::{among, list, report, short};
 use crate::args::{Format, Global};
-use crate::connect;
 use crate::exit::Exit;
-use crate::output::{self, Page, Table};
+use crate::output::{self, Page, Table, counted, date};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Show {
@@ -18,24 +16,21 @@ pub(crate) struct Show {
     name: String,
 }
 
-pub(super) async fn run(global: &Global, show: Show) -> Result<(), Exit> {
-    let client = connect::one_shot(global).await?;
+pub(super) async fn run(global: &Global, client: &Client, show: Show) -> Result<(), Exit> {
     let (plugins, _) = client.plugins().await?;
     // The rest is worth showing without them.
-    let schemas = schemas_of(&client, &plugins, Consistency::Stale).await;
+    let schemas = schemas_of(client, &plugins, Consistency::Stale).await;
     let relations = Relations::of(&show.name, &schemas.unwrap_or_default());
-    let plugin = among(plugins, &show.name);
+    let plugin = among(plugins, &show.name)?;
     // An older cluster keeps none.
-    let counts = match &plugin {
-        Ok(plugin) if plugin.timers > 0 => client.failed_timer_counts().await.ok(),
-        _ => None,
+    let counts = match plugin.timers {
+        0 => None,
+        _ => client.failed_timer_counts().await.ok(),
     };
     let failed_timers = counts
         .and_then(|mut all| all.remove(&show.name))
         .unwrap_or(0);
-    let migration = report::fetch(&client, &show.name).await;
-    client.close().await;
-    let plugin = plugin?;
+    let migration = report::fetch(client, &show.name).await;
     match global.output {
         Format::Json => {
             let mut json = of_plugin(&plugin);
@@ -92,7 +87,7 @@ fn page(plugin: &PluginInfo, relations: &Relations, failed_timers: u64) -> Page 
             "",
             &format!(
                 "since {}; {writes}; to end it: hostctl plugin cancel {}",
-                when(migration.since),
+                date(migration.since),
                 plugin.name
             ),
         );
@@ -104,7 +99,7 @@ fn page(plugin: &PluginInfo, relations: &Relations, failed_timers: u64) -> Page 
             "",
             &format!(
                 "{} after {}: {}",
-                when(failed.time),
+                date(failed.time),
                 counted(failed.keys, "key"),
                 failed.reason
             ),
@@ -136,7 +131,7 @@ fn page(plugin: &PluginInfo, relations: &Relations, failed_timers: u64) -> Page 
             kept.version.clone(),
             short(&kept.digest),
             kept.state_version.to_string(),
-            when(kept.time),
+            date(kept.time),
             kept.principal.clone(),
         ]
     });
@@ -145,15 +140,4 @@ fn page(plugin: &PluginInfo, relations: &Relations, failed_timers: u64) -> Page 
         versions.collect(),
     ));
     page
-}
-
-fn when(time: u64) -> String {
-    let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(time);
-    humantime::format_rfc3339_seconds(time).to_string()
-}
-
-/// `1 key`, `2 keys`.
-pub(super) fn counted(number: u64, what: &str) -> String {
-    let plural = if number == 1 { "" } else { "s" };
-    format!("{number} {what}{plural}")
 }

@@ -3,12 +3,12 @@
 mod edit;
 mod export;
 mod load;
-mod postgres;
 mod undo;
 
 use hostd_data::files::FileFormat;
 
 use crate::args::{Choice, Global};
+use crate::connect;
 use crate::exit::Exit;
 
 #[derive(Debug, clap::Subcommand)]
@@ -29,9 +29,13 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
     match command {
         Command::Export(export) => export::run(global, *export).await,
         Command::Import(load) => load::run(global, *load).await,
-        Command::Put(put) => edit::put(global, *put).await,
+        Command::Put(put) => {
+            connect::with(global, async |it| edit::put(global, it, *put).await).await
+        }
         Command::Delete(delete) => edit::delete(global, *delete).await,
-        Command::Undo(undo) => undo::run(global, *undo).await,
+        Command::Undo(undo) => {
+            connect::with(global, async |it| undo::run(global, it, *undo).await).await
+        }
     }
 }
 
@@ -45,7 +49,7 @@ fn file_formats() -> Choice<FileFormat> {
 
 /// `1 row`, `2 rows`.
 fn rows(count: u64) -> String {
-    format!("{count} row{}", if count == 1 { "" } else { "s" })
+    crate::output::counted(count, "row")
 }
 
 /// The end of a line about a table.

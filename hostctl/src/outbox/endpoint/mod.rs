@@ -1,23 +1,19 @@
 //! `hostctl endpoint`: says where plugins may send HTTP requests, and how.
 
 mod add;
-mod ca;
 mod options;
 mod settings;
 
-use std::collections::BTreeMap;
-
 use hostd_client::Client;
 use hostd_protocol::json::of_endpoint;
-use hostd_protocol::outbox::{EndpointOptions, EndpointStatus, Pause};
-use hostd_protocol::{Rejection, RejectionCode};
+use hostd_protocol::outbox::{EndpointStatus, Pause};
 use serde_json::json;
 
 use crate::args::{Format, Global};
 use crate::call::advice;
-use crate::connect;
 use crate::exit::Exit;
-use crate::output::{self, Page, Table};
+use crate::output;
+use crate::{run_connected, run_here};
 
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
@@ -49,28 +45,11 @@ rate, secret-url, idempotency-header and the oauth options, if they are set.")]
     },
 }
 
-pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
+pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
     match command {
-        Command::Add(add) => add::run(global, *add).await,
-        Command::List { name } => {
-            let client = connect::one_shot(global).await?;
-            let found = async {
-                Ok::<_, Exit>((
-                    fetch(&client, name.as_deref()).await?,
-                    client.endpoint_options().await?,
-                ))
-            }
-            .await;
-            client.close().await;
-            let (endpoints, options) = found?;
-            list(global, &endpoints, &options, name.is_some())
-        }
-        Command::Remove { name } => {
-            let client = connect::one_shot(global).await?;
-            let removed = remove(global, &client, &name).await;
-            client.close().await;
-            removed
-        }
+        Command::Add(add) => run_here(add::run(global, *add)),
+        Command::List { name } => run_connected(global, list, name.as_deref()),
+        Command::Remove { name } => run_connected(global, remove, &*name),
     }
 }
 
@@ -97,8 +76,7 @@ pub(crate) async fn fetch(
     };
     let message =
         format!("no endpoint is named '{name}'; {guess}`hostctl endpoint list` shows all");
-    let rejection = Rejection::new(RejectionCode::NotFound, message);
-    Err(Exit::Call(rejection.into()))
+    Err(Exit::not_found(message))
 }
 
 /// Whether requests are being sent, and if not, why.
@@ -111,12 +89,9 @@ pub(crate) fn state(status: &EndpointStatus) -> String {
     }
 }
 
-fn list(
-    global: &Global,
-    endpoints: &[EndpointStatus],
-    options: &BTreeMap<String, EndpointOptions>,
-    in_detail: bool,
-) -> Result<(), Exit> {
+async fn list(global: &Global, client: &Client, name: Option<&str>) -> Result<(), Exit> {
+    let endpoints = fetch(client, name).await?;
+    let options = client.endpoint_options().await?;
     let object = |status: &EndpointStatus| {
         of_endpoint(
             status,
@@ -124,10 +99,10 @@ fn list(
             humantime::format_rfc3339_seconds,
         )
     };
-    match (global.output, endpoints) {
+    match (global.output, &endpoints[..]) {
         (Format::Json, _) => output::json(&endpoints.iter().map(object).collect::<Vec<_>>())?,
         (Format::Text, []) => output::note(NONE),
-        (Format::Text, [status]) if in_detail => {
+        (Format::Text, [status]) if name.is_some() => {
             let options = options
                 .get(&status.endpoint.name)
                 .cloned()
@@ -139,9 +114,7 @@ fn list(
         }
         (Format::Text, _) => {
             let columns = ["NAME", "URL", "PLUGINS", ">PENDING", ">FAILED", "STATE"];
-            let mut page = Page::default();
-            page.table(&Table::new(&columns, endpoints.iter().map(row).collect()));
-            page.print()?;
+            output::table(&columns, endpoints.iter().map(row).collect())?;
         }
     }
     Ok(())

@@ -1,0 +1,220 @@
+//! Stores the files of a directory as objects of the plugin `secrets`.
+//!
+//! The tag of each object is a digest of its file, so that only files that have changed are sent. A client that may
+//! watch a path sees the tags, and could use them to check a guess of the content; but the same access rule also lets
+//! it read the objects.
+
+mod batch;
+mod local;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::os::fd::OwnedFd;
+use std::path::Path;
+use std::time::Duration;
+
+use hostd_client::{Client, TreeItem};
+
+use self::batch::Batch;
+use self::local::Local;
+use crate::DataError;
+use crate::secrets::seal::{Key, SEALED};
+use crate::secrets::{beneath, first_reasons, names};
+
+/// The most bytes that the plugin accepts for an object, and how many of them encryption may need.
+const OBJECT_BYTES_MAX: u64 = 15 << 20;
+const SEAL_BYTES_MAX: u64 = 8 << 10;
+
+/// The result of an upload.
+#[derive(Default, serde::Serialize)]
+pub struct Done {
+    /// Number of files that were sent.
+    pub stored: u64,
+    /// Their size before sealing.
+    pub stored_bytes: u64,
+    /// Number of objects that were removed.
+    pub removed: u64,
+    /// Number of files whose objects were up to date.
+    pub unchanged: u64,
+    /// Number of directories that were left out, because the tree has only objects.
+    #[serde(skip)]
+    pub empty_directories: u64,
+}
+
+/// A directory whose files can all be objects.
+pub struct Upload<'a> {
+    directory: &'a Path,
+    prefix: &'a str,
+    key: Option<Key>,
+    follow_links: bool,
+    root: OwnedFd,
+    local: Local,
+}
+
+impl<'a> Upload<'a> {
+    /// Checks the files. `prefix` is a result of [`parse_prefix`](super::parse_prefix), and `key` seals the objects.
+    pub fn new(
+        directory: &'a Path,
+        prefix: &'a str,
+        key: Option<Key>,
+        follow_links: bool,
+    ) -> Result<Self, DataError> {
+        let bytes_max = OBJECT_BYTES_MAX - key.as_ref().map_or(0, |_| SEAL_BYTES_MAX);
+        let local = Local::read(directory, prefix.len(), bytes_max, follow_links)
+            .map_err(|error| DataError::Usage(format!("{}: {error}", directory.display())))?;
+        refuse(&local.refused)?;
+        Ok(Self {
+            directory,
+            prefix,
+            key,
+            follow_links,
+            root: File::open(directory)?.into(),
+            local,
+        })
+    }
+
+    /// The size of all files.
+    pub fn bytes(&self) -> u64 {
+        self.local.files.values().sum()
+    }
+
+    /// Sends the files that have changed. With `delete`, it removes objects without a file. `advance` gets each file's size.
+    pub async fn run(
+        self,
+        client: &Client,
+        delete: bool,
+        timeout: Duration,
+        advance: impl Fn(u64),
+    ) -> Result<Done, DataError> {
+        let (directory, prefix, key, local) = (self.directory, self.prefix, self.key, self.local);
+        let mut tags = tags(client, prefix).await?;
+        let is_sealed = tags.values().any(|tag| tag.starts_with(SEALED));
+        if is_sealed && key.is_none() && !local.files.is_empty() {
+            return Err(DataError::invalid(format!(
+                "nothing was stored: the objects below {prefix} are sealed, so name their key file with --seal. To store files \
+                 there without encryption, remove the sealed objects first"
+            )));
+        }
+        let misleading = local.files.keys().filter_map(|name| {
+            let why = names::misleads(name).filter(|_| !tags.contains_key(name))?;
+            Some(format!("{}: {why}", directory.join(name).display()))
+        });
+        refuse(&misleading.collect::<Vec<_>>())?;
+        let surplus = tags.extract_if(.., |name, _| delete && !local.files.contains_key(name));
+        let (first, last): (Vec<_>, Vec<_>) = surplus
+            .map(|(name, _)| name)
+            .partition(|name| is_in_the_way(name, &local.files));
+        let mut done = Done {
+            removed: (first.len() + last.len()) as u64,
+            empty_directories: local.empty,
+            ..Done::default()
+        };
+        let mut batch = Batch::new(client, timeout);
+        for name in first {
+            let path = format!("{prefix}{name}");
+            batch.add("remove".into(), path, Vec::new()).await?;
+        }
+        for (name, size) in &local.files {
+            let bytes = read(&self.root, name, self.follow_links).map_err(|error| {
+                let file = directory.join(name);
+                io::Error::new(error.kind(), format!("{}: {error}", file.display()))
+            })?;
+            advance(*size);
+            let path = format!("{prefix}{name}");
+            let tag = match &key {
+                Some(key) => key.tag(&path, &bytes),
+                None => format!("blake3:{}", blake3::hash(&bytes).to_hex()),
+            };
+            if tags.get(name) == Some(&tag) {
+                done.unchanged += 1;
+                continue;
+            }
+            done.stored += 1;
+            done.stored_bytes += bytes.len() as u64;
+            let bytes = match &key {
+                Some(key) => key.seal(&bytes).map_err(io::Error::other)?,
+                None => bytes,
+            };
+            batch.add(format!("store:{tag}"), path, bytes).await?;
+        }
+        // Removals come last, so that a file that was only renamed is never missing.
+        for name in last {
+            let path = format!("{prefix}{name}");
+            batch.add("remove".into(), path, Vec::new()).await?;
+        }
+        batch.send().await?;
+        Ok(done)
+    }
+}
+
+fn refuse(refused: &[String]) -> Result<(), DataError> {
+    if refused.is_empty() {
+        return Ok(());
+    }
+    let reasons = first_reasons(refused).collect();
+    let message = "nothing was stored, because these files cannot be objects:";
+    Err(DataError::Invalid(message.to_owned(), reasons))
+}
+
+/// The tags of the stored objects, by their path below the prefix.
+async fn tags(client: &Client, prefix: &str) -> Result<BTreeMap<String, String>, DataError> {
+    let mut tree = client.tree(prefix, None, 0);
+    let mut tags = BTreeMap::new();
+    loop {
+        match tree.next().await? {
+            TreeItem::Present(objects) => tags.extend(objects.into_iter().filter_map(|object| {
+                let name = object.path.strip_prefix(prefix)?;
+                Some((name.to_owned(), object.tag))
+            })),
+            TreeItem::Begin => tags.clear(),
+            // The complete list has arrived. Later changes by others are not overwritten.
+            _ => return Ok(tags),
+        }
+    }
+}
+
+/// Whether an object prevents a file from being stored: it has the name of the file's directory, or a file has the name of its
+/// directory.
+fn is_in_the_way(name: &str, files: &BTreeMap<String, u64>) -> bool {
+    let below = format!("{name}/");
+    let next = files.range(below.clone()..).next();
+    next.is_some_and(|(file, _)| file.starts_with(&below))
+        || names::parents(name).any(|parent| files.contains_key(parent))
+}
+
+/// Reads a file. It may have changed since the directory was read.
+fn read(root: &OwnedFd, name: &str, follow_link: bool) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let file = beneath::open(root, name, follow_link)?;
+    file.take(OBJECT_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > OBJECT_BYTES_MAX {
+        return Err(io::Error::other(
+            "it has grown to more than 15 MiB, the most that an object may have",
+        ));
+    }
+    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_object_is_in_the_way_of_files_below_it_and_of_a_file_above_it() {
+        let files = ["a/b/c", "d", "e-f"]
+            .map(|name| (name.to_owned(), 1))
+            .into();
+        for (name, expected) in [
+            ("a", true),
+            ("a/b", true),
+            ("a/b/c/d", true),
+            ("d/x", true),
+            ("a/x", false),
+            ("e", false),
+            ("z", false),
+        ] {
+            assert_eq!(is_in_the_way(name, &files), expected, "{name}");
+        }
+    }
+}

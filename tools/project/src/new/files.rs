@@ -1,0 +1,109 @@
+//! The files of a new plugin. They are in `hostctl/templates` as they come out, but for the names.
+
+use std::path::Path;
+
+use hostd_plugin_build::Language;
+use serde_json::json;
+
+use super::name::type_name;
+use super::sdk::Sdk;
+use crate::{Error, write_file};
+
+/// A file's path in the plugin's directory, and its text.
+type Template = (&'static str, &'static str);
+
+macro_rules! templates {
+    ($($path:literal: $template:literal,)*) => {
+        &[$(($path, include_str!(concat!("../../../../hostctl/templates/", $template)))),*]
+    };
+}
+
+const RUST: &[Template] = templates! {
+    "Cargo.toml": "plugin/Cargo.toml.in",
+    "src/lib.rs": "plugin/lib.rs.in",
+    "tests/golden.rs": "plugin/golden.rs.in",
+    "README.md": "plugin/README.md.in",
+};
+
+const GO: &[Template] = templates! {
+    "go.mod": "go/go.mod.in",
+    "main.go": "go/main.go.in",
+    "README.md": "go/README.md.in",
+};
+
+const TYPESCRIPT: &[Template] = templates! {
+    "package.json": "typescript/package.json.in",
+    "tsconfig.json": "typescript/tsconfig.json.in",
+    "src/plugin.ts": "typescript/plugin.ts.in",
+    "README.md": "typescript/README.md.in",
+};
+
+/// The files that are the same in every language.
+const COMMON: &[Template] = templates! {
+    "AGENTS.md": "AGENTS.md.in",
+    "tests/scripts/visits_are_counted.script": "plugin/visits_are_counted.script",
+    "tests/scripts/pages_are_forgotten.script": "plugin/pages_are_forgotten.script",
+};
+
+/// The end of `Cargo.toml`, for a crate that is no member of a workspace.
+const OWN_WORKSPACE: &str = r#"
+# Keeps this crate apart from a workspace that its directory may be in.
+[workspace]
+# The copy of the SDK is a workspace of its own.
+exclude = ["hostd-sdk"]
+"#;
+
+/// The installed guide, seen from the directory of this program.
+const GUIDE: &str = "../share/doc/hostd/docs/guide";
+
+/// The line of `AGENTS.md` with the path of the guide, if the guide was installed with this program.
+fn guide_line() -> Option<String> {
+    let program = std::env::current_exe().ok()?;
+    let guide = program.parent()?.join(GUIDE).canonicalize().ok()?;
+    Some(format!("On this machine it is `{}`.\n", guide.display()))
+}
+
+/// Writes the files of a new plugin, and returns their paths.
+pub(super) fn write(
+    directory: &Path,
+    name: &str,
+    language: Language,
+    sdk: &Sdk,
+    is_member: bool,
+) -> Result<Vec<&'static str>, Error> {
+    let path = sdk.path(language).to_string_lossy().into_owned();
+    let rust_sdk = match sdk {
+        Sdk::Copy { .. } if is_member => "{ workspace = true }".to_owned(),
+        // JSON's strings are TOML's as well.
+        _ => format!("{{ path = {} }}", json!(path)),
+    };
+    let (own, dependency, ignored) = match language {
+        Language::Rust => (RUST, rust_sdk, "/target\n/data\n"),
+        Language::Go if path.contains(' ') => (GO, format!("{path:?}"), "/target\n/data\n"),
+        Language::Go => (GO, path, "/target\n/data\n"),
+        Language::TypeScript => (TYPESCRIPT, path, "/target\n/data\nnode_modules\n"),
+    };
+    let guide = guide_line().unwrap_or_default();
+    let mut files = Vec::new();
+    for &(path, template) in [own, COMMON, &[(".gitignore", ignored)]]
+        .into_iter()
+        .flatten()
+    {
+        let text = template
+            .replace("@NAME@", name)
+            .replace("@TYPE@", &type_name(name))
+            .replace("@SDK@", &dependency)
+            .replace("@GUIDE@\n", &guide)
+            .replace("@WORKSPACE@\n", if is_member { "" } else { OWN_WORKSPACE });
+        write_file(&directory.join(path), text.as_bytes())?;
+        files.push(path);
+    }
+    if language == Language::Rust
+        && !is_member
+        && let Some(lock) = sdk.lock_file()
+    {
+        write_file(&directory.join("Cargo.lock"), lock.as_bytes())?;
+        files.push("Cargo.lock");
+    }
+    Ok(files)
+}

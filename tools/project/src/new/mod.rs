@@ -1,0 +1,95 @@
+//! Makes the directory of a small plugin that works, to change into one's own.
+
+mod files;
+mod name;
+mod sdk;
+
+use std::path::{Path, PathBuf};
+
+use hostd_plugin_build::Language;
+
+use super::sdk::{is_checkout, workspace};
+use crate::Error;
+pub use sdk::Sdk;
+
+/// A plugin that was just made.
+pub struct Project {
+    /// The name of the plugin.
+    pub name: String,
+    /// The SDK that it depends on.
+    pub sdk: Sdk,
+    /// Its files, seen from its directory.
+    pub files: Vec<&'static str>,
+    /// The file that a build writes, seen from its directory.
+    pub component: PathBuf,
+    /// The root of the workspace that it has joined.
+    pub workspace: Option<PathBuf>,
+    /// What could not be changed in that workspace.
+    pub warnings: Vec<String>,
+}
+
+impl Project {
+    /// Fills a directory, whose path is absolute. By default the plugin has the directory's name, gets a copy of the SDK
+    /// instead of using a `checkout` of hostd, and joins a workspace above it.
+    pub fn create(
+        directory: &Path,
+        name: Option<&str>,
+        language: Language,
+        checkout: Option<&Path>,
+        standalone: bool,
+    ) -> Result<Self, Error> {
+        let of_directory = directory.file_name().unwrap_or_default().to_string_lossy();
+        let name = name.unwrap_or(&of_directory);
+        name::check(name, language)?;
+        is_free(directory)?;
+        let checkout = checkout.map(Sdk::at).transpose()?;
+
+        let canonical = std::fs::create_dir_all(directory).and_then(|()| directory.canonicalize());
+        let canonical = canonical.map_err(|error| {
+            let message = format!("cannot make {}: {error}", directory.display());
+            std::io::Error::new(error.kind(), message)
+        })?;
+        // Newcomers make their first plugin in a checkout of hostd, which must stay as it is.
+        let root =
+            workspace::above(&canonical, language).filter(|root| !standalone && !is_checkout(root));
+        let sdk = checkout.map_or_else(|| Sdk::copy(&canonical, root, language), Ok)?;
+        let files = files::write(directory, name, language, &sdk, root.is_some())?;
+        let shares_sdk = matches!(sdk, Sdk::Copy { .. });
+        let joined = root.map(|root| workspace::join(root, &canonical, language, shares_sdk));
+        Ok(Self {
+            name: name.to_owned(),
+            sdk,
+            files,
+            warnings: joined.transpose()?.unwrap_or_default(),
+            component: plugins_directory(&canonical, root.unwrap_or(&canonical), language)
+                .join(format!("{name}.wasm")),
+            workspace: root.map(Path::to_owned),
+        })
+    }
+}
+
+/// Where `plugin build` writes, seen from the plugin's directory.
+fn plugins_directory(directory: &Path, root: &Path, language: Language) -> PathBuf {
+    let default = Path::new("target/plugins");
+    if language != Language::Rust {
+        return default.into();
+    }
+    // Cargo may not be installed yet.
+    let found = hostd_plugin_build::plugins_directory(directory).unwrap_or_else(|_| default.into());
+    workspace::way_up(directory, root).join(found.strip_prefix(root).unwrap_or(&found))
+}
+
+/// Checks that no existing file would be overwritten.
+fn is_free(directory: &Path) -> Result<(), Error> {
+    let shown = directory.display();
+    match directory.read_dir() {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(Error::Usage(format!("cannot use {shown}: {error}"))),
+        Ok(mut entries) => match entries.next() {
+            None => Ok(()),
+            Some(_) => Err(Error::Usage(format!(
+                "{shown} is not empty; name a directory that is, or that does not exist"
+            ))),
+        },
+    }
+}
