@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::join_all;
 use hostd_protocol::{Failure, FailureCode, Member, NodeId};
 use openraft::{
     Instant as _, ServerState, async_runtime::WatchReceiver, metrics::RaftServerMetrics,
@@ -168,6 +169,13 @@ impl Cluster {
         })
     }
 
+    /// The members without this node.
+    pub(crate) fn other_nodes(&self) -> Nodes {
+        let mut nodes = self.nodes();
+        nodes.remove(&self.id());
+        nodes
+    }
+
     /// Asks another node.
     pub(crate) async fn ask(
         &self,
@@ -176,6 +184,20 @@ impl Cluster {
         within: Duration,
     ) -> Result<PeerResponse, Refusal> {
         self.peers.ask(whom, request, within).await
+    }
+
+    /// Asks these members at the same time. The responses are sorted by number, with `None` for a member that gives none.
+    pub(crate) async fn ask_each(
+        &self,
+        members: Nodes,
+        request: PeerRequest,
+        within: Duration,
+    ) -> Vec<(NodeId, Option<PeerResponse>)> {
+        let responses = members.into_iter().map(|(id, node)| {
+            let response = self.ask(Destination::Member(id, node), request.clone(), within);
+            async move { (id, response.await.ok()) }
+        });
+        join_all(responses).await
     }
 
     /// Asks the leader, if that is another node.

@@ -11,7 +11,7 @@ use openraft::{ServerState, async_runtime::WatchReceiver};
 use crate::{
     cluster::{Cluster, REQUEST_TIMEOUT},
     files::JOURNAL_FILE,
-    messages::{Destination, PeerRequest, PeerResponse},
+    messages::{PeerRequest, PeerResponse},
     state::State,
     types::{Node, term_and_index},
     writes::LowDisk,
@@ -121,27 +121,13 @@ impl Status {
     /// A row for every member, asked at the same time, sorted by number. A member that does not
     /// answer is listed as unreachable.
     async fn statuses(&self) -> Vec<NodeStatus> {
-        let own = self.cluster.id();
-        let others = self
-            .cluster
-            .nodes()
-            .into_iter()
-            .filter(|(id, _)| *id != own)
-            .map(|(id, node)| async move {
-                let answer = self
-                    .cluster
-                    .ask(
-                        Destination::Member(id, node.clone()),
-                        PeerRequest::Status,
-                        REQUEST_TIMEOUT,
-                    )
-                    .await;
-                match answer {
-                    Ok(PeerResponse::Status(status)) => *status,
-                    _ => unreachable_status(id, &node),
-                }
-            });
-        let mut all = futures_util::future::join_all(others).await;
+        let (cluster, others) = (&self.cluster, self.cluster.other_nodes());
+        let asked = cluster.ask_each(others.clone(), PeerRequest::Status, REQUEST_TIMEOUT);
+        let row = |(id, response)| match response {
+            Some(PeerResponse::Status(status)) => *status,
+            _ => unreachable_status(id, &others[&id]),
+        };
+        let mut all: Vec<_> = asked.await.into_iter().map(row).collect();
         all.push(self.own_status());
         all.sort_by_key(|status| status.id);
         all

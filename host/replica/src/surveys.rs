@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use hostd_protocol::cluster_version::{VERSION_CERTIFICATES, VERSION_PROVIDERS};
 use hostd_protocol::{
     CertificateWarning, EnrollRequest, Enrolled, Failure, FailureCode, NodeId,
@@ -66,18 +66,13 @@ impl Surveys {
             members.clear();
         }
         Box::pin(async move {
-            let others = members.into_iter().map(|(id, node)| async move {
-                let member = Destination::Member(id, node);
-                match self
-                    .cluster
-                    .ask(member, PeerRequest::Certificates, REQUEST_TIMEOUT)
-                    .await
-                {
-                    Ok(PeerResponse::Certificates(warnings)) => (id, warnings),
-                    _ => (id, Vec::new()),
+            let (request, mut all) = (PeerRequest::Certificates, BTreeMap::new());
+            let asked = self.cluster.ask_each(members, request, REQUEST_TIMEOUT);
+            for (id, response) in asked.await {
+                if let Some(PeerResponse::Certificates(warnings)) = response {
+                    all.insert(id, warnings);
                 }
-            });
-            let mut all: BTreeMap<_, _> = join_all(others).await.into_iter().collect();
+            }
             if is_asked {
                 all.insert(own, self.own_certificate_warnings());
             }
@@ -92,44 +87,27 @@ impl Surveys {
     }
 
     async fn ask_issuers(&self, others: &mut BTreeMap<NodeId, Issuers>) {
-        let mut members = self.cluster.nodes();
-        members.remove(&self.cluster.id());
+        let (members, request) = (self.cluster.other_nodes(), PeerRequest::Issuers);
         others.retain(|id, _| members.contains_key(id));
-        let answers = members.into_iter().map(|(id, node)| async move {
-            let member = Destination::Member(id, node);
-            match self
-                .cluster
-                .ask(member, PeerRequest::Issuers, REQUEST_TIMEOUT)
-                .await
-            {
-                Ok(PeerResponse::Issuers(issuers)) => Some((id, issuers)),
-                _ => None,
+        let asked = self.cluster.ask_each(members, request, REQUEST_TIMEOUT);
+        for (id, response) in asked.await {
+            if let Some(PeerResponse::Issuers(issuers)) = response {
+                others.insert(id, issuers);
             }
-        });
-        others.extend(join_all(answers).await.into_iter().flatten());
+        }
     }
 
     /// The counters of each member.
     pub(crate) async fn profiles(&self) -> Profiles {
-        let asked = self
-            .cluster
-            .nodes()
-            .into_iter()
-            .map(|(id, node)| async move {
-                if id == self.cluster.id() {
-                    return (id, Some(self.own_profile()));
-                }
-                let member = Destination::Member(id, node);
-                match self
-                    .cluster
-                    .ask(member, PeerRequest::Profile, 2 * REQUEST_TIMEOUT)
-                    .await
-                {
-                    Ok(PeerResponse::Profile(profile)) => (id, Some(*profile)),
-                    _ => (id, None),
-                }
-            });
-        join_all(asked).await.into_iter().collect()
+        let (cluster, mut others) = (&self.cluster, self.cluster.nodes());
+        let own = others.remove_entry(&cluster.id());
+        let own = own.map(|(id, _)| (id, Some(self.own_profile())));
+        let asked = cluster.ask_each(others, PeerRequest::Profile, 2 * REQUEST_TIMEOUT);
+        let profile = |(id, response)| match response {
+            Some(PeerResponse::Profile(profile)) => (id, Some(*profile)),
+            _ => (id, None),
+        };
+        asked.await.into_iter().map(profile).chain(own).collect()
     }
 
     pub(crate) fn own_profile(&self) -> NodeProfile {
@@ -152,10 +130,7 @@ impl Surveys {
     ) -> BoxFuture<'_, Result<Enrolled, Failure>> {
         Box::pin(async move {
             let mut unreached = Vec::new();
-            for (id, node) in self.cluster.nodes() {
-                if id == self.cluster.id() {
-                    continue;
-                }
+            for (id, node) in self.cluster.other_nodes() {
                 let request = PeerRequest::Enroll(Box::new(request.clone()));
                 let destination = Destination::Member(id, node);
                 match self

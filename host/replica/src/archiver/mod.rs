@@ -25,10 +25,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{
-    FutureExt as _,
-    future::{BoxFuture, join_all},
-};
+use futures_util::{FutureExt as _, future::BoxFuture};
 use hostd_archive::Archive;
 use hostd_protocol::cluster_version::VERSION_BACKUP;
 use hostd_protocol::{
@@ -45,7 +42,7 @@ use crate::{
     archiving::Archiving,
     cluster::{Cluster, REQUEST_TIMEOUT},
     faults::Faults,
-    messages::{BackupReport, Destination, PeerRequest, PeerResponse},
+    messages::{BackupReport, PeerRequest, PeerResponse},
     raft::log_store::LogStore,
     reads::ReadPath,
     state::State,
@@ -168,22 +165,13 @@ impl Archiver {
         if self.state.latest().cluster_version() < VERSION_BACKUP {
             return BTreeMap::new();
         }
-        let others = self
-            .cluster
-            .nodes()
-            .into_iter()
-            .filter(|(id, _)| *id != self.cluster.id());
-        let answers = others.map(|(id, node)| async move {
-            match self
-                .cluster
-                .ask(Destination::Member(id, node), PeerRequest::Backup, within)
-                .await
-            {
-                Ok(PeerResponse::Backup(report)) => Some((id, report.map(|it| *it))),
-                _ => None,
-            }
-        });
-        join_all(answers).await.into_iter().flatten().collect()
+        let others = self.cluster.other_nodes();
+        let asked = self.cluster.ask_each(others, PeerRequest::Backup, within);
+        let report = |(id, response)| match response {
+            Some(PeerResponse::Backup(report)) => Some((id, report.map(|it| *it))),
+            _ => None,
+        };
+        asked.await.into_iter().filter_map(report).collect()
     }
 }
 

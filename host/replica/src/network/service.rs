@@ -133,12 +133,8 @@ impl PeerService {
 
     /// The members, without this node.
     pub(crate) fn other_members(&self) -> Nodes {
-        let nodes = self
-            .replica()
-            .map(|replica| replica.inner().cluster.nodes());
-        let mut nodes = nodes.unwrap_or_default();
-        nodes.remove(&self.0.id);
-        nodes
+        let replica = self.0.replica.upgrade();
+        replica.map_or_else(Nodes::new, |it| it.cluster.other_nodes())
     }
 
     /// Called when a node that may have been unreachable was heard: replication to it continues at once.

@@ -11,7 +11,7 @@ use crate::{
     cluster::Cluster,
     config::MeasureDiskSpace,
     files::partial::Incoming,
-    messages::{Destination, PeerRequest, PeerResponse},
+    messages::{PeerRequest, PeerResponse},
     observe,
     pace::Periodic,
     raft::{
@@ -168,25 +168,16 @@ impl LogRetention {
 
     /// How far each other member is; `None` for those that do not answer.
     async fn ask_members(&self) -> BTreeMap<NodeId, Option<Reached>> {
-        let mut others = self.cluster.nodes();
-        others.remove(&self.cluster.id());
-        let answers = others.into_iter().map(|(id, node)| async move {
-            let member = Destination::Member(id, node);
-            let reached = match self
-                .cluster
-                .ask(member, PeerRequest::Status, ANSWER_TIMEOUT)
-                .await
-            {
-                Ok(PeerResponse::Status(status)) => Some(Reached {
-                    logged: status.last_log,
-                    applied: status.applied,
-                }),
-                _ => None,
-            };
-            (id, reached)
-        });
-        let answers = futures_util::future::join_all(answers).await;
-        answers.into_iter().collect()
+        let (others, request) = (self.cluster.other_nodes(), PeerRequest::Status);
+        let asked = self.cluster.ask_each(others, request, ANSWER_TIMEOUT);
+        let reached = |(id, response)| match response {
+            Some(PeerResponse::Status(status)) => {
+                let (logged, applied) = (status.last_log, status.applied);
+                (id, Some(Reached { logged, applied }))
+            }
+            _ => (id, None),
+        };
+        asked.await.into_iter().map(reached).collect()
     }
 
     /// Keeps the log after the snapshot at `index` for the member that gets it. Returns false if it is too late.
