@@ -31,11 +31,6 @@ impl Faults {
         })
     }
 
-    /// Waits until this node has a fault of its own, and returns the reason.
-    pub(crate) async fn fault(&self) -> String {
-        self.fault_of().await
-    }
-
     /// As [`crate::Replica::fault`], without a reference to the replica.
     pub(crate) fn fault_of(&self) -> impl Future<Output = String> + Send + 'static {
         let mut fault = self.fault.subscribe();

@@ -45,19 +45,16 @@ impl OutboxLink {
     }
 
     /// Asks the leader's sender.
-    #[inline(never)]
-    pub(crate) fn ask_outbox(&self, question: OutboxQuestion) -> BoxFuture<'_, OutboxAnswer> {
-        Box::pin(async move {
-            // Members of an older hostd do not know the question.
-            if self.cluster.is_leader() || self.state.latest().cluster_version() < VERSION_OUTBOX {
-                return self.own_outbox_answer(question).await;
-            }
-            let request = PeerRequest::Outbox(question);
-            match self.cluster.ask_leader_once(request, REQUEST_TIMEOUT).await {
-                Ok(PeerResponse::Outbox(answer)) => answer,
-                _ => OutboxAnswer::default(),
-            }
-        })
+    pub(crate) async fn ask_outbox(&self, question: OutboxQuestion) -> OutboxAnswer {
+        // Members of an older hostd do not know the question.
+        if self.cluster.is_leader() || self.state.latest().cluster_version() < VERSION_OUTBOX {
+            return self.own_outbox_answer(question).await;
+        }
+        let request = PeerRequest::Outbox(question);
+        match self.cluster.ask_leader_once(request, REQUEST_TIMEOUT).await {
+            Ok(PeerResponse::Outbox(answer)) => answer,
+            _ => OutboxAnswer::default(),
+        }
     }
 
     pub(crate) async fn own_outbox_answer(&self, question: OutboxQuestion) -> OutboxAnswer {

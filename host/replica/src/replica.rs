@@ -285,12 +285,12 @@ impl Replica {
 
     /// How the members' wall clocks compare, as the leader found last.
     pub fn clocks(&self) -> ClockComparison {
-        self.inner.state.clocks()
+        self.inner.state.clock().compared()
     }
 
     /// The outbox's version in [`Replica::views`]; changes can be awaited. Other entries wake nobody.
     pub fn outbox_version(&self) -> watch::Receiver<OutboxVersion> {
-        self.inner.state.outbox_version()
+        self.inner.state.progress().outbox.clone()
     }
 
     /// This node's number.
@@ -359,7 +359,7 @@ impl Replica {
     /// Waits until this node has a fault of its own, and returns the reason. From then on nothing is acknowledged. The
     /// process should end and be started again.
     pub async fn fault(&self) -> String {
-        self.inner.faults.fault().await
+        self.fault_of().await
     }
 
     /// As [`Replica::fault`], without a reference to the replica.
@@ -431,14 +431,16 @@ impl Replica {
 
     /// Logs an entry with the present time and waits until this node has applied it. The time of [`Replica::views`] is then
     /// not before this call. Concurrent callers share one entry.
+    #[inline(never)]
     pub fn log_time(&self, deadline: Instant) -> BoxFuture<'_, Result<(), Failure>> {
-        self.inner.reads.log_time(deadline)
+        Box::pin(self.inner.reads.log_time(deadline))
     }
 
     /// Waits until this node has applied all that was in its log when it became leader. Returns whether it has; if not, it
     /// does not lead, or has no majority.
+    #[inline(never)]
     pub fn catch_up_as_leader(&self) -> BoxFuture<'_, bool> {
-        self.inner.reads.catch_up_as_leader()
+        Box::pin(async { self.inner.reads.apply_own_log().await.is_ok() })
     }
 
     /// Starts a watch of the changes that are applied here.
@@ -465,8 +467,15 @@ impl Replica {
     }
 
     /// This node's row; or with `all`, a row for every member.
+    #[inline(never)]
     pub fn status(&self, all: bool) -> BoxFuture<'_, Vec<NodeStatus>> {
-        self.inner.status.status(all)
+        Box::pin(async move {
+            if all {
+                self.inner.status.statuses().await
+            } else {
+                vec![self.own_status()]
+            }
+        })
     }
 
     /// Whether this node can do its own part. Whether a leader has a majority is reported by [`Replica::indecision`].
@@ -489,12 +498,13 @@ impl Replica {
     ///
     /// # Errors
     /// `invalid_argument` with what is wrong with the component; `overloaded` with [`STILL_COMPILING`](hostd_protocol::STILL_COMPILING).
+    #[inline(never)]
     pub fn prepare(
         &self,
         digest: [u8; 32],
         deadline: Instant,
     ) -> BoxFuture<'_, Result<(), Failure>> {
-        self.inner.compiler.prepare(digest, deadline)
+        Box::pin(self.inner.compiler.prepare(digest, deadline))
     }
 
     /// Logs the time zones of this build, if this version is the first that needs any.
@@ -533,12 +543,13 @@ impl Replica {
     }
 
     /// Passes a request on to the other nodes, until one can answer it.
+    #[inline(never)]
     pub fn enroll_elsewhere(
         &self,
         request: EnrollRequest,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Enrolled, Failure>> {
-        self.inner.surveys.enroll_elsewhere(request, deadline)
+        Box::pin(self.inner.surveys.enroll_elsewhere(request, deadline))
     }
 
     /// Asks this function about this node's certificates, from now on. A second call has no effect.
@@ -552,8 +563,9 @@ impl Replica {
     }
 
     /// Asks the leader's sender. The answer is empty if no leader gives one.
+    #[inline(never)]
     pub fn ask_outbox(&self, question: OutboxQuestion) -> BoxFuture<'_, OutboxAnswer> {
-        self.inner.outbox.ask_outbox(question)
+        Box::pin(self.inner.outbox.ask_outbox(question))
     }
 
     /// The lines that the members have, each once. They must run cluster version 13.
@@ -562,16 +574,18 @@ impl Replica {
     }
 
     /// Makes a checkpoint now, on every node. Returns its log index, or that of one that was made since.
+    #[inline(never)]
     pub fn checkpoint(&self, deadline: Instant) -> BoxFuture<'_, Result<u64, Failure>> {
-        self.inner.checkpoints.checkpoint(deadline)
+        Box::pin(self.inner.checkpoints.checkpoint(deadline))
     }
 
     /// Asks for a checkpoint of all entries that this node has applied, and waits until it is on this node's disk or
     /// `within` has passed. The next start, perhaps of another hostd, then does not run these entries again.
     ///
     /// The checkpoint goes through the log: it resets the plugins' memory, which all nodes must do at the same entry.
+    #[inline(never)]
     pub fn checkpoint_before_stop(&self, within: Duration) -> BoxFuture<'_, ()> {
-        self.inner.checkpoints.checkpoint_before_stop(within)
+        Box::pin(self.inner.checkpoints.checkpoint_before_stop(within))
     }
 
     /// Lets a [manual clock](crate::Uptime::for_manual_clock) run from where it is, or holds it there.
@@ -581,60 +595,68 @@ impl Replica {
 
     /// Moves a manual clock forward and holds it there. It stops at the timers on its way and fires them, so one that
     /// sets itself again fires again.
+    #[inline(never)]
     pub fn advance_clock(&self, by: Duration) -> BoxFuture<'_, Result<(), Failure>> {
-        self.inner.timekeeper.advance_clock(by)
+        Box::pin(self.inner.timekeeper.advance_clock(by))
     }
 
     /// Changes the membership.
     ///
     /// # Errors
     /// `invalid_argument` when the change makes no sense now; the message says why.
+    #[inline(never)]
     pub fn change_membership(
         &self,
         change: MemberChange,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<(), Failure>> {
-        self.inner.changes.change_membership(change, deadline)
+        Box::pin(self.inner.changes.change_membership(change, deadline))
     }
 
     /// Makes this node a member of a cluster, unless it is or was one. Waits for as long as that takes, and logs the
     /// reasons for waiting.
+    #[inline(never)]
     pub fn form(&self, formation: Formation) -> BoxFuture<'_, Result<(), FormError>> {
-        self.inner.joining.form(formation)
+        Box::pin(self.inner.joining.form(formation))
     }
 
     /// Whether the cluster has removed this node, or given its number to another directory. Asks the known members, and
     /// the nodes at `addresses`. One is enough that has applied a membership without this node which is not older than
     /// the one that this node knows. If none answers, the result is `false`.
+    #[inline(never)]
     pub fn is_removed(&self, addresses: Vec<String>) -> BoxFuture<'_, bool> {
-        self.inner.joining.is_removed(addresses)
+        Box::pin(self.inner.joining.is_removed(addresses))
     }
 
     /// Addresses where nodes of another cluster answer. Empty if any node of this one answers. Asks the known members,
     /// and the nodes at `addresses`.
+    #[inline(never)]
     pub fn superseded_by(&self, addresses: Vec<String>) -> BoxFuture<'_, Vec<String>> {
-        self.inner.joining.superseded_by(addresses)
+        Box::pin(self.inner.joining.superseded_by(addresses))
     }
 
     /// Hands leadership to another voter, if this node has it, and waits until another leads or
     /// `within` has passed. Returns whether this node does not lead.
+    #[inline(never)]
     pub fn hand_over(&self, within: Duration) -> BoxFuture<'_, bool> {
-        self.inner.handover.hand_over(within)
+        Box::pin(self.inner.handover.hand_over(within))
     }
 
     /// If this node uploads the backup, waits at most so long until it has uploaded what it has now. From here on it goes
     /// on uploading after a handover, since the next leader may stop too.
+    #[inline(never)]
     pub fn archive_before_stop(&self, within: Duration) -> BoxFuture<'_, ()> {
-        self.inner.archiver.archive_before_stop(within)
+        Box::pin(self.inner.archiver.archive_before_stop(within))
     }
 
     /// This node's backup; `None` if it has none.
     pub fn backup_status(&self) -> Option<BackupStatus> {
-        self.inner.archiver.backup_status()
+        self.inner.archiver.backup_report().map(|it| it.status)
     }
 
     /// The backups of all members, by their numbers.
+    #[inline(never)]
     pub fn backups(&self) -> BoxFuture<'_, Vec<(NodeId, MemberBackup)>> {
-        self.inner.archiver.backups()
+        Box::pin(self.inner.archiver.backups())
     }
 }

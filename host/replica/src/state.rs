@@ -10,8 +10,8 @@ use std::{
     },
 };
 
-use hostd_machine::{OutboxVersion, QueryTime, ReplaySource, View, Views};
-use hostd_protocol::{ClockComparison, ClockInfo, EngineIdentity, NodeId, TimeNs};
+use hostd_machine::{QueryTime, ReplaySource, View, Views};
+use hostd_protocol::{ClockInfo, EngineIdentity, NodeId, TimeNs};
 use tokio::sync::watch;
 
 use crate::{
@@ -131,11 +131,6 @@ impl State {
         }
     }
 
-    /// How the members' wall clocks compare, as the leader found last.
-    pub(crate) fn clocks(&self) -> ClockComparison {
-        self.clock.compared()
-    }
-
     /// Whether the cluster may rely on a node as a voter. While a change of the membership is under way, it needs a
     /// majority of both the old and the new members. Then this is true for nodes that are in both.
     pub(crate) fn counts(&self, id: NodeId) -> bool {
@@ -149,11 +144,6 @@ impl State {
         configs
             .reduce(|both, voters| &both & &voters)
             .unwrap_or_default()
-    }
-
-    /// The outbox's version in [`crate::Replica::views`]; changes can be awaited.
-    pub(crate) fn outbox_version(&self) -> watch::Receiver<OutboxVersion> {
-        self.progress.outbox.clone()
     }
 
     /// The newest view.

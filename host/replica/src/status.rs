@@ -4,7 +4,6 @@
 
 use std::{os::unix::fs::MetadataExt, sync::Arc, time::Duration};
 
-use futures_util::future::BoxFuture;
 use hostd_protocol::{Health, NodeId, NodeStatus, PluginStatus, RaftInfo, Role, hex};
 use openraft::{ServerState, async_runtime::WatchReceiver};
 
@@ -36,18 +35,6 @@ impl Status {
             cluster: Arc::clone(cluster),
             state: Arc::clone(cluster.state()),
             low_disk: Arc::clone(low_disk),
-        })
-    }
-
-    /// This node's row; or with `all`, a row for every member.
-    #[inline(never)]
-    pub(crate) fn status(&self, all: bool) -> BoxFuture<'_, Vec<NodeStatus>> {
-        Box::pin(async move {
-            if all {
-                self.statuses().await
-            } else {
-                vec![self.own_status()]
-            }
         })
     }
 
@@ -120,7 +107,7 @@ impl Status {
 
     /// A row for every member, asked at the same time, sorted by number. A member that does not
     /// answer is listed as unreachable.
-    async fn statuses(&self) -> Vec<NodeStatus> {
+    pub(crate) async fn statuses(&self) -> Vec<NodeStatus> {
         let (cluster, others) = (&self.cluster, self.cluster.other_nodes());
         let asked = cluster.ask_each(others.clone(), PeerRequest::Status, REQUEST_TIMEOUT);
         let row = |(id, response)| match response {

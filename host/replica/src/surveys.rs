@@ -122,47 +122,44 @@ impl Surveys {
     }
 
     /// Passes a request on to the other nodes, until one can answer it.
-    #[inline(never)]
-    pub(crate) fn enroll_elsewhere(
+    pub(crate) async fn enroll_elsewhere(
         &self,
         request: EnrollRequest,
         deadline: Instant,
-    ) -> BoxFuture<'_, Result<Enrolled, Failure>> {
-        Box::pin(async move {
-            let mut unreached = Vec::new();
-            for (id, node) in self.cluster.other_nodes() {
-                let request = PeerRequest::Enroll(Box::new(request.clone()));
-                let destination = Destination::Member(id, node);
-                match self
-                    .cluster
-                    .ask(destination, request, remaining(deadline))
-                    .await
-                {
-                    Ok(PeerResponse::Enrolled(enrolled)) => return Ok(*enrolled),
-                    Ok(_) => {}
-                    Err(refusal) if refusal.failure.code == FailureCode::Unsupported => {}
-                    // If the node did nothing, another one may answer. Otherwise the token may be used up.
-                    Err(refusal) if refusal.untouched && is_passing(&refusal.failure) => {
-                        unreached.push(format!("node {id}: {}", refusal.failure.message));
-                    }
-                    Err(refusal) => return Err(refusal.failure),
+    ) -> Result<Enrolled, Failure> {
+        let mut unreached = Vec::new();
+        for (id, node) in self.cluster.other_nodes() {
+            let request = PeerRequest::Enroll(Box::new(request.clone()));
+            let destination = Destination::Member(id, node);
+            match self
+                .cluster
+                .ask(destination, request, remaining(deadline))
+                .await
+            {
+                Ok(PeerResponse::Enrolled(enrolled)) => return Ok(*enrolled),
+                Ok(_) => {}
+                Err(refusal) if refusal.failure.code == FailureCode::Unsupported => {}
+                // If the node did nothing, another one may answer. Otherwise the token may be used up.
+                Err(refusal) if refusal.untouched && is_passing(&refusal.failure) => {
+                    unreached.push(format!("node {id}: {}", refusal.failure.message));
                 }
+                Err(refusal) => return Err(refusal.failure),
             }
-            if unreached.is_empty() {
-                return Err(Failure::new(
-                    FailureCode::Unsupported,
-                    "no node of the cluster has the authority's key: run `hostctl pki issue --node N` where \
+        }
+        if unreached.is_empty() {
+            return Err(Failure::new(
+                FailureCode::Unsupported,
+                "no node of the cluster has the authority's key: run `hostctl pki issue --node N` where \
                  ca-key.pem is, and copy ca.pem and the new pair to the new node",
-                ));
-            }
-            Err(Failure::new(
-                FailureCode::Overloaded,
-                format!(
-                    "none of the nodes that can be reached has the authority's key; {}",
-                    unreached.join("; ")
-                ),
-            ))
-        })
+            ));
+        }
+        Err(Failure::new(
+            FailureCode::Overloaded,
+            format!(
+                "none of the nodes that can be reached has the authority's key; {}",
+                unreached.join("; ")
+            ),
+        ))
     }
 
     /// Asks this function about this node's certificates, from now on.

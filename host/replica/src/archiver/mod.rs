@@ -25,13 +25,10 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{FutureExt as _, future::BoxFuture};
+use futures_util::FutureExt as _;
 use hostd_archive::Archive;
 use hostd_protocol::cluster_version::VERSION_BACKUP;
-use hostd_protocol::{
-    NodeId,
-    backup::{BackupStatus, MemberBackup},
-};
+use hostd_protocol::{NodeId, backup::MemberBackup};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
@@ -90,41 +87,33 @@ impl Archiver {
     }
 
     /// If this node uploads the backup, waits at most so long until it has uploaded what it has now.
-    #[inline(never)]
-    pub(crate) fn archive_before_stop(&self, within: Duration) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            let Some(archiving) = &self.archiving else {
-                return;
-            };
-            archiving.state.lock().is_stopping = true;
-            let applied = *self.state.progress().applied_next.borrow();
-            let durable = uploader::durable_end(&self.state);
-            let is_done = || {
-                let has_changes = archiving
-                    .changes
-                    .first()
-                    .is_some_and(|it| it.first < durable);
-                let report = &archiving.state.lock().report;
-                report.status.uploader != Some(self.cluster.id())
-                    || report.archived.log.end >= applied && !has_changes
-            };
-            let drain = async {
-                while !is_done() {
-                    archiving.hurry.notify_one();
-                    sleep(POLL / 10).await;
-                }
-            };
-            if timeout(within, drain).await.is_err() {
-                tracing::info!(
-                    "not waiting for the backup; another node or the next start uploads the rest"
-                );
+    pub(crate) async fn archive_before_stop(&self, within: Duration) {
+        let Some(archiving) = &self.archiving else {
+            return;
+        };
+        archiving.state.lock().is_stopping = true;
+        let applied = *self.state.progress().applied_next.borrow();
+        let durable = uploader::durable_end(&self.state);
+        let is_done = || {
+            let has_changes = archiving
+                .changes
+                .first()
+                .is_some_and(|it| it.first < durable);
+            let report = &archiving.state.lock().report;
+            report.status.uploader != Some(self.cluster.id())
+                || report.archived.log.end >= applied && !has_changes
+        };
+        let drain = async {
+            while !is_done() {
+                archiving.hurry.notify_one();
+                sleep(POLL / 10).await;
             }
-        })
-    }
-
-    /// This node's backup; `None` if it has none.
-    pub(crate) fn backup_status(&self) -> Option<BackupStatus> {
-        self.backup_report().map(|report| report.status)
+        };
+        if timeout(within, drain).await.is_err() {
+            tracing::info!(
+                "not waiting for the backup; another node or the next start uploads the rest"
+            );
+        }
     }
 
     pub(crate) fn backup_report(&self) -> Option<BackupReport> {
@@ -138,22 +127,19 @@ impl Archiver {
     }
 
     /// The backups of all members, by their numbers.
-    #[inline(never)]
-    pub(crate) fn backups(&self) -> BoxFuture<'_, Vec<(NodeId, MemberBackup)>> {
-        Box::pin(async {
-            let mut reports = self.ask_backups(REQUEST_TIMEOUT).await;
-            reports.insert(self.cluster.id(), self.backup_report());
-            let members = self
-                .cluster
-                .nodes()
-                .into_keys()
-                .map(|id| match reports.remove(&id) {
-                    None => (id, MemberBackup::Unreachable),
-                    Some(None) => (id, MemberBackup::Off),
-                    Some(Some(report)) => (id, MemberBackup::On(Box::new(report.status))),
-                });
-            members.collect()
-        })
+    pub(crate) async fn backups(&self) -> Vec<(NodeId, MemberBackup)> {
+        let mut reports = self.ask_backups(REQUEST_TIMEOUT).await;
+        reports.insert(self.cluster.id(), self.backup_report());
+        let members = self
+            .cluster
+            .nodes()
+            .into_keys()
+            .map(|id| match reports.remove(&id) {
+                None => (id, MemberBackup::Unreachable),
+                Some(None) => (id, MemberBackup::Off),
+                Some(Some(report)) => (id, MemberBackup::On(Box::new(report.status))),
+            });
+        members.collect()
     }
 
     /// The reports of the other members that answer.

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
 use hostd_machine::{
     Engine,
     policy::{Action, decide},
@@ -43,50 +42,47 @@ impl MemberChanges {
     }
 
     /// Changes the membership.
-    #[inline(never)]
-    pub(crate) fn change_membership(
+    pub(crate) async fn change_membership(
         &self,
         change: MemberChange,
         deadline: Instant,
-    ) -> BoxFuture<'_, Result<(), Failure>> {
-        Box::pin(async move {
-            let attempt = || {
-                let change = change.clone();
-                async move {
-                    match self.cluster.other_leader()? {
-                        None => self.change(change, deadline).await,
-                        Some(leader) => {
-                            let request = PeerRequest::Change {
-                                change,
-                                within: remaining(deadline),
-                            };
-                            self.cluster
-                                .ask_leader(leader, request, deadline)
-                                .await
-                                .map(drop)
-                        }
+    ) -> Result<(), Failure> {
+        let attempt = || {
+            let change = change.clone();
+            async move {
+                match self.cluster.other_leader()? {
+                    None => self.change(change, deadline).await,
+                    Some(leader) => {
+                        let request = PeerRequest::Change {
+                            change,
+                            within: remaining(deadline),
+                        };
+                        self.cluster
+                            .ask_leader(leader, request, deadline)
+                            .await
+                            .map(drop)
                     }
                 }
-            };
-            // Changes are computed from the present members, so repeating one does no harm. The exception is a transfer
-            // to any node: the new leader would hand leadership on.
-            let repeatable = change != MemberChange::Transfer(None);
-            let led_by = self.cluster.leadership().borrow().leader.clone();
-            let changed = self.cluster.retry(deadline, repeatable).run(attempt).await;
-            match changed {
-                // This node may hear of the new leader before the old one answers.
-                Err(failure)
-                    if !repeatable
-                        && failure.code == FailureCode::Timeout
-                        && led_by.is_some()
-                        && failure.leader.is_some()
-                        && failure.leader != led_by =>
-                {
-                    Ok(())
-                }
-                other => other,
             }
-        })
+        };
+        // Changes are computed from the present members, so repeating one does no harm. The exception is a transfer
+        // to any node: the new leader would hand leadership on.
+        let repeatable = change != MemberChange::Transfer(None);
+        let led_by = self.cluster.leadership().borrow().leader.clone();
+        let changed = self.cluster.retry(deadline, repeatable).run(attempt).await;
+        match changed {
+            // This node may hear of the new leader before the old one answers.
+            Err(failure)
+                if !repeatable
+                    && failure.code == FailureCode::Timeout
+                    && led_by.is_some()
+                    && failure.leader.is_some()
+                    && failure.leader != led_by =>
+            {
+                Ok(())
+            }
+            other => other,
+        }
     }
 
     /// Adds a node as a member, or saves its new address. Runs on the leader.

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use hostd_protocol::{Failure, FailureCode};
 use openraft::errors::{InitializeError, RaftError};
 use thiserror::Error;
@@ -70,33 +70,30 @@ impl Joining {
     }
 
     /// Makes this node a member of a cluster, unless it is or was one.
-    #[inline(never)]
-    pub(crate) fn form(&self, formation: Formation) -> BoxFuture<'_, Result<(), FormError>> {
-        Box::pin(async move {
-            let begun = match formation {
-                // Its log does not tell: a leader may have sent entries to it, and then lost the one that made it a
-                // member.
-                Formation::Join { .. } => self.cluster.has_joined(),
-                Formation::Expect { .. } if self.cluster.replaces() => self.cluster.has_joined(),
-                Formation::Alone | Formation::Expect { .. } => self.cluster.is_initialized(),
-            };
-            if begun {
-                return match formation {
-                    Formation::Alone => Ok(()),
-                    Formation::Join { through, .. } | Formation::Expect { through, .. } => {
-                        self.confirm(&through).await
-                    }
-                };
-            }
-            match formation {
-                Formation::Alone => {
-                    let own = (self.cluster.id(), self.cluster.node().clone());
-                    self.initialize(Nodes::from([own])).await
+    pub(crate) async fn form(&self, formation: Formation) -> Result<(), FormError> {
+        let begun = match formation {
+            // Its log does not tell: a leader may have sent entries to it, and then lost the one that made it a
+            // member.
+            Formation::Join { .. } => self.cluster.has_joined(),
+            Formation::Expect { .. } if self.cluster.replaces() => self.cluster.has_joined(),
+            Formation::Alone | Formation::Expect { .. } => self.cluster.is_initialized(),
+        };
+        if begun {
+            return match formation {
+                Formation::Alone => Ok(()),
+                Formation::Join { through, .. } | Formation::Expect { through, .. } => {
+                    self.confirm(&through).await
                 }
-                Formation::Join { through, learner } => self.join(through, learner).await,
-                Formation::Expect { through, count } => self.expect(through, count).await,
+            };
+        }
+        match formation {
+            Formation::Alone => {
+                let own = (self.cluster.id(), self.cluster.node().clone());
+                self.initialize(Nodes::from([own])).await
             }
-        })
+            Formation::Join { through, learner } => self.join(through, learner).await,
+            Formation::Expect { through, count } => self.expect(through, count).await,
+        }
     }
 
     /// Makes sure that a node which belongs to a cluster is not told to join another one. If no node answers, that is
@@ -215,49 +212,43 @@ impl Joining {
     }
 
     /// Whether the cluster has removed this node, or given its number to another directory.
-    #[inline(never)]
-    pub(crate) fn is_removed(&self, mut addresses: Vec<String>) -> BoxFuture<'_, bool> {
-        Box::pin(async move {
-            if !self.cluster.has_joined() {
-                return false;
-            }
-            addresses.extend(self.cluster.nodes().into_values().map(|node| node.address));
-            addresses.sort();
-            addresses.dedup();
-            let answers = addresses
-                .iter()
-                .map(|address| self.cluster.identify(address));
-            let answers = futures_util::future::join_all(answers).await;
-            answers.into_iter().flatten().any(|info| {
-                let member = info.members.get(&self.cluster.id());
-                info.id != self.cluster.id()
-                    && info.membership.is_some()
-                    && info.membership >= self.cluster.membership_index()
-                    && member.is_none_or(|member| member.incarnation != self.cluster.incarnation())
-            })
+    pub(crate) async fn is_removed(&self, mut addresses: Vec<String>) -> bool {
+        if !self.cluster.has_joined() {
+            return false;
+        }
+        addresses.extend(self.cluster.nodes().into_values().map(|node| node.address));
+        addresses.sort();
+        addresses.dedup();
+        let answers = addresses
+            .iter()
+            .map(|address| self.cluster.identify(address));
+        let answers = futures_util::future::join_all(answers).await;
+        answers.into_iter().flatten().any(|info| {
+            let member = info.members.get(&self.cluster.id());
+            info.id != self.cluster.id()
+                && info.membership.is_some()
+                && info.membership >= self.cluster.membership_index()
+                && member.is_none_or(|member| member.incarnation != self.cluster.incarnation())
         })
     }
 
     /// Addresses where nodes of another cluster answer.
-    #[inline(never)]
-    pub(crate) fn superseded_by(&self, mut addresses: Vec<String>) -> BoxFuture<'_, Vec<String>> {
-        Box::pin(async move {
-            addresses.extend(self.cluster.nodes().into_values().map(|node| node.address));
-            addresses.sort();
-            addresses.dedup();
-            addresses.retain(|address| *address != self.cluster.node().address);
-            let answers = addresses
-                .iter()
-                .map(|address| self.cluster.identify(address));
-            let answers = futures_util::future::join_all(answers).await;
-            if answers.iter().any(Result::is_ok) {
-                return Vec::new();
-            }
-            let other = |failure: &Failure| failure.message.contains(OTHER_CLUSTER);
-            let answers = addresses.into_iter().zip(answers);
-            let others = answers.filter(|(_, answer)| answer.as_ref().is_err_and(other));
-            others.map(|(address, _)| address).collect()
-        })
+    pub(crate) async fn superseded_by(&self, mut addresses: Vec<String>) -> Vec<String> {
+        addresses.extend(self.cluster.nodes().into_values().map(|node| node.address));
+        addresses.sort();
+        addresses.dedup();
+        addresses.retain(|address| *address != self.cluster.node().address);
+        let answers = addresses
+            .iter()
+            .map(|address| self.cluster.identify(address));
+        let answers = futures_util::future::join_all(answers).await;
+        if answers.iter().any(Result::is_ok) {
+            return Vec::new();
+        }
+        let other = |failure: &Failure| failure.message.contains(OTHER_CLUSTER);
+        let answers = addresses.into_iter().zip(answers);
+        let others = answers.filter(|(_, answer)| answer.as_ref().is_err_and(other));
+        others.map(|(address, _)| address).collect()
     }
 
     /// Of the nodes that meet, the one with the lowest number bootstraps the cluster, with all of them as members.

@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::future::BoxFuture;
 use hostd_protocol::{Failure, FailureCode, NodeId};
 use tokio::time::{Instant, timeout_at};
 
@@ -31,18 +30,15 @@ impl Handover {
     }
 
     /// Hands leadership to another voter, if this node has it, and waits until another leads or `within` has passed.
-    #[inline(never)]
-    pub(crate) fn hand_over(&self, within: Duration) -> BoxFuture<'_, bool> {
-        Box::pin(async move {
-            if !self.cluster.is_leader() {
-                return true;
-            }
-            let deadline = Instant::now() + within;
-            if let Err(refusal) = self.transfer(None, deadline).await {
-                tracing::info!(reason = %refusal.failure, "leadership was not handed over");
-            }
-            !self.cluster.is_leader()
-        })
+    pub(crate) async fn hand_over(&self, within: Duration) -> bool {
+        if !self.cluster.is_leader() {
+            return true;
+        }
+        let deadline = Instant::now() + within;
+        if let Err(refusal) = self.transfer(None, deadline).await {
+            tracing::info!(reason = %refusal.failure, "leadership was not handed over");
+        }
+        !self.cluster.is_leader()
     }
 
     /// Hands leadership to a voter, or to the best one, and waits until it leads.

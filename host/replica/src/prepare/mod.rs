@@ -10,7 +10,7 @@ mod jobs;
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use hostd_machine::{CompileError, Plugin};
 use hostd_protocol::{Failure, FailureCode, NodeId, STILL_COMPILING, hex};
 use tokio::time::{Instant, timeout_at};
@@ -102,76 +102,68 @@ impl Compiler {
     }
 
     /// Asks every node to validate and compile a component that was uploaded or is kept.
-    #[inline(never)]
-    pub(crate) fn prepare(
-        &self,
-        digest: [u8; 32],
-        deadline: Instant,
-    ) -> BoxFuture<'_, Result<(), Failure>> {
-        Box::pin(async move {
-            let now = Instant::now();
-            let left = deadline.saturating_duration_since(now);
-            // The rest of the time is for the answers, and for the activation.
-            let within = REPORT_AFTER.min(left / 2);
-            let mut asked: FuturesUnordered<_> = self
-                .cluster
-                .nodes()
-                .into_iter()
-                .map(|(id, node)| async move {
-                    let response = if id == self.cluster.id() {
-                        self.prepare_here(digest, now + within).await
-                    } else {
-                        let request = PeerRequest::Prepare { digest, within };
-                        self.cluster
-                            .ask(Destination::Member(id, node), request, left)
-                            .await
-                            .map(drop)
-                    };
-                    (id, response.map_err(|refusal| refusal.failure))
-                })
-                .collect();
-            let voters = self
-                .cluster
-                .members()
-                .into_iter()
-                .filter(|member| member.voter);
-            let mut tally = Tally {
-                voters: voters.map(|member| member.id).collect(),
-                ..Tally::default()
-            };
-            let mut until = deadline;
-            while let Ok(Some((id, response))) = timeout_at(until, asked.next()).await {
-                match response {
-                    Ok(()) => tally.ready.push(id),
-                    Err(failure) if is_compiling(&failure) => tally.compiling.push(id),
-                    // If this node refuses the component, so does every other. An error of another node may only
-                    // concern that node.
-                    Err(failure)
-                        if id == self.cluster.id()
-                            && failure.code == FailureCode::InvalidArgument =>
-                    {
-                        return Err(failure);
-                    }
-                    // The activation would stop that node.
-                    Err(failure) if failure.code == FailureCode::NoSpace => {
-                        let message = format!("node {id}: {}", failure.message);
-                        return Err(Failure::new(FailureCode::InvalidArgument, message));
-                    }
-                    Err(failure) => tally.last_failure = Some((id, failure)),
+    pub(crate) async fn prepare(&self, digest: [u8; 32], deadline: Instant) -> Result<(), Failure> {
+        let now = Instant::now();
+        let left = deadline.saturating_duration_since(now);
+        // The rest of the time is for the answers, and for the activation.
+        let within = REPORT_AFTER.min(left / 2);
+        let mut asked: FuturesUnordered<_> = self
+            .cluster
+            .nodes()
+            .into_iter()
+            .map(|(id, node)| async move {
+                let response = if id == self.cluster.id() {
+                    self.prepare_here(digest, now + within).await
+                } else {
+                    let request = PeerRequest::Prepare { digest, within };
+                    self.cluster
+                        .ask(Destination::Member(id, node), request, left)
+                        .await
+                        .map(drop)
+                };
+                (id, response.map_err(|refusal| refusal.failure))
+            })
+            .collect();
+        let voters = self
+            .cluster
+            .members()
+            .into_iter()
+            .filter(|member| member.voter);
+        let mut tally = Tally {
+            voters: voters.map(|member| member.id).collect(),
+            ..Tally::default()
+        };
+        let mut until = deadline;
+        while let Ok(Some((id, response))) = timeout_at(until, asked.next()).await {
+            match response {
+                Ok(()) => tally.ready.push(id),
+                Err(failure) if is_compiling(&failure) => tally.compiling.push(id),
+                // If this node refuses the component, so does every other. An error of another node may only
+                // concern that node.
+                Err(failure)
+                    if id == self.cluster.id() && failure.code == FailureCode::InvalidArgument =>
+                {
+                    return Err(failure);
                 }
-                if tally.is_on_its_way() {
-                    let others = Instant::now().max(now + within) + GRACE.min(left / 4);
-                    until = until.min(others);
+                // The activation would stop that node.
+                Err(failure) if failure.code == FailureCode::NoSpace => {
+                    let message = format!("node {id}: {}", failure.message);
+                    return Err(Failure::new(FailureCode::InvalidArgument, message));
                 }
+                Err(failure) => tally.last_failure = Some((id, failure)),
             }
-            let is_ready_here = tally.ready.contains(&self.cluster.id());
-            tally.result(left > LAST_ATTEMPT)?;
-            if is_ready_here {
-                let plugin = self.compiled_plugin(digest).await?;
-                self.provide_zones(&plugin, deadline).await?;
+            if tally.is_on_its_way() {
+                let others = Instant::now().max(now + within) + GRACE.min(left / 4);
+                until = until.min(others);
             }
-            Ok(())
-        })
+        }
+        let is_ready_here = tally.ready.contains(&self.cluster.id());
+        tally.result(left > LAST_ATTEMPT)?;
+        if is_ready_here {
+            let plugin = self.compiled_plugin(digest).await?;
+            self.provide_zones(&plugin, deadline).await?;
+        }
+        Ok(())
     }
 
     /// Logs the time zones of this build, if this version is the first that needs any.

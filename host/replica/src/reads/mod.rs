@@ -103,25 +103,19 @@ impl ReadPath {
     }
 
     /// Logs an entry with the present time and waits until this node has applied it.
-    #[inline(never)]
-    pub(crate) fn log_time(
-        self: &Arc<Self>,
-        deadline: Instant,
-    ) -> BoxFuture<'_, Result<(), Failure>> {
-        Box::pin(async move {
-            let reads = Arc::clone(self);
-            let round = self.ticks.get(move || {
-                let reads = Arc::clone(&reads);
-                async move { reads.log_time_once().await }
-            });
-            match timeout_at(deadline, round).await {
-                Ok(logged) => logged.map_err(|refusal| self.cluster.with_leader(refusal.failure)),
-                Err(_) => Err(Failure::new(
-                    FailureCode::Timeout,
-                    "this read must log the present time first, and that took too long",
-                )),
-            }
-        })
+    pub(crate) async fn log_time(self: &Arc<Self>, deadline: Instant) -> Result<(), Failure> {
+        let reads = Arc::clone(self);
+        let round = self.ticks.get(move || {
+            let reads = Arc::clone(&reads);
+            async move { reads.log_time_once().await }
+        });
+        match timeout_at(deadline, round).await {
+            Ok(logged) => logged.map_err(|refusal| self.cluster.with_leader(refusal.failure)),
+            Err(_) => Err(Failure::new(
+                FailureCode::Timeout,
+                "this read must log the present time first, and that took too long",
+            )),
+        }
     }
 
     async fn log_time_once(self: &Arc<Self>) -> Result<(), Refusal> {
@@ -241,11 +235,5 @@ impl ReadPath {
             Ok(_) => Ok(()),
             Err(_) => Err(stopped()),
         }
-    }
-
-    /// Waits until this node has applied all that was in its log when it became leader.
-    #[inline(never)]
-    pub(crate) fn catch_up_as_leader(&self) -> BoxFuture<'_, bool> {
-        Box::pin(async { self.apply_own_log().await.is_ok() })
     }
 }

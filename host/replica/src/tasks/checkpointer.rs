@@ -8,7 +8,6 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::BoxFuture;
 use hostd_protocol::{Entry, Failure};
 use tokio::time::Instant;
 
@@ -98,51 +97,45 @@ impl Checkpoints {
     }
 
     /// Makes a checkpoint now, on every node.
-    #[inline(never)]
-    pub(crate) fn checkpoint(&self, deadline: Instant) -> BoxFuture<'_, Result<u64, Failure>> {
-        Box::pin(async move {
-            let attempt = || async {
-                match self.cluster.other_leader()? {
-                    None => self.checkpoint_here().await,
-                    Some(leader) => {
-                        match self
-                            .cluster
-                            .ask_leader(leader, PeerRequest::Checkpoint, deadline)
-                            .await?
-                        {
-                            PeerResponse::Checkpoint(index) => Ok(index),
-                            _ => Err(misunderstood()),
-                        }
+    pub(crate) async fn checkpoint(&self, deadline: Instant) -> Result<u64, Failure> {
+        let attempt = || async {
+            match self.cluster.other_leader()? {
+                None => self.checkpoint_here().await,
+                Some(leader) => {
+                    match self
+                        .cluster
+                        .ask_leader(leader, PeerRequest::Checkpoint, deadline)
+                        .await?
+                    {
+                        PeerResponse::Checkpoint(index) => Ok(index),
+                        _ => Err(misunderstood()),
                     }
                 }
-            };
-            self.cluster.retry(deadline, true).run(attempt).await
-        })
+            }
+        };
+        self.cluster.retry(deadline, true).run(attempt).await
     }
 
     /// Asks for a checkpoint of all entries that this node has applied, and waits until it is on this node's disk or
     /// `within` has passed.
-    #[inline(never)]
-    pub(crate) fn checkpoint_before_stop(&self, within: Duration) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            let progress = self.state.progress();
-            let applied = self.state.applied_index();
-            if !progress.dirty.load(Ordering::Relaxed) || self.cluster.other_leader().is_err() {
-                return;
-            }
-            let deadline = Instant::now() + within;
-            let reason = tokio::select! {
-                biased;
-                // Any checkpoint will do, also that of another node that stops.
-                _ = progress.durable_at(applied) => return,
-                Err(failure) = self.checkpoint(deadline) => failure.message,
-                () = tokio::time::sleep_until(deadline) => format!("it takes more than {within:?}"),
-            };
-            tracing::info!(
-                reason,
-                "not waiting for a checkpoint; the next start replays the log"
-            );
-        })
+    pub(crate) async fn checkpoint_before_stop(&self, within: Duration) {
+        let progress = self.state.progress();
+        let applied = self.state.applied_index();
+        if !progress.dirty.load(Ordering::Relaxed) || self.cluster.other_leader().is_err() {
+            return;
+        }
+        let deadline = Instant::now() + within;
+        let reason = tokio::select! {
+            biased;
+            // Any checkpoint will do, also that of another node that stops.
+            _ = progress.durable_at(applied) => return,
+            Err(failure) = self.checkpoint(deadline) => failure.message,
+            () = tokio::time::sleep_until(deadline) => format!("it takes more than {within:?}"),
+        };
+        tracing::info!(
+            reason,
+            "not waiting for a checkpoint; the next start replays the log"
+        );
     }
 
     pub(crate) async fn checkpoint_here(&self) -> Result<u64, Refusal> {

@@ -127,7 +127,7 @@ impl Upgrader {
         if newer.is_empty() {
             return None;
         }
-        let members = self.status.status(true).await;
+        let members = self.status.statuses().await;
         newer.into_iter().find(|engine| {
             let mut members = members.iter();
             members.all(|member| member.honours.contains(engine))

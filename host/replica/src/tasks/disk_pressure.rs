@@ -76,7 +76,7 @@ pub(crate) async fn watch(
 /// Hands leadership to a voter that reports that it is healthy.
 async fn hand_over(cluster: &Cluster, status: &Status, handover: &Handover) {
     let own = cluster.id();
-    let statuses = status.status(true).await;
+    let statuses = status.statuses().await;
     let well = |status: &&hostd_protocol::NodeStatus| {
         status.id != own && status.health == Health::Ok && cluster.state().counts(status.id)
     };

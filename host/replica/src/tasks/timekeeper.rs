@@ -3,7 +3,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::future::BoxFuture;
 use hostd_protocol::{Command, EngineIdentity, Failure, FailureCode, TimeNs};
 use tokio::time::Instant;
 
@@ -54,26 +53,23 @@ impl Timekeeper {
     }
 
     /// Moves a manual clock forward and holds it there.
-    #[inline(never)]
-    pub(crate) fn advance_clock(&self, by: Duration) -> BoxFuture<'_, Result<(), Failure>> {
-        Box::pin(async move {
-            let mut time = self.state.now();
-            let Ok(end) = i64::try_from(u128::from(time) + by.as_nanos()) else {
-                let message = "the clock cannot go beyond the year 2262";
-                return Err(Failure::new(FailureCode::InvalidArgument, message));
-            };
-            let end = end as TimeNs;
-            let step = (end - time).div_ceil(ADVANCE_STEPS);
-            let due = || self.state.latest().next_timer().filter(|due| *due <= end);
-            loop {
-                time = due().unwrap_or(end).max(time + step).min(end);
-                self.state.clock().hold(time);
-                self.log(&Command::Wake).await.map_err(|it| it.failure)?;
-                if time == end && due().is_none() {
-                    return Ok(());
-                }
+    pub(crate) async fn advance_clock(&self, by: Duration) -> Result<(), Failure> {
+        let mut time = self.state.now();
+        let Ok(end) = i64::try_from(u128::from(time) + by.as_nanos()) else {
+            let message = "the clock cannot go beyond the year 2262";
+            return Err(Failure::new(FailureCode::InvalidArgument, message));
+        };
+        let end = end as TimeNs;
+        let step = (end - time).div_ceil(ADVANCE_STEPS);
+        let due = || self.state.latest().next_timer().filter(|due| *due <= end);
+        loop {
+            time = due().unwrap_or(end).max(time + step).min(end);
+            self.state.clock().hold(time);
+            self.log(&Command::Wake).await.map_err(|it| it.failure)?;
+            if time == end && due().is_none() {
+                return Ok(());
             }
-        })
+        }
     }
 
     /// Bootstraps the cluster and fires timers, until the replica stops.
@@ -108,7 +104,7 @@ impl Timekeeper {
         }
         let bootstrap = self.cluster.config().bootstrap.clone();
         // Nodes that bootstrap a cluster together may run different versions of hostd.
-        let members = self.status.status(true).await;
+        let members = self.status.statuses().await;
         let all_can = |engine: &&EngineIdentity| {
             let mut members = members.iter().filter(|member| member.reachable);
             members.all(|member| member.honours.contains(engine))
