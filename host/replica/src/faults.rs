@@ -8,7 +8,6 @@ use tokio::sync::watch;
 use crate::{
     cluster::Cluster,
     raft::{apply::ApplyFault, lease::Lease, log_store::LogWriter},
-    state::State,
 };
 
 /// openraft panics in its own task if its storage or another node breaks a rule.
@@ -18,7 +17,6 @@ const RAFT_PANICKED: &str = "Raft has stopped at an assertion, which is printed 
 /// The first fault of this node.
 pub(crate) struct Faults {
     cluster: Arc<Cluster>,
-    state: Arc<State>,
     fault: watch::Sender<Option<String>>,
 }
 
@@ -26,7 +24,6 @@ impl Faults {
     pub(crate) fn new(cluster: &Arc<Cluster>) -> Arc<Self> {
         Arc::new(Self {
             cluster: Arc::clone(cluster),
-            state: Arc::clone(cluster.state()),
             fault: watch::Sender::new(None),
         })
     }
@@ -39,11 +36,7 @@ impl Faults {
 
     /// Stops Raft. [`crate::Replica::fault`] returns the reason.
     pub(crate) async fn give_up(&self, reason: &impl fmt::Display) {
-        self.fault.send_if_modified(|fault| {
-            let first = fault.is_none();
-            fault.get_or_insert_with(|| reason.to_string());
-            first
-        });
+        self.publish(reason.to_string());
         // It may have stopped before.
         drop(self.cluster.raft().shutdown().await);
     }
@@ -51,7 +44,7 @@ impl Faults {
     /// Publishes the first fault of any part.
     pub(crate) async fn watch_faults(self: Arc<Self>, writer: Arc<LogWriter>, lease: Arc<Lease>) {
         let mut writer = writer.fault();
-        let mut apply = self.state.progress().fault.clone();
+        let mut apply = self.cluster.state().progress().fault.clone();
         let mut server = self.cluster.raft().server_metrics();
         let raft_ended = async {
             while server.changed().await.is_ok() {}
@@ -73,6 +66,10 @@ impl Faults {
             fault = raft_ended => fault.unwrap_or_else(|| RAFT_PANICKED.into()),
         };
         lease.end_before(u64::MAX);
+        self.publish(fault);
+    }
+
+    fn publish(&self, fault: String) {
         self.fault.send_if_modified(|known| {
             let first = known.is_none();
             known.get_or_insert(fault);

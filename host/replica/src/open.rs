@@ -25,7 +25,7 @@ use crate::{
     faults::Faults,
     files::{partial::Incoming, spool},
     measure::Measures,
-    membership::{self, Handover, Joining, MemberChanges},
+    membership::{self, Handover, MemberChanges},
     network::{Core, Factory, PeerService, Transport, quic::QuicTransport},
     outbox::OutboxLink,
     plugin_logs::PluginOutput,
@@ -233,7 +233,6 @@ impl Replica {
             retention: LogRetention::new(&cluster, log.clone(), &incoming, archiving.clone()),
             timekeeper: Timekeeper::new(&cluster, &reads, &status, proposer.clone()),
             changes: MemberChanges::new(&cluster, &handover),
-            joining: Joining::new(&cluster),
             compiler: Compiler::new(&cluster, &writes),
             surveys: Surveys::new(&cluster, boot),
             output: PluginOutput::new(&cluster, &plugin_logs, boot, restarted),
@@ -301,13 +300,13 @@ fn start_tasks(
     let lease = || Arc::clone(&parts.lease);
     let writer = || Arc::clone(&parts.writer);
     let measures = || Arc::clone(&parts.measures);
-    let upgrader = Upgrader::new(
-        &parts.cluster,
-        &parts.status,
-        &parts.changes,
-        &parts.checkpoints,
-        proposer.clone(),
-    );
+    let upgrader = Upgrader {
+        cluster: cluster(),
+        status: status(),
+        changes: Arc::clone(&parts.changes),
+        checkpoints: Arc::clone(&parts.checkpoints),
+        proposer: proposer.clone(),
+    };
     let mut running = parts.tasks.lock();
     running.spawn(tasks::divergence::watch(
         cluster(),
@@ -330,10 +329,7 @@ fn start_tasks(
     running.spawn(membership::keep(cluster(), Arc::clone(&parts.changes)));
     running.spawn(membership::keep_elections(cluster(), promise));
     running.spawn(membership::keep_majority(cluster(), lease()));
-    running.spawn(membership::note_joined(
-        Arc::clone(&parts.joining),
-        parts.log.clone(),
-    ));
+    running.spawn(membership::note_joined(cluster(), parts.log.clone()));
     running.spawn(membership::trace_votes(cluster()));
     running.spawn(cluster().watch_leadership(measures()));
     running.spawn(faults().watch_faults(writer(), lease()));

@@ -11,7 +11,6 @@ use hostd_protocol::cluster_version::VERSION_OUTBOX;
 use crate::{
     cluster::{Cluster, REQUEST_TIMEOUT},
     messages::{OutboxAnswer, OutboxQuestion, PeerRequest, PeerResponse},
-    state::State,
 };
 
 /// Functions of the outbox's sender. They must not keep the replica.
@@ -26,7 +25,6 @@ pub struct OutboxHooks {
 /// The way to the leader's sender.
 pub(crate) struct OutboxLink {
     cluster: Arc<Cluster>,
-    state: Arc<State>,
     hooks: OnceLock<OutboxHooks>,
 }
 
@@ -34,7 +32,6 @@ impl OutboxLink {
     pub(crate) fn new(cluster: &Arc<Cluster>) -> Arc<Self> {
         Arc::new(Self {
             cluster: Arc::clone(cluster),
-            state: Arc::clone(cluster.state()),
             hooks: OnceLock::new(),
         })
     }
@@ -47,7 +44,9 @@ impl OutboxLink {
     /// Asks the leader's sender.
     pub(crate) async fn ask_outbox(&self, question: OutboxQuestion) -> OutboxAnswer {
         // Members of an older hostd do not know the question.
-        if self.cluster.is_leader() || self.state.latest().cluster_version() < VERSION_OUTBOX {
+        if self.cluster.is_leader()
+            || self.cluster.state().latest().cluster_version() < VERSION_OUTBOX
+        {
             return self.own_outbox_answer(question).await;
         }
         let request = PeerRequest::Outbox(question);

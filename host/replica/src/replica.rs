@@ -31,7 +31,7 @@ use crate::{
     files::partial::Incoming,
     inspect::Inspector,
     measure::Measures,
-    membership::{FormError, Formation, Handover, Joining, MemberChanges},
+    membership::{self, FormError, Formation, Handover, MemberChanges},
     messages::{Issuers, OutboxAnswer, OutboxQuestion},
     outbox::{OutboxHooks, OutboxLink},
     plugin_logs::PluginOutput,
@@ -106,7 +106,6 @@ pub(crate) struct ReplicaInner {
     pub(crate) retention: Arc<LogRetention>,
     pub(crate) timekeeper: Arc<Timekeeper>,
     pub(crate) changes: Arc<MemberChanges>,
-    pub(crate) joining: Arc<Joining>,
     pub(crate) handover: Arc<Handover>,
     pub(crate) compiler: Arc<Compiler>,
     pub(crate) surveys: Arc<Surveys>,
@@ -353,7 +352,7 @@ impl Replica {
     /// Waits until this node has applied a membership that names it. A leader's answer alone is not enough, because the
     /// leader may be replaced before its entry is committed.
     pub async fn until_joined(&self) -> Result<(), FormError> {
-        self.inner.joining.until_joined().await
+        membership::until_joined(&self.inner.cluster).await
     }
 
     /// Waits until this node has a fault of its own, and returns the reason. From then on nothing is acknowledged. The
@@ -617,7 +616,7 @@ impl Replica {
     /// reasons for waiting.
     #[inline(never)]
     pub fn form(&self, formation: Formation) -> BoxFuture<'_, Result<(), FormError>> {
-        Box::pin(self.inner.joining.form(formation))
+        Box::pin(membership::form(&self.inner.cluster, formation))
     }
 
     /// Whether the cluster has removed this node, or given its number to another directory. Asks the known members, and
@@ -625,14 +624,14 @@ impl Replica {
     /// the one that this node knows. If none answers, the result is `false`.
     #[inline(never)]
     pub fn is_removed(&self, addresses: Vec<String>) -> BoxFuture<'_, bool> {
-        Box::pin(self.inner.joining.is_removed(addresses))
+        Box::pin(membership::is_removed(&self.inner.cluster, addresses))
     }
 
     /// Addresses where nodes of another cluster answer. Empty if any node of this one answers. Asks the known members,
     /// and the nodes at `addresses`.
     #[inline(never)]
     pub fn superseded_by(&self, addresses: Vec<String>) -> BoxFuture<'_, Vec<String>> {
-        Box::pin(self.inner.joining.superseded_by(addresses))
+        Box::pin(membership::superseded_by(&self.inner.cluster, addresses))
     }
 
     /// Hands leadership to another voter, if this node has it, and waits until another leads or

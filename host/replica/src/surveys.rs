@@ -20,7 +20,6 @@ use tokio::time::{Instant, sleep};
 use crate::{
     cluster::{Cluster, REQUEST_TIMEOUT, remaining},
     messages::{Destination, Issuers, PeerRequest, PeerResponse},
-    state::State,
 };
 
 /// Pause between two rounds of questions.
@@ -34,7 +33,6 @@ pub type CertificateWarner = Arc<dyn Fn() -> Vec<CertificateWarning> + Send + Sy
 /// Asks the other members, and has this node's own answers.
 pub(crate) struct Surveys {
     cluster: Arc<Cluster>,
-    state: Arc<State>,
     /// Random number of this process.
     boot: u64,
     certificate_warner: OnceLock<CertificateWarner>,
@@ -45,7 +43,6 @@ impl Surveys {
     pub(crate) fn new(cluster: &Arc<Cluster>, boot: u64) -> Arc<Self> {
         Arc::new(Self {
             cluster: Arc::clone(cluster),
-            state: Arc::clone(cluster.state()),
             boot,
             certificate_warner: OnceLock::new(),
             issuers: OnceLock::new(),
@@ -62,7 +59,7 @@ impl Surveys {
         members.retain(|id, _| *id != own && nodes.contains(id));
         let is_asked = nodes.contains(&own);
         // Members of an older hostd do not know the question.
-        if self.state.latest().cluster_version() < VERSION_CERTIFICATES {
+        if self.cluster.state().latest().cluster_version() < VERSION_CERTIFICATES {
             members.clear();
         }
         Box::pin(async move {
@@ -111,7 +108,7 @@ impl Surveys {
     }
 
     pub(crate) fn own_profile(&self) -> NodeProfile {
-        let view = self.state.latest();
+        let view = self.cluster.state().latest();
         let plugins = view.catalogue().usage_metrics();
         let plugins = plugins.map(|(name, usage)| (name.to_owned(), usage.profile()));
         NodeProfile {
@@ -184,7 +181,7 @@ impl Surveys {
         let (mut others, mut pause) = (BTreeMap::new(), FIRST_PAUSE);
         loop {
             // Members of an older hostd do not know the question.
-            if self.state.latest().cluster_version() >= VERSION_PROVIDERS {
+            if self.cluster.state().latest().cluster_version() >= VERSION_PROVIDERS {
                 self.ask_issuers(&mut others).await;
                 if !others.is_empty() || self.cluster.is_leader() {
                     report(&others);

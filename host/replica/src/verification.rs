@@ -12,7 +12,6 @@ use crate::{
     cluster::Cluster,
     messages::{PeerResponse, Refusal},
     meter::Meter,
-    state::State,
 };
 
 /// How long a checkpoint is retained after the last request. Meanwhile the disk keeps rows that later checkpoints have
@@ -28,7 +27,6 @@ type RetainedCheckpoints = BTreeMap<u64, (Arc<Rows>, Instant)>;
 /// Answers a verification from the rows on this node's disk.
 pub struct StoredRows {
     cluster: Arc<Cluster>,
-    state: Arc<State>,
     verifier: Verifier,
     /// One request at a time, because each may read all rows.
     reading: tokio::sync::Mutex<()>,
@@ -41,7 +39,6 @@ impl StoredRows {
     pub(crate) fn new(cluster: &Arc<Cluster>, verifier: Verifier) -> Arc<Self> {
         Arc::new(Self {
             cluster: Arc::clone(cluster),
-            state: Arc::clone(cluster.state()),
             verifier,
             reading: tokio::sync::Mutex::default(),
             read_here: Meter::default(),
@@ -129,7 +126,7 @@ impl StoredRows {
 
     /// Waits until this node's disk has a checkpoint.
     async fn reach(&self, checkpoint: u64, deadline: Instant) -> Result<(), Refusal> {
-        let there = self.state.progress().durable_at(checkpoint);
+        let there = self.cluster.state().progress().durable_at(checkpoint);
         match timeout_at(deadline, there).await {
             Ok(Some(_)) => Ok(()),
             Ok(None) => Err(late("it is stopping")),

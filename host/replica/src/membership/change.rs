@@ -19,14 +19,12 @@ use super::{
 use crate::{
     cluster::{Cluster, remaining},
     messages::{Joiner, PeerRequest, Refusal},
-    state::State,
     types::{Node, Standing},
 };
 
 /// Makes one change of the membership at a time.
 pub(crate) struct MemberChanges {
     cluster: Arc<Cluster>,
-    state: Arc<State>,
     handover: Arc<Handover>,
     changing: tokio::sync::Mutex<()>,
 }
@@ -35,7 +33,6 @@ impl MemberChanges {
     pub(crate) fn new(cluster: &Arc<Cluster>, handover: &Arc<Handover>) -> Arc<Self> {
         Arc::new(Self {
             cluster: Arc::clone(cluster),
-            state: Arc::clone(cluster.state()),
             handover: Arc::clone(handover),
             changing: tokio::sync::Mutex::default(),
         })
@@ -94,7 +91,7 @@ impl MemberChanges {
             replaces,
             honours,
         } = joiner;
-        let view = self.state.latest();
+        let view = self.cluster.state().latest();
         let mismatch = |runs| Engine::mismatch(runs, &honours, &format!("node {id}"));
         if let Some(why) = view.runs().and_then(mismatch) {
             return Err(invalid(why));

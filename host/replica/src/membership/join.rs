@@ -14,7 +14,6 @@ use crate::{
     messages::{Destination, Joiner, OTHER_CLUSTER, PeerRequest},
     observe,
     raft::log_store::{Fact, LogStore},
-    state::State,
     types::{Node, Nodes, Standing},
 };
 
@@ -55,267 +54,247 @@ pub enum FormError {
     Stopped,
 }
 
-/// Makes this node a member, and finds out whether it still is one.
-pub(crate) struct Joining {
-    cluster: Arc<Cluster>,
-    state: Arc<State>,
+/// Makes this node a member of a cluster, unless it is or was one.
+pub(crate) async fn form(cluster: &Cluster, formation: Formation) -> Result<(), FormError> {
+    let begun = match formation {
+        // Its log does not tell: a leader may have sent entries to it, and then lost the one that made it a
+        // member.
+        Formation::Join { .. } => cluster.has_joined(),
+        Formation::Expect { .. } if cluster.replaces() => cluster.has_joined(),
+        Formation::Alone | Formation::Expect { .. } => cluster.is_initialized(),
+    };
+    if begun {
+        return match formation {
+            Formation::Alone => Ok(()),
+            Formation::Join { through, .. } | Formation::Expect { through, .. } => {
+                confirm(cluster, &through).await
+            }
+        };
+    }
+    match formation {
+        Formation::Alone => {
+            let own = (cluster.id(), cluster.node().clone());
+            initialize(cluster, Nodes::from([own])).await
+        }
+        Formation::Join { through, learner } => join(cluster, through, learner).await,
+        Formation::Expect { through, count } => expect(cluster, through, count).await,
+    }
 }
 
-impl Joining {
-    pub(crate) fn new(cluster: &Arc<Cluster>) -> Arc<Self> {
-        Arc::new(Self {
-            cluster: Arc::clone(cluster),
-            state: Arc::clone(cluster.state()),
-        })
-    }
-
-    /// Makes this node a member of a cluster, unless it is or was one.
-    pub(crate) async fn form(&self, formation: Formation) -> Result<(), FormError> {
-        let begun = match formation {
-            // Its log does not tell: a leader may have sent entries to it, and then lost the one that made it a
-            // member.
-            Formation::Join { .. } => self.cluster.has_joined(),
-            Formation::Expect { .. } if self.cluster.replaces() => self.cluster.has_joined(),
-            Formation::Alone | Formation::Expect { .. } => self.cluster.is_initialized(),
-        };
-        if begun {
-            return match formation {
-                Formation::Alone => Ok(()),
-                Formation::Join { through, .. } | Formation::Expect { through, .. } => {
-                    self.confirm(&through).await
-                }
-            };
-        }
-        match formation {
-            Formation::Alone => {
-                let own = (self.cluster.id(), self.cluster.node().clone());
-                self.initialize(Nodes::from([own])).await
+/// Makes sure that a node which belongs to a cluster is not told to join another one. If no node answers, that is
+/// no error: all of them may be starting.
+async fn confirm(cluster: &Cluster, through: &[String]) -> Result<(), FormError> {
+    // The cluster's identity may still have to be read from the log.
+    let mut applied = cluster.state().progress().applied_next.clone();
+    let known = applied.wait_for(|_| cluster.state().cluster_id().is_some());
+    drop(tokio::time::timeout(REQUEST_TIMEOUT, known).await);
+    let mut answers: FuturesUnordered<_> = through
+        .iter()
+        .map(|address| async move { (address, cluster.identify(address).await) })
+        .collect();
+    while let Some((address, answer)) = answers.next().await {
+        match answer {
+            Ok(info) if info.id != cluster.id() => return Ok(()),
+            Err(failure) if failure.code == FailureCode::InvalidArgument => {
+                return Err(FormError::Refused(format!(
+                    "this node cannot join through {address}: {}",
+                    failure.message
+                )));
             }
-            Formation::Join { through, learner } => self.join(through, learner).await,
-            Formation::Expect { through, count } => self.expect(through, count).await,
+            Ok(_) | Err(_) => {}
         }
     }
+    Ok(())
+}
 
-    /// Makes sure that a node which belongs to a cluster is not told to join another one. If no node answers, that is
-    /// no error: all of them may be starting.
-    async fn confirm(&self, through: &[String]) -> Result<(), FormError> {
-        // The cluster's identity may still have to be read from the log.
-        let mut applied = self.state.progress().applied_next.clone();
-        let known = applied.wait_for(|_| self.state.cluster_id().is_some());
-        drop(tokio::time::timeout(REQUEST_TIMEOUT, known).await);
-        let mut answers: FuturesUnordered<_> = through
-            .iter()
-            .map(|address| async move { (address, self.cluster.identify(address).await) })
-            .collect();
-        while let Some((address, answer)) = answers.next().await {
-            match answer {
-                Ok(info) if info.id != self.cluster.id() => return Ok(()),
-                Err(failure) if failure.code == FailureCode::InvalidArgument => {
-                    return Err(FormError::Refused(format!(
-                        "this node cannot join through {address}: {}",
-                        failure.message
-                    )));
-                }
-                Ok(_) | Err(_) => {}
-            }
-        }
-        Ok(())
+async fn initialize(cluster: &Cluster, nodes: Nodes) -> Result<(), FormError> {
+    match cluster.raft().initialize(nodes).await {
+        // Not allowed: another node has bootstrapped the cluster meanwhile.
+        Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
+        Err(RaftError::APIError(error)) => Err(FormError::Refused(error.to_string())),
+        Err(RaftError::Fatal(_)) => Err(FormError::Stopped),
     }
+}
 
-    async fn initialize(&self, nodes: Nodes) -> Result<(), FormError> {
-        match self.cluster.raft().initialize(nodes).await {
-            // Not allowed: another node has bootstrapped the cluster meanwhile.
-            Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
-            Err(RaftError::APIError(error)) => Err(FormError::Refused(error.to_string())),
-            Err(RaftError::Fatal(_)) => Err(FormError::Stopped),
-        }
-    }
-
-    async fn join(&self, through: Vec<String>, learner: bool) -> Result<(), FormError> {
-        let joiner = Joiner {
-            id: self.cluster.id(),
-            node: Node {
-                standing: if learner {
-                    Standing::Learner
-                } else {
-                    Standing::Voter
-                },
-                ..self.cluster.node().clone()
+async fn join(cluster: &Cluster, through: Vec<String>, learner: bool) -> Result<(), FormError> {
+    let joiner = Joiner {
+        id: cluster.id(),
+        node: Node {
+            standing: if learner {
+                Standing::Learner
+            } else {
+                Standing::Voter
             },
-            replaces: self.cluster.replaces(),
-            honours: self.state.supported_versions(),
-        };
-        let mut complaints = Complaints::new();
-        let mut addresses = through.clone();
-        let mut hints: Vec<String> = Vec::new();
-        loop {
-            if self.cluster.has_joined() {
-                return Ok(());
-            }
-            let mut reason = String::new();
-            let tried = std::mem::take(&mut hints);
-            for address in std::mem::take(&mut addresses) {
-                let asked = self
-                    .cluster
-                    .ask(
-                        Destination::Address(address.clone()),
-                        PeerRequest::Join(joiner.clone()),
-                        OWN_CHANGE_TIMEOUT,
-                    )
-                    .await;
-                match asked {
-                    Ok(_) => match tokio::time::timeout(ASK_AGAIN, self.until_joined()).await {
-                        Ok(joined) => return joined,
-                        Err(_) => reason = "the log has not arrived yet".into(),
-                    },
-                    Err(refusal)
-                        if matches!(
-                            refusal.failure.code,
-                            FailureCode::InvalidArgument | FailureCode::PermissionDenied
-                        ) =>
+            ..cluster.node().clone()
+        },
+        replaces: cluster.replaces(),
+        honours: cluster.state().supported_versions(),
+    };
+    let mut complaints = Complaints::new();
+    let mut addresses = through.clone();
+    let mut hints: Vec<String> = Vec::new();
+    loop {
+        if cluster.has_joined() {
+            return Ok(());
+        }
+        let mut reason = String::new();
+        let tried = std::mem::take(&mut hints);
+        for address in std::mem::take(&mut addresses) {
+            let asked = cluster
+                .ask(
+                    Destination::Address(address.clone()),
+                    PeerRequest::Join(joiner.clone()),
+                    OWN_CHANGE_TIMEOUT,
+                )
+                .await;
+            match asked {
+                Ok(_) => match tokio::time::timeout(ASK_AGAIN, until_joined(cluster)).await {
+                    Ok(joined) => return joined,
+                    Err(_) => reason = "the log has not arrived yet".into(),
+                },
+                Err(refusal)
+                    if matches!(
+                        refusal.failure.code,
+                        FailureCode::InvalidArgument | FailureCode::PermissionDenied
+                    ) =>
+                {
+                    return Err(FormError::Refused(refusal.failure.message));
+                }
+                Err(refusal) => {
+                    // A member that is not the leader knows the leader's address.
+                    if let Some((_, leader)) = refusal.failure.leader
+                        && !leader.is_empty()
+                        && !hints.contains(&leader)
                     {
-                        return Err(FormError::Refused(refusal.failure.message));
+                        hints.push(leader);
                     }
-                    Err(refusal) => {
-                        // A member that is not the leader knows the leader's address.
-                        if let Some((_, leader)) = refusal.failure.leader
-                            && !leader.is_empty()
-                            && !hints.contains(&leader)
-                        {
-                            hints.push(leader);
-                        }
-                        reason = format!("{address}: {}", refusal.failure.message);
-                    }
+                    reason = format!("{address}: {}", refusal.failure.message);
                 }
             }
-            if self.cluster.committed_index() > self.state.applied_index() {
-                reason += "; this node is catching up";
-            } else if self.cluster.replaces() {
-                reason += "; a node that comes back with an empty directory needs a majority of the voters without itself";
-            }
-            complaints.complain("joining", &reason);
-            // A leader that was just named is asked at once. If it was asked already, there is a pause.
-            if hints.iter().all(|hint| tried.contains(hint)) {
-                tokio::time::sleep(JOIN_PAUSE).await;
-            }
-            addresses.extend(hints.iter().chain(&through).cloned());
         }
-    }
-
-    /// Waits until this node has applied a membership that names it.
-    pub(crate) async fn until_joined(&self) -> Result<(), FormError> {
-        let mut membership = self.state.membership();
-        match membership.wait_for(|now| self.cluster.is_in(now)).await {
-            Ok(_) => Ok(()),
-            Err(_) => Err(FormError::Stopped),
+        if cluster.committed_index() > cluster.state().applied_index() {
+            reason += "; this node is catching up";
+        } else if cluster.replaces() {
+            reason += "; a node that comes back with an empty directory needs a majority of the voters without itself";
         }
-    }
-
-    /// Whether the cluster has removed this node, or given its number to another directory.
-    pub(crate) async fn is_removed(&self, mut addresses: Vec<String>) -> bool {
-        if !self.cluster.has_joined() {
-            return false;
+        complaints.complain("joining", &reason);
+        // A leader that was just named is asked at once. If it was asked already, there is a pause.
+        if hints.iter().all(|hint| tried.contains(hint)) {
+            tokio::time::sleep(JOIN_PAUSE).await;
         }
-        addresses.extend(self.cluster.nodes().into_values().map(|node| node.address));
-        addresses.sort();
-        addresses.dedup();
-        let answers = addresses
-            .iter()
-            .map(|address| self.cluster.identify(address));
-        let answers = futures_util::future::join_all(answers).await;
-        answers.into_iter().flatten().any(|info| {
-            let member = info.members.get(&self.cluster.id());
-            info.id != self.cluster.id()
-                && info.membership.is_some()
-                && info.membership >= self.cluster.membership_index()
-                && member.is_none_or(|member| member.incarnation != self.cluster.incarnation())
-        })
+        addresses.extend(hints.iter().chain(&through).cloned());
     }
+}
 
-    /// Addresses where nodes of another cluster answer.
-    pub(crate) async fn superseded_by(&self, mut addresses: Vec<String>) -> Vec<String> {
-        addresses.extend(self.cluster.nodes().into_values().map(|node| node.address));
-        addresses.sort();
-        addresses.dedup();
-        addresses.retain(|address| *address != self.cluster.node().address);
-        let answers = addresses
-            .iter()
-            .map(|address| self.cluster.identify(address));
-        let answers = futures_util::future::join_all(answers).await;
-        if answers.iter().any(Result::is_ok) {
-            return Vec::new();
-        }
-        let other = |failure: &Failure| failure.message.contains(OTHER_CLUSTER);
-        let answers = addresses.into_iter().zip(answers);
-        let others = answers.filter(|(_, answer)| answer.as_ref().is_err_and(other));
-        others.map(|(address, _)| address).collect()
+/// Waits until this node has applied a membership that names it.
+pub(crate) async fn until_joined(cluster: &Cluster) -> Result<(), FormError> {
+    let mut membership = cluster.state().membership();
+    match membership.wait_for(|now| cluster.is_in(now)).await {
+        Ok(_) => Ok(()),
+        Err(_) => Err(FormError::Stopped),
     }
+}
 
-    /// Of the nodes that meet, the one with the lowest number bootstraps the cluster, with all of them as members.
-    ///
-    /// All must be new, and as many as `count`. If two groups of nodes bootstrapped a cluster, there would be two clusters,
-    /// or one with two histories.
-    async fn expect(&self, through: Vec<String>, count: usize) -> Result<(), FormError> {
-        let mut complaints = Complaints::new();
-        loop {
-            let mut met = Nodes::from([(self.cluster.id(), self.cluster.node().clone())]);
-            let mut begun = false;
-            let mut reason = String::new();
-            for address in &through {
-                match self.cluster.identify(address).await {
-                    Ok(info) if info.initialized && info.id != self.cluster.id() => {
-                        begun = true;
-                    }
-                    Ok(info) => {
-                        let other = met.insert(info.id, info.node.clone());
-                        if other.is_some_and(|other| other.incarnation != info.node.incarnation) {
-                            return Err(FormError::Refused(format!(
-                                "two of the nodes have the number {}; give each its own with --node-id",
-                                info.id
-                            )));
-                        }
-                    }
-                    Err(failure) if failure.code == FailureCode::InvalidArgument => {
-                        return Err(FormError::Refused(failure.message));
-                    }
-                    Err(failure) => reason = format!("{address}: {}", failure.message),
+/// Whether the cluster has removed this node, or given its number to another directory.
+pub(crate) async fn is_removed(cluster: &Cluster, mut addresses: Vec<String>) -> bool {
+    if !cluster.has_joined() {
+        return false;
+    }
+    addresses.extend(cluster.nodes().into_values().map(|node| node.address));
+    addresses.sort();
+    addresses.dedup();
+    let answers = addresses.iter().map(|address| cluster.identify(address));
+    let answers = futures_util::future::join_all(answers).await;
+    answers.into_iter().flatten().any(|info| {
+        let member = info.members.get(&cluster.id());
+        info.id != cluster.id()
+            && info.membership.is_some()
+            && info.membership >= cluster.membership_index()
+            && member.is_none_or(|member| member.incarnation != cluster.incarnation())
+    })
+}
+
+/// Addresses where nodes of another cluster answer.
+pub(crate) async fn superseded_by(cluster: &Cluster, mut addresses: Vec<String>) -> Vec<String> {
+    addresses.extend(cluster.nodes().into_values().map(|node| node.address));
+    addresses.sort();
+    addresses.dedup();
+    addresses.retain(|address| *address != cluster.node().address);
+    let answers = addresses.iter().map(|address| cluster.identify(address));
+    let answers = futures_util::future::join_all(answers).await;
+    if answers.iter().any(Result::is_ok) {
+        return Vec::new();
+    }
+    let other = |failure: &Failure| failure.message.contains(OTHER_CLUSTER);
+    let answers = addresses.into_iter().zip(answers);
+    let others = answers.filter(|(_, answer)| answer.as_ref().is_err_and(other));
+    others.map(|(address, _)| address).collect()
+}
+
+/// Of the nodes that meet, the one with the lowest number bootstraps the cluster, with all of them as members.
+///
+/// All must be new, and as many as `count`. If two groups of nodes bootstrapped a cluster, there would be two clusters,
+/// or one with two histories.
+async fn expect(cluster: &Cluster, through: Vec<String>, count: usize) -> Result<(), FormError> {
+    let mut complaints = Complaints::new();
+    loop {
+        let mut met = Nodes::from([(cluster.id(), cluster.node().clone())]);
+        let mut begun = false;
+        let mut reason = String::new();
+        for address in &through {
+            match cluster.identify(address).await {
+                Ok(info) if info.initialized && info.id != cluster.id() => {
+                    begun = true;
                 }
+                Ok(info) => {
+                    let other = met.insert(info.id, info.node.clone());
+                    if other.is_some_and(|other| other.incarnation != info.node.incarnation) {
+                        return Err(FormError::Refused(format!(
+                            "two of the nodes have the number {}; give each its own with --node-id",
+                            info.id
+                        )));
+                    }
+                }
+                Err(failure) if failure.code == FailureCode::InvalidArgument => {
+                    return Err(FormError::Refused(failure.message));
+                }
+                Err(failure) => reason = format!("{address}: {}", failure.message),
             }
-            if begun && self.cluster.replaces() {
-                return self.join(through, false).await;
-            }
-            if self.cluster.is_initialized() {
-                return Ok(());
-            }
-            if begun {
-                // If this node is one of them, it will receive their log.
-                reason =
+        }
+        if begun && cluster.replaces() {
+            return join(cluster, through, false).await;
+        }
+        if cluster.is_initialized() {
+            return Ok(());
+        }
+        if begun {
+            // If this node is one of them, it will receive their log.
+            reason =
                     "the others have founded the cluster; if this node is not one of them, start it without \
                           --bootstrap-expect"
                         .into();
-            } else if met.len() == count {
-                let first = met.keys().next().copied();
-                if first == Some(self.cluster.id()) {
-                    return self.initialize(met).await;
-                }
-                reason = format!("node {} founds the cluster", first.unwrap_or_default());
-            } else if met.len() > count {
-                return Err(FormError::Refused(format!(
-                    "{} nodes have met, but only {count} are expected",
-                    met.len()
-                )));
+        } else if met.len() == count {
+            let first = met.keys().next().copied();
+            if first == Some(cluster.id()) {
+                return initialize(cluster, met).await;
             }
-            let what = format!("{} of {count} nodes have met", met.len());
-            complaints.complain(&what, &reason);
-            tokio::time::sleep(CHECK_INTERVAL).await;
+            reason = format!("node {} founds the cluster", first.unwrap_or_default());
+        } else if met.len() > count {
+            return Err(FormError::Refused(format!(
+                "{} nodes have met, but only {count} are expected",
+                met.len()
+            )));
         }
+        let what = format!("{} of {count} nodes have met", met.len());
+        complaints.complain(&what, &reason);
+        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
 /// Saves that this node was a member, so that a removed node does not ask to join again at its next start. Runs until
 /// that is done, or the replica stops.
-pub(crate) async fn note_joined(joining: Arc<Joining>, log: LogStore) {
-    if joining.until_joined().await.is_ok()
+pub(crate) async fn note_joined(cluster: Arc<Cluster>, log: LogStore) {
+    if until_joined(&cluster).await.is_ok()
         && let Err(error) = log.note(Fact::Joined, true).await
     {
         tracing::error!(%error, "this node cannot save that it is a member of its cluster");

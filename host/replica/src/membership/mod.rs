@@ -20,7 +20,7 @@ pub use self::join::{FormError, Formation};
 pub(crate) use self::{
     change::MemberChanges,
     elections::keep_elections,
-    join::{Joining, note_joined, trace_votes},
+    join::{form, is_removed, note_joined, superseded_by, trace_votes, until_joined},
     keep::keep,
     majority::keep_majority,
     members::caught_up_voter,

@@ -18,13 +18,11 @@ use self::merge::{Cursor, merge};
 use crate::{
     cluster::{Cluster, REQUEST_TIMEOUT},
     messages::{Destination, LogsPart, LogsQuestion, LogsReport, PeerRequest, PeerResponse},
-    state::State,
 };
 
 /// The lines that plugins have written here, and the way to those of the other members.
 pub(crate) struct PluginOutput {
     cluster: Arc<Cluster>,
-    state: Arc<State>,
     plugin_logs: Arc<PluginLogs>,
     /// Random number of this process.
     boot: u64,
@@ -41,7 +39,6 @@ impl PluginOutput {
     ) -> Arc<Self> {
         Arc::new(Self {
             cluster: Arc::clone(cluster),
-            state: Arc::clone(cluster.state()),
             plugin_logs: Arc::clone(plugin_logs),
             boot,
             restarted,
@@ -50,7 +47,7 @@ impl PluginOutput {
 
     /// The lines that the members have, each once.
     pub(crate) async fn plugin_logs(&self, mut query: LogsQuery) -> Result<Logs, Failure> {
-        let cluster = self.state.latest().bootstrapped().unwrap_or(0);
+        let cluster = self.cluster.state().latest().bootstrapped().unwrap_or(0);
         let cursor = Cursor::parse(cluster, query.after.take().as_deref()).ok_or_else(|| {
             let message = "`after` must be the cursor of an earlier answer";
             Failure::new(FailureCode::InvalidArgument, message)
@@ -83,7 +80,7 @@ impl PluginOutput {
     /// This node's part of the answer.
     pub(crate) fn logs_report(&self, question: &LogsQuestion) -> LogsReport {
         // Read before the lines, so that no entry is reported with half of its lines.
-        let applied = self.state.latest().position();
+        let applied = self.cluster.state().latest().position();
         let writes_end = applied.map_or(0, |position| position.index + 1);
         let kept = self.plugin_logs.of(&question.query.plugin);
         let reads_from = question.reads_from.filter(|(boot, _)| *boot == self.boot);
@@ -91,7 +88,7 @@ impl PluginOutput {
         let uptime = self.restarted.map(|at| at.elapsed().as_nanos() as u64);
         LogsReport {
             boot: self.boot,
-            restarted: uptime.map(|uptime| self.state.date().saturating_sub(uptime)),
+            restarted: uptime.map(|uptime| self.cluster.state().date().saturating_sub(uptime)),
             writes: part(
                 &kept.writes,
                 question.writes_from..writes_end,

@@ -19,7 +19,6 @@ use self::jobs::{Compiled, Job, Prepared};
 use crate::{
     cluster::Cluster,
     messages::{Destination, PeerRequest, Refusal},
-    state::State,
     writes::WritePath,
 };
 
@@ -86,7 +85,6 @@ impl Tally {
 /// Compiles plugins here, and has the other members compile them.
 pub(crate) struct Compiler {
     cluster: Arc<Cluster>,
-    state: Arc<State>,
     writes: Arc<WritePath>,
     prepared: Prepared,
 }
@@ -95,7 +93,6 @@ impl Compiler {
     pub(crate) fn new(cluster: &Arc<Cluster>, writes: &Arc<WritePath>) -> Arc<Self> {
         Arc::new(Self {
             cluster: Arc::clone(cluster),
-            state: Arc::clone(cluster.state()),
             writes: Arc::clone(writes),
             prepared: Prepared::default(),
         })
@@ -172,7 +169,7 @@ impl Compiler {
         plugin: &Plugin,
         deadline: Instant,
     ) -> Result<(), Failure> {
-        let command = self.state.latest().zones_for(plugin);
+        let command = self.cluster.state().latest().zones_for(plugin);
         if let Some(command) = command.map_err(|fault| own(&fault.to_string()))? {
             // If they are refused, the activation says what is missing.
             drop(self.writes.write(command, deadline).await?);
@@ -188,7 +185,7 @@ impl Compiler {
     ) -> Result<(), Refusal> {
         let prepared = async {
             let plugin = self.compile_stored(digest, deadline).await?;
-            let view = self.state.latest();
+            let view = self.cluster.state().latest();
             if view.needs_newer_cluster_version(&plugin) {
                 let message = format!(
                     "this version needs cluster version {}, which the cluster reaches once all its nodes are upgraded; see `hostctl status`",
@@ -228,7 +225,7 @@ impl Compiler {
     /// Waits until this node has applied the upload of a component.
     async fn arrived(&self, digest: &[u8; 32], deadline: Instant) -> Result<Arc<[u8]>, Failure> {
         loop {
-            let component = self.state.latest().component(digest);
+            let component = self.cluster.state().latest().component(digest);
             match component.map_err(|fault| own(&fault.to_string()))? {
                 Some(component) => return Ok(component),
                 None if Instant::now() + CHECK_INTERVAL < deadline => {
@@ -243,7 +240,7 @@ impl Compiler {
     }
 
     fn start_compiling(&self, digest: [u8; 32], component: Arc<[u8]>) -> Result<Job, Failure> {
-        let engine = self.state.replay_source().engine();
+        let engine = self.cluster.state().replay_source().engine();
         let mode = self.cluster.config().mode.clone();
         self.prepared.start(digest, async move {
             tracing::info!(digest = hex(&digest), "preparing a version of a plugin");

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 use super::checkpointer::Checkpoints;
 use crate::{
     cluster::Cluster, membership::MemberChanges, messages::Refusal, proposer::Proposer,
-    state::State, status::Status,
+    status::Status,
 };
 
 /// Pause between two checks of the members' supported versions, while this node leads.
@@ -27,34 +27,16 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Raises the cluster version.
 pub(crate) struct Upgrader {
-    cluster: Arc<Cluster>,
-    state: Arc<State>,
-    status: Arc<Status>,
-    changes: Arc<MemberChanges>,
-    checkpoints: Arc<Checkpoints>,
-    proposer: Proposer,
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) status: Arc<Status>,
+    pub(crate) changes: Arc<MemberChanges>,
+    pub(crate) checkpoints: Arc<Checkpoints>,
+    pub(crate) proposer: Proposer,
 }
 
 impl Upgrader {
-    pub(crate) fn new(
-        cluster: &Arc<Cluster>,
-        status: &Arc<Status>,
-        changes: &Arc<MemberChanges>,
-        checkpoints: &Arc<Checkpoints>,
-        proposer: Proposer,
-    ) -> Arc<Self> {
-        Arc::new(Self {
-            cluster: Arc::clone(cluster),
-            state: Arc::clone(cluster.state()),
-            status: Arc::clone(status),
-            changes: Arc::clone(changes),
-            checkpoints: Arc::clone(checkpoints),
-            proposer,
-        })
-    }
-
     /// Runs until the replica stops. Only the leader does anything.
-    pub(crate) async fn keep_raising(self: Arc<Self>) {
+    pub(crate) async fn keep_raising(self) {
         let mut server = self.cluster.raft().server_metrics();
         let mut known = self.term_and_membership();
         let mut since = Instant::now();
@@ -116,7 +98,7 @@ impl Upgrader {
     #[hostd_planted::site("rules-unasked")]
     async fn next(&self) -> Option<EngineIdentity> {
         let newer: Vec<EngineIdentity> = {
-            let view = self.state.latest();
+            let view = self.cluster.state().latest();
             let runs = view.runs()?.rules;
             let honours = view.honours().iter().rev();
             honours
