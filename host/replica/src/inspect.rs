@@ -7,12 +7,13 @@ use std::{
     cell::Cell,
     hash::{BuildHasher, Hasher, RandomState},
     io,
+    ops::Deref,
     path::Path,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
-use hostd_machine::{Position, ReplaySource, SnapshotReader};
+use hostd_machine::{Names, Position, ReplaySource, SnapshotReader};
 use hostd_protocol::{Failure, FailureCode, NodeId};
 pub use openraft::EntryPayload;
 use tokio::time::{Instant, timeout_at};
@@ -26,83 +27,76 @@ pub use crate::{
     meter::Meter,
     raft::log_store::LogReader,
     refusal::stopped,
-    verification::StoredRows,
 };
 use crate::{
     archiver::Record,
-    cluster::Cluster,
     config::ReplicaConfig,
     files::LogDisk,
     messages::{Destination, PeerRequest, PeerResponse, Refusal},
     raft::log_store::{Change, Fact, LogDatabase, OpenLogError},
+    replica::Replica,
     types::{
         GROUP, Membership, Node, Nodes, Standing, StoredMembership, Vote, position_log_id, wire,
     },
-    writes::{LowDisk, no_space},
+    writes::no_space,
 };
 
-/// Reads a running node. Cloning is cheap, and does not keep the node running.
+/// A replica, with further methods that read it.
 #[derive(Clone)]
-pub struct Inspector {
-    cluster: Arc<Cluster>,
-    rows: Arc<StoredRows>,
-    low_disk: Arc<LowDisk>,
-    log: LogReader,
+pub struct Inspector(pub Replica);
+
+impl Deref for Inspector {
+    type Target = Replica;
+
+    fn deref(&self) -> &Replica {
+        &self.0
+    }
 }
 
 impl Inspector {
-    pub(crate) fn new(
-        cluster: &Arc<Cluster>,
-        rows: &Arc<StoredRows>,
-        low_disk: &Arc<LowDisk>,
-        log: LogReader,
-    ) -> Self {
-        Self {
-            cluster: Arc::clone(cluster),
-            rows: Arc::clone(rows),
-            low_disk: Arc::clone(low_disk),
-            log,
-        }
-    }
-
     /// The node's settings.
     pub fn config(&self) -> &ReplicaConfig {
-        self.cluster.config()
+        self.inner.cluster.config()
     }
 
     /// The node's log.
     pub fn log(&self) -> LogReader {
-        self.log.clone()
+        self.inner.log.reader()
     }
 
     /// The checkpoints from which the log can be replayed.
     pub fn replay_source(&self) -> &ReplaySource {
-        self.cluster.state().replay_source()
+        self.inner.state.replay_source()
     }
 
-    /// The rows on the node's disk.
-    pub fn rows(&self) -> &StoredRows {
-        &self.rows
+    /// The names of the plugins on the node's disk.
+    pub async fn names(&self) -> Names {
+        self.inner.rows.names().await
     }
 
     /// All members.
     pub fn nodes(&self) -> Nodes {
-        self.cluster.nodes()
+        self.inner.cluster.nodes()
     }
 
-    /// Asks another node.
+    /// Asks a member. This node itself can be asked only about its rows.
     pub async fn ask(
         &self,
-        whom: Destination,
+        id: NodeId,
+        node: &Node,
         request: PeerRequest,
         within: Duration,
     ) -> Result<PeerResponse, Refusal> {
-        self.cluster.ask(whom, request, within).await
+        if id == self.id() {
+            return self.inner.rows.answer(request, Duration::MAX).await;
+        }
+        let member = Destination::Member(id, node.clone());
+        self.inner.cluster.ask(member, request, within).await
     }
 
     /// Fails while the node's disk is almost full.
     pub fn check_space(&self) -> Result<(), Failure> {
-        if self.low_disk.is_on() {
+        if self.inner.low_disk.is_on() {
             return Err(no_space(self.config()));
         }
         Ok(())
@@ -110,12 +104,12 @@ impl Inspector {
 
     /// Whether the node stops. Long work must end then.
     pub fn is_stopping(&self) -> bool {
-        self.cluster.state().is_stopping()
+        self.inner.state.is_stopping()
     }
 
     /// The state at the last durable checkpoint, if there is one.
     pub async fn durable_state(&self) -> Result<Option<SnapshotReader>, Failure> {
-        let apply = self.cluster.state().apply();
+        let apply = self.inner.state.apply();
         let durable = apply.run(|applier| applier.snapshot()).await;
         let durable = durable
             .map_err(io::Error::from)
@@ -126,13 +120,13 @@ impl Inspector {
 
     /// Whether there are no entries after the checkpoint at `index`.
     pub fn is_unchanged_since(&self, index: u64) -> bool {
-        let progress = self.cluster.state().progress();
+        let progress = self.inner.state.progress();
         *progress.checkpoint.borrow() == index && !progress.dirty.load(Ordering::Relaxed)
     }
 
     /// Waits until the checkpoint at `index` is on this node's disk, or a newer one.
     pub async fn wait_durable(&self, index: u64, deadline: Instant) -> Result<(), Failure> {
-        let reached = self.cluster.state().progress().durable_at(index);
+        let reached = self.inner.state.progress().durable_at(index);
         match timeout_at(deadline, reached).await {
             Ok(Some(_)) => Ok(()),
             Ok(None) => Err(stopped().failure),

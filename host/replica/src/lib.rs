@@ -12,8 +12,8 @@
 //! ```text
 //! open                                          connects all parts
 //! network                                       the transport, and the answers to other nodes
-//! replica                                       the handle, which owns the parts
 //! inspect                                       what the crate hostd-backup reads
+//! replica                                       the handle, which owns the parts
 //! archiver                                      uploads the continuous backup
 //! tasks                                         checkpoints, purges, timers, and other watchdogs
 //! archived   archiving                          the content of the backup's objects, and its progress

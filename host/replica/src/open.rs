@@ -219,7 +219,7 @@ impl Replica {
         let restarted = joined.then(tokio::time::Instant::now);
         let state = State::new(views, progress, &apply, &clock, replay_source);
         let peers = Arc::<T>::clone(&transport);
-        let cluster = Cluster::new(config, node.clone(), raft.clone(), peers, &state, joined);
+        let cluster = Cluster::new(config, node, raft.clone(), peers, &state, joined);
         let writes = WritePath::new(&cluster, proposer.clone(), &low_disk, &apply_groups);
         let reads = ReadPath::new(&cluster, &writes, &lease, &apply_groups);
         let status = Status::new(&cluster, &low_disk);
@@ -272,10 +272,8 @@ impl Replica {
             .map_err(|error| OpenError::Raft(error.to_string()))?;
         // Only started now, because messages of other nodes are checked against the membership.
         transport.start(PeerService::new(Core {
-            id: inner.cluster.config().id,
-            node,
+            id: inner.cluster.id(),
             boot,
-            replaces: inner.cluster.config().replaces,
             raft: raft.clone(),
             replica: Arc::downgrade(&inner),
             lease,

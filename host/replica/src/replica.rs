@@ -29,7 +29,6 @@ use crate::{
     cluster::{Cluster, Leadership},
     faults::Faults,
     files::partial::Incoming,
-    inspect::Inspector,
     measure::Measures,
     membership::{self, FormError, Formation, Handover, MemberChanges},
     messages::{Issuers, OutboxAnswer, OutboxQuestion},
@@ -154,16 +153,12 @@ impl Replica {
         }
     }
 
-    /// A handle for the replica's own use.
+    /// A handle that does not keep the replica running.
     pub(crate) fn from_inner(inner: Arc<ReplicaInner>) -> Self {
         Self {
             inner,
             _running: None,
         }
-    }
-
-    pub(crate) fn inner(&self) -> &ReplicaInner {
-        &self.inner
     }
 
     /// Stops the replica. Afterwards nothing is proposed, applied or answered any more, and all writes are on disk.
@@ -211,17 +206,6 @@ impl Replica {
         self.inner.surveys.answer_issuers(own);
         let task = Arc::clone(&self.inner.surveys).report_issuers(report);
         self.inner.tasks.lock().spawn(task);
-    }
-
-    /// What backups, replays and verifications read of this node.
-    pub fn inspector(&self) -> Inspector {
-        let parts = &self.inner;
-        Inspector::new(
-            &parts.cluster,
-            &parts.rows,
-            &parts.low_disk,
-            parts.log.reader(),
-        )
     }
 
     /// The cluster's identity, once this node has applied the bootstrap entry.

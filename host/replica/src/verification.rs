@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use tokio::time::{Duration, Instant, timeout_at};
 
 use crate::{
-    cluster::Cluster,
-    messages::{PeerResponse, Refusal},
+    cluster::{Cluster, misunderstood},
+    messages::{PeerRequest, PeerResponse, Refusal},
     meter::Meter,
 };
 
@@ -25,7 +25,7 @@ const RETAINED_MAX: usize = 2;
 type RetainedCheckpoints = BTreeMap<u64, (Arc<Rows>, Instant)>;
 
 /// Answers a verification from the rows on this node's disk.
-pub struct StoredRows {
+pub(crate) struct StoredRows {
     cluster: Arc<Cluster>,
     verifier: Verifier,
     /// One request at a time, because each may read all rows.
@@ -46,35 +46,38 @@ impl StoredRows {
         })
     }
 
-    /// Answers a question about the rows on this node's disk at a checkpoint, once it is there.
-    pub async fn rows_here(
+    /// Answers a request about rows. The time that it allows is cut to `within_max`.
+    pub(crate) async fn answer(
         &self,
-        checkpoint: u64,
-        question: RowsQuestion,
-        deadline: Instant,
+        request: PeerRequest,
+        within_max: Duration,
     ) -> Result<PeerResponse, Refusal> {
-        let reach_by = deadline.min(Instant::now() + REACH_MAX);
-        let expired = tokio::time::sleep_until(deadline);
-        self.rows_until(checkpoint, question, reach_by, expired)
-            .await
-    }
-
-    /// As [`Self::rows_here`], for as long as [`Self::rows_read`] keeps the checkpoint.
-    pub async fn rows_while_polled(
-        &self,
-        checkpoint: u64,
-        question: RowsQuestion,
-        reach_by: Instant,
-    ) -> Result<PeerResponse, Refusal> {
-        let released = self.released(checkpoint);
-        self.rows_until(checkpoint, question, reach_by, released)
-            .await
-    }
-
-    /// Reports progress, and keeps the checkpoint for further questions.
-    pub fn rows_read(&self, checkpoint: u64) -> PeerResponse {
-        drop(self.retained(checkpoint));
-        PeerResponse::RowsRead(self.read_here.get())
+        let until = |within: Duration| Instant::now() + within.min(within_max);
+        match request {
+            PeerRequest::Rows {
+                checkpoint,
+                question,
+                within,
+            } => {
+                let reach_by = until(within.min(REACH_MAX));
+                let end = tokio::time::sleep_until(until(within));
+                self.rows_until(checkpoint, question, reach_by, end).await
+            }
+            PeerRequest::RowsWhilePolled {
+                checkpoint,
+                question,
+                reach_within,
+            } => {
+                let (reach_by, end) = (until(reach_within), self.released(checkpoint));
+                self.rows_until(checkpoint, question, reach_by, end).await
+            }
+            PeerRequest::RowsRead { checkpoint } => {
+                // Keeps the checkpoint for further questions.
+                drop(self.retained(checkpoint));
+                Ok(PeerResponse::RowsRead(self.read_here.get()))
+            }
+            _ => Err(misunderstood()),
+        }
     }
 
     async fn rows_until(
@@ -177,7 +180,7 @@ impl StoredRows {
     }
 
     /// The names of the plugins on this node. A plugin without a name is shown by its number.
-    pub async fn names(&self) -> Names {
+    pub(crate) async fn names(&self) -> Names {
         let verifier = self.verifier.clone();
         let names = move || verifier.latest()?.names();
         let names = self.cluster.config().mode.beside(names).await;

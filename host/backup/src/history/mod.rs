@@ -243,8 +243,7 @@ fn apply(
 /// Replays the log of a running node, for one request at a time. Clones share their turn.
 #[derive(Clone)]
 pub struct Replays {
-    replica: Replica,
-    inspector: Inspector,
+    replica: Inspector,
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -252,8 +251,7 @@ impl Replays {
     /// A node must have only one.
     pub fn new(replica: &Replica) -> Self {
         Self {
-            replica: replica.clone(),
-            inspector: replica.inspector(),
+            replica: Inspector(replica.clone()),
             turn: Arc::default(),
         }
     }
@@ -273,8 +271,8 @@ impl Replays {
             ));
         };
         let history = History {
-            replay_source: self.inspector.replay_source().clone(),
-            reader: self.inspector.log(),
+            replay_source: self.replica.replay_source().clone(),
+            reader: self.replica.log(),
             last: self.replica.applied_index(),
             machine: None,
         };
@@ -288,7 +286,7 @@ impl Replays {
             }
             result
         };
-        match self.inspector.config().mode.beside(query).await {
+        match self.replica.config().mode.beside(query).await {
             Some(result) => result.map_err(Failure::from),
             None => Err(Failure::new(
                 FailureCode::Fault,

@@ -33,8 +33,7 @@ use crate::history::{History, HistoryError, Replays};
 /// Takes and keeps the snapshots of a running node, one at a time. Clones share their turn.
 #[derive(Clone)]
 pub struct Snapshots {
-    replica: Replica,
-    inspector: Inspector,
+    replica: Inspector,
     replays: Replays,
     turn: Arc<tokio::sync::Mutex<()>>,
     /// Bytes of the state that were read for the newest one.
@@ -45,8 +44,7 @@ impl Snapshots {
     /// A node must have only one.
     pub fn new(replica: &Replica, replays: &Replays) -> Self {
         Self {
-            replica: replica.clone(),
-            inspector: replica.inspector(),
+            replica: Inspector(replica.clone()),
             replays: replays.clone(),
             turn: Arc::default(),
             read: Meter::default(),
@@ -112,20 +110,20 @@ impl Snapshots {
         deadline: Instant,
     ) -> Result<OwnedMutexGuard<()>, Failure> {
         let turn = self.one_snapshot()?;
-        self.inspector.check_space()?;
+        self.replica.check_space()?;
         let newest = self.snapshot_directory().newest_index(format);
         self.replica.read_barrier(deadline).await?;
-        if newest.is_some_and(|newest| self.inspector.is_unchanged_since(newest)) {
+        if newest.is_some_and(|newest| self.replica.is_unchanged_since(newest)) {
             return Err(nothing_new());
         }
         let index = self.replica.checkpoint(deadline).await?;
-        self.inspector.wait_durable(index, deadline).await?;
+        self.replica.wait_durable(index, deadline).await?;
         Ok(turn)
     }
 
     /// Counts a chunk as progress. Fails once the replica stops.
     fn count_chunk(&self, chunk: Result<Vec<u8>, Fault>) -> io::Result<Vec<u8>> {
-        if self.inspector.is_stopping() {
+        if self.replica.is_stopping() {
             return Err(io::Error::other("the node is stopping"));
         }
         let chunk = chunk.map_err(io::Error::other)?;
@@ -156,7 +154,7 @@ impl Snapshots {
         format: u32,
         turn: OwnedMutexGuard<()>,
     ) -> Result<SnapshotInfo, Failure> {
-        let Some(reader) = self.inspector.durable_state().await? else {
+        let Some(reader) = self.replica.durable_state().await? else {
             return Err(Failure::new(
                 FailureCode::InvalidArgument,
                 "this node has no checkpoint on disk yet",
@@ -170,13 +168,13 @@ impl Snapshots {
             let _turn = turn;
             snapshots.add(&cluster, time, reader, format, |chunk| {
                 // The rest of the disk is for the clients' writes.
-                if this.inspector.check_space().is_err() {
+                if this.replica.check_space().is_err() {
                     return Err(io::ErrorKind::StorageFull.into());
                 }
                 this.count_chunk(chunk)
             })
         };
-        let added = self.inspector.config().mode.beside(add).await;
+        let added = self.replica.config().mode.beside(add).await;
         let added = added.ok_or_else(|| stopped().failure)?;
         let info = added.map_err(|error| failed(&error))?;
         tracing::info!(id = info.id, bytes = info.size_bytes, "snapshot taken");
@@ -201,9 +199,9 @@ impl Snapshots {
             if newest.is_some_and(|newest| newest > self.replica.applied_index()) {
                 return Err(nothing_new());
             }
-            let checkpoint = Mutex::new(Some(self.inspector.durable_state().await?));
-            let engine = self.inspector.replay_source().engine();
-            let scratch = SpoolFile::to_make(&self.inspector.config().spool);
+            let checkpoint = Mutex::new(Some(self.replica.durable_state().await?));
+            let engine = self.replica.replay_source().engine();
+            let scratch = SpoolFile::to_make(&self.replica.config().spool);
             let cluster = self.replica.cluster().unwrap_or_default();
             let time = self.replica.date();
             let snapshots = self.snapshot_directory();
@@ -257,12 +255,12 @@ impl Snapshots {
     ) -> Result<Vec<u8>, Failure> {
         let this = self.clone();
         let read = move || this.read_snapshot(&id, range);
-        let piece = self.inspector.config().mode.beside(read).await;
+        let piece = self.replica.config().mode.beside(read).await;
         piece.ok_or_else(|| stopped().failure)?
     }
 
     fn snapshot_directory(&self) -> SnapshotDirectory {
-        SnapshotDirectory::new(self.inspector.config().snapshots.clone())
+        SnapshotDirectory::new(self.replica.config().snapshots.clone())
     }
 }
 

@@ -4,7 +4,7 @@ use hostd_machine::{RowsAnswer, RowsQuestion, Sum};
 use hostd_protocol::NodeId;
 use hostd_replica::{
     inspect::{Inspector, Meter},
-    network::{Destination, PeerRequest, PeerResponse, Refusal},
+    network::{PeerRequest, PeerResponse, Refusal},
     types::Node,
 };
 use tokio::time::{Duration, Instant};
@@ -59,10 +59,24 @@ pub(super) struct Tables {
 
 impl Rows for Member<'_> {
     async fn ask(&self, question: RowsQuestion) -> Result<RowsAnswer, Lost> {
+        let checkpoint = self.checkpoint;
         let response = match self.limit {
-            Limit::Deadline(deadline) => self.ask_until(question, deadline).await,
+            Limit::Deadline(deadline) => {
+                let within = deadline.saturating_duration_since(Instant::now());
+                let request = PeerRequest::Rows {
+                    checkpoint,
+                    question,
+                    within,
+                };
+                self.send(request, within).await
+            }
             Limit::Stall(stall) => {
-                let asked = self.ask_while_polled(question, stall);
+                let request = PeerRequest::RowsWhilePolled {
+                    checkpoint,
+                    question,
+                    reach_within: stall,
+                };
+                let asked = self.send(request, FOREVER);
                 let response = self.read.unless_stalled(stall, asked).await;
                 response.ok_or_else(|| Lost::Silent(format!("it has read no row for {stall:?}")))?
             }
@@ -98,13 +112,8 @@ impl<'a> Member<'a> {
         };
         let (checkpoint, mut last) = (self.checkpoint, None);
         loop {
-            let response = if self.id == self.here.config().id {
-                Ok(self.here.rows().rows_read(checkpoint))
-            } else {
-                self.send(PeerRequest::RowsRead { checkpoint }, REACH_TIMEOUT)
-                    .await
-            };
-            if let Ok(PeerResponse::RowsRead(now)) = response {
+            let asked = self.send(PeerRequest::RowsRead { checkpoint }, REACH_TIMEOUT);
+            if let Ok(PeerResponse::RowsRead(now)) = asked.await {
                 let new = now.saturating_sub(last.replace(now).unwrap_or(now));
                 self.read.add(new);
                 read_by_all.add(new);
@@ -113,59 +122,12 @@ impl<'a> Member<'a> {
         }
     }
 
-    async fn ask_until(
-        &self,
-        question: RowsQuestion,
-        deadline: Instant,
-    ) -> Result<PeerResponse, Refusal> {
-        let (checkpoint, within) = (
-            self.checkpoint,
-            deadline.saturating_duration_since(Instant::now()),
-        );
-        if self.id == self.here.config().id {
-            return self
-                .here
-                .rows()
-                .rows_here(checkpoint, question, deadline)
-                .await;
-        }
-        let request = PeerRequest::Rows {
-            checkpoint,
-            question,
-            within,
-        };
-        self.send(request, within).await
-    }
-
-    async fn ask_while_polled(
-        &self,
-        question: RowsQuestion,
-        reach_within: Duration,
-    ) -> Result<PeerResponse, Refusal> {
-        let checkpoint = self.checkpoint;
-        if self.id == self.here.config().id {
-            let reach_by = Instant::now() + reach_within;
-            return self
-                .here
-                .rows()
-                .rows_while_polled(checkpoint, question, reach_by)
-                .await;
-        }
-        let request = PeerRequest::RowsWhilePolled {
-            checkpoint,
-            question,
-            reach_within,
-        };
-        self.send(request, FOREVER).await
-    }
-
     async fn send(&self, request: PeerRequest, within: Duration) -> Result<PeerResponse, Refusal> {
-        let whom = Destination::Member(self.id, self.node.clone());
-        self.here.ask(whom, request, within).await
+        self.here.ask(self.id, &self.node, request, within).await
     }
 
     pub(super) async fn tables(&self) -> Result<Tables, Lost> {
-        if self.id != self.here.config().id {
+        if self.id != self.here.id() {
             // A quick question first: reading all rows may take long, and a member that is down must not be waited for
             // as long as that.
             let reached = self.send(PeerRequest::Status, REACH_TIMEOUT);

@@ -35,8 +35,7 @@ const ATTEMPTS: u32 = 4;
 /// Compares the members for the clients of a running node, for one request at a time. Clones share their turn.
 #[derive(Clone)]
 pub struct Verification {
-    replica: Replica,
-    inspector: Inspector,
+    replica: Inspector,
     turn: Arc<tokio::sync::Mutex<()>>,
     /// Rows that all members have read for the newest comparison.
     read_by_all: Meter,
@@ -46,8 +45,7 @@ impl Verification {
     /// A node must have only one.
     pub fn new(replica: &Replica) -> Self {
         Self {
-            replica: replica.clone(),
-            inspector: replica.inspector(),
+            replica: Inspector(replica.clone()),
             turn: Arc::default(),
             read_by_all: Meter::default(),
         }
@@ -92,7 +90,7 @@ impl Verification {
             let mut attempt = 1;
             loop {
                 let checkpoint = self.replica.checkpoint(limit.deadline()).await?;
-                let members = Member::all(&self.inspector, checkpoint, limit);
+                let members = Member::all(&self.replica, checkpoint, limit);
                 let compared = async {
                     let responses = all_tables(&members, attempt < ATTEMPTS).await?;
                     Some(self.compare(checkpoint, &members, responses).await)
@@ -124,7 +122,7 @@ impl Verification {
                 Some((member.id, tables.all))
             });
         let judgement = judge(digests.collect(), members.len());
-        let names = self.inspector.rows().names().await;
+        let names = self.replica.names().await;
         let mut nodes = Vec::new();
         for (member, tables) in members.iter().zip(&responses) {
             let mut row = row(member, tables, &judgement);

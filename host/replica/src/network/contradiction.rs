@@ -18,7 +18,7 @@ use thiserror::Error;
 use crate::{
     messages::Hello,
     raft::log_store::{Contradiction, Fact},
-    replica::Replica,
+    replica::ReplicaInner,
     types::{LogId, Vote, wire::AppendResponse},
 };
 
@@ -29,33 +29,32 @@ use crate::{
 /// A leader that was deposed without noticing it may have other entries at the end of its log. Raft
 /// refuses its old vote.
 pub(crate) async fn refuse(
-    replica: &Replica,
+    replica: &ReplicaInner,
     from: &Hello,
     vote: &Vote,
     committed: Option<LogId>,
     entries: impl Iterator<Item = LogId>,
 ) -> Result<(), String> {
-    let inner = replica.inner();
     let mut contradicted = None;
-    if replica.inner().cluster.is_alone() {
+    if replica.cluster.is_alone() {
         // Raft commits what the only voter logs before the log store is informed.
-        let last = inner.log.know_all_committed();
+        let last = replica.log.know_all_committed();
         let last = last.map_err(|error| error.to_string())?;
         // Without the only voter, nothing can be committed. If the other log is committed beyond this one, this node
         // has lost entries. Its vote means nothing then, even if its term is higher.
         contradicted = last.filter(|last| committed.is_some_and(|all| all.index() > last.index()));
     }
-    if contradicted.is_none() && !inner.log.outvotes(vote) {
-        let found = inner.log.contradicted_by(entries);
+    if contradicted.is_none() && !replica.log.outvotes(vote) {
+        let found = replica.log.contradicted_by(entries);
         contradicted = found.map_err(|error| error.to_string())?;
     }
     let Some(committed) = contradicted else {
         return check_only_voter(replica, from).await;
     };
-    let membership = replica.inner().state.applied_membership();
+    let membership = replica.state.applied_membership();
     if from.member_as_of < membership.log_id().as_ref().map(LogId::index) {
         // The other node repeats this many times a second, so it is logged once for each start of that node.
-        if inner.refused_boot.swap(from.boot, Ordering::Relaxed) != from.boot {
+        if replica.refused_boot.swap(from.boot, Ordering::Relaxed) != from.boot {
             tracing::error!(
                 node = from.node,
                 address = from.identity.address,
@@ -84,28 +83,20 @@ struct NotAlone(NodeId);
 /// old copy elects itself in terms that the cluster has used, so different entries can have the same term and index.
 ///
 /// A healthy node may lack a membership that is not committed. Its refusal does no harm, because it elects itself.
-pub(crate) async fn check_only_voter(replica: &Replica, from: &Hello) -> Result<(), String> {
-    let own = replica.inner().cluster.membership_index();
-    if from.member_as_of <= own || !replica.inner().cluster.is_alone() {
+pub(crate) async fn check_only_voter(replica: &ReplicaInner, from: &Hello) -> Result<(), String> {
+    let own = replica.cluster.membership_index();
+    if from.member_as_of <= own || !replica.cluster.is_alone() {
         return Ok(());
     }
-    if let Ok(other) = replica
-        .inner()
-        .cluster
-        .identify(&from.identity.address)
-        .await
+    if let Ok(other) = replica.cluster.identify(&from.identity.address).await
         && other.node.incarnation == from.identity.incarnation
         && other.membership > own
     {
         // This node may have logged that membership meanwhile. Raft's metrics would show it too late.
-        let unchanged = replica
-            .inner()
-            .cluster
-            .raft()
-            .with_raft_state(move |state| {
-                let newest = state.membership_state.effective().log_id();
-                newest.as_ref().map(LogId::index) == own
-            });
+        let unchanged = replica.cluster.raft().with_raft_state(move |state| {
+            let newest = state.membership_state.effective().log_id();
+            newest.as_ref().map(LogId::index) == own
+        });
         if unchanged.await.map_err(|error| error.to_string())? {
             return Err(stop(replica, from, &NotAlone(from.node)).await);
         }
@@ -125,7 +116,7 @@ struct Lost(LogId);
 /// Stops this node if it refuses a heartbeat of the leader `from` for want of an entry. A heartbeat names the last entry
 /// that this node has acknowledged in the leader's term, and the leader never sends it again.
 pub(crate) async fn check_heartbeat(
-    replica: &Replica,
+    replica: &ReplicaInner,
     from: &Hello,
     acknowledged: Option<LogId>,
     answer: AppendResponse,
@@ -137,11 +128,11 @@ pub(crate) async fn check_heartbeat(
 }
 
 /// Stops this node, and returns the reason. This is saved, so that the next start knows that the data must not be used.
-async fn stop(replica: &Replica, from: &Hello, reason: &impl Display) -> String {
+async fn stop(replica: &ReplicaInner, from: &Hello, reason: &impl Display) -> String {
     tracing::error!(peer = from.node, "{reason}");
-    if let Err(error) = replica.inner().log.note(Fact::Contradicted, true).await {
+    if let Err(error) = replica.log.note(Fact::Contradicted, true).await {
         tracing::error!(%error, "this node cannot save that its log contradicts the leader's");
     }
-    replica.inner().faults.give_up(reason).await;
+    replica.faults.give_up(reason).await;
     reason.to_string()
 }

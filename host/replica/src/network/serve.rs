@@ -1,6 +1,6 @@
 //! Answers the requests of other replicas.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use hostd_protocol::{EnrollRequest, Failure, FailureCode, NodeId, Outcome, Reply};
 use tokio::time::Instant;
@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use crate::{
     messages::{NodeInfo, Outcomes, PeerRequest, PeerResponse, RESPONSE_BYTES_MAX, Refusal},
     refusal::stopped,
-    replica::Replica,
+    replica::{Replica, ReplicaInner},
 };
 
 /// Replies that are sent together, by their approximate size in memory.
@@ -17,168 +17,125 @@ const OUTCOMES_BYTES_MAX: usize = RESPONSE_BYTES_MAX - (16 << 20);
 /// The longest that a peer may ask this node to try.
 const ASKED_MAX: Duration = Duration::from_mins(10);
 
-impl Replica {
+impl ReplicaInner {
     /// Answers another replica. `from` is the number in its certificate.
     pub(super) async fn serve(
-        &self,
+        self: &Arc<Self>,
         from: NodeId,
         request: PeerRequest,
     ) -> Result<PeerResponse, Refusal> {
-        let parts = self.inner();
-        match request {
-            PeerRequest::Identify => Ok(PeerResponse::Identity(self.info())),
-            PeerRequest::Status => Ok(PeerResponse::Status(Box::new(parts.status.own_status()))),
+        let (cluster, surveys, writes) = (&self.cluster, &self.surveys, &self.writes);
+        Ok(match request {
+            PeerRequest::Identify => PeerResponse::Identity(self.info()),
+            PeerRequest::Status => PeerResponse::Status(Box::new(self.status.own_status())),
             PeerRequest::Prepare { digest, within } => {
-                parts.compiler.prepare_here(digest, until(within)).await?;
-                Ok(PeerResponse::Done)
+                self.compiler.prepare_here(digest, until(within)).await?;
+                PeerResponse::Done
             }
-            PeerRequest::Rows {
-                checkpoint,
-                question,
-                within,
-            } => {
-                parts
-                    .rows
-                    .rows_here(checkpoint, question, until(within))
-                    .await
+            PeerRequest::Rows { .. }
+            | PeerRequest::RowsWhilePolled { .. }
+            | PeerRequest::RowsRead { .. } => self.rows.answer(request, ASKED_MAX).await?,
+            PeerRequest::Enroll(request) => self.enroll_here(*request).await?,
+            PeerRequest::Certificates => {
+                PeerResponse::Certificates(surveys.own_certificate_warnings())
             }
-            PeerRequest::RowsWhilePolled {
-                checkpoint,
-                question,
-                reach_within,
-            } => {
-                parts
-                    .rows
-                    .rows_while_polled(checkpoint, question, until(reach_within))
-                    .await
+            PeerRequest::Backup => {
+                PeerResponse::Backup(self.archiver.backup_report().map(Box::new))
             }
-            PeerRequest::RowsRead { checkpoint } => Ok(parts.rows.rows_read(checkpoint)),
-            PeerRequest::Enroll(request) => self.enroll_here(*request).await,
-            PeerRequest::Certificates => Ok(PeerResponse::Certificates(
-                parts.surveys.own_certificate_warnings(),
-            )),
-            PeerRequest::Backup => Ok(PeerResponse::Backup(
-                parts.archiver.backup_report().map(Box::new),
-            )),
-            PeerRequest::PluginLogs(question) => Ok(PeerResponse::PluginLogs(Box::new(
-                parts.output.logs_report(&question),
-            ))),
-            PeerRequest::Profile => {
-                Ok(PeerResponse::Profile(Box::new(parts.surveys.own_profile())))
+            PeerRequest::PluginLogs(question) => {
+                PeerResponse::PluginLogs(Box::new(self.output.logs_report(&question)))
             }
-            PeerRequest::Issuers => Ok(PeerResponse::Issuers(parts.surveys.own_issuers())),
+            PeerRequest::Profile => PeerResponse::Profile(Box::new(surveys.own_profile())),
+            PeerRequest::Issuers => PeerResponse::Issuers(surveys.own_issuers()),
             // The following requests are for the leader. If they were passed on again, they could go round in circles.
-            leaders if !parts.cluster.is_leader() => {
-                drop(leaders);
-                Err(Refusal::untouched(parts.cluster.with_leader(Failure::new(
-                    FailureCode::NoLeader,
-                    "this node is not the leader",
-                ))))
+            _ if !cluster.is_leader() => {
+                let failure = Failure::new(FailureCode::NoLeader, "this node is not the leader");
+                return Err(Refusal::untouched(cluster.with_leader(failure)));
             }
             PeerRequest::Join(joiner) => {
-                parts.changes.take_in(joiner).await?;
-                Ok(PeerResponse::Done)
+                self.changes.take_in(joiner).await?;
+                PeerResponse::Done
             }
             // A removed node does not learn of changed access rules, so requests of its clients cannot be trusted.
-            from_non_member if parts.cluster.member(from).is_none() => {
-                drop(from_non_member);
-                Err(Refusal::untouched(Failure::new(
+            _ if cluster.member(from).is_none() => {
+                return Err(Refusal::untouched(Failure::new(
                     FailureCode::NoLeader,
                     format!(
                         "node {from} was removed from its cluster: ask another node. \
                          To bring it back, start it with --recover"
                     ),
-                )))
+                )));
             }
             PeerRequest::Write { command, within } => {
-                let outcomes = parts
-                    .writes
-                    .propose_as_leader(&[*command], None, until(within))
-                    .await?;
-                let outcome = outcomes.into_iter().next().ok_or_else(stopped)??;
-                Ok(PeerResponse::Outcome(outcome))
+                let commands = [*command];
+                let outcomes = writes.propose_as_leader(&commands, None, until(within));
+                PeerResponse::Outcome(outcomes.await?.into_iter().next().ok_or_else(stopped)??)
             }
             PeerRequest::Writes { commands, within } => {
-                let outcomes = parts
-                    .writes
-                    .propose_as_leader(&commands, None, until(within))
-                    .await?;
-                Ok(PeerResponse::Outcomes(fitting(
-                    outcomes,
-                    OUTCOMES_BYTES_MAX,
-                )))
+                let outcomes = writes.propose_as_leader(&commands, None, until(within));
+                PeerResponse::Outcomes(fitting(outcomes.await?, OUTCOMES_BYTES_MAX))
             }
             PeerRequest::VisitorWrites {
                 commands,
                 visitor,
                 within,
             } => {
-                let outcomes =
-                    parts
-                        .writes
-                        .propose_as_leader(&commands, Some(visitor), until(within));
-                let outcomes = fitting(outcomes.await?, OUTCOMES_BYTES_MAX);
-                Ok(PeerResponse::Outcomes(outcomes))
+                let outcomes = writes.propose_as_leader(&commands, Some(visitor), until(within));
+                PeerResponse::Outcomes(fitting(outcomes.await?, OUTCOMES_BYTES_MAX))
             }
             PeerRequest::ReadIndex => {
-                parts.followers.reads_at(from);
-                let deadline = Instant::now() + parts.cluster.config().timing.election_max * 2;
-                parts
-                    .reads
-                    .read_index_once(deadline)
-                    .await
-                    .map(PeerResponse::ReadIndex)
+                self.followers.reads_at(from);
+                let deadline = Instant::now() + cluster.config().timing.election_max * 2;
+                PeerResponse::ReadIndex(self.reads.read_index_once(deadline).await?)
             }
             PeerRequest::Change { change, within } => {
-                parts.changes.change(change, until(within)).await?;
-                Ok(PeerResponse::Done)
+                self.changes.change(change, until(within)).await?;
+                PeerResponse::Done
             }
             PeerRequest::Clock { wall, time } => {
-                let trips = parts.cluster.peers().round_trips();
+                let trips = cluster.peers().round_trips();
                 let trip = trips.into_iter().find(|(member, _)| *member == from);
                 // The sender's clock has continued while the request was on its way.
                 let way = trip.map_or(0, |(_, took)| took.as_nanos() as u64 / 2);
-                Ok(parts
-                    .state
-                    .clock()
-                    .answer(from, wall.saturating_add(way), time))
+                let clock = self.state.clock();
+                clock.answer(from, wall.saturating_add(way), time)
             }
-            PeerRequest::Outbox(question) => Ok(PeerResponse::Outbox(
-                parts.outbox.own_outbox_answer(question).await,
-            )),
-            PeerRequest::Checkpoint => parts
-                .checkpoints
-                .checkpoint_here()
-                .await
-                .map(PeerResponse::Checkpoint),
-        }
+            PeerRequest::Outbox(question) => {
+                PeerResponse::Outbox(self.outbox.own_outbox_answer(question).await)
+            }
+            PeerRequest::Checkpoint => {
+                PeerResponse::Checkpoint(self.checkpoints.checkpoint_here().await?)
+            }
+        })
     }
 
-    async fn enroll_here(&self, request: EnrollRequest) -> Result<PeerResponse, Refusal> {
-        let Some(enroller) = self.inner().enroller.get() else {
+    async fn enroll_here(
+        self: &Arc<Self>,
+        request: EnrollRequest,
+    ) -> Result<PeerResponse, Refusal> {
+        let Some(enroller) = self.enroller.get() else {
             return Err(Refusal::untouched(Failure::new(
                 FailureCode::Unsupported,
                 "this node does not accept new nodes",
             )));
         };
-        match enroller(self.clone(), request).await {
+        match enroller(Replica::from_inner(Arc::clone(self)), request).await {
             Ok(enrolled) => Ok(PeerResponse::Enrolled(Box::new(enrolled))),
             Err(failure) => Err(Refusal::unknown(failure)),
         }
     }
 
     fn info(&self) -> NodeInfo {
-        let parts = self.inner();
-        let applied = parts.state.applied_membership();
+        let applied = self.state.applied_membership();
         let nodes = applied.membership().nodes();
         NodeInfo {
-            id: parts.cluster.id(),
-            node: parts.cluster.node().clone(),
-            initialized: parts.cluster.is_initialized(),
-            joined: parts.cluster.has_joined(),
+            id: self.cluster.id(),
+            node: self.cluster.node().clone(),
+            initialized: self.cluster.is_initialized(),
+            joined: self.cluster.has_joined(),
             members: nodes.map(|(id, node)| (*id, node.clone())).collect(),
             membership: applied.log_id().as_ref().map(openraft::LogId::index),
-            honours: parts.state.supported_versions(),
+            honours: self.state.supported_versions(),
         }
     }
 }

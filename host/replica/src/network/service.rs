@@ -19,8 +19,8 @@ use crate::{
     observe,
     pace::WriterMode,
     raft::{Raft, lease::Lease, promise::Promise},
-    replica::{Replica, ReplicaInner},
-    types::{LogId, Node, Nodes, TypeConfig, wire::AppendResponse},
+    replica::ReplicaInner,
+    types::{LogId, Nodes, TypeConfig, wire::AppendResponse},
 };
 
 /// The receiving side of a transport.
@@ -30,9 +30,7 @@ pub struct PeerService(Arc<Core>);
 /// The parts of the node that answer.
 pub(crate) struct Core {
     pub(crate) id: NodeId,
-    pub(crate) node: Node,
     pub(crate) boot: u64,
-    pub(crate) replaces: bool,
     pub(crate) raft: Raft,
     pub(crate) replica: Weak<ReplicaInner>,
     pub(crate) lease: Arc<Lease>,
@@ -53,25 +51,23 @@ impl PeerService {
         Self(Arc::new(core))
     }
 
-    fn replica(&self) -> Result<Replica, String> {
+    fn replica(&self) -> Result<Arc<ReplicaInner>, String> {
         let replica = self.0.replica.upgrade();
-        replica
-            .map(Replica::from_inner)
-            .ok_or_else(|| "the node is stopping".into())
+        replica.ok_or_else(|| "the node is stopping".into())
     }
 
     /// How this node introduces itself.
     pub fn hello(&self) -> Result<Hello, String> {
-        let core = &self.0;
+        let cluster = &self.replica()?.cluster;
         Ok(Hello {
             protocol: PROTOCOL_VERSION,
             software: env!("CARGO_PKG_VERSION").into(),
-            node: core.id,
-            identity: core.node.clone(),
-            boot: core.boot,
-            cluster: self.replica()?.cluster(),
-            member_as_of: self.replica()?.inner().cluster.member_as_of(),
-            replaces: core.replaces,
+            node: cluster.id(),
+            identity: cluster.node().clone(),
+            boot: self.0.boot,
+            cluster: cluster.state().cluster_id(),
+            member_as_of: cluster.member_as_of(),
+            replaces: cluster.replaces(),
         })
     }
 
@@ -103,7 +99,7 @@ impl PeerService {
             )));
         }
         let replica = self.replica().map_err(HelloRejection::temporary)?;
-        if let (Some(own), Some(other)) = (replica.cluster(), &hello.cluster)
+        if let (Some(own), Some(other)) = (replica.state.cluster_id(), &hello.cluster)
             && own != *other
         {
             return Err(HelloRejection::permanent(format!(
@@ -111,10 +107,10 @@ impl PeerService {
             )));
         }
         // A node that replaces a member is not known here before the leader has added it.
-        if hello.replaces || hello.member_as_of > replica.inner().cluster.membership_index() {
+        if hello.replaces || hello.member_as_of > replica.cluster.membership_index() {
             return Ok(());
         }
-        match replica.inner().cluster.member(hello.node) {
+        match replica.cluster.member(hello.node) {
             Some(known) if known.incarnation != hello.identity.incarnation => Err(
                 HelloRejection::permanent(number_in_use(hello.node, &known.address)),
             ),
@@ -127,7 +123,7 @@ impl PeerService {
         let member = self
             .replica()
             .ok()
-            .and_then(|replica| replica.inner().cluster.member(hello.node));
+            .and_then(|replica| replica.cluster.member(hello.node));
         member.is_none_or(|member| member.incarnation == hello.identity.incarnation)
     }
 
@@ -158,7 +154,7 @@ impl PeerService {
         let entries = entries.chain(known);
         let committed = request.leader_commit;
         let term = request.vote.leader_id.term;
-        contradiction::refuse(&self.replica()?, from, &request.vote, committed, entries).await?;
+        contradiction::refuse(&*self.replica()?, from, &request.vote, committed, entries).await?;
         if let Ok(replica) = self.replica() {
             request.leader_commit = admitted_commit(&replica, &request);
         }
@@ -174,9 +170,9 @@ impl PeerService {
     /// gets one in their place. It can only delay an election, so no guarantee depends on it.
     pub(crate) async fn still_hears(&self, node: NodeId) {
         let Ok(replica) = self.replica() else { return };
-        let heartbeat = replica.inner().cluster.config().timing.heartbeat;
-        let heard = replica.inner().cluster.leader_silence();
-        let vote = replica.inner().cluster.known(|known| known.vote);
+        let heartbeat = replica.cluster.config().timing.heartbeat;
+        let heard = replica.cluster.leader_silence();
+        let vote = replica.cluster.known(|known| known.vote);
         let leads = vote.is_committed() && vote.leader_id().voted_for == node;
         if leads && heard.is_some_and(|since| since > heartbeat) {
             let request = AppendEntriesRequest {
@@ -186,7 +182,7 @@ impl PeerService {
                 leader_commit: None,
             };
             if self.0.raft.append_entries(request).await.is_ok() {
-                replica.inner().cluster.hear_leader();
+                replica.cluster.hear_leader();
             }
         }
     }
@@ -202,7 +198,7 @@ impl PeerService {
     ) -> Result<ControlResponse, String> {
         let raft = &self.0.raft;
         if !matches!(request, ControlRequest::Heartbeat(_)) {
-            contradiction::check_only_voter(&self.replica()?, from).await?;
+            contradiction::check_only_voter(&*self.replica()?, from).await?;
         }
         match request {
             ControlRequest::Heartbeat(request) => {
@@ -237,7 +233,7 @@ impl PeerService {
                     .map(|answer| ControlResponse::Vote(answer.into()))
                     .map_err(|error| error.to_string())
             }
-            ControlRequest::Transfer(_) if !self.replica()?.inner().cluster.may_lead() => {
+            ControlRequest::Transfer(_) if !self.replica()?.cluster.may_lead() => {
                 Err("this node must not lead: it is not a member, or its state is wrong".into())
             }
             ControlRequest::Transfer(request) => raft
@@ -281,16 +277,15 @@ impl PeerService {
         head: SnapshotHead,
     ) -> Result<SnapshotReceiver, String> {
         let (vote, last) = (head.vote.into(), head.last_log_id());
-        contradiction::refuse(&self.replica()?, from, &vote, last, last.into_iter()).await?;
-        let inner = self.0.replica.upgrade().ok_or("the node is stopping")?;
-        SnapshotReceiver::open(inner, head).await
+        contradiction::refuse(&*self.replica()?, from, &vote, last, last.into_iter()).await?;
+        SnapshotReceiver::open(self.replica()?, head).await
     }
 
     /// Where the chunks of an outgoing snapshot are read, and whether all members can resume one.
     pub(super) fn snapshot_settings(&self) -> Result<(WriterMode, bool), String> {
         let replica = self.replica()?;
-        let resumes = replica.views().latest().cluster_version() >= VERSION_RESUMED_SNAPSHOTS;
-        Ok((replica.inner().cluster.config().mode.clone(), resumes))
+        let resumes = replica.state.latest().cluster_version() >= VERSION_RESUMED_SNAPSHOTS;
+        Ok((replica.cluster.config().mode.clone(), resumes))
     }
 
     /// Keeps the log after the snapshot at `index` for the member that gets it. Returns false if it is too late.
@@ -301,24 +296,30 @@ impl PeerService {
 }
 
 /// What Raft is told of the commit in a leader's request.
-fn admitted_commit(replica: &Replica, request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
-    let inner = replica.inner();
+fn admitted_commit(
+    replica: &ReplicaInner,
+    request: &AppendEntriesRequest<TypeConfig>,
+) -> Option<LogId> {
     let last_entry = request.entries.last().map(|entry| entry.log_id);
     // A node that is being removed may get no further message.
     let applied_members = replica
-        .inner()
         .state
         .applied_membership()
         .log_id()
         .map(|it| it.index());
-    if applied_members == replica.inner().cluster.membership_index()
-        && replica.watchers() == 0
-        && inner.apply_groups.defers(request.leader_commit, last_entry)
+    if applied_members == replica.cluster.membership_index()
+        && replica.watches.watchers() == 0
+        && replica
+            .apply_groups
+            .defers(request.leader_commit, last_entry)
     {
         observe::commit_deferred();
         return None;
     }
-    let queued_upto = inner.log.reader().committed_index();
-    let queued = queued_upto.saturating_sub(replica.applied_index());
-    inner.cluster.backlog().admit(request.leader_commit, queued)
+    let queued_upto = replica.log.reader().committed_index();
+    let queued = queued_upto.saturating_sub(replica.state.applied_index());
+    replica
+        .cluster
+        .backlog()
+        .admit(request.leader_commit, queued)
 }
