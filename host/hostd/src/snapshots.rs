@@ -38,7 +38,7 @@ pub(crate) async fn answer(
         }
         SnapshotRequest::List => Ok(Response::Snapshots(snapshots.kept_snapshots()?)),
         SnapshotRequest::Read { id, from, to } => {
-            let piece = snapshots.read_snapshot_beside(id, from..to).await?;
+            let piece = snapshots.read_snapshot(id, from..to).await?;
             Ok(Response::SnapshotPiece(ByteBuf::from(piece)))
         }
     }

@@ -26,7 +26,7 @@ use crate::{
     observe,
     peers::Peers,
     raft::{Raft, backlog::Backlog},
-    refusal::{NO_LEADER, no_quorum},
+    refusal::{no_leader, no_quorum},
     state::State,
     types::{LogId, Membership, Node, Nodes, Standing, StoredMembership, TypeConfig, Vote},
 };
@@ -206,13 +206,11 @@ impl Cluster {
         request: PeerRequest,
         within: Duration,
     ) -> Result<PeerResponse, Refusal> {
-        match self.other_leader()? {
-            Some(leader) => {
-                self.ask_leader(leader, request, Instant::now() + within)
-                    .await
-            }
-            None => Err(Refusal::untouched(no_leader_elsewhere())),
-        }
+        let leads = || Failure::new(FailureCode::NoLeader, "this node leads itself");
+        let leader = self.other_leader()?;
+        let leader = leader.ok_or_else(|| Refusal::untouched(leads()))?;
+        self.ask_leader(leader, request, Instant::now() + within)
+            .await
     }
 
     /// Begins the attempts at a request. If it is `repeatable`, an attempt of unknown outcome is repeated too.
@@ -557,10 +555,6 @@ fn without_leader(refusal: Refusal) -> Refusal {
     Refusal::untouched(no_leader())
 }
 
-fn no_leader() -> Failure {
-    Failure::new(FailureCode::NoLeader, NO_LEADER)
-}
-
 /// Another node that leads.
 pub(crate) struct Leader {
     id: NodeId,
@@ -571,11 +565,6 @@ pub(crate) struct Leader {
 /// The time until a deadline.
 pub(crate) fn remaining(deadline: Instant) -> Duration {
     deadline.saturating_duration_since(Instant::now())
-}
-
-/// The error for a request to the leader when this node leads.
-fn no_leader_elsewhere() -> Failure {
-    Failure::new(FailureCode::NoLeader, "this node leads itself")
 }
 
 /// The error when a node answers another request than the one that it was asked.

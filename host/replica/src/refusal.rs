@@ -35,8 +35,13 @@ pub(crate) fn no_quorum() -> Failure {
 }
 
 /// The error when no leader is known.
-pub(crate) const NO_LEADER: &str = "no leader is known: an election is going on, or this node reaches no majority \
+const NO_LEADER: &str = "no leader is known: an election is going on, or this node reaches no majority \
      of the members. Start them again; if they are lost permanently, see `hostd recover-cluster --help`";
+
+/// See [`NO_LEADER`].
+pub(crate) fn no_leader() -> Failure {
+    Failure::new(FailureCode::NoLeader, NO_LEADER)
+}
 
 /// The error of a node that is not a working leader, or is one no longer.
 pub(crate) fn not_leader(forward: &ForwardToLeader<TypeConfig>) -> Failure {

@@ -233,9 +233,12 @@ impl Snapshots {
     }
 
     /// A part of a kept snapshot's file: shorter where the file ends, or more than may be had at once
-    /// is asked for.
-    pub fn read_snapshot(&self, id: &str, range: Range<u64>) -> Result<Vec<u8>, Failure> {
-        let found = self.snapshot_directory().read(id, range);
+    /// is asked for. It is read on a thread that serves no clients.
+    pub async fn read_snapshot(&self, id: String, range: Range<u64>) -> Result<Vec<u8>, Failure> {
+        let directory = self.snapshot_directory();
+        let read = move || directory.read(&id, range);
+        let found = self.replica.config().mode.beside(read).await;
+        let found = found.ok_or_else(|| stopped().failure)?;
         found.map_err(|error| failed(&error))?.ok_or_else(|| {
             // An id is a client's text, so it is not repeated.
             Failure::new(
@@ -245,18 +248,6 @@ impl Snapshots {
                 ),
             )
         })
-    }
-
-    /// As [`Self::read_snapshot`], on a thread that serves no clients.
-    pub async fn read_snapshot_beside(
-        &self,
-        id: String,
-        range: Range<u64>,
-    ) -> Result<Vec<u8>, Failure> {
-        let this = self.clone();
-        let read = move || this.read_snapshot(&id, range);
-        let piece = self.replica.config().mode.beside(read).await;
-        piece.ok_or_else(|| stopped().failure)?
     }
 
     fn snapshot_directory(&self) -> SnapshotDirectory {

@@ -44,23 +44,15 @@ impl MemberChanges {
         change: MemberChange,
         deadline: Instant,
     ) -> Result<(), Failure> {
-        let attempt = || {
+        let attempt = || async {
             let change = change.clone();
-            async move {
-                match self.cluster.other_leader()? {
-                    None => self.change(change, deadline).await,
-                    Some(leader) => {
-                        let request = PeerRequest::Change {
-                            change,
-                            within: remaining(deadline),
-                        };
-                        self.cluster
-                            .ask_leader(leader, request, deadline)
-                            .await
-                            .map(drop)
-                    }
-                }
-            }
+            let Some(leader) = self.cluster.other_leader()? else {
+                return self.change(change, deadline).await;
+            };
+            let within = remaining(deadline);
+            let request = PeerRequest::Change { change, within };
+            self.cluster.ask_leader(leader, request, deadline).await?;
+            Ok(())
         };
         // Changes are computed from the present members, so repeating one does no harm. The exception is a transfer
         // to any node: the new leader would hand leadership on.
@@ -104,22 +96,16 @@ impl MemberChanges {
         check_address(&node.address)
             .map_err(|why| invalid(format!("--advertise of node {id}: {why}")))?;
         let _turn = self.turn(deadline).await?;
-        match self.cluster.member(id) {
+        let change = match self.cluster.member(id) {
             None => {
                 tracing::info!(node = id, address = node.address, "adding a new member");
-                propose(
-                    &self.cluster,
-                    ChangeMembers::AddNodes([(id, node)].into()),
-                    deadline,
-                )
-                .await
+                ChangeMembers::AddNodes([(id, node)].into())
             }
             Some(known) if known.incarnation != node.incarnation => {
-                if replaces {
-                    replace(&self.cluster, id, known, node, deadline).await
-                } else {
-                    Err(invalid(number_in_use(id, &known.address)))
+                if !replaces {
+                    return Err(invalid(number_in_use(id, &known.address)));
                 }
+                return replace(&self.cluster, id, known, node, deadline).await;
             }
             Some(known) if known.address != node.address => {
                 tracing::info!(
@@ -131,15 +117,11 @@ impl MemberChanges {
                     address: node.address,
                     ..known
                 };
-                propose(
-                    &self.cluster,
-                    ChangeMembers::SetNodes([(id, moved)].into()),
-                    deadline,
-                )
-                .await
+                ChangeMembers::SetNodes([(id, moved)].into())
             }
-            Some(_) => Ok(()),
-        }
+            Some(_) => return Ok(()),
+        };
+        propose(&self.cluster, change, deadline).await
     }
 
     /// Changes the membership, as the leader.

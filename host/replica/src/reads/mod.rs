@@ -23,7 +23,7 @@ use crate::{
     cluster::{Cluster, misunderstood},
     messages::{PeerRequest, PeerResponse, Refusal},
     raft::{apply::quarantined, apply_groups::ApplyGroups, lease::Lease, read_index::Message},
-    refusal::{NO_LEADER, no_quorum, not_leader, stopped},
+    refusal::{no_leader, no_quorum, not_leader, stopped},
     state::State,
     types::term_and_index,
     writes::WritePath,
@@ -207,10 +207,7 @@ impl ReadPath {
                 is_current.then(|| members.get_joint_config().clone())
             });
             let Some(voters) = voters else {
-                return Err(Refusal::untouched(Failure::new(
-                    FailureCode::NoLeader,
-                    NO_LEADER,
-                )));
+                return Err(Refusal::untouched(no_leader()));
             };
             if acknowledged
                 .borrow_and_update()

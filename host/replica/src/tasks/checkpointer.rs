@@ -99,18 +99,13 @@ impl Checkpoints {
     /// Makes a checkpoint now, on every node.
     pub(crate) async fn checkpoint(&self, deadline: Instant) -> Result<u64, Failure> {
         let attempt = || async {
-            match self.cluster.other_leader()? {
-                None => self.checkpoint_here().await,
-                Some(leader) => {
-                    match self
-                        .cluster
-                        .ask_leader(leader, PeerRequest::Checkpoint, deadline)
-                        .await?
-                    {
-                        PeerResponse::Checkpoint(index) => Ok(index),
-                        _ => Err(misunderstood()),
-                    }
-                }
+            let Some(leader) = self.cluster.other_leader()? else {
+                return self.checkpoint_here().await;
+            };
+            let request = PeerRequest::Checkpoint;
+            match self.cluster.ask_leader(leader, request, deadline).await? {
+                PeerResponse::Checkpoint(index) => Ok(index),
+                _ => Err(misunderstood()),
             }
         };
         self.cluster.retry(deadline, true).run(attempt).await

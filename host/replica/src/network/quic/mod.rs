@@ -24,7 +24,11 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{Stream, StreamExt, future::BoxFuture, stream};
+use futures_util::{
+    Stream, StreamExt,
+    future::BoxFuture,
+    stream::{self, BoxStream},
+};
 use hostd_protocol::{Failure, FailureCode, NodeId};
 use openraft::{
     RPCTypes,
@@ -269,6 +273,16 @@ impl QuicNetwork {
         link.control.call(request, left).await.map_err(rpc_error)
     }
 
+    /// Opens the stream for entries, unless it is open.
+    async fn append_stream(&mut self) -> Result<(), PeerError> {
+        if self.append.as_ref().is_some_and(AppendStream::is_open) {
+            return Ok(());
+        }
+        let link = self.link().await?;
+        self.append = Some(AppendStream::open(link).await?);
+        Ok(())
+    }
+
     fn mismatched() -> RaftError {
         network("the answer is to another question")
     }
@@ -308,13 +322,7 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> openraft::base::BoxFuture<
-        's,
-        Result<
-            openraft::base::BoxStream<'s, Result<AppendResult<TypeConfig>, RaftError>>,
-            RaftError,
-        >,
-    >
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig>, RaftError>>, RaftError>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
@@ -322,7 +330,7 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
             let mut input = input;
             // Without a request there is no attempt that could fail.
             let Some(first) = input.next().await else {
-                let nothing: openraft::base::BoxStream<'s, _> = Box::pin(stream::empty());
+                let nothing: BoxStream<'s, _> = Box::pin(stream::empty());
                 return Ok(nothing);
             };
             let idle = append::idle_timeout(&option);
@@ -332,7 +340,7 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
                 Ok(Err(lost)) => return Err(rpc_error(lost)),
                 Err(_) => return Err(self.timeout(RPCTypes::AppendEntries, idle)),
             }
-            let session: openraft::base::BoxStream<'s, _> =
+            let session: BoxStream<'s, _> =
                 Box::pin(append::Session::new(&mut self.append, first, input, idle));
             Ok(session)
         })
@@ -405,17 +413,5 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
                 Err(lost) => Err(rpc_error(lost).into()),
             },
         }
-    }
-}
-
-impl QuicNetwork {
-    /// Opens the stream for entries, unless it is open.
-    async fn append_stream(&mut self) -> Result<(), PeerError> {
-        if self.append.as_ref().is_some_and(AppendStream::is_open) {
-            return Ok(());
-        }
-        let link = self.link().await?;
-        self.append = Some(AppendStream::open(link).await?);
-        Ok(())
     }
 }

@@ -320,8 +320,7 @@ impl Applier {
         self.time.store(self.machine.time(), Ordering::Relaxed);
         let next = next_index(self.machine.position());
         self.hub.begin_anew(Revision::start_of(next));
-        self.applied_next
-            .send_replace(next_index(self.machine.position()));
+        self.applied_next.send_replace(next);
         self.publish_outbox();
         Ok(())
     }
