@@ -8,12 +8,13 @@ mod page;
 mod store;
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use hostd_jwt::KeyStatus;
-use hostd_machine::{StoreMetrics, View};
+use hostd_machine::View;
 use hostd_outbox::Outbox;
-use hostd_pki::{CertificateKind, CurrentCredentials};
+use hostd_pki::CurrentCredentials;
 use hostd_protocol::{Health, NodeStatus};
 use hostd_replica::{DiskSpace, Replica};
 use prometheus_client::collector::Collector;
@@ -33,56 +34,27 @@ pub(crate) struct LiveCounts {
 }
 
 /// Where the figures come from.
-pub(crate) struct Sources<'a> {
-    pub(crate) replica: &'a Replica,
-    pub(crate) view: &'a View,
-    pub(crate) calls: &'a Calls,
-    pub(crate) outbox: &'a Outbox,
+pub(crate) struct Sources {
+    /// This node's.
+    pub(crate) status: NodeStatus,
+    pub(crate) replica: Replica,
+    pub(crate) view: Arc<View>,
+    pub(crate) calls: Calls,
+    pub(crate) outbox: Outbox,
     pub(crate) live: LiveCounts,
     /// The budget of `--memory`.
     pub(crate) memory_bytes: usize,
     /// The keys for the tokens of end users, if this node has an issuer.
     pub(crate) jwt: Vec<KeyStatus>,
-    pub(crate) credentials: &'a CurrentCredentials,
+    pub(crate) credentials: CurrentCredentials,
     /// Free space of the disk, if it is known.
     pub(crate) room: Option<DiskSpace>,
 }
 
-/// All metrics at this moment. `status` is this node's.
-pub(crate) fn render(status: NodeStatus, sources: &Sources<'_>) -> String {
-    let &Sources {
-        replica,
-        view,
-        calls,
-        outbox,
-        live,
-        memory_bytes,
-        ref jwt,
-        credentials,
-        room,
-    } = sources;
+/// All metrics at this moment.
+pub(crate) fn render(sources: Sources) -> String {
     let mut registry = Registry::with_prefix("hostd");
-    let plugins = view.catalogue().usage_metrics();
-    let spent =
-        plugins.map(|(name, spent)| (name.to_owned(), spent.runs(), spent.traps(), spent.fuel()));
-    let usage = view.plugins().into_iter();
-    registry.register_collector(Box::new(Snapshot {
-        replica: replica.clone(),
-        status,
-        spent: spent.collect(),
-        usage: usage
-            .map(|plugin| (plugin.name, plugin.keys, plugin.data_bytes))
-            .collect(),
-        failed_timers: view.failed_timer_counts().into_iter().collect(),
-        store: view.store_metrics(),
-        calls: calls.clone(),
-        live,
-        memory_bytes,
-        jwt: jwt.clone(),
-        endpoints: outbox::Endpoints::read(view, outbox, replica.date()),
-        expiries: credentials.get().expiries().collect(),
-        room,
-    }));
+    registry.register_collector(Box::new(sources));
     let mut page = String::new();
     text::encode(&mut page, &registry).expect("writing to a string does not fail");
     page
@@ -96,49 +68,30 @@ const HEALTH: [(Health, &str); 4] = [
     (Health::Quarantined, "quarantined"),
 ];
 
-struct Snapshot {
-    replica: Replica,
-    status: NodeStatus,
-    /// Name, runs, traps, fuel.
-    spent: Vec<(String, u64, u64, u64)>,
-    /// Name, keys, bytes.
-    usage: Vec<(String, u64, u64)>,
-    /// By plugin.
-    failed_timers: Vec<(String, u64)>,
-    store: StoreMetrics,
-    calls: Calls,
-    live: LiveCounts,
-    memory_bytes: usize,
-    jwt: Vec<KeyStatus>,
-    endpoints: outbox::Endpoints,
-    expiries: Vec<(CertificateKind, SystemTime)>,
-    room: Option<DiskSpace>,
-}
-
-impl fmt::Debug for Snapshot {
+impl fmt::Debug for Sources {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Snapshot").finish_non_exhaustive()
+        formatter.debug_struct("Sources").finish_non_exhaustive()
     }
 }
 
-impl Collector for Snapshot {
+impl Collector for Sources {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut page = Page(encoder);
         self.server(&mut page)?;
         self.health(&mut page)?;
         self.disk_and_network(&mut page)?;
-        store::encode(&self.store, &mut page)?;
+        store::encode(&self.view.store_metrics(), &mut page)?;
         let backup = self.replica.backup_status();
         backup::encode(self.status.id, backup.as_ref(), &mut page)?;
         self.plugins(&mut page)?;
-        self.endpoints.encode(&mut page)?;
+        outbox::encode(&self.view, &self.outbox, self.replica.date(), &mut page)?;
         self.live_queries(&mut page)?;
         self.jwt_keys(&mut page)?;
         self.commands(&mut page)
     }
 }
 
-impl Snapshot {
+impl Sources {
     fn jwt_keys(&self, page: &mut Page<'_>) -> fmt::Result {
         let sources = || {
             self.jwt.iter().map(|status| {
@@ -213,27 +166,23 @@ impl Snapshot {
             measures.failed(),
         )?;
         let clocks = replica.clocks();
-        page.family(
+        page.gauges(
             "clock_ahead_seconds",
             "Difference between a member's clock and those of most members; negative if it is behind",
-            MetricType::Gauge,
             clocks
                 .ahead_ns
                 .iter()
                 .map(|(node, ahead)| ([("node", node.to_string())], seconds(*ahead))),
-            |mut encoder, value| encoder.encode_gauge(&value),
         )?;
         page.seconds(
             "dates_ahead_seconds",
             "Difference between the dates that plugins see and the clocks of most members",
             clocks.dates_ahead_ns,
         )?;
-        page.family(
+        page.gauges(
             "server_version",
             "The version of hostd that runs",
-            MetricType::Gauge,
             [([("server_version", self.status.version.as_str())], 1)],
-            |mut encoder, value| encoder.encode_gauge(&value),
         )
     }
 
@@ -250,13 +199,12 @@ impl Snapshot {
             "Whether the node is in this state: 1 for the present one, 0 for the others",
             HEALTH.map(|(health, name)| ([("state", name)], u64::from(health == own))),
         )?;
-        let since_1970 = |end: &SystemTime| end.duration_since(UNIX_EPOCH).unwrap_or_default();
+        let since_1970 = |end: SystemTime| end.duration_since(UNIX_EPOCH).unwrap_or_default();
         page.gauges(
             "certificate_expiry_seconds",
             "When the certificate expires, in seconds since 1970: the node's own, the authority's, and the one that only RESP \
              and HTTP clients see",
-            self.expiries
-                .iter()
+            self.credentials.get().expiries()
                 .map(|(kind, end)| ([("certificate", kind.as_str())], since_1970(end).as_secs())),
         )?;
         page.gauge(
@@ -326,47 +274,44 @@ impl Snapshot {
     }
 
     fn plugins(&self, page: &mut Page<'_>) -> fmt::Result {
-        let spent = |pick: fn(&(String, u64, u64, u64)) -> u64| {
-            self.spent
-                .iter()
-                .map(move |plugin| ([("plugin", plugin.0.as_str())], pick(plugin)))
+        let spent = || {
+            let plugins = self.view.catalogue().usage_metrics();
+            plugins.map(|(name, spent)| ([("plugin", name)], spent))
         };
         page.counters(
             "plugin_runs",
             "Runs of the plugin on this node: writes, timers and reads",
-            spent(|plugin| plugin.1),
+            spent().map(|(label, it)| (label, it.runs())),
         )?;
         page.counters(
             "plugin_traps",
             "Runs that crashed",
-            spent(|plugin| plugin.2),
+            spent().map(|(label, it)| (label, it.traps())),
         )?;
         page.counters(
             "plugin_fuel",
             "Fuel that the runs used",
-            spent(|plugin| plugin.3),
+            spent().map(|(label, it)| (label, it.fuel())),
         )?;
-        let usage = |pick: fn(&(String, u64, u64)) -> u64| {
-            self.usage
-                .iter()
-                .map(move |plugin| ([("plugin", plugin.0.as_str())], pick(plugin)))
-        };
+        let plugins = self.view.plugins();
+        let usage = || plugins.iter().map(|it| ([("plugin", &*it.name)], it));
         page.gauges(
             "plugin_keys",
             "Keys in the plugin's state",
-            usage(|plugin| plugin.1),
+            usage().map(|(label, it)| (label, it.keys)),
         )?;
         page.gauges(
             "plugin_failed_timers",
             "Timers and jobs of the plugin whose handlers have failed",
-            self.failed_timers
+            self.view
+                .failed_timer_counts()
                 .iter()
                 .map(|(plugin, count)| ([("plugin", plugin.as_str())], *count)),
         )?;
         page.gauges(
             "plugin_state_bytes",
             "Size of keys and values in the plugin's state",
-            usage(|plugin| plugin.2),
+            usage().map(|(label, it)| (label, it.data_bytes)),
         )
     }
 

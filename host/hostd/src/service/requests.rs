@@ -117,19 +117,19 @@ impl Service {
                 "a frontend has not resolved a call; this is a fault in hostd, please report it",
             )),
             Request::Metrics => {
-                let own = self.replica.own_status();
                 let sources = metrics::Sources {
-                    replica: &self.replica,
-                    view: &self.views.latest(),
-                    calls: &self.calls,
-                    outbox: &self.outbox,
+                    status: self.replica.own_status(),
+                    replica: self.replica.clone(),
+                    view: self.views.latest(),
+                    calls: self.calls.clone(),
+                    outbox: self.outbox.clone(),
                     live: self.live.counts(),
                     memory_bytes: self.memory_bytes,
                     jwt: self.end_users.key_status(),
-                    credentials: &self.credentials,
+                    credentials: self.credentials.clone(),
                     room: (self.room)(),
                 };
-                Ok(Response::Metrics(metrics::render(own, &sources)))
+                Ok(Response::Metrics(metrics::render(sources)))
             }
             Request::OpenSession => self.open_session(principal).await.map(Response::Session),
             Request::CloseSession { session } => {
