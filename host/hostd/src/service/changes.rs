@@ -152,11 +152,7 @@ impl Service {
         let command = Command::OpenSession {
             principal: principal.to_owned(),
         };
-        match self
-            .replica
-            .write(command, Instant::now() + TIMEOUT)
-            .await??
-        {
+        match self.run_command(command).await? {
             Reply::Integer(session) => Ok(session as u64),
             _ => Err(failure(
                 FailureCode::Fault,

@@ -13,9 +13,7 @@ impl Service {
         caller: &Caller,
         query: FeedQuery,
     ) -> Result<FeedPage, CallError> {
-        if self.replica.quarantined() {
-            return Err(hostd_replica::quarantined().into());
-        }
+        self.refuse_while_quarantined()?;
         let (view, keys) = (self.views.latest(), self.replica.changed_keys());
         let read = move || Ok(view.feed_page(&keys, &query));
         self.read_in_turn(caller, read).await?

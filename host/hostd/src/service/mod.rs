@@ -32,7 +32,7 @@ use hostd_gateway::Caller;
 use hostd_machine::{Fault, View, Views};
 use hostd_outbox::Outbox;
 use hostd_pki::CurrentCredentials;
-use hostd_protocol::{Call, CallError, Failure, FailureCode, Outcome};
+use hostd_protocol::{Call, CallError, Command, Failure, FailureCode, Outcome, Reply};
 use hostd_replica::{MeasureDiskSpace, Replica};
 use tokio::time::{Instant, timeout};
 
@@ -190,6 +190,19 @@ impl Service {
     async fn current_view(&self) -> Result<Arc<View>, Failure> {
         self.replica.read_barrier(Instant::now() + TIMEOUT).await?;
         Ok(self.views.latest())
+    }
+
+    /// Runs a command through the log, within the default time limit.
+    async fn run_command(&self, command: Command) -> Result<Reply, CallError> {
+        let deadline = Instant::now() + TIMEOUT;
+        Ok(self.replica.write(command, deadline).await??)
+    }
+
+    fn refuse_while_quarantined(&self) -> Result<(), Failure> {
+        if self.replica.quarantined() {
+            return Err(hostd_replica::quarantined());
+        }
+        Ok(())
     }
 
     fn serving(&self) -> Serving {

@@ -3,9 +3,8 @@
 use hostd_protocol::outbox::{OutboxChange, OutboxQuery, REQUESTS_MAX, Selection};
 use hostd_protocol::{CallError, Command, Rejection, RejectionCode, Response};
 use hostd_replica::OutboxQuestion;
-use tokio::time::Instant;
 
-use super::{Service, TIMEOUT, unreadable};
+use super::{Service, unreadable};
 
 impl Service {
     pub(super) async fn endpoints(&self) -> Result<Response, CallError> {
@@ -55,8 +54,7 @@ impl Service {
         };
         let principal = principal.to_owned();
         let command = Command::Outbox { principal, change };
-        let deadline = Instant::now() + TIMEOUT;
-        let reply = self.replica.write(command, deadline).await??;
+        let reply = self.run_command(command).await?;
         if let Some(selection) = retried {
             let question = OutboxQuestion::Hurry(selection);
             self.replica.ask_outbox(question).await;

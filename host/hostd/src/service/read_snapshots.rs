@@ -118,9 +118,7 @@ impl Service {
             &caller.identity,
             Right::Administer,
         )?;
-        if self.replica.quarantined() {
-            return Err(hostd_replica::quarantined().into());
-        }
+        self.refuse_while_quarantined()?;
         let snapshots = &self.read_snapshots;
         match request {
             ReadRequest::Open(open) => self.open_read_snapshot(caller, open).await,

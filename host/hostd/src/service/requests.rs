@@ -137,9 +137,7 @@ impl Service {
                     principal: principal.to_string(),
                     session,
                 };
-                self.replica
-                    .write(command, Instant::now() + TIMEOUT)
-                    .await??;
+                self.run_command(command).await?;
                 Ok(Response::Done)
             }
             Request::Commands => Ok(Response::Commands(self.views.latest().descriptions())),

@@ -2,10 +2,9 @@
 
 use hostd_protocol::settings::{CHANGE_BYTES_MAX, SettingsChange};
 use hostd_protocol::{CallError, Command, FailureCode, Response};
-use tokio::time::Instant;
 
 use super::query::off_thread;
-use super::{Service, TIMEOUT, failure, unreadable};
+use super::{Service, failure, unreadable};
 
 impl Service {
     pub(super) async fn plugin_settings(&self, plugin: String) -> Result<Response, CallError> {
@@ -30,9 +29,7 @@ impl Service {
         }
         let principal = principal.to_owned();
         let command = Command::Settings { principal, change };
-        self.replica
-            .write(command, Instant::now() + TIMEOUT)
-            .await??;
+        self.run_command(command).await?;
         Ok(Response::Done)
     }
 }

@@ -21,9 +21,7 @@ impl Service {
         caller: &Caller,
         plugin: &str,
     ) -> Result<Vec<TableSize>, CallError> {
-        if self.replica.quarantined() {
-            return Err(hostd_replica::quarantined().into());
-        }
+        self.refuse_while_quarantined()?;
         let count = async {
             let only_count = Arc::clone(&self.counting).lock_owned().await;
             let (service, caller, plugin) = (self.clone(), caller.clone(), plugin.to_owned());

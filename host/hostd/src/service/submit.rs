@@ -398,9 +398,7 @@ impl Service {
         deadline: Instant,
     ) -> Result<Found, CallError> {
         self.check_credential(caller)?;
-        if self.replica.quarantined() {
-            return Err(hostd_replica::quarantined().into());
-        }
+        self.refuse_while_quarantined()?;
         let query = Query::of(caller, &call.call, deadline);
         loop {
             let latest = || self.views.latest();

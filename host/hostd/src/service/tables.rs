@@ -71,9 +71,7 @@ impl Service {
         query: &Arc<TableQuery>,
         deadline: Instant,
     ) -> Result<TablePage, CallError> {
-        if self.replica.quarantined() {
-            return Err(hostd_replica::quarantined().into());
-        }
+        self.refuse_while_quarantined()?;
         let turn = timeout_at(deadline, self.long_queries.turns.take(caller.key()));
         let turn = turn.await.map_err(|_| too_many_long_queries())?;
         self.check_credential(caller)?;

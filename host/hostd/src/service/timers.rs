@@ -2,10 +2,9 @@
 
 use hostd_protocol::timers::{TIMERS_MAX, TimerQuery};
 use hostd_protocol::{CallError, Command, FailureCode, Response, TimerChange};
-use tokio::time::Instant;
 
 use super::query::off_thread;
-use super::{Service, TIMEOUT, failure, unreadable};
+use super::{Service, failure, unreadable};
 
 impl Service {
     pub(super) async fn timers(&self, query: TimerQuery) -> Result<Response, CallError> {
@@ -53,8 +52,8 @@ impl Service {
     ) -> Result<Response, CallError> {
         check_named(change.ids.as_ref().map_or(0, Vec::len))?;
         let principal = principal.to_owned();
-        self.write_timers(Command::Timers { principal, change })
-            .await
+        let command = Command::Timers { principal, change };
+        self.run_command(command).await.map(Response::Reply)
     }
 
     pub(super) async fn cancel_jobs(
@@ -64,16 +63,8 @@ impl Service {
     ) -> Result<Response, CallError> {
         check_named(jobs.ids.len())?;
         let principal = principal.to_owned();
-        self.write_timers(Command::CancelJobs { principal, jobs })
-            .await
-    }
-
-    async fn write_timers(&self, command: Command) -> Result<Response, CallError> {
-        let reply = self
-            .replica
-            .write(command, Instant::now() + TIMEOUT)
-            .await??;
-        Ok(Response::Reply(reply))
+        let command = Command::CancelJobs { principal, jobs };
+        self.run_command(command).await.map(Response::Reply)
     }
 }
 

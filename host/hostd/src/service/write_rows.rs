@@ -114,9 +114,7 @@ impl Service {
         caller: &Caller,
         read: impl FnOnce(&View) -> Result<Result<T, Rejection>, Fault> + Send + 'static,
     ) -> Result<T, CallError> {
-        if self.replica.quarantined() {
-            return Err(hostd_replica::quarantined().into());
-        }
+        self.refuse_while_quarantined()?;
         let view = self.views.latest();
         Ok(self.read_in_turn(caller, move || read(&view)).await??)
     }

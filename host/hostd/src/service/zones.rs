@@ -2,9 +2,8 @@
 
 use hostd_protocol::zones::ZoneData;
 use hostd_protocol::{CallError, Command, Rejection, RejectionCode, Reply, Response};
-use tokio::time::Instant;
 
-use super::{Service, TIMEOUT, unreadable};
+use super::{Service, unreadable};
 
 impl Service {
     pub(super) async fn zones_version(&self) -> Result<Response, CallError> {
@@ -24,9 +23,7 @@ impl Service {
             .map_err(|problem| Rejection::new(RejectionCode::InvalidArgument, problem))?;
         let principal = Some(principal.to_owned());
         let command = Command::Zones { principal, data };
-        self.replica
-            .write(command, Instant::now() + TIMEOUT)
-            .await??;
+        self.run_command(command).await?;
         Ok(Response::Done)
     }
 }

@@ -136,9 +136,7 @@ impl Connection {
         if prepared.1 {
             replica.read_barrier(Instant::now() + CATCH_UP).await?;
         }
-        if replica.quarantined() {
-            return Err(hostd_replica::quarantined().into());
-        }
+        self.service.refuse_while_quarantined()?;
         let (view, tasks) = self.registry().begin(self.id, prepared);
         let (mut results, mut fuel, mut bytes) = (Vec::new(), 0, 0);
         let (mut needs_time, mut resumed) = (false, Instant::now());
