@@ -107,19 +107,13 @@ async fn the_first_row_that_differs_is_found_at_any_place() {
         }));
         let found = first(&right, &wrong).await.unwrap();
         let told = (session(found.right.as_ref()), session(found.wrong.as_ref()));
-        let number = first_session() + other - 1;
-        assert_eq!(told, (Some(number.to_string()), Some(number.to_string())));
+        assert_eq!(told, (Some(other.to_string()), Some(other.to_string())));
         assert_eq!(
             found.describe(&Names::default()).kind,
             hostd_protocol::DifferenceKind::Value
         );
     }
     assert_eq!(first(&right, &state((1..=SESSIONS).map(same))).await, None);
-}
-
-/// The number that the first session of a cluster has.
-fn first_session() -> u64 {
-    1
 }
 
 #[tokio::test]
@@ -131,7 +125,7 @@ async fn rows_that_only_one_side_has_are_found() {
         let found = first(&right, &fewer).await.unwrap();
         assert_eq!(
             session(found.right.as_ref()),
-            Some((first_session() + others).to_string())
+            Some((1 + others).to_string())
         );
         assert_eq!(
             found.describe(&Names::default()).kind,
@@ -143,7 +137,7 @@ async fn rows_that_only_one_side_has_are_found() {
     assert_eq!(found.right, None);
     assert_eq!(
         session(found.wrong.as_ref()),
-        Some((first_session() + SESSIONS).to_string())
+        Some((1 + SESSIONS).to_string())
     );
     assert_eq!(
         found.describe(&Names::default()).kind,

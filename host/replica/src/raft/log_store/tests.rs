@@ -5,6 +5,7 @@ mod starts;
 use std::{
     collections::BTreeMap,
     io,
+    ops::Range,
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex,
@@ -66,9 +67,13 @@ async fn append(store: &mut LogStore, entries: Vec<LogEntry>) -> io::Result<()> 
     receiver.await.unwrap()
 }
 
-async fn fill(store: &mut LogStore, term: u64, indexes: std::ops::Range<u64>) {
+async fn fill(store: &mut LogStore, term: u64, indexes: Range<u64>) {
+    fill_sized(store, term, indexes, 100).await;
+}
+
+async fn fill_sized(store: &mut LogStore, term: u64, indexes: Range<u64>, size: usize) {
     for index in indexes {
-        append(store, vec![entry(term, index, 100)]).await.unwrap();
+        append(store, vec![entry(term, index, size)]).await.unwrap();
     }
 }
 
@@ -161,11 +166,7 @@ async fn whether_this_node_followed_another_is_known_after_a_restart() {
 async fn entries_that_left_memory_are_read_from_disk() {
     let directory = tempfile::tempdir().unwrap();
     let Opened { mut store, .. } = open(directory.path()).unwrap();
-    for index in 0..40 {
-        append(&mut store, vec![entry(1, index, 1 << 20)])
-            .await
-            .unwrap();
-    }
+    fill_sized(&mut store, 1, 0..40, 1 << 20).await;
     let mut reader = store.reader();
     let all = reader.try_get_log_entries(0..40).await.unwrap();
     assert_eq!(all.len(), 40);
@@ -233,11 +234,7 @@ async fn the_newest_entries_are_kept_after_a_checkpoint() {
     let Opened { mut store, .. } = open(directory.path()).unwrap();
     fill(&mut store, 1, 0..10).await;
     assert_eq!(store.purgeable(8), None, "all of it is in memory");
-    for index in 10..50 {
-        append(&mut store, vec![entry(1, index, 1 << 20)])
-            .await
-            .unwrap();
-    }
+    fill_sized(&mut store, 1, 10..50, 1 << 20).await;
     let upto = store.purgeable(45).unwrap();
     assert!((30..40).contains(&upto), "{upto}");
     assert_eq!(store.purgeable(20), Some(20), "never past the checkpoint");
@@ -333,6 +330,7 @@ type Mishap = fn() -> io::Result<()>;
 struct Platter {
     bytes: Arc<Mutex<Vec<u8>>>,
     broken: Arc<AtomicBool>,
+    closed: Arc<AtomicBool>,
     read_bytes: Arc<AtomicU64>,
     /// What happens to the one read that follows so many others.
     bad_read: Arc<Mutex<Option<(usize, Mishap)>>>,
@@ -356,6 +354,11 @@ impl Platters {
             mark: Some(Box::new(self.mark.clone())),
             name: "platter".into(),
         }
+    }
+
+    /// Opens the log with a writer that is a task.
+    fn open(&self) -> Result<Opened, OpenLogError> {
+        open_disk(self.disk(), WriterMode::Task(Pace::instant()))
     }
 
     fn syncs(&self) -> u64 {
@@ -402,6 +405,11 @@ impl StorageBackend for Platter {
         bytes[offset as usize..offset as usize + data.len()].copy_from_slice(data);
         Ok(())
     }
+
+    fn close(&self) -> io::Result<()> {
+        self.closed.store(true, Ordering::SeqCst);
+        Ok(())
+    }
 }
 
 #[tokio::test]
@@ -414,7 +422,7 @@ async fn a_start_reads_the_journal_once() {
         mark: None,
         ..platters.disk()
     };
-    let entries = |indexes: std::ops::Range<u64>| indexes.map(|index| entry(1, index, 9_000));
+    let entries = |indexes: Range<u64>| indexes.map(|index| entry(1, index, 9_000));
     for next in (0..30_u64).step_by(3) {
         let journal = &platters.journal;
         journal.read_bytes.store(0, Ordering::SeqCst);
@@ -462,7 +470,7 @@ async fn waiting_writes_share_one_sync_and_the_newest_completes_first() {
     let platters = Platters::default();
     let Opened {
         mut store, writer, ..
-    } = open_disk(platters.disk(), WriterMode::Task(Pace::instant())).unwrap();
+    } = platters.open().unwrap();
     let before = platters.syncs();
     let order = Arc::new(Mutex::new(Vec::new()));
     for number in 0..10u64 {
@@ -485,16 +493,14 @@ async fn waiting_writes_share_one_sync_and_the_newest_completes_first() {
 #[tokio::test]
 async fn a_saved_commit_index_costs_no_sync_of_its_own() {
     let platters = Platters::default();
-    let Opened { mut store, .. } =
-        open_disk(platters.disk(), WriterMode::Task(Pace::instant())).unwrap();
+    let Opened { mut store, .. } = platters.open().unwrap();
     fill(&mut store, 1, 0..3).await;
     let before = platters.syncs();
     store.save_committed(Some(log_id(1, 1))).await.unwrap();
     assert_eq!(platters.syncs(), before);
     fill(&mut store, 1, 3..4).await;
     drop(store);
-    let Opened { mut store, .. } =
-        open_disk(platters.disk(), WriterMode::Task(Pace::instant())).unwrap();
+    let Opened { mut store, .. } = platters.open().unwrap();
     assert_eq!(store.read_committed().await.unwrap(), Some(log_id(1, 1)));
 }
 
@@ -502,14 +508,9 @@ async fn a_saved_commit_index_costs_no_sync_of_its_own() {
 async fn no_flipped_byte_of_the_database_is_ever_served() {
     let platters = Platters::default();
     {
-        let Opened { mut store, .. } =
-            open_disk(platters.disk(), WriterMode::Task(Pace::instant())).unwrap();
+        let Opened { mut store, .. } = platters.open().unwrap();
         // Four times as much as the journal can have.
-        for index in 0..200 {
-            append(&mut store, vec![entry(1, index, 20_000)])
-                .await
-                .unwrap();
-        }
+        fill_sized(&mut store, 1, 0..200, 20_000).await;
         store.save_vote(&Vote::new_committed(1, 1)).await.unwrap();
     }
     let platter = &platters.rows;
@@ -519,7 +520,7 @@ async fn no_flipped_byte_of_the_database_is_ever_served() {
         let mut flipped = original.clone();
         flipped[offset] ^= 0x10;
         *platter.bytes.lock().unwrap() = flipped;
-        match open_disk(platters.disk(), WriterMode::Task(Pace::instant())) {
+        match platters.open() {
             // The byte was in unused space.
             Ok(Opened { mut store, .. }) => {
                 let entries = store.reader().try_get_log_entries(..).await.unwrap();
@@ -585,8 +586,7 @@ fn another_nodes_log_and_garbage_are_refused_by_name() {
 #[tokio::test]
 async fn a_log_that_lost_its_last_acknowledged_write_is_refused() {
     let platters = Platters::default();
-    let Opened { mut store, .. } =
-        open_disk(platters.disk(), WriterMode::Task(Pace::instant())).unwrap();
+    let Opened { mut store, .. } = platters.open().unwrap();
     fill(&mut store, 1, 0..30).await;
     drop(store);
     {
@@ -600,7 +600,7 @@ async fn a_log_that_lost_its_last_acknowledged_write_is_refused() {
     };
     let read_only = LogDatabase::open_read_only(unmarked, 1).unwrap();
     assert_eq!(read_only.entries(0, 0..99).unwrap().count(), 29);
-    match open_disk(platters.disk(), WriterMode::Task(Pace::instant())) {
+    match platters.open() {
         Err(OpenLogError::Damaged { file, reason }) => {
             assert_eq!(file, "log.journal");
             assert!(reason.contains("had been acknowledged"), "{reason}");
@@ -611,34 +611,9 @@ async fn a_log_that_lost_its_last_acknowledged_write_is_refused() {
 
 #[test]
 fn boxed_backends_close_what_they_hold() {
-    #[derive(Debug)]
-    struct Closing(Arc<AtomicBool>);
-    impl StorageBackend for Closing {
-        fn len(&self) -> io::Result<u64> {
-            Ok(0)
-        }
-        fn read(&self, _: u64, _: &mut [u8]) -> io::Result<()> {
-            Ok(())
-        }
-        fn set_len(&self, _: u64) -> io::Result<()> {
-            Ok(())
-        }
-        fn sync_data(&self) -> io::Result<()> {
-            Ok(())
-        }
-        fn write(&self, _: u64, _: &[u8]) -> io::Result<()> {
-            Ok(())
-        }
-        fn close(&self) -> io::Result<()> {
-            self.0.store(true, Ordering::SeqCst);
-            Ok(())
-        }
-    }
-    let closed = Arc::new(AtomicBool::new(false));
-    Boxed(Box::new(Closing(Arc::clone(&closed))))
-        .close()
-        .unwrap();
-    assert!(closed.load(Ordering::SeqCst));
+    let platter = Platter::default();
+    Boxed(Box::new(platter.clone())).close().unwrap();
+    assert!(platter.closed.load(Ordering::SeqCst));
 }
 
 #[tokio::test]
@@ -777,11 +752,7 @@ async fn a_long_log_is_verified_at_a_start_only_after_a_read_has_failed() {
     let mut disk = LogDisk::open(directory.path(), false).unwrap();
     disk.journal_bytes = 2 << 20;
     let mut running = open_disk(disk, WriterMode::Task(Pace::instant())).unwrap();
-    for index in 0..130 {
-        append(&mut running.store, vec![entry(1, index, SIZE)])
-            .await
-            .unwrap();
-    }
+    fill_sized(&mut running.store, 1, 0..130, SIZE).await;
     for (path, mut bytes) in contents(directory.path()) {
         for block in bytes.chunks_mut(4096).filter(|block| **block == [7; 4096]) {
             block[0] = 0;
