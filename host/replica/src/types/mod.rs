@@ -77,7 +77,7 @@ pub type Snapshot<D> = openraft::Snapshot<CommittedLeaderId, Membership, D>;
 /// How a node uses the vote in another node's answer: only as information that there is a candidate of that term. A
 /// node learns who leads a term from the leader's own messages alone, which a leader sends to all members. A node that
 /// leads itself with an old membership does not send them to all, so it gets no requests of the cluster's clients.
-pub(crate) fn hearsay(vote: Vote) -> Vote {
+pub(crate) fn uncommitted(vote: Vote) -> Vote {
     Vote {
         committed: false,
         ..vote

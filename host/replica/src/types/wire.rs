@@ -10,7 +10,7 @@ use hostd_protocol::{
 use openraft::{EntryPayload, raft};
 use serde::{Deserialize, Serialize};
 
-use super::{LogEntry, Membership, Payload, TypeConfig, hearsay, log_id, term_and_index};
+use super::{LogEntry, Membership, Payload, TypeConfig, log_id, term_and_index, uncommitted};
 
 /// A vote, cast or committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -229,7 +229,7 @@ impl AppendResponse {
                 log_id: prev.ok_or("the answer is a conflict before the first entry")?,
                 hint: None,
             }),
-            Self::HigherVote(vote) => Err(raft::AppendError::HigherVote(hearsay(vote.into()))),
+            Self::HigherVote(vote) => Err(raft::AppendError::HigherVote(uncommitted(vote.into()))),
         })
     }
 }

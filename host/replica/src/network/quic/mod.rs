@@ -55,7 +55,7 @@ use super::{
 };
 use crate::{
     raft::state_machine::SnapshotData,
-    types::{GROUP, Node, Nodes, Snapshot, TypeConfig, Vote, hearsay},
+    types::{GROUP, Node, Nodes, Snapshot, TypeConfig, Vote, uncommitted},
 };
 
 /// Carries messages between nodes over QUIC. Cloning is cheap; all clones are the same transport.
@@ -409,7 +409,7 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         tokio::select! {
             closed = cancel => Err(closed.into()),
             sent = sent => match sent {
-                Ok(vote) => Ok(SnapshotResponse::new(hearsay(vote.into()))),
+                Ok(vote) => Ok(SnapshotResponse::new(uncommitted(vote.into()))),
                 Err(lost) => Err(rpc_error(lost).into()),
             },
         }
