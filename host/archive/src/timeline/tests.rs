@@ -544,3 +544,10 @@ fn an_unreadable_segment_neither_hides_a_fork_nor_joins_its_branches() {
         }
     }
 }
+
+#[test]
+#[should_panic(expected = "would be deleted, but the archive needs it from 7 on")]
+fn pruning_stops_before_it_deletes_a_needed_object() {
+    // These changes end before they begin, so one rule takes them for obsolete, and the other for needed.
+    timeline(&[snapshot(7), part(set(Some(10), 5), 0, 1)]).obsolete(7);
+}

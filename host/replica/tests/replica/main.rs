@@ -4,6 +4,7 @@
 
 #![allow(missing_docs)]
 
+mod archiver;
 mod clock;
 mod cluster;
 mod divergence;
