@@ -204,7 +204,9 @@ impl Sources {
             "certificate_expiry_seconds",
             "When the certificate expires, in seconds since 1970: the node's own, the authority's, and the one that only RESP \
              and HTTP clients see",
-            self.credentials.get().expiries()
+            self.credentials
+                .get()
+                .expiries()
                 .map(|(kind, end)| ([("certificate", kind.as_str())], since_1970(end).as_secs())),
         )?;
         page.gauge(

@@ -270,9 +270,9 @@ async fn expect(cluster: &Cluster, through: Vec<String>, count: usize) -> Result
         if begun {
             // If this node is one of them, it will receive their log.
             reason =
-                    "the others have founded the cluster; if this node is not one of them, start it without \
-                          --bootstrap-expect"
-                        .into();
+                "the others have founded the cluster; if this node is not one of them, start it without \
+                      --bootstrap-expect"
+                    .into();
         } else if met.len() == count {
             let first = met.keys().next().copied();
             if first == Some(cluster.id()) {
