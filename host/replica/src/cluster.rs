@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::join_all;
 use hostd_protocol::{Failure, FailureCode, Member, NodeId};
 use openraft::{
     Instant as _, ServerState, async_runtime::WatchReceiver, metrics::RaftServerMetrics,
@@ -25,7 +26,7 @@ use crate::{
     observe,
     peers::Peers,
     raft::{Raft, backlog::Backlog},
-    refusal::{NO_LEADER, no_quorum},
+    refusal::{no_leader, no_quorum},
     state::State,
     types::{LogId, Membership, Node, Nodes, Standing, StoredMembership, TypeConfig, Vote},
 };
@@ -168,6 +169,13 @@ impl Cluster {
         })
     }
 
+    /// The members without this node.
+    pub(crate) fn other_nodes(&self) -> Nodes {
+        let mut nodes = self.nodes();
+        nodes.remove(&self.id());
+        nodes
+    }
+
     /// Asks another node.
     pub(crate) async fn ask(
         &self,
@@ -178,19 +186,31 @@ impl Cluster {
         self.peers.ask(whom, request, within).await
     }
 
+    /// Asks these members at the same time. The responses are sorted by number, with `None` for a member that gives none.
+    pub(crate) async fn ask_each(
+        &self,
+        members: Nodes,
+        request: PeerRequest,
+        within: Duration,
+    ) -> Vec<(NodeId, Option<PeerResponse>)> {
+        let responses = members.into_iter().map(|(id, node)| {
+            let response = self.ask(Destination::Member(id, node), request.clone(), within);
+            async move { (id, response.await.ok()) }
+        });
+        join_all(responses).await
+    }
+
     /// Asks the leader, if that is another node.
     pub(crate) async fn ask_leader_once(
         &self,
         request: PeerRequest,
         within: Duration,
     ) -> Result<PeerResponse, Refusal> {
-        match self.other_leader()? {
-            Some(leader) => {
-                self.ask_leader(leader, request, Instant::now() + within)
-                    .await
-            }
-            None => Err(Refusal::untouched(no_leader_elsewhere())),
-        }
+        let leads = || Failure::new(FailureCode::NoLeader, "this node leads itself");
+        let leader = self.other_leader()?;
+        let leader = leader.ok_or_else(|| Refusal::untouched(leads()))?;
+        self.ask_leader(leader, request, Instant::now() + within)
+            .await
     }
 
     /// Begins the attempts at a request. If it is `repeatable`, an attempt of unknown outcome is repeated too.
@@ -535,10 +555,6 @@ fn without_leader(refusal: Refusal) -> Refusal {
     Refusal::untouched(no_leader())
 }
 
-fn no_leader() -> Failure {
-    Failure::new(FailureCode::NoLeader, NO_LEADER)
-}
-
 /// Another node that leads.
 pub(crate) struct Leader {
     id: NodeId,
@@ -549,11 +565,6 @@ pub(crate) struct Leader {
 /// The time until a deadline.
 pub(crate) fn remaining(deadline: Instant) -> Duration {
     deadline.saturating_duration_since(Instant::now())
-}
-
-/// The error for a request to the leader when this node leads.
-fn no_leader_elsewhere() -> Failure {
-    Failure::new(FailureCode::NoLeader, "this node leads itself")
 }
 
 /// The error when a node answers another request than the one that it was asked.

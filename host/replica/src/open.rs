@@ -25,7 +25,7 @@ use crate::{
     faults::Faults,
     files::{partial::Incoming, spool},
     measure::Measures,
-    membership::{self, Handover, Joining, MemberChanges},
+    membership::{self, Handover, MemberChanges},
     network::{Core, Factory, PeerService, Transport, quic::QuicTransport},
     outbox::OutboxLink,
     plugin_logs::PluginOutput,
@@ -219,7 +219,7 @@ impl Replica {
         let restarted = joined.then(tokio::time::Instant::now);
         let state = State::new(views, progress, &apply, &clock, replay_source);
         let peers = Arc::<T>::clone(&transport);
-        let cluster = Cluster::new(config, node.clone(), raft.clone(), peers, &state, joined);
+        let cluster = Cluster::new(config, node, raft.clone(), peers, &state, joined);
         let writes = WritePath::new(&cluster, proposer.clone(), &low_disk, &apply_groups);
         let reads = ReadPath::new(&cluster, &writes, &lease, &apply_groups);
         let status = Status::new(&cluster, &low_disk);
@@ -233,7 +233,6 @@ impl Replica {
             retention: LogRetention::new(&cluster, log.clone(), &incoming, archiving.clone()),
             timekeeper: Timekeeper::new(&cluster, &reads, &status, proposer.clone()),
             changes: MemberChanges::new(&cluster, &handover),
-            joining: Joining::new(&cluster),
             compiler: Compiler::new(&cluster, &writes),
             surveys: Surveys::new(&cluster, boot),
             output: PluginOutput::new(&cluster, &plugin_logs, boot, restarted),
@@ -273,10 +272,8 @@ impl Replica {
             .map_err(|error| OpenError::Raft(error.to_string()))?;
         // Only started now, because messages of other nodes are checked against the membership.
         transport.start(PeerService::new(Core {
-            id: inner.cluster.config().id,
-            node,
+            id: inner.cluster.id(),
             boot,
-            replaces: inner.cluster.config().replaces,
             raft: raft.clone(),
             replica: Arc::downgrade(&inner),
             lease,
@@ -301,13 +298,13 @@ fn start_tasks(
     let lease = || Arc::clone(&parts.lease);
     let writer = || Arc::clone(&parts.writer);
     let measures = || Arc::clone(&parts.measures);
-    let upgrader = Upgrader::new(
-        &parts.cluster,
-        &parts.status,
-        &parts.changes,
-        &parts.checkpoints,
-        proposer.clone(),
-    );
+    let upgrader = Upgrader {
+        cluster: cluster(),
+        status: status(),
+        changes: Arc::clone(&parts.changes),
+        checkpoints: Arc::clone(&parts.checkpoints),
+        proposer: proposer.clone(),
+    };
     let mut running = parts.tasks.lock();
     running.spawn(tasks::divergence::watch(
         cluster(),
@@ -330,10 +327,7 @@ fn start_tasks(
     running.spawn(membership::keep(cluster(), Arc::clone(&parts.changes)));
     running.spawn(membership::keep_elections(cluster(), promise));
     running.spawn(membership::keep_majority(cluster(), lease()));
-    running.spawn(membership::note_joined(
-        Arc::clone(&parts.joining),
-        parts.log.clone(),
-    ));
+    running.spawn(membership::note_joined(cluster(), parts.log.clone()));
     running.spawn(membership::trace_votes(cluster()));
     running.spawn(cluster().watch_leadership(measures()));
     running.spawn(faults().watch_faults(writer(), lease()));

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use hostd_protocol::cluster_version::{VERSION_CERTIFICATES, VERSION_PROVIDERS};
 use hostd_protocol::{
     CertificateWarning, EnrollRequest, Enrolled, Failure, FailureCode, NodeId,
@@ -20,7 +20,6 @@ use tokio::time::{Instant, sleep};
 use crate::{
     cluster::{Cluster, REQUEST_TIMEOUT, remaining},
     messages::{Destination, Issuers, PeerRequest, PeerResponse},
-    state::State,
 };
 
 /// Pause between two rounds of questions.
@@ -34,7 +33,6 @@ pub type CertificateWarner = Arc<dyn Fn() -> Vec<CertificateWarning> + Send + Sy
 /// Asks the other members, and has this node's own answers.
 pub(crate) struct Surveys {
     cluster: Arc<Cluster>,
-    state: Arc<State>,
     /// Random number of this process.
     boot: u64,
     certificate_warner: OnceLock<CertificateWarner>,
@@ -45,7 +43,6 @@ impl Surveys {
     pub(crate) fn new(cluster: &Arc<Cluster>, boot: u64) -> Arc<Self> {
         Arc::new(Self {
             cluster: Arc::clone(cluster),
-            state: Arc::clone(cluster.state()),
             boot,
             certificate_warner: OnceLock::new(),
             issuers: OnceLock::new(),
@@ -62,22 +59,17 @@ impl Surveys {
         members.retain(|id, _| *id != own && nodes.contains(id));
         let is_asked = nodes.contains(&own);
         // Members of an older hostd do not know the question.
-        if self.state.latest().cluster_version() < VERSION_CERTIFICATES {
+        if self.cluster.state().latest().cluster_version() < VERSION_CERTIFICATES {
             members.clear();
         }
         Box::pin(async move {
-            let others = members.into_iter().map(|(id, node)| async move {
-                let member = Destination::Member(id, node);
-                match self
-                    .cluster
-                    .ask(member, PeerRequest::Certificates, REQUEST_TIMEOUT)
-                    .await
-                {
-                    Ok(PeerResponse::Certificates(warnings)) => (id, warnings),
-                    _ => (id, Vec::new()),
+            let (request, mut all) = (PeerRequest::Certificates, BTreeMap::new());
+            let asked = self.cluster.ask_each(members, request, REQUEST_TIMEOUT);
+            for (id, response) in asked.await {
+                if let Some(PeerResponse::Certificates(warnings)) = response {
+                    all.insert(id, warnings);
                 }
-            });
-            let mut all: BTreeMap<_, _> = join_all(others).await.into_iter().collect();
+            }
             if is_asked {
                 all.insert(own, self.own_certificate_warnings());
             }
@@ -92,48 +84,31 @@ impl Surveys {
     }
 
     async fn ask_issuers(&self, others: &mut BTreeMap<NodeId, Issuers>) {
-        let mut members = self.cluster.nodes();
-        members.remove(&self.cluster.id());
+        let (members, request) = (self.cluster.other_nodes(), PeerRequest::Issuers);
         others.retain(|id, _| members.contains_key(id));
-        let answers = members.into_iter().map(|(id, node)| async move {
-            let member = Destination::Member(id, node);
-            match self
-                .cluster
-                .ask(member, PeerRequest::Issuers, REQUEST_TIMEOUT)
-                .await
-            {
-                Ok(PeerResponse::Issuers(issuers)) => Some((id, issuers)),
-                _ => None,
+        let asked = self.cluster.ask_each(members, request, REQUEST_TIMEOUT);
+        for (id, response) in asked.await {
+            if let Some(PeerResponse::Issuers(issuers)) = response {
+                others.insert(id, issuers);
             }
-        });
-        others.extend(join_all(answers).await.into_iter().flatten());
+        }
     }
 
     /// The counters of each member.
     pub(crate) async fn profiles(&self) -> Profiles {
-        let asked = self
-            .cluster
-            .nodes()
-            .into_iter()
-            .map(|(id, node)| async move {
-                if id == self.cluster.id() {
-                    return (id, Some(self.own_profile()));
-                }
-                let member = Destination::Member(id, node);
-                match self
-                    .cluster
-                    .ask(member, PeerRequest::Profile, 2 * REQUEST_TIMEOUT)
-                    .await
-                {
-                    Ok(PeerResponse::Profile(profile)) => (id, Some(*profile)),
-                    _ => (id, None),
-                }
-            });
-        join_all(asked).await.into_iter().collect()
+        let (cluster, mut others) = (&self.cluster, self.cluster.nodes());
+        let own = others.remove_entry(&cluster.id());
+        let own = own.map(|(id, _)| (id, Some(self.own_profile())));
+        let asked = cluster.ask_each(others, PeerRequest::Profile, 2 * REQUEST_TIMEOUT);
+        let profile = |(id, response)| match response {
+            Some(PeerResponse::Profile(profile)) => (id, Some(*profile)),
+            _ => (id, None),
+        };
+        asked.await.into_iter().map(profile).chain(own).collect()
     }
 
     pub(crate) fn own_profile(&self) -> NodeProfile {
-        let view = self.state.latest();
+        let view = self.cluster.state().latest();
         let plugins = view.catalogue().usage_metrics();
         let plugins = plugins.map(|(name, usage)| (name.to_owned(), usage.profile()));
         NodeProfile {
@@ -144,50 +119,44 @@ impl Surveys {
     }
 
     /// Passes a request on to the other nodes, until one can answer it.
-    #[inline(never)]
-    pub(crate) fn enroll_elsewhere(
+    pub(crate) async fn enroll_elsewhere(
         &self,
         request: EnrollRequest,
         deadline: Instant,
-    ) -> BoxFuture<'_, Result<Enrolled, Failure>> {
-        Box::pin(async move {
-            let mut unreached = Vec::new();
-            for (id, node) in self.cluster.nodes() {
-                if id == self.cluster.id() {
-                    continue;
+    ) -> Result<Enrolled, Failure> {
+        let mut unreached = Vec::new();
+        for (id, node) in self.cluster.other_nodes() {
+            let request = PeerRequest::Enroll(Box::new(request.clone()));
+            let destination = Destination::Member(id, node);
+            match self
+                .cluster
+                .ask(destination, request, remaining(deadline))
+                .await
+            {
+                Ok(PeerResponse::Enrolled(enrolled)) => return Ok(*enrolled),
+                Ok(_) => {}
+                Err(refusal) if refusal.failure.code == FailureCode::Unsupported => {}
+                // If the node did nothing, another one may answer. Otherwise the token may be used up.
+                Err(refusal) if refusal.untouched && is_passing(&refusal.failure) => {
+                    unreached.push(format!("node {id}: {}", refusal.failure.message));
                 }
-                let request = PeerRequest::Enroll(Box::new(request.clone()));
-                let destination = Destination::Member(id, node);
-                match self
-                    .cluster
-                    .ask(destination, request, remaining(deadline))
-                    .await
-                {
-                    Ok(PeerResponse::Enrolled(enrolled)) => return Ok(*enrolled),
-                    Ok(_) => {}
-                    Err(refusal) if refusal.failure.code == FailureCode::Unsupported => {}
-                    // If the node did nothing, another one may answer. Otherwise the token may be used up.
-                    Err(refusal) if refusal.untouched && is_passing(&refusal.failure) => {
-                        unreached.push(format!("node {id}: {}", refusal.failure.message));
-                    }
-                    Err(refusal) => return Err(refusal.failure),
-                }
+                Err(refusal) => return Err(refusal.failure),
             }
-            if unreached.is_empty() {
-                return Err(Failure::new(
-                    FailureCode::Unsupported,
-                    "no node of the cluster has the authority's key: run `hostctl pki issue --node N` where \
+        }
+        if unreached.is_empty() {
+            return Err(Failure::new(
+                FailureCode::Unsupported,
+                "no node of the cluster has the authority's key: run `hostctl pki issue --node N` where \
                  ca-key.pem is, and copy ca.pem and the new pair to the new node",
-                ));
-            }
-            Err(Failure::new(
-                FailureCode::Overloaded,
-                format!(
-                    "none of the nodes that can be reached has the authority's key; {}",
-                    unreached.join("; ")
-                ),
-            ))
-        })
+            ));
+        }
+        Err(Failure::new(
+            FailureCode::Overloaded,
+            format!(
+                "none of the nodes that can be reached has the authority's key; {}",
+                unreached.join("; ")
+            ),
+        ))
     }
 
     /// Asks this function about this node's certificates, from now on.
@@ -212,7 +181,7 @@ impl Surveys {
         let (mut others, mut pause) = (BTreeMap::new(), FIRST_PAUSE);
         loop {
             // Members of an older hostd do not know the question.
-            if self.state.latest().cluster_version() >= VERSION_PROVIDERS {
+            if self.cluster.state().latest().cluster_version() >= VERSION_PROVIDERS {
                 self.ask_issuers(&mut others).await;
                 if !others.is_empty() || self.cluster.is_leader() {
                     report(&others);

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
 use hostd_machine::{
     Engine,
     policy::{Action, decide},
@@ -20,14 +19,12 @@ use super::{
 use crate::{
     cluster::{Cluster, remaining},
     messages::{Joiner, PeerRequest, Refusal},
-    state::State,
     types::{Node, Standing},
 };
 
 /// Makes one change of the membership at a time.
 pub(crate) struct MemberChanges {
     cluster: Arc<Cluster>,
-    state: Arc<State>,
     handover: Arc<Handover>,
     changing: tokio::sync::Mutex<()>,
 }
@@ -36,57 +33,45 @@ impl MemberChanges {
     pub(crate) fn new(cluster: &Arc<Cluster>, handover: &Arc<Handover>) -> Arc<Self> {
         Arc::new(Self {
             cluster: Arc::clone(cluster),
-            state: Arc::clone(cluster.state()),
             handover: Arc::clone(handover),
             changing: tokio::sync::Mutex::default(),
         })
     }
 
     /// Changes the membership.
-    #[inline(never)]
-    pub(crate) fn change_membership(
+    pub(crate) async fn change_membership(
         &self,
         change: MemberChange,
         deadline: Instant,
-    ) -> BoxFuture<'_, Result<(), Failure>> {
-        Box::pin(async move {
-            let attempt = || {
-                let change = change.clone();
-                async move {
-                    match self.cluster.other_leader()? {
-                        None => self.change(change, deadline).await,
-                        Some(leader) => {
-                            let request = PeerRequest::Change {
-                                change,
-                                within: remaining(deadline),
-                            };
-                            self.cluster
-                                .ask_leader(leader, request, deadline)
-                                .await
-                                .map(drop)
-                        }
-                    }
-                }
+    ) -> Result<(), Failure> {
+        let attempt = || async {
+            let change = change.clone();
+            let Some(leader) = self.cluster.other_leader()? else {
+                return self.change(change, deadline).await;
             };
-            // Changes are computed from the present members, so repeating one does no harm. The exception is a transfer
-            // to any node: the new leader would hand leadership on.
-            let repeatable = change != MemberChange::Transfer(None);
-            let led_by = self.cluster.leadership().borrow().leader.clone();
-            let changed = self.cluster.retry(deadline, repeatable).run(attempt).await;
-            match changed {
-                // This node may hear of the new leader before the old one answers.
-                Err(failure)
-                    if !repeatable
-                        && failure.code == FailureCode::Timeout
-                        && led_by.is_some()
-                        && failure.leader.is_some()
-                        && failure.leader != led_by =>
-                {
-                    Ok(())
-                }
-                other => other,
+            let within = remaining(deadline);
+            let request = PeerRequest::Change { change, within };
+            self.cluster.ask_leader(leader, request, deadline).await?;
+            Ok(())
+        };
+        // Changes are computed from the present members, so repeating one does no harm. The exception is a transfer
+        // to any node: the new leader would hand leadership on.
+        let repeatable = change != MemberChange::Transfer(None);
+        let led_by = self.cluster.leadership().borrow().leader.clone();
+        let changed = self.cluster.retry(deadline, repeatable).run(attempt).await;
+        match changed {
+            // This node may hear of the new leader before the old one answers.
+            Err(failure)
+                if !repeatable
+                    && failure.code == FailureCode::Timeout
+                    && led_by.is_some()
+                    && failure.leader.is_some()
+                    && failure.leader != led_by =>
+            {
+                Ok(())
             }
-        })
+            other => other,
+        }
     }
 
     /// Adds a node as a member, or saves its new address. Runs on the leader.
@@ -98,7 +83,7 @@ impl MemberChanges {
             replaces,
             honours,
         } = joiner;
-        let view = self.state.latest();
+        let view = self.cluster.state().latest();
         let mismatch = |runs| Engine::mismatch(runs, &honours, &format!("node {id}"));
         if let Some(why) = view.runs().and_then(mismatch) {
             return Err(invalid(why));
@@ -111,22 +96,16 @@ impl MemberChanges {
         check_address(&node.address)
             .map_err(|why| invalid(format!("--advertise of node {id}: {why}")))?;
         let _turn = self.turn(deadline).await?;
-        match self.cluster.member(id) {
+        let change = match self.cluster.member(id) {
             None => {
                 tracing::info!(node = id, address = node.address, "adding a new member");
-                propose(
-                    &self.cluster,
-                    ChangeMembers::AddNodes([(id, node)].into()),
-                    deadline,
-                )
-                .await
+                ChangeMembers::AddNodes([(id, node)].into())
             }
             Some(known) if known.incarnation != node.incarnation => {
-                if replaces {
-                    replace(&self.cluster, id, known, node, deadline).await
-                } else {
-                    Err(invalid(number_in_use(id, &known.address)))
+                if !replaces {
+                    return Err(invalid(number_in_use(id, &known.address)));
                 }
+                return replace(&self.cluster, id, known, node, deadline).await;
             }
             Some(known) if known.address != node.address => {
                 tracing::info!(
@@ -138,15 +117,11 @@ impl MemberChanges {
                     address: node.address,
                     ..known
                 };
-                propose(
-                    &self.cluster,
-                    ChangeMembers::SetNodes([(id, moved)].into()),
-                    deadline,
-                )
-                .await
+                ChangeMembers::SetNodes([(id, moved)].into())
             }
-            Some(_) => Ok(()),
-        }
+            Some(_) => return Ok(()),
+        };
+        propose(&self.cluster, change, deadline).await
     }
 
     /// Changes the membership, as the leader.
