@@ -375,6 +375,19 @@ fn an_undo_reaches_nested_calls_and_counts_what_is_no_row() {
 }
 
 #[test]
+fn an_undo_names_the_job_that_stays_cancelled() {
+    story_with(&["poll"], 1, |cluster| {
+        // A job whose step has failed stays until it is cancelled.
+        run(cluster, 0, "call fail reject")?;
+        run(cluster, 0, "call start a 4")?;
+        let undone = undo_partly(cluster, 4, &write(cluster, &["cancel a"])?)?;
+        let job = "the cancelled or finished job:add:a of poll";
+        assert_eq!(undone["not_undone"][job], 1, "{undone}");
+        Ok(())
+    });
+}
+
+#[test]
 fn unique_values_are_exchanged_in_a_plugin_that_keeps_its_own_indexes() {
     story_with(&["posts-own"], 1, |cluster| {
         let runtime = runtime()?;

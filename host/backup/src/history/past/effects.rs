@@ -7,6 +7,7 @@ use hostd_machine::{CallRecord, Subject};
 use hostd_protocol::{
     Entry, Revision, database,
     past::{Answer, Effects, StoredChange},
+    timers::job_of,
 };
 
 use super::{
@@ -21,6 +22,9 @@ use crate::{
         writes::is_index_entry,
     },
 };
+
+/// Jobs are named one by one until the other effects have so many entries. Further ones count as keys.
+const NAMED_MAX: usize = 20;
 
 impl Inquiry<'_> {
     pub(super) fn effects(&mut self, revision: Revision, skipped_rows: u64) -> Result<Answer> {
@@ -70,7 +74,7 @@ impl Inquiry<'_> {
         // Each key's value before the first write, and after the last.
         let mut written = BTreeMap::new();
         self.each_write(
-            view,
+            view.clone(),
             &step,
             &positions,
             |_, plugins, plugin, key, values| {
@@ -87,7 +91,19 @@ impl Inquiry<'_> {
         written.retain(|_, (_, old, new)| old != new);
         for ((plugin, key), (schema, old, new)) in written {
             let Some((table, key)) = schema.table_of(&key) else {
-                let what = format!("keys of {plugin} outside of tables");
+                // The id of a job's timer is the key of its row and a token, which the job's name leaves out.
+                let id = [&key[..], &[0; 16][..]].concat();
+                let is_job = job_of(&id).is_some_and(|(kind, _)| schema.job_named(kind).is_some());
+                let what = if is_job && effects.others.len() < NAMED_MAX {
+                    let verb = match (old, new) {
+                        (None, _) => "started",
+                        (_, None) => "cancelled or finished",
+                        _ => "changed",
+                    };
+                    format!("the {verb} {} of {plugin}", view.timer_name(&plugin, &id))
+                } else {
+                    format!("keys of {plugin} outside of tables")
+                };
                 *effects.others.entry(what).or_default() += 1;
                 continue;
             };
