@@ -37,22 +37,7 @@ impl Cell<'_> {
     /// Reads a [timestamp](Self::Timestamp) as people type it: `2026-01-31`, `2026-01-31 12:00`, `2026-01-31T12:00:00.5+01`.
     /// Without an offset it is in UTC.
     pub fn parse_instant(text: &str) -> Option<i128> {
-        let (date, rest) = text.split_at_checked(10)?;
-        if rest.is_empty() {
-            return Some(calendar::parse_date(date)? * calendar::DAY_NS);
-        }
-        calendar::parse_timestamp(text).or_else(|| {
-            let rest = rest.strip_prefix(['T', 't', ' '])?;
-            let zone = rest.trim_start_matches(|c| matches!(c, '0'..='9' | ':' | '.'));
-            let clock = &rest[..rest.len() - zone.len()];
-            let seconds = if clock.len() == 5 { ":00" } else { "" };
-            let (hours, minutes) = match zone.trim() {
-                "" | "Z" | "z" | "UTC" => ("+00", "00"),
-                zone if zone.len() == 3 => (zone, "00"),
-                zone => zone.split_once(':').or(zone.split_at_checked(3))?,
-            };
-            calendar::parse_timestamp(&format!("{date}T{clock}{seconds}{hours}:{minutes}"))
-        })
+        calendar::parse_instant(text)
     }
 
     /// A timestamp in RFC 3339 with nine decimals, which sorts as the instants do.

@@ -9,7 +9,7 @@
 
 mod advice;
 mod arguments;
-mod calendar;
+pub mod calendar;
 mod call;
 mod cell;
 mod column;

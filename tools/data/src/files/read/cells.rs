@@ -1,9 +1,9 @@
 //! Reads the text of a cell as a value of its field. Scalars allocate only for an error, which is the rest of a sentence about
 //! the value.
 
+use hostd_schema::calendar::spreadsheet::{self, Part, SECOND_NS};
 use hostd_schema::{Cell, Column, Type};
 
-use super::dates::{self, Part, SECOND_NS};
 use super::notation::{DateOrder, Decimal, Notation};
 use super::numbers;
 use super::options::Options;
@@ -83,7 +83,7 @@ impl<'a> Cells<'a> {
                     .into_iter()
                     .find_map(|unit| text.split_once(unit));
                 let (days, mut rest) = split.unwrap_or(("0", text));
-                let nanos = dates::clock(&mut rest).filter(|_| rest.is_empty());
+                let nanos = spreadsheet::clock(&mut rest).filter(|_| rest.is_empty());
                 let nanos = nanos
                     .zip(days.parse::<u32>().ok())
                     .map(|(nanos, days)| nanos + i128::from(days) * 86_400 * SECOND_NS);
@@ -132,7 +132,7 @@ impl<'a> Cells<'a> {
 
     fn moment(&mut self, column: &Column, text: &str) -> Result<Cell<'static>, String> {
         let is_date = column.ty == Type::Date;
-        let Some(written) = dates::parse(text) else {
+        let Some(written) = spreadsheet::parse(text) else {
             let wanted = if is_date {
                 "a date such as 2025-01-31"
             } else {
@@ -180,13 +180,15 @@ impl<'a> Cells<'a> {
         let ((Ymd, [year, month, day]) | (Dmy, [day, month, year]) | (Mdy, [month, day, year])) =
             (order, parts);
         let days = match (year, month, day) {
-            (Year(year), Short(month) | Month(month), Short(day)) => dates::days(year, month, day),
+            (Year(year), Short(month) | Month(month), Short(day)) => {
+                spreadsheet::days(year, month, day)
+            }
             (Short(year), Short(month) | Month(month), Short(day)) => {
                 let first = self
                     .options
                     .years_from
                     .ok_or("has no century; name the earliest year, such as --years-from 1950")?;
-                dates::days(
+                spreadsheet::days(
                     i64::from(first) + (year - i64::from(first)).rem_euclid(100),
                     month,
                     day,

@@ -6,7 +6,6 @@
 mod bytes;
 mod cells;
 pub(crate) mod csv;
-mod dates;
 mod findings;
 pub(crate) mod jsonl;
 mod lines;

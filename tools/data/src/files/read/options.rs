@@ -1,9 +1,9 @@
 //! The options that say how a file is written.
 
 use encoding_rs::Encoding;
+use hostd_schema::calendar::spreadsheet;
 
 use super::bytes::Spelling;
-use super::dates;
 use super::notation::{DateOrder, Decimal, QuotedNull};
 use super::record::Dialect;
 
@@ -78,5 +78,5 @@ pub fn delimiter(text: &str) -> Result<u8, &'static str> {
 
 /// Parses `UTC` or an offset, into seconds.
 pub fn zone(text: &str) -> Result<i64, &'static str> {
-    dates::offset_seconds(text).ok_or("expected UTC, or an offset such as +01:00")
+    spreadsheet::offset_seconds(text).ok_or("expected UTC, or an offset such as +01:00")
 }

@@ -16,11 +16,13 @@ const MONTHS: [&str; 12] = [
     "november",
     "december",
 ];
-pub(super) const SECOND_NS: i128 = 1_000_000_000;
+
+/// Nanoseconds in a second.
+pub const SECOND_NS: i128 = 1_000_000_000;
 
 /// One of the three parts of a date.
-#[derive(Clone, Copy)]
-pub(super) enum Part {
+#[derive(Clone, Copy, Debug)]
+pub enum Part {
     /// One or two digits.
     Short(i64),
     /// Four digits.
@@ -30,13 +32,18 @@ pub(super) enum Part {
 }
 
 /// A date, with a time of day and an offset if it has them.
-pub(super) struct Written {
-    pub(super) parts: [Part; 3],
-    pub(super) time_ns: i128,
-    pub(super) offset_seconds: Option<i64>,
+#[derive(Debug)]
+pub struct Written {
+    /// In the order of the text.
+    pub parts: [Part; 3],
+    /// Since midnight.
+    pub time_ns: i128,
+    /// East of UTC.
+    pub offset_seconds: Option<i64>,
 }
 
-pub(super) fn parse(mut text: &str) -> Option<Written> {
+/// Splits a date into its parts. The caller decides which is the day, and passes them to [`days`].
+pub fn parse(mut text: &str) -> Option<Written> {
     let rest = &mut text;
     let mut parts = [part(rest)?; 3];
     for later in &mut parts[1..] {
@@ -97,7 +104,7 @@ fn time_of_day(rest: &mut &str) -> Option<i128> {
 }
 
 /// Takes `H:MM`, `H:MM:SS` or `H:MM:SS.FFF` off the front, in nanoseconds.
-pub(super) fn clock(rest: &mut &str) -> Option<i128> {
+pub fn clock(rest: &mut &str) -> Option<i128> {
     let sixtieths = |rest: &mut &str| {
         *rest = rest.strip_prefix(':')?;
         two_digits(rest).filter(|it| *it < 60)
@@ -117,7 +124,7 @@ pub(super) fn clock(rest: &mut &str) -> Option<i128> {
 }
 
 /// Reads `Z`, `UTC`, `+01`, `+0100` or `+01:00`; also `+00:53:28`, which PostgreSQL writes for local mean time.
-pub(super) fn offset_seconds(text: &str) -> Option<i64> {
+pub fn offset_seconds(text: &str) -> Option<i64> {
     if ["z", "utc", "gmt"]
         .iter()
         .any(|it| it.eq_ignore_ascii_case(text))
@@ -141,7 +148,7 @@ pub(super) fn offset_seconds(text: &str) -> Option<i64> {
 }
 
 /// Days since 1970-01-01, if the Gregorian calendar has this day.
-pub(super) fn days(year: i64, month: i64, day: i64) -> Option<i64> {
+pub fn days(year: i64, month: i64, day: i64) -> Option<i64> {
     // The calendar repeats after 400 years, and `--years-from` can name later years than jiff has.
     let day = Date::new((year % 400) as i16, month as i8, day as i8).ok()?;
     let days = day.duration_since(date(1970, 1, 1)).as_hours() / 24;

@@ -2,6 +2,8 @@
 //!
 //! It must not know the correction of the cluster's clock, which never applies to them.
 
+pub mod spreadsheet;
+
 use std::ops::RangeInclusive;
 use std::time::SystemTime;
 
@@ -109,6 +111,26 @@ pub(crate) fn parse_date(text: &str) -> Option<i128> {
     let mut midnight = *b"0000-00-00T00:00:00Z";
     *midnight.first_chunk_mut::<10>()? = text.as_bytes().try_into().ok()?;
     Some(parse_timestamp(str::from_utf8(&midnight).ok()?)? / DAY_NS)
+}
+
+/// Reads one of [`TIMESTAMPS`] in which the time of day, the seconds or the offset may be left out.
+pub(crate) fn parse_instant(text: &str) -> Option<i128> {
+    let (date, rest) = text.split_at_checked(10)?;
+    if rest.is_empty() {
+        return Some(parse_date(date)? * DAY_NS);
+    }
+    parse_timestamp(text).or_else(|| {
+        let rest = rest.strip_prefix(['T', 't', ' '])?;
+        let zone = rest.trim_start_matches(|c| matches!(c, '0'..='9' | ':' | '.'));
+        let clock = &rest[..rest.len() - zone.len()];
+        let seconds = if clock.len() == 5 { ":00" } else { "" };
+        let (hours, minutes) = match zone.trim() {
+            "" | "Z" | "z" | "UTC" => ("+00", "00"),
+            zone if zone.len() == 3 => (zone, "00"),
+            zone => zone.split_once(':').or(zone.split_at_checked(3))?,
+        };
+        parse_timestamp(&format!("{date}T{clock}{seconds}{hours}:{minutes}"))
+    })
 }
 
 /// Whether RFC 3339 has a leap second or a fraction of a nanosecond, for which parsers return a neighbouring instant.
