@@ -37,6 +37,5 @@ impl Decode for Date {
 
 /// Reads text that is RFC 3339 together with `suffix`.
 fn parse(input: Input, suffix: &str) -> Option<OffsetDateTime> {
-    let text = String::decode(input).ok()? + suffix;
-    OffsetDateTime::parse(&text, &Rfc3339).ok()
+    hostd_schema::calendar::parse_date_time(&(String::decode(input).ok()? + suffix))
 }

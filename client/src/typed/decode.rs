@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hostd_protocol::Reply;
+use hostd_schema::calendar::parse_utc;
 use percent_encoding::percent_decode;
 use serde_json::Value as Json;
 
@@ -243,7 +244,7 @@ scalars! {
     Duration: "a duration", |input| text_of(&input.value).and_then(hostd_schema::parse_duration);
     SystemTime: "a time", |input| match input.integer() {
         Some(nanos) => Some(SystemTime::UNIX_EPOCH + Duration::from_nanos(nanos)),
-        None => text_of(&input.value).and_then(|text| humantime::parse_rfc3339(text).ok()),
+        None => text_of(&input.value).and_then(|text| Some(SystemTime::UNIX_EPOCH + parse_utc(text)?)),
     };
 }
 

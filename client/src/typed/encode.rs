@@ -84,11 +84,10 @@ impl Encode for str {
 impl Encode for SystemTime {
     fn to_json(&self) -> Json {
         let since_epoch = self.duration_since(SystemTime::UNIX_EPOCH);
-        if since_epoch.is_ok_and(|since| u64::try_from(since.as_nanos()).is_ok()) {
-            humantime::format_rfc3339(*self).to_string().into()
-        } else {
-            // `humantime` would panic. The node refuses this text, and names the field.
-            "out of range".into()
+        match since_epoch.map(|since| u64::try_from(since.as_nanos())) {
+            Ok(Ok(date_ns)) => hostd_schema::show_date(date_ns).into(),
+            // The node refuses this text, and names the field.
+            _ => "out of range".into(),
         }
     }
 }

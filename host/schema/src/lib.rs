@@ -78,6 +78,6 @@ pub use settings::{Setting, SettingType, Settings};
 pub use signature::{DeliveryKey, GITHUB_DELIVERY};
 pub use stored_row::{StoredRow, changed_fields};
 pub use table::{COUNTER_TAG, INDEX_TAG, JOB_TAG, ROW_TAG, SEQUENCE_TAG, table_prefix};
-pub use time::{Dates, parse_duration};
+pub use time::{Dates, parse_duration, show_date};
 pub use value::UnknownFields;
 pub use zone::{Zone, bundled_zones, bundled_zones_version, check_zones};

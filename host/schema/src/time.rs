@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::time::{Duration, SystemTime};
 
-use crate::calendar::parse_rfc3339;
+use crate::calendar::{parse_lenient_utc, parse_rfc3339};
 
 /// The nanoseconds to add to a time of the cluster's clock for its date.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,7 +28,7 @@ impl Dates {
 }
 
 /// RFC 3339 in UTC, with nine decimals or none.
-pub(crate) fn show_date(date_ns: u64) -> String {
+pub fn show_date(date_ns: u64) -> String {
     humantime::format_rfc3339(SystemTime::UNIX_EPOCH + Duration::from_nanos(date_ns)).to_string()
 }
 
@@ -38,10 +38,9 @@ pub(crate) fn parse_date(text: &str) -> Option<u64> {
     (nanos >= 0).then(|| u64::try_from(nanos).unwrap_or(u64::MAX))
 }
 
-/// Reads a date in UTC as the SDK does: the `Z` is optional, and a space may stand for the `T`.
+/// Reads a date in UTC as the SDK does. Dates after the year 2554 become the latest time.
 pub(crate) fn parse_utc_date(text: &str) -> Option<u64> {
-    let date = humantime::parse_rfc3339_weak(text).ok()?;
-    let nanos = date.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_nanos();
+    let nanos = parse_lenient_utc(text)?.as_nanos();
     Some(u64::try_from(nanos).unwrap_or(u64::MAX))
 }
 

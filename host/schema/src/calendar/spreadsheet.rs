@@ -1,6 +1,6 @@
 //! Dates, times of day and offsets as spreadsheets and databases write them, such as `Jan 2, 2025 1:02 PM`.
 
-use jiff::civil::{Date, date};
+use ::time::{Date, Month, OffsetDateTime};
 
 const MONTHS: [&str; 12] = [
     "january",
@@ -71,12 +71,7 @@ pub fn parse(mut text: &str) -> Option<Written> {
 fn part(rest: &mut &str) -> Option<Part> {
     let name = take(rest, u8::is_ascii_alphabetic);
     if !name.is_empty() {
-        let begins = |month: &&str| {
-            month
-                .get(..name.len().max(3))
-                .is_some_and(|it| it.eq_ignore_ascii_case(name))
-        };
-        return Some(Part::Month(MONTHS.iter().position(begins)? as i64 + 1));
+        return month(name).map(Part::Month);
     }
     let digits = take(rest, u8::is_ascii_digit);
     match digits.len() {
@@ -84,6 +79,13 @@ fn part(rest: &mut &str) -> Option<Part> {
         4 => digits.parse().ok().map(Part::Year),
         _ => None,
     }
+}
+
+/// The number of the month whose name begins with these letters, of which there must be three or more.
+pub(super) fn month(name: &str) -> Option<i64> {
+    let mut starts = MONTHS.iter().map(|month| month.get(..name.len().max(3)));
+    let index = starts.position(|start| start.is_some_and(|it| it.eq_ignore_ascii_case(name)))?;
+    Some(index as i64 + 1)
 }
 
 fn time_of_day(rest: &mut &str) -> Option<i128> {
@@ -149,9 +151,10 @@ pub fn offset_seconds(text: &str) -> Option<i64> {
 
 /// Days since 1970-01-01, if the Gregorian calendar has this day.
 pub fn days(year: i64, month: i64, day: i64) -> Option<i64> {
-    // The calendar repeats after 400 years, and `--years-from` can name later years than jiff has.
-    let day = Date::new((year % 400) as i16, month as i8, day as i8).ok()?;
-    let days = day.duration_since(date(1970, 1, 1)).as_hours() / 24;
+    // The calendar repeats after 400 years, and `--years-from` can name later years than `Date` has.
+    let month = Month::try_from(month as u8).ok()?;
+    let date = Date::from_calendar_date((year % 400) as i32, month, day as u8).ok()?;
+    let days = (date - OffsetDateTime::UNIX_EPOCH.date()).whole_days();
     (year > 0).then_some(days + year / 400 * 146_097)
 }
 

@@ -1,14 +1,13 @@
 //! `GET /v1/log` and `GET /v1/history/{plugin}/{table}`: commands and versions of a row, as far as this node's log reaches.
 
-use std::time::UNIX_EPOCH;
-
 use axum::extract::Request;
 use axum::response::Response;
 use hostd_protocol::backup::Target;
 use hostd_protocol::json::{of_history, of_logged_command, of_reach};
 use hostd_protocol::past::{Answer, Detail, HistoryQuery, LogQuery, Period, Question, Reach};
 use hostd_protocol::{Request as NodeRequest, Response as NodeResponse, Revision};
-use humantime::{format_rfc3339_micros, parse_rfc3339};
+use hostd_schema::calendar::parse_utc;
+use humantime::format_rfc3339_micros;
 use hyper::StatusCode;
 use hyper::header::HeaderValue;
 use serde_json::json;
@@ -259,9 +258,8 @@ fn around(text: &str) -> Option<(Target, Target)> {
             Target::After(Revision { position, ..first }),
         ));
     }
-    // `humantime` ignores an offset that follows decimals.
-    let time = parse_rfc3339(text).ok().filter(|_| text.ends_with('Z'))?;
-    let date = u64::try_from(time.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok()?;
+    let since_epoch = parse_utc(text).filter(|_| text.ends_with('Z'))?;
+    let date = u64::try_from(since_epoch.as_nanos()).ok()?;
     // Answers have microseconds, and a time from an answer must select its command.
     Some((
         Target::Date(date.saturating_sub(1)),

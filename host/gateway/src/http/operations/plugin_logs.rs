@@ -1,13 +1,12 @@
 //! `GET /v1/logs/PLUGIN`: a plugin's output and failures, from all nodes.
 
-use std::time::SystemTime;
-
 use axum::extract::Request;
 use axum::response::Response;
 use hostd_protocol::json::of_plugin_line;
 use hostd_protocol::plugin_logs::{Level, LogsQuery};
 use hostd_protocol::{Request as NodeRequest, Response as NodeResponse, TimeNs};
-use humantime::{format_rfc3339_millis, parse_rfc3339};
+use hostd_schema::calendar::parse_utc;
+use humantime::format_rfc3339_millis;
 use serde_json::json;
 
 use super::parameters::{Parameters, name};
@@ -87,15 +86,7 @@ async fn list<S: Service>(client: HttpClient<S>, request: Request) -> Result<Res
 }
 
 fn since(text: &str) -> Result<TimeNs, Refused> {
-    let date = |time: SystemTime| {
-        time.duration_since(SystemTime::UNIX_EPOCH)
-            .ok()?
-            .as_nanos()
-            .try_into()
-            .ok()
-    };
-    parse_rfc3339(text)
-        .ok()
-        .and_then(date)
+    parse_utc(text)
+        .and_then(|since_epoch| since_epoch.as_nanos().try_into().ok())
         .ok_or_else(|| Refused::invalid("since must be a time in UTC such as 2025-01-31T12:00:00Z"))
 }
