@@ -1,7 +1,7 @@
 //! The files of a package, as they lie below `/usr` or `/usr/local`.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
@@ -13,9 +13,7 @@ use crate::run;
 const PROGRAMS: [&str; 2] = ["hostd", "hostctl"];
 
 /// Files of the repository, and where they go.
-const FILES: [(&str, &str); 11] = [
-    ("README.md", "share/doc/hostd/README.md"),
-    ("CHANGELOG.md", "share/doc/hostd/CHANGELOG.md"),
+const FILES: [(&str, &str); 9] = [
     ("LICENSE-APACHE", "share/doc/hostd/LICENSE-APACHE"),
     ("LICENSE-MIT", "share/doc/hostd/LICENSE-MIT"),
     (
@@ -70,7 +68,7 @@ pub(super) fn lay_out(binaries: &Path, tree: &Path) -> Result<()> {
     for (from, to) in FILES {
         copy(&workspace_root().join(from), &tree.join(to))?;
     }
-    copy_tracked(&["docs"], &tree.join("share/doc/hostd"))?;
+    copy_manual(&tree.join("share/doc/hostd"))?;
     copy_sdk(&tree.join("lib/hostd/sdk"))?;
     notices::write(&tree.join("share/doc/hostd/notices"))?;
     open_to_all(tree)
@@ -82,23 +80,56 @@ pub(super) fn open_to_all(tree: &Path) -> Result<()> {
     run::run(Command::new("chmod").args(modes).arg(tree))
 }
 
-/// Copies the SDK's sources.
-fn copy_sdk(to: &Path) -> Result<()> {
-    copy_tracked(&SDK, to)?;
-    copy_tracked(&[LUA.0], to)
+/// Copies the manual and all that it links to, so that no link is dead. Of a directory with a README, only that is copied.
+fn copy_manual(to: &Path) -> Result<()> {
+    let root = workspace_root().canonicalize()?;
+    let mut pending = tracked(&["docs", "README.md", "CHANGELOG.md"])?;
+    while let Some(name) = pending.pop() {
+        let (source, installed) = (root.join(&name), to.join(&name));
+        if source.join("README.md").exists() {
+            pending.push(format!("{name}/README.md"));
+        } else if source.is_dir() {
+            pending.extend(tracked(&[&name])?);
+        } else if !installed.exists() {
+            copy(&source, &installed)?;
+            for target in linked_files(&source)? {
+                pending.push(target.strip_prefix(&root)?.display().to_string());
+            }
+        }
+    }
+    Ok(())
 }
 
-/// Copies the files that git tracks below these paths, and so no build results. The Lua interpreter gets its installed path.
-fn copy_tracked(paths: &[&str], to: &Path) -> Result<()> {
-    let mut list = Command::new("git");
-    list.current_dir(workspace_root()).args(["ls-files", "--"]);
-    list.args(paths);
-    let listed = list.output().context("git does not start")?;
-    for file in String::from_utf8(listed.stdout)?.lines() {
+/// The existing files and directories that a file links to, if it is Markdown.
+fn linked_files(page: &Path) -> Result<Vec<PathBuf>> {
+    if page.extension().is_none_or(|it| it != "md") {
+        return Ok(Vec::new());
+    }
+    let text = fs::read_to_string(page)?;
+    let targets = text.split("](").skip(1).filter_map(|rest| {
+        let target = rest.split([')', '#']).next().filter(|it| !it.is_empty())?;
+        page.parent()?.join(target).canonicalize().ok()
+    });
+    Ok(targets.collect())
+}
+
+/// Copies the SDK's sources. The Lua interpreter gets its installed path.
+fn copy_sdk(to: &Path) -> Result<()> {
+    for file in [tracked(&SDK)?, tracked(&[LUA.0])?].concat() {
         let installed = to.join(file.replacen(LUA.0, LUA.1, 1));
         copy(&workspace_root().join(file), &installed)?;
     }
     Ok(())
+}
+
+/// The files that git tracks below these paths, and so no build results.
+fn tracked(paths: &[&str]) -> Result<Vec<String>> {
+    let mut list = Command::new("git");
+    list.current_dir(workspace_root()).args(["ls-files", "--"]);
+    list.args(paths);
+    let listed = list.output().context("git does not start")?;
+    let names = String::from_utf8(listed.stdout)?;
+    Ok(names.lines().map(str::to_owned).collect())
 }
 
 /// Copies a file, and makes its directory.
@@ -120,6 +151,17 @@ mod tests {
         let sdk = tempfile::tempdir().unwrap();
         copy_sdk(sdk.path()).unwrap();
         assert!(sdk.path().join("guest-sdk/lua/Cargo.toml").is_file());
+    }
+
+    #[test]
+    fn installed_manual_has_no_dead_links() {
+        let manual = tempfile::tempdir().unwrap();
+        copy_manual(manual.path()).unwrap();
+        assert!(manual.path().join("plugins/kv/README.md").is_file());
+        for page in tracked(&["docs", "README.md", "plugins/kv/README.md"]).unwrap() {
+            let links = |root: &Path| linked_files(&root.join(&page)).unwrap().len();
+            assert_eq!(links(manual.path()), links(workspace_root()), "{page}");
+        }
     }
 
     #[test]
