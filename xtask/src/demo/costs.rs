@@ -2,16 +2,20 @@
 //! only their proportions matter, so they may be a little out of date.
 
 /// Seconds for crates that take long, in order of their names.
-const SECONDS: [(&str, f64); 19] = [
+const SECONDS: [(&str, f64); 23] = [
     ("cranelift_assembler_x64", 23.0),
     ("cranelift_codegen", 250.0),
-    ("hostctl", 33.0),
+    ("hostctl", 18.0),
     ("hostd", 40.0),
+    ("hostd_backup", 10.0),
+    ("hostd_codegen", 3.0),
+    ("hostd_data", 12.0),
     ("hostd_gateway", 20.0),
-    ("hostd_machine", 26.0),
+    ("hostd_machine", 19.0),
     ("hostd_protocol", 9.0),
-    ("hostd_replica", 43.0),
+    ("hostd_replica", 33.0),
     ("hostd_schema", 9.0),
+    ("hostd_store", 7.0),
     ("openraft", 25.0),
     ("pulley_interpreter", 11.0),
     ("quinn_proto", 15.0),
