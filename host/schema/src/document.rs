@@ -196,16 +196,16 @@ pub struct Argument {
     /// How often and where it may stand.
     pub kind: Kind,
     /// Whether a repeated argument may have no values. It must be the only repeated one, and the last.
-    #[serde(skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_default")]
     pub optional: bool,
     /// Whether it names a key, for access rules.
-    #[serde(skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_default")]
     pub key: bool,
     /// Whether logs and traces hide it.
-    #[serde(skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_default")]
     pub secret: bool,
     /// The plugin parses it by a grammar of its own, so hostd passes it on as it is.
-    #[serde(skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_default")]
     pub unchecked: bool,
 }
 
@@ -254,7 +254,7 @@ pub struct Index {
     pub unique: bool,
     /// How its entries are made, which hostd decides. 0 is what plugins compute themselves. 1 has the items of a list, and
     /// the same bytes for equal floats.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "is_default")]
     pub encoding: u8,
 }
 
@@ -379,7 +379,7 @@ pub struct Field {
     #[serde(rename = "type")]
     pub ty: Type,
     /// Whether watches, `hostctl data`, dry runs and logs leave it out.
-    #[serde(skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_default")]
     pub secret: bool,
     /// For people.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -397,18 +397,6 @@ pub struct Variant {
     pub ty: Option<Type>,
 }
 
-#[expect(
-    clippy::trivially_copy_pass_by_ref,
-    reason = "serde passes a reference"
-)]
-fn is_false(value: &bool) -> bool {
-    !value
-}
-
-#[expect(
-    clippy::trivially_copy_pass_by_ref,
-    reason = "serde passes a reference"
-)]
-fn is_zero(value: &u8) -> bool {
-    *value == 0
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }

@@ -17,16 +17,7 @@ impl<'a> IdField<'a> {
         let fields = schema.row_fields(table);
         let number = fields.iter().position(|it| it.name == name && !it.secret)?;
         let ty = schema.resolve(schema.without_option(&fields[number].ty).0);
-        let id_max = match ty {
-            Type::I8 => i8::MAX.into(),
-            Type::U8 => u8::MAX.into(),
-            Type::I16 => i16::MAX.into(),
-            Type::U16 => u16::MAX.into(),
-            Type::I32 => i32::MAX.into(),
-            Type::U32 => u32::MAX.into(),
-            Type::I64 | Type::U64 => i64::MAX,
-            _ => return None,
-        };
+        let id_max = i64::try_from(*ty.integers()?.end()).unwrap_or(i64::MAX);
         Some(Self { number, ty, id_max })
     }
 

@@ -98,7 +98,7 @@ impl Schema {
     }
 
     /// Whether a map with such keys is an object in JSON.
-    pub(crate) fn is_object_key(&self, ty: &Type) -> bool {
+    pub fn is_object_key(&self, ty: &Type) -> bool {
         let ty = self.resolve(ty);
         *ty == Type::Text || ty.integers().is_some() || ty.is_plain_enum()
     }
@@ -106,7 +106,7 @@ impl Schema {
 
 impl Type {
     /// The range of an integer type of at most 64 bits.
-    pub(crate) fn integers(&self) -> Option<RangeInclusive<i128>> {
+    pub fn integers(&self) -> Option<RangeInclusive<i128>> {
         Some(match self {
             Type::U8 => 0..=u8::MAX.into(),
             Type::U16 => 0..=u16::MAX.into(),
@@ -145,7 +145,7 @@ impl Type {
     }
 
     /// The types directly inside this one. It does not follow references.
-    pub(crate) fn children(&self) -> Vec<&Type> {
+    pub fn children(&self) -> Vec<&Type> {
         match self {
             Type::Option(inner) | Type::List(inner) => vec![inner],
             Type::Tuple(items) => items.iter().collect(),

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use hostd_protocol::{Access, Argument, ArgumentKind, ArgumentType, CommandDescription};
+use hostd_protocol::{ArgumentKind, CommandDescription};
 
 use super::*;
 use crate::redis::{ITEMS_MAX, ScanFallback, WaitQueue};
@@ -17,23 +17,11 @@ fn command(members: &str) -> Command {
 
 /// `take key [WAIT duration]`
 fn take() -> CommandDescription {
-    let argument = |name: &str, kind| Argument {
-        name: name.into(),
-        kind,
-        value: ArgumentType::Bytes,
-        is_key: name == "key",
-        secret: false,
-    };
+    let wait = ArgumentKind::Keyword("WAIT".into());
+    let arguments = [("key", ArgumentKind::Required), ("duration", wait)];
     CommandDescription {
         name: "take".into(),
-        access: Access::Write,
-        arguments: vec![
-            argument("key", ArgumentKind::Required),
-            argument("duration", ArgumentKind::Keyword("WAIT".into())),
-        ],
-        summary: String::new(),
-        details: String::new(),
-        examples: Vec::new(),
+        ..crate::tests::description(&arguments).commands.remove(0)
     }
 }
 

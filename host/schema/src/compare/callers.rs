@@ -1,6 +1,6 @@
 //! Finds the changes that break callers: of commands, topics and watchable tables.
 
-use super::difference::{Difference, Encoding, differences, without_option};
+use super::difference::{Difference, Encoding, differences};
 use super::{Report, Severity};
 use crate::route::Source;
 use crate::{Argument, Command, Kind, Language, Route, Schema, Type};
@@ -153,8 +153,8 @@ impl Callers<'_> {
 
     /// Compares what callers get.
     fn output(&mut self, place: &str, old: &Type, new: &Type) {
-        let (was_optional, old) = without_option(self.old, old);
-        let (is_optional, new) = without_option(self.new, new);
+        let (old, was_optional) = self.old.without_option(old);
+        let (new, is_optional) = self.new.without_option(new);
         if is_optional && !was_optional && *old != Type::Any {
             self.note(Severity::Breaks, (place, ""), &Difference::NowOptional);
         }

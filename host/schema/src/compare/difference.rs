@@ -151,7 +151,7 @@ impl<'a> Walk<'a> {
     fn fields(&mut self, path: &str, old: &'a [Field], new: &'a [Field]) {
         for field in new {
             let path = join(path, &field.name);
-            let (is_optional, ty) = without_option(self.new, &field.ty);
+            let (ty, is_optional) = self.new.without_option(&field.ty);
             let Some(before) = old.iter().find(|one| one.name == field.name) else {
                 let added = if is_optional {
                     Difference::OptionalFieldAdded
@@ -161,7 +161,7 @@ impl<'a> Walk<'a> {
                 self.note(&path, added);
                 continue;
             };
-            let (was_optional, old_ty) = without_option(self.old, &before.ty);
+            let (old_ty, was_optional) = self.old.without_option(&before.ty);
             match (was_optional, is_optional) {
                 (false, true) => self.note(&path, Difference::NowOptional),
                 (true, false) => self.note(&path, Difference::NowRequired),
@@ -239,14 +239,6 @@ fn moved(old: &[&str], new: &[&str]) -> Difference {
     }
 }
 
-/// Whether a type is an option, and the type of its value.
-pub(super) fn without_option<'a>(schema: &'a Schema, ty: &'a Type) -> (bool, &'a Type) {
-    match schema.resolve(ty) {
-        Type::Option(inner) => (true, inner),
-        other => (false, other),
-    }
-}
-
 fn join(path: &str, name: &str) -> String {
     if path.is_empty() {
         name.to_owned()
@@ -255,25 +247,10 @@ fn join(path: &str, name: &str) -> String {
     }
 }
 
-/// The smallest and the largest value of an integer type that rows can have.
-fn range(ty: &Type) -> Option<(i128, i128)> {
-    Some(match ty {
-        Type::U8 => (0, u8::MAX.into()),
-        Type::U16 => (0, u16::MAX.into()),
-        Type::U32 => (0, u32::MAX.into()),
-        Type::U64 => (0, u64::MAX.into()),
-        Type::I8 => (i8::MIN.into(), i8::MAX.into()),
-        Type::I16 => (i16::MIN.into(), i16::MAX.into()),
-        Type::I32 => (i32::MIN.into(), i32::MAX.into()),
-        Type::I64 => (i64::MIN.into(), i64::MAX.into()),
-        _ => return None,
-    })
-}
-
 /// Text does not widen to bytes: their keys are encoded differently.
 fn widens(old: &Type, new: &Type) -> bool {
-    if let (Some(old), Some(new)) = (range(old), range(new)) {
-        return new.0 <= old.0 && old.1 <= new.1;
+    if let (Some(old), Some(new)) = (old.integers(), new.integers()) {
+        return new.start() <= old.start() && old.end() <= new.end();
     }
     matches!(
         (old, new),

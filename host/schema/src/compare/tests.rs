@@ -36,7 +36,11 @@ fn parts(writers: &[&Schema]) -> Vec<Schema> {
     parts.collect()
 }
 
-fn upgrade<'a>(running: &'a Schema, next: &'a Schema, writers: &'a [Schema]) -> Upgrade<'a> {
+pub(super) fn upgrade<'a>(
+    running: &'a Schema,
+    next: &'a Schema,
+    writers: &'a [Schema],
+) -> Upgrade<'a> {
     Upgrade {
         running: Some(running),
         next,

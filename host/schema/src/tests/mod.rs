@@ -13,7 +13,7 @@ use crate::{Dates, Schema, Type};
 const UTC: Dates = Dates(0);
 
 /// A plugin with the command `run`. An argument named `key` is a key.
-fn description(arguments: &[(&str, ArgumentKind)]) -> PluginDescription {
+pub(crate) fn description(arguments: &[(&str, ArgumentKind)]) -> PluginDescription {
     let argument = |(name, kind): &(&str, ArgumentKind)| hostd_protocol::Argument {
         name: (*name).into(),
         kind: kind.clone(),

@@ -304,13 +304,9 @@ impl<'a> Builder<'a> {
         while let Some(ty) = pending.pop() {
             match ty {
                 T::Record(fields) if fields.iter().any(|field| field.secret) => return true,
-                T::Record(fields) => pending.extend(fields.iter().map(|field| &field.ty)),
-                T::Enum(variants) => pending.extend(variants.iter().flat_map(|v| &v.ty)),
-                T::Option(content) | T::List(content) => pending.push(content),
-                T::Tuple(items) => pending.extend(items),
-                T::Map(key, value) => pending.extend([&**key, &**value]),
                 T::Ref(name) if seen.insert(name) => pending.extend(self.schema.types.get(name)),
-                _ => {}
+                T::PackedRecord(_) | T::PackedEnum(_) => {}
+                _ => pending.extend(ty.children()),
             }
         }
         false

@@ -255,10 +255,7 @@ pub(super) fn shape(
                     .iter()
                     .map(|it| (&it.name, it.ty.is_some()))
                     .collect();
-                (
-                    format!("enum {names:?}"),
-                    variants.iter().filter_map(|it| it.ty.as_ref()).collect(),
-                )
+                (format!("enum {names:?}"), ty.children())
             }
             Type::Time => (format!("time {}", dates.0), Vec::new()),
             scalar => (format!("{scalar:?}"), Vec::new()),

@@ -121,14 +121,9 @@ impl Table {
                 };
                 match self.source.schema.resolve(ty) {
                     Type::Text | Type::Enum(_) => at(Cell::Text(&item)),
-                    Type::U8
-                    | Type::U16
-                    | Type::U32
-                    | Type::U64
-                    | Type::I8
-                    | Type::I16
-                    | Type::I32
-                    | Type::I64 => at(Cell::Integer(item.parse::<i64>().ok()?.into())),
+                    ty if ty.integers().is_some() => {
+                        at(Cell::Integer(item.parse::<i64>().ok()?.into()))
+                    }
                     _ => None,
                 }
             }

@@ -102,7 +102,7 @@ impl<'a> Types<'a> {
             Type::Option(inner) => nullable(&self.of(inner)),
             Type::List(item) => json!({ "type": "array", "items": self.of(item) }),
             Type::Tuple(items) => self.tuple(items.iter()),
-            Type::Map(key, value) if self.is_member_name(key) => {
+            Type::Map(key, value) if self.schema.is_object_key(key) => {
                 json!({ "type": "object", "additionalProperties": self.of(value) })
             }
             Type::Map(key, value) => {
@@ -158,23 +158,6 @@ impl<'a> Types<'a> {
             _ => json!({ "oneOf": forms }),
         }
     }
-
-    /// Whether a map with such keys is an object.
-    fn is_member_name(&self, key: &Type) -> bool {
-        match self.resolve(key) {
-            Type::Text
-            | Type::U8
-            | Type::U16
-            | Type::U32
-            | Type::U64
-            | Type::I8
-            | Type::I16
-            | Type::I32
-            | Type::I64 => true,
-            Type::Enum(variants) => variants.iter().all(|variant| variant.ty.is_none()),
-            _ => false,
-        }
-    }
 }
 
 /// The named types that commands, watchable tables and topics use.
@@ -190,18 +173,12 @@ fn visible(schema: &Schema) -> BTreeSet<&str> {
     let mut found = BTreeSet::new();
     while let Some(ty) = pending.pop() {
         match ty {
-            Type::Option(inner) | Type::List(inner) => pending.push(inner),
-            Type::Tuple(items) => pending.extend(items),
-            Type::Map(key, value) => pending.extend([&**key, &**value]),
-            Type::Record(fields) => pending.extend(fields.iter().map(|field| &field.ty)),
-            Type::Enum(variants) => {
-                pending.extend(variants.iter().filter_map(|variant| variant.ty.as_ref()));
-            }
             Type::Ref(name) => {
                 let named = schema.types.get(name);
                 pending.extend(named.filter(|_| found.insert(name.as_str())));
             }
-            _ => {}
+            Type::PackedRecord(_) | Type::PackedEnum(_) => {}
+            _ => pending.extend(ty.children()),
         }
     }
     found

@@ -2,6 +2,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::Upgrade;
+use crate::compare::tests::upgrade;
 
 fn plugin(name: &str, commands: &Value, calls: &[&str]) -> Schema {
     let document = json!({"name": name, "declared": true, "commands": commands, "calls": calls});
@@ -31,16 +32,7 @@ fn lines(report: &Report) -> Vec<String> {
 fn report(plugins: Plugins<'_>, next: &Schema) -> Report {
     let upgrade = Upgrade {
         running: plugins.get(&next.name),
-        next,
-        writers: &[],
-        state_version: 1,
-        migrates: false,
-        has_timers: false,
-        has_requests: false,
-        has_other_rows: false,
-        accounts: true,
-        erases: false,
-        language: crate::Language::Rust,
+        ..upgrade(next, next, &[])
     };
     let mut report = upgrade.check();
     plugins.check(next, &mut report);
