@@ -210,15 +210,8 @@ func New(client *hostd.Client) *Client {{
             "{method} calls the command {}. {}",
             command.name, command.help
         );
-        let errors = command.rejections.iter();
-        let errors: Vec<_> = errors
-            .map(|index| format!("[{}]", self.errors[*index]))
-            .collect();
-        if !errors.is_empty() {
-            help = format!(
-                "{help}\n\nThe plugin may reject it with {}.",
-                errors.join(", ")
-            );
+        if let Some(errors) = command.list_rejections(|at| format!("[{}]", self.errors[at])) {
+            help = format!("{help}\n\nThe plugin may reject it with {errors}.");
         }
         emit!(out);
         comment(out, "", &help);
@@ -393,10 +386,7 @@ func (v {ty}) IsKnown() bool {{
             Type::Unit => "struct{}".into(),
             Type::Bool => "bool".into(),
             Type::Integer { signed: true, bits } => format!("int{bits}"),
-            Type::Integer {
-                signed: false,
-                bits,
-            } => format!("uint{bits}"),
+            Type::Integer { bits, .. } => format!("uint{bits}"),
             Type::Float { bits } => format!("float{bits}"),
             Type::Text | Type::Word => "string".into(),
             Type::Bytes => "[]byte".into(),
@@ -449,6 +439,6 @@ fn tag(name: &str, is_secret: bool) -> String {
     format!("`hostd:{}{secret}`", quote(name))
 }
 
-fn quote(text: &str) -> String {
+pub(super) fn quote(text: &str) -> String {
     text::quote(text, Escape::EightDigits)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::model::{Argument, Command, Definition, Field, Model, Shape, Type, Variant};
-use super::names::{Case, Name, Scope};
+use super::names::{Case, Scope};
 use super::text::{self, Escape, MARKER, comment_lines, emit, list};
 
 const KEYWORDS: &str = "False None True and as assert async await break class continue def del elif else except finally for \
@@ -40,14 +40,10 @@ pub(super) fn source(model: &Model) -> String {
     let mut scope = Scope::new(&[KEYWORDS, TAKEN]);
     let client = scope.take_only(Case::Pascal, &model.client_name());
     let async_client = scope.take_only(Case::Pascal, &format!("async {client}"));
-    let errors = model
-        .rejections
-        .iter()
-        .map(|code| Name::join(code, "error"));
     let mut python = Python {
         model,
         types: scope.take_all(Case::Pascal, model.type_names()),
-        errors: scope.take_all(Case::Pascal, errors),
+        errors: scope.take_all(Case::Pascal, model.error_names()),
         members: member_names(model),
         imports: BTreeSet::new(),
     };
@@ -288,14 +284,8 @@ impl Python<'_> {
             ));
         }
         parameters.extend(options);
-        let errors = command.rejections.iter();
-        let errors: Vec<_> = errors
-            .map(|index| format!("`{}`", self.errors[*index]))
-            .collect();
-        notes.extend(
-            (!errors.is_empty())
-                .then(|| format!("The plugin may reject it with {}.", errors.join(", "))),
-        );
+        let errors = command.list_rejections(|at| format!("`{}`", self.errors[at]));
+        notes.extend(errors.map(|errors| format!("The plugin may reject it with {errors}.")));
 
         let reply = self.ty(&command.reply);
         let local = scope.take_only(Case::Snake, "arguments");

@@ -13,6 +13,19 @@ const TYPES: &str = "AsRef Box BTreeMap Clone Copy Debug Default Duration Err Er
     SystemTime Vec";
 const STEP: &str = "    ";
 
+const HEAD: &str = "
+// The plugin chooses the names, the types and the help, and a program uses only some of them.
+#![allow(dead_code, missing_docs, unreachable_pub, unused_imports)]
+#![allow(clippy::complexity, clippy::large_enum_variant, clippy::pedantic, clippy::style)]
+#![cfg_attr(rustfmt, rustfmt::skip)]
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::{Duration, SystemTime};
+
+use hostd_client::typed;
+";
+
 struct Rust<'a> {
     model: &'a Model,
     scope: Scope,
@@ -42,25 +55,7 @@ pub(super) fn source(model: &Model) -> String {
         "//!",
         &format!("The client of the plugin `{}`.", model.name),
     );
-    emit!(
-        out,
-        "\n// The plugin chooses the names, the types and the help, and a program uses only some of them."
-    );
-    emit!(
-        out,
-        "#![allow(dead_code, missing_docs, unreachable_pub, unused_imports)]"
-    );
-    emit!(
-        out,
-        "#![allow(clippy::complexity, clippy::large_enum_variant, clippy::pedantic, clippy::style)]"
-    );
-    emit!(out, "#![cfg_attr(rustfmt, rustfmt::skip)]\n");
-    emit!(
-        out,
-        "use std::collections::BTreeMap;\nuse std::fmt;\nuse std::time::{{Duration, SystemTime}};\n"
-    );
-    emit!(out, "use hostd_client::typed;");
-    out + &body
+    out + HEAD + &body
 }
 
 impl Rust<'_> {
@@ -165,18 +160,12 @@ impl {client} {{
             self.options(structs, ty, name, &options);
             parameters.push(format!("options: {ty}"));
         }
-        let errors = command.rejections.iter();
-        let errors: Vec<_> = errors
-            .map(|index| format!("[`Error::{}`]", self.errors[*index]))
-            .collect();
+        let errors = command.list_rejections(|at| format!("[`Error::{}`]", self.errors[at]));
         emit!(out);
         comment(out, "    ///", &command.help);
-        if !errors.is_empty() {
-            emit!(
-                out,
-                "    ///\n    /// # Errors\n    /// The plugin may reject it with {}.",
-                errors.join(", ")
-            );
+        if let Some(errors) = errors {
+            emit!(out, "    ///\n    /// # Errors");
+            emit!(out, "    /// The plugin may reject it with {errors}.");
         }
         let open = format!("pub async fn {name}(");
         let close = format!(") -> Result<{}, Error> {{", self.ty(&command.reply));
@@ -391,10 +380,7 @@ impl std::error::Error for Error {{}}"
             Type::Unit => "()".into(),
             Type::Bool => "bool".into(),
             Type::Integer { signed: true, bits } => format!("i{bits}"),
-            Type::Integer {
-                signed: false,
-                bits,
-            } => format!("u{bits}"),
+            Type::Integer { bits, .. } => format!("u{bits}"),
             Type::Float { bits } => format!("f{bits}"),
             Type::Text => "String".into(),
             Type::Bytes | Type::Word => "Vec<u8>".into(),

@@ -1,7 +1,7 @@
 //! The client in TypeScript: one module, on top of `@hostd/client/typed`.
 
 use super::model::{Command, Definition, Field, Model, Shape, Type, Variant};
-use super::names::{Case, Name, Scope};
+use super::names::{Case, Scope};
 use super::text::{self, Escape, MARKER, comment_lines, emit, list};
 
 /// What cannot name a parameter.
@@ -37,13 +37,9 @@ pub(super) fn source(model: &Model) -> String {
     let mut scope = Scope::new(&[GLOBALS]);
     let client = scope.take_only(Case::Pascal, &model.client_name());
     let types = scope.take_all(Case::Pascal, model.type_names());
-    let errors = model
-        .rejections
-        .iter()
-        .map(|code| Name::join(code, "error"));
     let mut typescript = TypeScript {
         model,
-        errors: scope.take_all(Case::Pascal, errors),
+        errors: scope.take_all(Case::Pascal, model.error_names()),
         codecs: scope.take_all(Case::Pascal, types.iter().map(|ty| format!("{ty} codec"))),
         types,
         scope,
@@ -206,12 +202,8 @@ impl TypeScript<'_> {
 
     fn watches(&self, body: &mut String, methods: &[Vec<String>]) {
         let model = self.model;
-        let mut watch = |method: &str,
-                         name: &str,
-                         subject: &str,
-                         options: &str,
-                         item: &str,
-                         types: &[&Type]| {
+        let mut watch = |method: &str, name: &str, words: [&str; 3], types: &[&Type]| {
+            let [subject, options, item] = words;
             let open = format!("{method}(");
             let codecs: Vec<_> = types.iter().map(|ty| self.codec(ty)).collect();
             let types: Vec<_> = types.iter().map(|ty| self.ty(ty)).collect();
@@ -244,24 +236,13 @@ impl TypeScript<'_> {
             );
         };
         for (table, method) in model.tables.iter().zip(&methods[0]) {
-            watch(
-                method,
-                &table.name,
-                "Table",
-                "typed.WatchOptions",
-                "RowEvent",
-                &[&table.key, &table.row],
-            );
+            let words = ["Table", "typed.WatchOptions", "RowEvent"];
+            watch(method, &table.name, words, &[&table.key, &table.row]);
         }
         for (topic, method) in model.topics.iter().zip(&methods[1]) {
-            watch(
-                method,
-                &topic.name,
-                "Topic",
-                "Omit<typed.WatchOptions, \"prefix\" | \"present\">",
-                "Message",
-                &[&topic.payload],
-            );
+            let options = "Omit<typed.WatchOptions, \"prefix\" | \"present\">";
+            let words = ["Topic", options, "Message"];
+            watch(method, &topic.name, words, &[&topic.payload]);
         }
     }
 
@@ -326,15 +307,8 @@ impl TypeScript<'_> {
         }
 
         let mut help = command.help.clone();
-        let errors = command.rejections.iter();
-        let errors: Vec<_> = errors
-            .map(|index| format!("`{}`", self.errors[*index]))
-            .collect();
-        if !errors.is_empty() {
-            help = format!(
-                "{help}\n\nThe plugin may reject it with {}.",
-                errors.join(", ")
-            );
+        if let Some(errors) = command.list_rejections(|at| format!("`{}`", self.errors[at])) {
+            help = format!("{help}\n\nThe plugin may reject it with {errors}.");
         }
         Signature {
             name: method,
@@ -475,7 +449,7 @@ fn key(name: &str) -> String {
     }
 }
 
-fn quote(text: &str) -> String {
+pub(super) fn quote(text: &str) -> String {
     text::quote(text, Escape::Braces)
 }
 

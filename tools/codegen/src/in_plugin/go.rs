@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::{help, target};
-use crate::go::package;
+use crate::go::{package, quote};
 use crate::gofmt::comment;
 use crate::model::{Argument, Command, Definition, Model, Shape, Type};
 use crate::names::{Case, Name, Scope};
-use crate::text::{self, Escape, MARKER, emit};
+use crate::text::{MARKER, emit};
 
 const GLOBALS: &str =
     "Tuple1 Tuple2 Tuple3 Tuple4 Tuple5 Tuple6 Tuple7 Tuple8 Tuple9 Tuple10 Tuple11 Tuple12";
@@ -175,8 +175,4 @@ fn field(help: &str, identifier: &str, ty: &str, name: &str, secret: bool) -> St
 /// With empty lines between the fields, gofmt has nothing to align.
 fn structure(out: &mut String, name: &str, fields: &[String]) {
     emit!(out, "type {name} struct {{\n{}}}", fields.join("\n"));
-}
-
-fn quote(text: &str) -> String {
-    text::quote(text, Escape::EightDigits)
 }

@@ -38,15 +38,10 @@ fn target(model: &Model, command: &Command) -> String {
 
 /// The command's help, and the codes of its rejections.
 fn help(model: &Model, command: &Command) -> String {
-    let codes = command.rejections.iter();
-    let codes: Vec<_> = codes
-        .map(|index| format!("`{}`", model.rejections[*index]))
-        .collect();
     let calls = format!("{}\n\nCalls `{}`", command.help, target(model, command));
-    if codes.is_empty() {
-        format!("{calls}.")
-    } else {
-        format!("{calls}, which may reject with {}.", codes.join(", "))
+    match command.list_rejections(|at| format!("`{}`", model.rejections[at])) {
+        Some(codes) => format!("{calls}, which may reject with {codes}."),
+        None => format!("{calls}."),
     }
 }
 

@@ -5,8 +5,8 @@ use hostd_schema::Kind;
 use super::{Untyped, help, target};
 use crate::model::{Argument, Command, Model, Shape, Type};
 use crate::names::{Case, Scope};
-use crate::text::{self, Escape, MARKER, emit, list};
-use crate::typescript::{KEYWORDS, comment};
+use crate::text::{MARKER, emit, list};
+use crate::typescript::{KEYWORDS, comment, quote};
 
 const STEP: &str = "  ";
 
@@ -221,8 +221,4 @@ fn key(name: &str) -> String {
     } else {
         quote(name)
     }
-}
-
-fn quote(text: &str) -> String {
-    text::quote(text, Escape::Braces)
 }

@@ -127,6 +127,12 @@ impl Shape {
 }
 
 impl Command {
+    /// Lists the codes with which the plugin may reject it, or `None` if there are none. `show` gets each code's index.
+    pub(super) fn list_rejections(&self, show: impl Fn(usize) -> String) -> Option<String> {
+        let shown: Vec<_> = self.rejections.iter().copied().map(show).collect();
+        (!shown.is_empty()).then(|| shown.join(", "))
+    }
+
     /// The name of the type of its optional arguments, if it has any. It begins with `stem`.
     pub(super) fn options_name(&self, stem: &str) -> Option<Name> {
         let has_options = self.arguments.iter().any(Argument::is_option);
@@ -170,6 +176,11 @@ impl Argument {
 }
 
 impl Model {
+    /// The names for classes of errors, one for each rejection.
+    pub(super) fn error_names(&self) -> impl Iterator<Item = Name> {
+        self.rejections.iter().map(|code| Name::join(code, "error"))
+    }
+
     /// The name of the client's type, such as `OrdersClient`.
     pub(super) fn client_name(&self) -> String {
         Case::Pascal.apply(&format!("{} client", self.name))
