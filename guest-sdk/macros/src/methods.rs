@@ -118,6 +118,7 @@ impl Methods {
             return Ok(());
         };
         check_signature(method)?;
+        let repeated = || Error::new_spanned(&attribute, "there is another one already");
         match role {
             Role::Write | Role::Read => {
                 let command = Command::parse(method, role, &attribute)?;
@@ -145,10 +146,7 @@ impl Methods {
             }
             Role::MigrateKey => {
                 if self.migrate_key.is_some() {
-                    return Err(Error::new_spanned(
-                        &attribute,
-                        "there is another one already",
-                    ));
+                    return Err(repeated());
                 }
                 if method.sig.inputs.len() != 3 || method.sig.receiver().is_some() {
                     return Err(Error::new_spanned(
@@ -170,10 +168,7 @@ impl Methods {
                     (&mut self.migrate, ["", "(ctx, from_version)", steps])
                 };
                 if slot.is_some() {
-                    return Err(Error::new_spanned(
-                        &attribute,
-                        "there is another one already",
-                    ));
+                    return Err(repeated());
                 }
                 *slot = Some(Handler::parse(method, shapes)?);
             }
@@ -314,22 +309,15 @@ fn owner(block: &ItemImpl) -> Result<Ident> {
 
 /// Removes the attribute that gives a method its role, and returns it.
 fn take_role(attributes: &mut Vec<Attribute>) -> Result<Option<(Role, Attribute)>> {
-    let mut found: Option<(Role, Attribute)> = None;
-    let mut kept = Vec::new();
-    for attribute in attributes.drain(..) {
-        match role(attribute.path()) {
-            Some(_) if found.is_some() => {
-                return Err(Error::new_spanned(
-                    attribute,
-                    "a method is one of write, read, wake, step, response, migrate and migrate_key",
-                ));
-            }
-            Some(role) => found = Some((role, attribute)),
-            None => kept.push(attribute),
-        }
+    let mut found = attributes.extract_if(.., |one| role(one.path()).is_some());
+    let first = found.next().and_then(|one| Some((role(one.path())?, one)));
+    match found.next() {
+        Some(second) => Err(Error::new_spanned(
+            second,
+            "a method is one of write, read, wake, step, response, migrate and migrate_key",
+        )),
+        None => Ok(first),
     }
-    *attributes = kept;
-    Ok(found)
 }
 
 fn role(path: &Path) -> Option<Role> {
@@ -372,17 +360,11 @@ fn takes_context(method: &ImplItemFn, role: Role) -> Result<bool> {
         Type::Reference(reference) => reference.elem.as_ref(),
         ty => ty,
     };
-    let Type::Path(TypePath { path, .. }) = target else {
-        return Ok(false);
+    let is_context = match parameter::last_name(target).as_deref() {
+        Some("Context") => true,
+        Some("View") => false,
+        _ => return Ok(false),
     };
-    let is_view = path.segments.last().is_some_and(|one| one.ident == "View");
-    let is_context = path
-        .segments
-        .last()
-        .is_some_and(|one| one.ident == "Context");
-    if !is_view && !is_context {
-        return Ok(false);
-    }
     if !matches!(first.ty.as_ref(), Type::Reference(_)) {
         return Err(Error::new_spanned(
             &first.ty,
@@ -409,14 +391,9 @@ fn parameters(method: &mut ImplItemFn, skip: usize) -> Result<Vec<Parameter>> {
         .collect()
 }
 
-/// Whether the first parameter is the context, for a method that may write.
-pub(crate) fn takes_write_context(method: &ImplItemFn) -> Result<bool> {
-    takes_context(method, Role::Write)
-}
-
 /// The types of the parameters after the first `skip`, for a method that gets them from the state.
 pub(crate) fn stored_parameters(method: &mut ImplItemFn, skip: usize) -> Result<Vec<Type>> {
-    if skip == 0 && takes_write_context(method)? {
+    if skip == 0 && takes_context(method, Role::Write)? {
         return Err(Error::new_spanned(
             &method.sig.inputs[0],
             "this method has no context: its result must depend only on what it converts",
@@ -492,5 +469,14 @@ fn command_name(literal: &LitStr) -> Result<String> {
             literal,
             "a command's name is made of lowercase letters, digits, dashes and underscores",
         ))
+    }
+}
+
+/// The types of the parameters after the context. A method without a context has none.
+pub(crate) fn parameters_after_context(method: &mut ImplItemFn) -> Result<Vec<Type>> {
+    if takes_context(method, Role::Write)? {
+        stored_parameters(method, 1)
+    } else {
+        Ok(Vec::new())
     }
 }

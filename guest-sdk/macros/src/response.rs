@@ -5,7 +5,7 @@ use quote::{format_ident, quote, quote_spanned};
 use syn::spanned::Spanned as _;
 use syn::{Attribute, Error, Ident, ImplItemFn, Result, Type, Visibility, parse_quote};
 
-use crate::methods::{Methods, constant_name, stored_name, stored_parameters, takes_write_context};
+use crate::methods::{Methods, constant_name, parameters_after_context, stored_name};
 
 /// A method with `#[response]`.
 pub(crate) struct Response {
@@ -32,11 +32,7 @@ impl Response {
         if name.is_empty() {
             return Err(Error::new_spanned(attribute, "the name cannot be empty"));
         }
-        let mut types = if takes_write_context(method)? {
-            stored_parameters(method, 1)?
-        } else {
-            Vec::new()
-        };
+        let mut types = parameters_after_context(method)?;
         let Some(outcome) = types.pop().filter(|last| types.len() < 2 && !is_bare(last)) else {
             let message = "this method takes `(ctx: &Context, context: T, response: Result<Response, Undelivered>)`; \
                            the context may be left out";

@@ -5,7 +5,7 @@ use proc_macro2::TokenStream;
 use quote::{format_ident, quote, quote_spanned};
 use syn::{Attribute, Error, Ident, ImplItemFn, Result, Type, Visibility};
 
-use crate::methods::{Methods, constant_name, stored_name, stored_parameters, takes_write_context};
+use crate::methods::{Methods, constant_name, parameters_after_context, stored_name};
 
 /// A method with `#[step]`.
 pub(crate) struct Step {
@@ -26,11 +26,7 @@ impl Step {
     ) -> Result<Self> {
         let taken = others.iter().map(|other| (&other.method, &*other.name));
         let name = stored_name(method, attribute, taken)?;
-        let types = if takes_write_context(method)? {
-            stored_parameters(method, 1)?
-        } else {
-            Vec::new()
-        };
+        let types = parameters_after_context(method)?;
         let (key, state) = match types.as_slice() {
             [state] => (None, state.clone()),
             [key, state] => (Some(key.clone()), state.clone()),

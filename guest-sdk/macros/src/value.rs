@@ -3,7 +3,7 @@
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
 use syn::ext::IdentExt as _;
-use syn::{Data, DeriveInput, Error, Fields, Ident, Member, Result, Type, Variant};
+use syn::{Data, DeriveInput, Error, Fields, Ident, Result, Type, Variant};
 
 use crate::schema;
 
@@ -131,18 +131,14 @@ fn bindings(fields: &Fields) -> Vec<Ident> {
 
 /// A pattern that gives the fields these names.
 fn pattern(fields: &Fields, bindings: &[Ident]) -> TokenStream {
-    let members = members(fields);
+    let members = fields.members();
     quote!({ #(#members: #bindings),* })
 }
 
 /// An expression that reads the fields in order.
 fn decode(constructor: TokenStream, fields: &Fields) -> TokenStream {
-    let members = members(fields);
+    let members = fields.members();
     quote!(#constructor { #(#members: StateValue::decode_value(input)?),* })
-}
-
-fn members(fields: &Fields) -> Vec<Member> {
-    fields.members().collect()
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! Reads a method's parameter as an argument of its command.
 
+use std::collections::BTreeSet;
+
 use proc_macro2::{Span, TokenStream, TokenTree};
 use quote::{ToTokens as _, format_ident, quote, quote_spanned};
 use syn::punctuated::Punctuated;
@@ -154,8 +156,7 @@ impl Parameter {
     /// Whether the macro has to ask for the compound form. A record says so itself.
     fn is_compound(&self) -> bool {
         let element = &self.element;
-        let is_map = matches!(element, Type::Path(path) if path.path.segments.last()
-            .is_some_and(|last| last.ident == "BTreeMap"));
+        let is_map = last_name(element).is_some_and(|name| name == "BTreeMap");
         !matches!(self.shape, Shape::Groups(_))
             && (items(element).is_some() || is_map || matches!(element, Type::Tuple(_)))
     }
@@ -437,16 +438,11 @@ fn check_order(parameters: &[Parameter]) -> Result<()> {
             Shape::Repeated | Shape::Groups(_) => repeated = true,
         }
     }
-    let mut seen: Vec<&str> = Vec::new();
+    let mut seen = BTreeSet::new();
     for parameter in parameters {
-        if let Some(keyword) = parameter.keyword() {
-            if seen.contains(&keyword) {
-                return Err(Error::new(
-                    parameter.span,
-                    format!("another argument has the keyword {keyword}"),
-                ));
-            }
-            seen.push(keyword);
+        if let Some(keyword) = parameter.keyword().filter(|it| !seen.insert(*it)) {
+            let message = format!("another argument has the keyword {keyword}");
+            return Err(Error::new(parameter.span, message));
         }
     }
     Ok(())
@@ -458,18 +454,15 @@ impl Marks {
         let mut kept = Vec::new();
         for attribute in attributes.drain(..) {
             let path = attribute.path();
+            let bare = || attribute.meta.require_path_only().map(|_| attribute.span());
             if path.is_ident("key") {
-                attribute.meta.require_path_only()?;
-                marks.key = Some(attribute.span());
+                marks.key = Some(bare()?);
             } else if path.is_ident("secret") {
-                attribute.meta.require_path_only()?;
-                marks.secret = Some(attribute.span());
+                marks.secret = Some(bare()?);
             } else if path.is_ident("list") {
-                attribute.meta.require_path_only()?;
-                marks.list = Some(attribute.span());
+                marks.list = Some(bare()?);
             } else if path.is_ident("optional") {
-                attribute.meta.require_path_only()?;
-                marks.optional = Some(attribute.span());
+                marks.optional = Some(bare()?);
             } else if path.is_ident("keyword") {
                 marks.keyword = Some(attribute.parse_args()?);
             } else if path.is_ident("flag") {
@@ -533,6 +526,14 @@ fn owned(target: &Type) -> Type {
         target if is_named(target, "str") => syn::parse_quote!(::std::string::String),
         target => target.clone(),
     }
+}
+
+/// `Vec` for `std::vec::Vec<u8>`.
+pub(crate) fn last_name(ty: &Type) -> Option<String> {
+    let Type::Path(path) = ty else {
+        return None;
+    };
+    Some(path.path.segments.last()?.ident.to_string())
 }
 
 /// Whether a type is `name`, with any path before it.

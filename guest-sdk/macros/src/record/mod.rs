@@ -10,6 +10,7 @@ use shape::{Kind, Shape};
 use syn::ext::IdentExt as _;
 use syn::{Attribute, Data, DeriveInput, Error, Fields, Ident, Result, Type, parse_quote};
 
+use crate::parameter::last_name;
 use crate::schema::snake_case;
 
 /// The code that differs between structs and enums.
@@ -303,12 +304,6 @@ fn refuse_others(attributes: &[Attribute], allowed: &[&str]) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// `Vec` for `std::vec::Vec<u8>`.
-fn last_name(ty: &Type) -> Option<String> {
-    let Type::Path(path) = ty else { return None };
-    Some(path.path.segments.last()?.ident.to_string())
 }
 
 /// FNV-1a with 32 bits.
