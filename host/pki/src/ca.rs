@@ -15,7 +15,7 @@ use time::{Date, Duration, OffsetDateTime};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer;
 
-use crate::credentials::certificates;
+use crate::credentials::{certificates, parse};
 use crate::error::rfc3339;
 use crate::files::node_stem;
 use crate::identity::{ca_common_name, cluster_of_authority};
@@ -108,8 +108,7 @@ impl CertificateAuthority {
             })?;
         let mut own = None;
         for der in &present {
-            let (_, certificate) = X509Certificate::from_der(der)
-                .map_err(|error| PkiError::malformed(&ca_path, error))?;
+            let certificate = parse(der, &ca_path)?;
             if key.public_key_raw() == certificate.public_key().subject_public_key.data.as_ref() {
                 own = Some((der.clone(), certificate));
             }

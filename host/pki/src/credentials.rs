@@ -90,8 +90,7 @@ impl Credentials {
         let mut cluster = None;
         let mut authority_not_after = OffsetDateTime::UNIX_EPOCH;
         for authority in &authorities {
-            let (_, parsed) = X509Certificate::from_der(authority)
-                .map_err(|error| PkiError::malformed(ca, error))?;
+            let parsed = parse(authority, ca)?;
             cluster = cluster.or_else(|| cluster_of_authority(&parsed));
             authority_not_after =
                 authority_not_after.max(parsed.validity().not_after.to_datetime());
@@ -101,8 +100,7 @@ impl Credentials {
         }
 
         let leaf = chain[0].clone();
-        let (_, parsed) =
-            X509Certificate::from_der(&leaf).map_err(|error| PkiError::malformed(cert, error))?;
+        let parsed = parse(&leaf, cert)?;
         let identity =
             Identity::from_parsed(&parsed).map_err(|error| PkiError::malformed(cert, error))?;
         if let Identity::Node { cluster: named, .. } = &identity {
@@ -150,8 +148,7 @@ impl Credentials {
         let missing = |path: &Path| PkiError::Missing(path.to_owned());
         let chain = certificates(cert)?.ok_or_else(|| missing(cert))?;
         let private = private_key(key)?.ok_or_else(|| missing(key))?;
-        let (_, parsed) = X509Certificate::from_der(&chain[0])
-            .map_err(|error| PkiError::malformed(cert, error))?;
+        let parsed = parse(&chain[0], cert)?;
         let validity = Validity::of(&parsed);
         if !validity.is_current() {
             self.warnings.push(format!(
@@ -362,4 +359,10 @@ pub(crate) fn issue_arguments_of_file(cert: &Path) -> String {
         Some(id) if id.parse::<NodeId>().is_ok() => format!("--node {id}"),
         _ => stem.into_owned(),
     }
+}
+
+/// Parses a certificate that was read from this file.
+pub(crate) fn parse<'a>(der: &'a [u8], file: &Path) -> Result<X509Certificate<'a>, PkiError> {
+    let parsed = X509Certificate::from_der(der).map_err(|error| PkiError::malformed(file, error));
+    Ok(parsed?.1)
 }

@@ -15,7 +15,7 @@ use rcgen::{CertificateParams, CertificateSigningRequestParams, KeyPair};
 use rustls::client::Resumption;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::server::NoServerSessionStorage;
+use rustls::server::NoClientAuth;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::TLS13;
 use rustls::{ClientConfig, ServerConfig};
@@ -139,16 +139,8 @@ impl Credentials {
         let mut chain = self.certified.cert.clone();
         chain.extend(self.authorities.iter().cloned());
         let certified = CertifiedKey::new(chain, Arc::clone(&self.certified.key));
-        let mut config = ServerConfig::builder_with_provider(self.provider.clone())
-            .with_protocol_versions(&[&TLS13])
-            .map_err(|error| PkiError::Tls(error.to_string()))?
-            .with_no_client_auth()
-            .with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
-        config.alpn_protocols = vec![ALPN_ENROLL.to_vec()];
-        config.session_storage = Arc::new(NoServerSessionStorage {});
-        config.send_tls13_tickets = 0;
-        config.max_early_data_size = 0;
-        Ok(config)
+        let shown = SingleCertAndKey::from(certified);
+        self.accepting_config(&[&TLS13], Arc::new(NoClientAuth), shown, &[ALPN_ENROLL])
     }
 }
 
@@ -195,7 +187,7 @@ impl Enrollment {
         let verifier = Verifier::new(trusted, any_node, &provider);
         let mut config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS13])
-            .map_err(|error| PkiError::Tls(error.to_string()))?
+            .map_err(PkiError::tls)?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_no_client_auth();
@@ -261,12 +253,10 @@ impl CertificateAuthority {
             .fold(ServerNames::default(), |names, host| names.with_host(host));
         let key = CertificateSigningRequestParams::from_der(&request.request.as_slice().into())?;
         let certificate = self.sign_node(request.node, &names, &key.public_key)?;
-        let ca = self.directory().join(CA_FILE);
-        let authorities = files::read(&ca)?.ok_or(PkiError::NoAuthority(ca.clone()))?;
+        let authorities = files::read_authorities(&self.directory().join(CA_FILE))?;
         Ok(Enrolled {
             certificate,
-            authorities: String::from_utf8(authorities)
-                .map_err(|error| PkiError::malformed(ca, error))?,
+            authorities,
         })
     }
 

@@ -191,6 +191,10 @@ impl PkiError {
         }
     }
 
+    pub(crate) fn tls(reason: impl ToString) -> Self {
+        Self::Tls(reason.to_string())
+    }
+
     pub(crate) fn malformed(path: impl Into<PathBuf>, reason: impl ToString) -> Self {
         Self::Malformed {
             path: path.into(),

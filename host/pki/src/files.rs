@@ -100,6 +100,12 @@ pub(crate) fn warn_if_readable_by_others(key: &Path) -> Option<String> {
     })
 }
 
+/// The text of the CA file.
+pub(crate) fn read_authorities(path: &Path) -> Result<String, PkiError> {
+    let bytes = read(path)?.ok_or_else(|| PkiError::NoAuthority(path.to_owned()))?;
+    String::from_utf8(bytes).map_err(|error| PkiError::malformed(path, error))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,10 +5,8 @@ use std::path::{Path, PathBuf};
 use hostd_protocol::hex;
 use serde::Serialize;
 use time::OffsetDateTime;
-use x509_parser::certificate::X509Certificate;
-use x509_parser::prelude::FromDer;
 
-use crate::credentials::certificates;
+use crate::credentials::{certificates, parse};
 use crate::error::rfc3339;
 use crate::identity::cluster_of_authority;
 use crate::issued::issued;
@@ -43,8 +41,7 @@ impl CertificateInfo {
     }
 
     fn of(file: &Path, der: &[u8]) -> Result<Self, PkiError> {
-        let (_, parsed) =
-            X509Certificate::from_der(der).map_err(|error| PkiError::malformed(file, error))?;
+        let parsed = parse(der, file)?;
         let identity = if parsed.is_ca() {
             match cluster_of_authority(&parsed) {
                 Some(cluster) => format!("authority {cluster}"),

@@ -24,7 +24,7 @@ impl CertificateAuthority {
         let old = Self::open(directory)?;
         let _lock = files::lock(directory)?;
         let ca_path = directory.join(CA_FILE);
-        let present = read_text(&ca_path)?;
+        let present = files::read_authorities(&ca_path)?;
         if authorities(&present).count() > 1 {
             return Err(PkiError::RotationUnderWay(ca_path));
         }
@@ -45,7 +45,7 @@ impl CertificateAuthority {
         let authority = Self::open(directory)?;
         let _lock = files::lock(directory)?;
         let ca_path = directory.join(CA_FILE);
-        let present = read_text(&ca_path)?;
+        let present = files::read_authorities(&ca_path)?;
         let remaining = authorities(&present)
             .find(|(_, der)| der == authority.certificate())
             .map(|(text, _)| format!("{text}\n"))
@@ -75,11 +75,6 @@ impl CertificateAuthority {
     }
 }
 
-fn read_text(path: &Path) -> Result<String, PkiError> {
-    let bytes = files::read(path)?.ok_or_else(|| PkiError::NoAuthority(path.to_owned()))?;
-    String::from_utf8(bytes).map_err(|error| PkiError::malformed(path, error))
-}
-
 /// The certificates of a PEM file, each with its text.
 fn authorities(pem: &str) -> impl Iterator<Item = (&str, CertificateDer<'static>)> {
     pem.split_inclusive("-----END CERTIFICATE-----")
@@ -91,14 +86,11 @@ fn authorities(pem: &str) -> impl Iterator<Item = (&str, CertificateDer<'static>
 }
 
 fn verifier(authority: &CertificateDer<'static>) -> Result<Arc<dyn ClientCertVerifier>, PkiError> {
-    let failed = |error: &dyn std::fmt::Display| PkiError::Tls(error.to_string());
     let mut roots = RootCertStore::empty();
-    roots
-        .add(authority.clone())
-        .map_err(|error| failed(&error))?;
+    roots.add(authority.clone()).map_err(PkiError::tls)?;
     WebPkiClientVerifier::builder_with_provider(Arc::new(roots), verifier::provider())
         .build()
-        .map_err(|error| failed(&error))
+        .map_err(PkiError::tls)
 }
 
 /// Whether the CA issued it. All of hostd's certificates are valid for clients.

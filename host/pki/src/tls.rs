@@ -7,12 +7,14 @@ use std::sync::Arc;
 
 use hostd_protocol::{ALPN_CLIENT, ALPN_CLIENT_2, ALPN_PEER, NodeId};
 use rustls::client::Resumption;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{
-    ClientHello, NoServerSessionStorage, ResolvesServerCert, WebPkiClientVerifier,
+    ClientCertVerifierBuilder, ClientHello, NoServerSessionStorage, ResolvesServerCert,
+    WebPkiClientVerifier,
 };
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, ServerConfig};
+use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
 
 use crate::verifier::{Expected, Trusted, Verifier};
 use crate::{Credentials, PkiError};
@@ -44,44 +46,42 @@ impl Credentials {
     /// For a node's QUIC listener. Nodes and clients must show a certificate of the cluster's CA; the gateway reads from
     /// it who they are.
     pub fn server_config(&self) -> Result<ServerConfig, PkiError> {
-        let verifier =
-            WebPkiClientVerifier::builder_with_provider(self.roots.clone(), self.provider.clone())
-                .build()
-                .map_err(|error| PkiError::Tls(error.to_string()))?;
-        let mut config = ServerConfig::builder_with_provider(self.provider.clone())
-            .with_protocol_versions(&[&TLS13])
-            .map_err(|error| PkiError::Tls(error.to_string()))?
-            .with_client_cert_verifier(verifier)
-            .with_cert_resolver(Arc::new(SingleCertAndKey::from(self.certified.clone())));
-        config.alpn_protocols = [ALPN_CLIENT_2, ALPN_CLIENT, ALPN_PEER]
-            .map(Vec::from)
-            .into();
-        config.session_storage = Arc::new(NoServerSessionStorage {});
-        config.send_tls13_tickets = 0;
-        config.max_early_data_size = 0;
-        Ok(config)
+        let clients = self.client_verifier().build().map_err(PkiError::tls)?;
+        let shown = SingleCertAndKey::from(self.certified.clone());
+        let alpn = [ALPN_CLIENT_2, ALPN_CLIENT, ALPN_PEER];
+        self.accepting_config(&[&TLS13], clients, shown, &alpn)
     }
 
     /// For a node's listener of RESP and HTTP over TLS. If a client shows a certificate, it must be of the cluster's CA.
     /// Clients without one are not refused here, because health checks have none.
     pub fn web_server_config(&self) -> Result<ServerConfig, PkiError> {
-        let tls = |error: &dyn std::fmt::Display| PkiError::Tls(error.to_string());
-        let verifier =
-            WebPkiClientVerifier::builder_with_provider(self.roots.clone(), self.provider.clone())
-                .allow_unauthenticated()
-                .build()
-                .map_err(|error| tls(&error))?;
+        let clients = self.client_verifier().allow_unauthenticated();
+        let clients = clients.build().map_err(PkiError::tls)?;
         let public = self.public.as_ref().map(|public| &public.certified);
-        let shown = public.unwrap_or(&self.certified);
+        let shown = WebCertificates {
+            default: Arc::clone(public.unwrap_or(&self.certified)),
+            node: Arc::clone(&self.certified),
+        };
+        self.accepting_config(&[&TLS13, &TLS12], clients, shown, &[b"h2", b"http/1.1"])
+    }
+
+    fn client_verifier(&self) -> ClientCertVerifierBuilder {
+        WebPkiClientVerifier::builder_with_provider(self.roots.clone(), self.provider.clone())
+    }
+
+    pub(crate) fn accepting_config(
+        &self,
+        versions: &[&'static SupportedProtocolVersion],
+        clients: Arc<dyn ClientCertVerifier>,
+        shown: impl ResolvesServerCert + 'static,
+        alpn: &[&[u8]],
+    ) -> Result<ServerConfig, PkiError> {
         let mut config = ServerConfig::builder_with_provider(self.provider.clone())
-            .with_protocol_versions(&[&TLS13, &TLS12])
-            .map_err(|error| tls(&error))?
-            .with_client_cert_verifier(verifier)
-            .with_cert_resolver(Arc::new(WebCertificates {
-                default: Arc::clone(shown),
-                node: Arc::clone(&self.certified),
-            }));
-        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+            .with_protocol_versions(versions)
+            .map_err(PkiError::tls)?
+            .with_client_cert_verifier(clients)
+            .with_cert_resolver(Arc::new(shown));
+        config.alpn_protocols = alpn.iter().map(|name| name.to_vec()).collect();
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         config.max_early_data_size = 0;
@@ -113,7 +113,7 @@ impl Credentials {
         );
         let mut config = ClientConfig::builder_with_provider(self.provider.clone())
             .with_protocol_versions(&[&TLS13])
-            .map_err(|error| PkiError::Tls(error.to_string()))?
+            .map_err(PkiError::tls)?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(self.certified.clone())));
