@@ -198,14 +198,8 @@ impl Cluster {
 
     /// Called after a problem with a node. If it is the primary, the next call chooses another one.
     pub(crate) fn unsettle(&self, node: &Arc<Node>) {
-        let mut primary = self.primary.lock();
-        if primary
-            .as_ref()
-            .is_some_and(|route| Arc::ptr_eq(&route.node, node))
-        {
-            *primary = None;
-        }
-        drop(primary);
+        let is_it = |route: &mut Route| Arc::ptr_eq(&route.node, node);
+        self.primary.lock().take_if(is_it);
         self.unsettled.notify_one();
     }
 

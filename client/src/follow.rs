@@ -65,15 +65,9 @@ pub struct Follower {
 impl Client {
     /// Follows a stream of the plugin `log`. Nothing is sent before the first [`Follower::next`].
     pub fn follow(&self, stream: impl Into<String>, origin: Origin) -> Follower {
-        Follower::new(self.clone(), stream.into(), origin)
-    }
-}
-
-impl Follower {
-    pub(crate) fn new(client: Client, stream: String, origin: Origin) -> Self {
-        Self {
-            client,
-            stream,
+        Follower {
+            client: self.clone(),
+            stream: stream.into(),
             origin,
             offset: None,
             committed: 0,
@@ -81,7 +75,9 @@ impl Follower {
             live: false,
         }
     }
+}
 
+impl Follower {
     /// Returns the next records. Waits without a limit, but for the first answer only as long as a call may take. Dropping the
     /// future loses nothing.
     ///

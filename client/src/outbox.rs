@@ -8,7 +8,7 @@ use hostd_protocol::outbox::{
     Endpoint, EndpointOptions, EndpointStatus, OutboxChange, OutboxPage, OutboxQuery, REQUESTS_MAX,
     RequestId, Selection,
 };
-use hostd_protocol::{CallError, FailureCode, Reply, Request, Response};
+use hostd_protocol::{CallError, FailureCode, Request, Response};
 
 use crate::client::Client;
 use crate::failure;
@@ -179,10 +179,7 @@ impl Client {
 
     async fn change_outbox(&self, change: OutboxChange) -> Result<u64, CallError> {
         let request = Request::ChangeOutbox(Box::new(change));
-        match self.ask(request).await? {
-            Response::Reply(Reply::Integer(count)) => Ok(count.unsigned_abs()),
-            _ => Err(failure::unexpected()),
-        }
+        self.ask_for_count(request).await
     }
 }
 

@@ -87,16 +87,9 @@ impl Sessions {
 
     /// Drops a session that the cluster does not know any more.
     pub(crate) fn expire(&self, number: u64) {
-        let mut current = self.current.lock();
-        if current
-            .as_ref()
-            .is_some_and(|session| session.number == number)
-        {
-            let session = current.take();
-            drop(current);
-            if let Some(session) = session {
-                session.advanced.notify_waiters();
-            }
+        let expired = self.current.lock().take_if(|it| it.number == number);
+        if let Some(session) = expired {
+            session.advanced.notify_waiters();
         }
     }
 

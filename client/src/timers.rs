@@ -128,7 +128,7 @@ impl Client {
             .await
     }
 
-    async fn ask_for_count(&self, request: Request) -> Result<u64, CallError> {
+    pub(crate) async fn ask_for_count(&self, request: Request) -> Result<u64, CallError> {
         match self.ask(request).await? {
             Response::Reply(Reply::Integer(count)) => Ok(count.unsigned_abs()),
             _ => Err(failure::unexpected()),

@@ -112,29 +112,21 @@ impl Client {
         from: Option<Revision>,
         progress_ms: u32,
     ) -> Tree {
-        Tree::new(self.clone(), directory.into(), from, progress_ms)
-    }
-}
-
-impl Tree {
-    pub(crate) fn new(
-        client: Client,
-        directory: String,
-        from: Option<Revision>,
-        progress_ms: u32,
-    ) -> Self {
+        let directory: String = directory.into();
         let watch = Watch {
             progress_ms,
             ..Watch::keys(directory).of(PLUGIN).starting(Start::Present)
         };
         let from = from.map_or(Start::Present, Start::From);
-        Self {
-            watcher: client.watch(watch.clone().starting(from)),
-            client,
+        Tree {
+            watcher: self.watch(watch.clone().starting(from)),
+            client: self.clone(),
             watch,
         }
     }
+}
 
+impl Tree {
     /// Returns the next item. Waits without a limit, but for the first item only as long as a call may take. Dropping the
     /// future loses nothing.
     ///

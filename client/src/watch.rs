@@ -74,14 +74,8 @@ enum Trouble {
 impl Client {
     /// Watches changes. Nothing is sent before the first [`Watcher::next`].
     pub fn watch(&self, watch: Watch) -> Watcher {
-        Watcher::new(self.clone(), watch)
-    }
-}
-
-impl Watcher {
-    pub(crate) fn new(client: Client, watch: Watch) -> Self {
-        Self {
-            client,
+        Watcher {
+            client: self.clone(),
             watch,
             resume: None,
             live: None,
@@ -90,7 +84,9 @@ impl Watcher {
             began: false,
         }
     }
+}
 
+impl Watcher {
     /// The revision with which a new watch can continue this one: [`next`](Self::next) has returned every change before it.
     /// `None` before the watch has begun, or before the initial snapshot is complete.
     pub fn resume_from(&self) -> Option<Revision> {
