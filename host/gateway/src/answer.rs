@@ -27,3 +27,8 @@ pub(crate) fn no_room() -> CallError {
 /// This is a fault of hostd itself.
 pub(crate) const WRONG_KIND: &str =
     "the node produced an answer of the wrong kind; this is a fault in hostd, please report it";
+
+/// The refusal of a request for which there is no memory.
+pub(crate) fn overloaded() -> CallError {
+    Failure::new(FailureCode::Overloaded, crate::admission::BUSY).into()
+}

@@ -77,8 +77,7 @@ impl Listeners {
         let mut tries = if address.port() == 0 { PORT_TRIES } else { 1 };
         loop {
             tries -= 1;
-            let config = hostd_quic::server_config(credentials.server_config()?);
-            let quic = hostd_quic::bind(address, Some(config)).map_err(failed("UDP"))?;
+            let quic = Self::bind_quic(address, credentials)?.quic;
             let chosen = quic.local_addr().map_err(failed("UDP"))?;
             match listen(chosen) {
                 Ok(listener) => {

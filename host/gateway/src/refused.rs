@@ -1,11 +1,11 @@
 //! An error as HTTP and the WebSocket show it. It must not know how they send it.
 
-use hostd_protocol::{CallError, FailureCode, Rejection, RejectionCode};
+use hostd_protocol::{CallError, Rejection, RejectionCode};
 use hostd_schema::Invalid;
 use hyper::StatusCode;
 use serde_json::{Value, json};
 
-use crate::answer::WRONG_KIND;
+use crate::answer::{self, WRONG_KIND};
 use crate::parse::Malformed;
 
 /// An error answer.
@@ -39,6 +39,10 @@ impl Refused {
         Self::new(StatusCode::BAD_REQUEST, "invalid_argument", message)
     }
 
+    pub(crate) fn not_found(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::NOT_FOUND, "not_found", message)
+    }
+
     pub(crate) fn too_large(message: impl Into<String>) -> Self {
         Self::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message)
     }
@@ -52,23 +56,12 @@ impl Refused {
     }
 
     pub(crate) fn overloaded() -> Self {
-        Self {
-            retry: true,
-            ..Self::new(
-                StatusCode::TOO_MANY_REQUESTS,
-                FailureCode::Overloaded.as_str(),
-                crate::admission::BUSY,
-            )
-        }
+        answer::overloaded().into()
     }
 
     /// The service gave an answer of the wrong kind.
     pub(crate) fn misunderstood() -> Self {
-        Self::new(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            FailureCode::Fault.as_str(),
-            WRONG_KIND,
-        )
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, "fault", WRONG_KIND)
     }
 
     /// `{"code", "message"}`, and perhaps `plugin_code` and `field`.

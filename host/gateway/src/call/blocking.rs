@@ -14,8 +14,7 @@ use tokio::time::{Instant, sleep_until};
 use super::hold::Hold;
 use super::wake::{self, Triggers};
 use super::{Client, Replied};
-use crate::admission::BUSY;
-use crate::answer::unexpected;
+use crate::answer::{overloaded, unexpected};
 use crate::expiry::Expiry;
 use crate::wait_queues::{Competitors, QueueId, Waiter};
 use crate::{Mode, Service};
@@ -76,7 +75,7 @@ impl<S: Service> Client<'_, S> {
         let arrival = queues.arrive();
         let plan = Plan::of(call, &self.caller.identity, arrival).ok_or_else(unexpected)?;
         let memory = self.permit.take(plan.bytes);
-        let _memory = memory.ok_or_else(|| Failure::new(FailureCode::Overloaded, BUSY))?;
+        let _memory = memory.ok_or_else(overloaded)?;
         let timeout = plan.timeout.into_iter().chain(block.limit).min();
         let until = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let mut stop = self.shared.stop.clone();

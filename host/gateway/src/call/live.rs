@@ -13,7 +13,8 @@ use serde_json::{Map, Value};
 
 use super::Client;
 use super::named::with_field;
-use crate::admission::{BUSY, ConnectionPermit, MemoryPermit};
+use crate::admission::{ConnectionPermit, MemoryPermit};
+use crate::answer::overloaded;
 use crate::refused::Refused;
 use crate::{Live, LiveReply, Service, Subscriptions};
 
@@ -109,7 +110,7 @@ impl Queries {
             return Err(stopping());
         }
         if client.permit.is_over_limit() {
-            return Err(no_memory());
+            return Err(overloaded());
         }
         Ok(Self {
             live: client.shared.service.live(client.caller)?,
@@ -150,7 +151,7 @@ impl Queries {
         let bytes = QUERY_BYTES + 2 * (bytes + call.arguments.len() * ARGUMENT_BYTES);
         let open = Open {
             typed,
-            _memory: self.permit.take(bytes).ok_or_else(no_memory)?,
+            _memory: self.permit.take(bytes).ok_or_else(overloaded)?,
         };
         self.open.insert(id, open);
         self.live.subscriptions.subscribe(id, call);
@@ -193,11 +194,6 @@ impl Queries {
 pub(crate) fn stopping() -> CallError {
     let message = "this node is stopping; subscribe at another node, or here after its restart";
     Failure::new(FailureCode::Unreachable, message).into()
-}
-
-/// The error for a live query, or a reply of it, for which there is no memory.
-pub(crate) fn no_memory() -> CallError {
-    Failure::new(FailureCode::Overloaded, BUSY).into()
 }
 
 /// The error for a live query of so many bytes.

@@ -237,6 +237,6 @@ impl<S: Service> Exchange<'_, S> {
             1..=LISTED_MAX => format!("no such route; '{plugin}' has {}", routes.join(", ")),
             _ => format!("no such route; `hostctl plugin show {plugin}` lists them"),
         };
-        Refused::new(StatusCode::NOT_FOUND, "not_found", message)
+        Refused::not_found(message)
     }
 }

@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Response};
 use hostd_protocol::json::of_reply;
 use hostd_protocol::{Access, Call, ONCE_KEY_BYTES_MAX, Once, Response as NodeResponse, database};
 use hyper::StatusCode;
-use hyper::header::{ALLOW, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
+use hyper::header::{ALLOW, CONTENT_TYPE, HeaderMap, HeaderName};
 
 use super::answer;
 use super::client::HttpClient;
@@ -83,27 +83,20 @@ pub(super) async fn other<S: Service>(
         .flat_map(|known| &known.commands)
         .any(|known| known.name.eq_ignore_ascii_case(&command) && known.access == Access::Read);
     let methods = if reads { "GET,HEAD,POST" } else { "POST" };
-    let mut response = other_method(request.method().clone()).await;
-    let headers = response.headers_mut();
-    headers.insert(ALLOW, HeaderValue::from_static(methods));
-    Ok(response)
+    let response = other_method(request.method().clone()).await;
+    Ok(([(ALLOW, methods)], response).into_response())
 }
 
 /// The call that the path names after `route`.
 pub(super) fn call_of(request: &Request, route: &str, query: CallQuery) -> Result<Call, Refused> {
     let (plugin, command) = target(request, route)?;
-    let CallQuery {
-        arguments,
-        consistency,
-        timeout_ms,
-    } = query;
     Ok(Call {
         plugin: Some(plugin),
         command,
-        arguments,
-        consistency,
+        arguments: query.arguments,
+        consistency: query.consistency,
         once: None,
-        timeout_ms,
+        timeout_ms: query.timeout_ms,
     })
 }
 
@@ -162,8 +155,5 @@ fn writes() -> Response {
         "invalid_argument",
         "this command writes; call it with POST",
     );
-    let mut response = refused.into_response();
-    let headers = response.headers_mut();
-    headers.insert(ALLOW, HeaderValue::from_static("POST"));
-    response
+    ([(ALLOW, "POST")], refused).into_response()
 }

@@ -3,10 +3,10 @@
 //! and its security policy forbids it to.
 
 use axum::response::{IntoResponse, Response};
+use hyper::Uri;
 use hyper::header::{
     CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderName, HeaderValue, REFERRER_POLICY,
 };
-use hyper::{StatusCode, Uri};
 
 use super::answer;
 use crate::refused::Refused;
@@ -91,18 +91,10 @@ pub(super) async fn file(uri: Uri) -> Result<Response, Refused> {
     match FILES.iter().find(|(name, _)| Some(*name) == asked) {
         Some(("style.css", text)) => Ok(typed(text, "text/css; charset=utf-8")),
         Some((_, text)) => Ok(typed(text, "text/javascript; charset=utf-8")),
-        None => Err(Refused::new(
-            StatusCode::NOT_FOUND,
-            "not_found",
-            "the dashboard has no such file",
-        )),
+        None => Err(Refused::not_found("the dashboard has no such file")),
     }
 }
 
 fn typed(text: &'static str, kind: &'static str) -> Response {
-    let mut response = answer::tagged(text.into()).into_response();
-    response
-        .headers_mut()
-        .insert(CONTENT_TYPE, HeaderValue::from_static(kind));
-    response
+    ([(CONTENT_TYPE, kind)], answer::tagged(text.into())).into_response()
 }

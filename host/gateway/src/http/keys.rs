@@ -9,7 +9,6 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hostd_protocol::{Call, Once, Reply, Response as NodeResponse};
-use hyper::StatusCode;
 use hyper::header::CONTENT_TYPE;
 use serde_json::{Value, json};
 
@@ -111,7 +110,7 @@ pub(super) fn done(data: &Value) -> Response {
 }
 
 fn missing() -> YzmaRefused {
-    Refused::new(StatusCode::NOT_FOUND, "not_found", "there is no such key").into()
+    Refused::not_found("there is no such key").into()
 }
 
 /// The media type and the bytes of a value, from the plugin's reply.

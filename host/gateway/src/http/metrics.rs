@@ -33,11 +33,8 @@ pub(super) async fn metrics<S: Service>(
     } else {
         (plain(&told), PLAIN)
     };
-    let mut response = told.into_response();
-    response.headers_mut().insert(CONTENT_TYPE, kind);
     let node = client.shared.service.node();
-    response.headers_mut().insert(NODE, node.into());
-    Ok(response)
+    Ok(([(CONTENT_TYPE, kind), (NODE, node.into())], told).into_response())
 }
 
 /// Converts to the older format of Prometheus, for clients that do not ask for OpenMetrics. There the family of a

@@ -77,10 +77,5 @@ async fn unknown(request: Request) -> Response {
     if request.method() == Method::OPTIONS && request.uri().path() == "*" {
         return StatusCode::NO_CONTENT.into_response();
     }
-    Refused::new(
-        StatusCode::NOT_FOUND,
-        "not_found",
-        "no such route; /openapi.json lists all routes",
-    )
-    .into_response()
+    Refused::not_found("no such route; /openapi.json lists all routes").into_response()
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use axum::extract::Request;
 use axum::response::Response;
 use hostd_schema::Schema;
-use hyper::StatusCode;
 use serde_json::json;
 
 use super::answer;
@@ -58,6 +57,6 @@ pub(super) async fn one<S: Service>(
     service.catch_up(parse::TIMEOUT_MS).await?;
     schema_of(service, plugin).ok_or_else(|| {
         let message = format!("no plugin is named '{}'", word(plugin.as_bytes()));
-        Refused::new(StatusCode::NOT_FOUND, "not_found", message)
+        Refused::not_found(message)
     })
 }

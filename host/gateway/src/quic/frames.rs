@@ -12,7 +12,7 @@ use crate::Limits;
 use crate::admission::{
     BUFFER_BYTES, Backlog, ConnectionPermit, FREE_BYTES, MemoryPermit, counted,
 };
-use crate::answer::no_room;
+use crate::answer::{no_room, overloaded};
 
 pub(super) type ResponseFrame = (u64, Result<Response, CallError>);
 
@@ -233,10 +233,6 @@ impl<'a> Stream<'a> {
 
 /// A request up to this size is always read, because it may be a health check.
 const SMALL_BYTES: usize = 1 << 10;
-
-pub(super) fn overloaded() -> CallError {
-    Failure::new(FailureCode::Overloaded, crate::admission::BUSY).into()
-}
 
 fn oversized(length: usize, prefix: &[u8], limits: &Limits) -> Result<(u64, CallError), Finished> {
     let limit = limits.request_bytes_max;

@@ -16,7 +16,8 @@ use super::finish;
 use super::frames::{Finished, Incoming, Stream};
 use crate::Service;
 use crate::admission::MemoryPermit;
-use crate::call::live::{Queries, Update, no_memory, stopping};
+use crate::answer::overloaded;
+use crate::call::live::{Queries, Update, stopping};
 use crate::call::{Client, SLICE};
 
 /// The request id of updates, and of the error that ends all queries.
@@ -46,7 +47,7 @@ pub(super) async fn serve_live<S: Service>(
     drop(prefix);
     match Queries::new(&live.client) {
         Ok(queries) if busy.is_some() => live.queries = Some(queries),
-        Ok(_) => live.end(no_memory()),
+        Ok(_) => live.end(overloaded()),
         Err(error) => live.end(error),
     }
     let finished = poll_fn(|context| {
@@ -154,7 +155,7 @@ impl<S: Service> LiveStream<'_, S> {
             Request::Live(LiveRequest::Sync) => {
                 let Some(permit) = self.client.permit.begin(bytes) else {
                     // Without an answer the client could not tell which updates are older than its write.
-                    self.end(no_memory());
+                    self.end(overloaded());
                     return Ok(());
                 };
                 let subscriptions = queries.subscriptions();
@@ -201,7 +202,7 @@ impl<S: Service> LiveStream<'_, S> {
     fn send(&mut self, update: LiveUpdate) {
         let frame = (ALL, Ok(Response::Live(update)));
         if self.stream.try_push(&frame).is_err() {
-            self.end(no_memory());
+            self.end(overloaded());
         }
     }
 

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hostd_pki::{Identity, issued_at};
-use hostd_protocol::{ALPN_CLIENT_2, ALPN_PEER, NodeId};
+use hostd_protocol::{ALPN_CLIENT_2, ALPN_PEER};
 use hostd_quic::Close;
 use quinn::crypto::rustls::HandshakeData;
 use quinn::rustls::AlertDescription;
@@ -147,14 +147,14 @@ fn greeting(connection: &Connection) -> Result<Greeting, String> {
 async fn dispatch<S: Service>(shared: Arc<Shared<S>>, connection: Connection, greeting: Greeting) {
     let from = connection.remote_address();
     let refused = match (greeting.is_peer, greeting.identity) {
-        (true, Identity::Node { cluster, id }) => match peer(&shared.cluster, &cluster, id) {
-            Ok(id) => {
+        (true, Identity::Node { cluster, id }) => {
+            let own = &shared.cluster;
+            if *own == cluster {
                 hostd_quic::credit_peer(&connection);
-                (shared.peers)(id, connection);
-                return;
+                return (shared.peers)(id, connection);
             }
-            Err(reason) => reason,
-        },
+            format!("node {id} belongs to cluster {cluster}, this node to {own}")
+        }
         (true, client @ Identity::Client { .. }) => {
             format!("{client} cannot connect as a node: its certificate has no hostd:// URI")
         }
@@ -185,16 +185,6 @@ async fn dispatch<S: Service>(shared: Arc<Shared<S>>, connection: Connection, gr
     };
     audit_refusal(&shared.service, from, "", "connect", &refused);
     Close::Refused.close(&connection, &refused);
-}
-
-fn peer(own: &str, cluster: &str, id: NodeId) -> Result<NodeId, String> {
-    if own == cluster {
-        Ok(id)
-    } else {
-        Err(format!(
-            "node {id} belongs to cluster {cluster}, this node to {own}"
-        ))
-    }
 }
 
 /// Ends a stream and waits until the client has all of it.

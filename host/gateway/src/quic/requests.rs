@@ -17,18 +17,16 @@ use tokio::time::Instant;
 
 use super::batch::{Admitted, Batch};
 use super::finish;
-use super::frames::{Finished, ResponseFrame, Stream, overloaded};
+use super::frames::{Finished, ResponseFrame, Stream};
 use super::running::Running;
 use crate::admission::{BUFFER_BYTES, ConnectionPermit};
+use crate::answer::overloaded;
 use crate::call::{Client, IfBlocking, SLICE, live};
-use crate::context::Shared;
-use crate::{Caller, Mode, Service};
+use crate::{Mode, Service};
 
 /// A stream of a client.
-pub(crate) struct RequestStream<S> {
-    pub(crate) shared: Arc<Shared<S>>,
-    pub(crate) caller: Arc<Caller>,
-    pub(crate) permit: Arc<ConnectionPermit>,
+pub(crate) struct RequestStream<'a, S> {
+    pub(crate) client: Client<'a, S>,
     pub(crate) if_blocking: IfBlocking,
 }
 
@@ -38,20 +36,11 @@ enum Answered {
     Batch(Vec<ResponseFrame>),
 }
 
-impl<S: Service> RequestStream<S> {
+impl<S: Service> RequestStream<'_, S> {
     /// Answers requests until the stream ends. `prefix` are its first bytes, which have been read already.
     pub(crate) async fn run(self, send: SendStream, recv: RecvStream, prefix: &[u8]) -> Finished {
-        let Self {
-            shared,
-            caller,
-            permit,
-            if_blocking,
-        } = &self;
-        let client = &Client {
-            shared,
-            caller,
-            permit,
-        };
+        let (client, if_blocking) = (&self.client, &self.if_blocking);
+        let (shared, caller, permit) = (client.shared, client.caller, client.permit);
         let mut stop = shared.stop.clone();
         let mut stopping = false;
         // Why the client's certificate is not accepted any more.

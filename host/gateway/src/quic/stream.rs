@@ -12,11 +12,12 @@ use quinn::{RecvStream, SendStream};
 use tokio::time::timeout;
 
 use super::finish;
-use super::frames::{Finished, overloaded};
+use super::frames::Finished;
 use super::live::serve_live;
 use super::requests::RequestStream;
 use super::watch::{serve_watch, write};
 use crate::admission::{ConnectionPermit, MemoryPermit};
+use crate::answer::overloaded;
 use crate::call::{Client, IfBlocking};
 use crate::context::Shared;
 use crate::{Caller, Mode, Service};
@@ -62,40 +63,21 @@ pub(crate) async fn serve_stream<S: Service>(
         opening = open(&mut recv, &streams.permit, shared.limits.stall_timeout) => opening,
         _ = stop.wait_for(|stop| *stop) => return Finished::Gone,
     };
+    let client = Client {
+        shared: &shared,
+        caller: &caller,
+        permit: &streams.permit,
+    };
     match opening {
         Ok(Opening::Watch(id, watch)) => {
             drop(recv);
-            Box::pin(serve_watch(
-                &shared,
-                &caller,
-                &streams.permit,
-                send,
-                (id, watch),
-            ))
-            .await
+            Box::pin(serve_watch(client, send, (id, watch))).await
         }
-        Ok(Opening::Block {
-            id,
-            call,
-            wait_ms,
-            bytes,
-        }) => {
+        Ok(Opening::Block(request, bytes)) => {
             drop(recv);
-            let client = Client {
-                shared: &shared,
-                caller: &caller,
-                permit: &streams.permit,
-            };
-            Box::pin(serve_blocking(client, send, (id, call, wait_ms), bytes)).await
+            Box::pin(serve_blocking(client, send, request, bytes)).await
         }
-        Ok(Opening::Live(begun)) => {
-            let client = Client {
-                shared: &shared,
-                caller: &caller,
-                permit: &streams.permit,
-            };
-            Box::pin(serve_live(client, send, recv, begun)).await
-        }
+        Ok(Opening::Live(begun)) => Box::pin(serve_live(client, send, recv, begun)).await,
         Ok(Opening::Requests(begun)) => {
             let counted = Counted::new(&streams.for_requests);
             if counted.before >= REQUEST_STREAMS_MAX {
@@ -105,9 +87,7 @@ pub(crate) async fn serve_stream<S: Service>(
                 return Finished::Broken(Close::Overloaded, reason);
             }
             let requests = RequestStream {
-                shared: shared.clone(),
-                caller,
-                permit: Arc::clone(&streams.permit),
+                client,
                 if_blocking: streams.if_blocking,
             };
             Box::pin(requests.run(send, recv, &begun)).await
@@ -157,12 +137,8 @@ async fn serve_blocking<S: Service>(
 
 enum Opening {
     Watch(u64, Watch),
-    Block {
-        id: u64,
-        call: Call,
-        wait_ms: u64,
-        bytes: usize,
-    },
+    /// The id, the call and its wait in milliseconds; and the bytes of their frame.
+    Block((u64, Call, u64), usize),
     /// With the bytes that have been read.
     Requests(Vec<u8>),
     /// The same for live queries.
@@ -199,13 +175,7 @@ async fn open(
     let opening = match decode::<(u64, Request)>(&frame) {
         Ok((id, Request::Watch(watch))) => return Ok(Opening::Watch(id, watch)),
         Ok((id, Request::Block { call, wait_ms })) => {
-            let bytes = frame.len();
-            return Ok(Opening::Block {
-                id,
-                call,
-                wait_ms,
-                bytes,
-            });
+            return Ok(Opening::Block((id, call, wait_ms), frame.len()));
         }
         Ok((_, Request::Live(_))) => Opening::Live,
         _ => Opening::Requests,

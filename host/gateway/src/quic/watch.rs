@@ -14,22 +14,21 @@ use tracing::debug;
 
 use super::finish;
 use super::frames::Finished;
+use crate::Service;
 use crate::admission::{Backlog, ConnectionPermit};
-use crate::context::Shared;
+use crate::call::Client;
 use crate::watch::size_bytes;
-use crate::{Caller, Service};
 
 /// Items that are ready are written together up to this size.
 const TOGETHER_BYTES: usize = 64 << 10;
 
 /// Serves a watch until it ends, the client stops it, or the node stops.
 pub(crate) async fn serve_watch<S: Service>(
-    shared: &Shared<S>,
-    caller: &Caller,
-    permit: &Arc<ConnectionPermit>,
+    client: Client<'_, S>,
     mut send: SendStream,
     (id, watch): (u64, Watch),
 ) -> Finished {
+    let (shared, caller, permit) = (client.shared, client.caller, client.permit);
     let counted = (!permit.is_over_limit()).then(|| permit.watch(0)).flatten();
     let kept = permit.keep();
     let begun = match (&counted, &kept) {

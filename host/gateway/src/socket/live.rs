@@ -14,8 +14,9 @@ use super::request::CallRequest;
 use super::wire::Wire;
 use crate::Service;
 use crate::admission::RequestPermit;
+use crate::answer::overloaded;
 use crate::call::Client;
-use crate::call::live::{Queries, Query, Update, no_memory};
+use crate::call::live::{Queries, Query, Update};
 use crate::refused::Refused;
 
 /// Bytes of an event besides its data.
@@ -160,7 +161,7 @@ impl<'a> LiveQueries<'a> {
                 },
                 Ok(_) => {
                     self.queries.cancel(id);
-                    Sent::Error(Answer::error(id, no_memory()))
+                    Sent::Error(Answer::error(id, overloaded()))
                 }
                 Err(refused) => {
                     let answer = Answer::error(id, refused);

@@ -6,7 +6,6 @@ use axum::response::Response;
 use hostd_protocol::rows::sizes::TableSize;
 use hostd_protocol::rows::write::{Action, Edit, Expect, Input, WriteRequest, WriteResponse};
 use hostd_protocol::{Once, Request as NodeRequest, Response as NodeResponse};
-use hyper::StatusCode;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
@@ -99,7 +98,7 @@ async fn get<S: Service>(client: HttpClient<S>, request: Request) -> Result<Resp
     let WriteResponse::Preview(preview) = ask(&client, WriteRequest::Preview(edit)).await? else {
         return Err(Refused::misunderstood());
     };
-    let absent = || Refused::new(StatusCode::NOT_FOUND, "not_found", "no row has this key");
+    let absent = || Refused::not_found("no row has this key");
     let (revision, row) = preview.before.ok_or_else(absent)?;
     Ok(answer::document(&Stored {
         row: RawValue::from_string(row).map_err(|_| Refused::misunderstood())?,
