@@ -22,7 +22,7 @@ use tracing::debug;
 
 use super::leftover::Received;
 use super::request::{Connection, HEADER_LIST_BYTES_MAX, HEADERS_MAX, Upgrade};
-use super::unreadable::Explained;
+use super::unreadable::Explanation;
 use super::{forwarded, router};
 use crate::admission::{Backlog, ConnectionPermit};
 use crate::context::Shared;
@@ -40,7 +40,7 @@ const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
 
 /// A stream as hyper has it.
-type Wrapped = TokioIo<Explained<Paced<Box<dyn Io>>>>;
+type Wrapped = TokioIo<Paced<Box<dyn Io>>>;
 
 /// Serves HTTP connections. Cloning is cheap.
 #[derive(Clone)]
@@ -83,7 +83,7 @@ impl Frontend {
                 && let Ok(parts) = auto::upgrade::downcast::<Wrapped>(upgraded)
             {
                 // Without the time limits of HTTP.
-                let stream = parts.io.into_inner().into_inner().stream;
+                let stream = parts.io.into_inner().stream;
                 // A copy, because these few bytes would keep the whole buffer of HTTP.
                 let begun = Bytes::copy_from_slice(&parts.read_buf);
                 drop(parts.read_buf);
@@ -107,7 +107,7 @@ impl Frontend {
         let (from, unread) = (connection.peer.from, Arc::clone(&connection.unread));
         let mut stalled = pin!(unread.given_up());
         let stream = Paced::new(stream, &limits, &connection.peer.permit);
-        let stream: Wrapped = TokioIo::new(Explained::new(stream, limits.line_bytes_max));
+        let stream: Wrapped = TokioIo::new(stream);
         let requests = hyper::service::service_fn(move |request: Request<Incoming>| {
             let mut request = Received::of(request);
             let mut connection = connection.clone();
@@ -171,6 +171,7 @@ struct Paced<T> {
     /// Not empty while the socket accepts no bytes, be it the end of an answer or frames of HTTP/2 itself.
     untaken: Backlog,
     idle: Pin<Box<Sleep>>,
+    explanation: Explanation,
 }
 
 impl<T> Paced<T> {
@@ -181,6 +182,7 @@ impl<T> Paced<T> {
             idle_timeout: limits.idle_timeout,
             untaken: Backlog::new(permit),
             idle: Box::pin(sleep(limits.idle_timeout)),
+            explanation: Explanation::new(limits.line_bytes_max),
         }
     }
 
@@ -234,7 +236,13 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Paced<T> {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write(context, bytes);
+        let this = &mut *self;
+        let (stream, explanation) = (&mut this.stream, &mut this.explanation);
+        let written = if explanation.replaces(bytes) {
+            explanation.poll_instead(stream, context, bytes.len())
+        } else {
+            Pin::new(stream).poll_write(context, bytes)
+        };
         self.paced(context, written)
     }
 
@@ -253,7 +261,13 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Paced<T> {
         context: &mut Context<'_>,
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write_vectored(context, parts);
+        let this = &mut *self;
+        let (stream, explanation) = (&mut this.stream, &mut this.explanation);
+        let written = if explanation.replaces(parts.first().map_or(&[], |part| part)) {
+            explanation.poll_instead(stream, context, parts.iter().map(|part| part.len()).sum())
+        } else {
+            Pin::new(stream).poll_write_vectored(context, parts)
+        };
         self.paced(context, written)
     }
 

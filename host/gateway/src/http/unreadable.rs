@@ -6,14 +6,13 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, Bytes};
 use serde_json::json;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::AsyncWrite;
 
 use super::request::HEADERS_MAX;
 
-/// A connection whose first answer gets a body if it is such an answer. Later ones stay as they are: what follows the first
+/// Gives the first answer of a connection a body if it is such an answer. Later ones stay as they are: what follows the first
 /// head may be data of clients, which must not be mistaken for one.
-pub(super) struct Explained<T> {
-    stream: T,
+pub(super) struct Explanation {
     line_bytes_max: usize,
     /// Nothing was written yet.
     is_new: bool,
@@ -21,22 +20,17 @@ pub(super) struct Explained<T> {
     instead: Option<Bytes>,
 }
 
-impl<T: AsyncWrite + Unpin> Explained<T> {
-    pub(super) fn new(stream: T, line_bytes_max: usize) -> Self {
+impl Explanation {
+    pub(super) fn new(line_bytes_max: usize) -> Self {
         Self {
-            stream,
             line_bytes_max,
             is_new: true,
             instead: None,
         }
     }
 
-    pub(super) fn into_inner(self) -> T {
-        self.stream
-    }
-
     /// Whether another answer is sent than the one that begins with `head`.
-    fn replaces(&mut self, head: &[u8]) -> bool {
+    pub(super) fn replaces(&mut self, head: &[u8]) -> bool {
         if std::mem::take(&mut self.is_new) {
             self.instead = explained(head, self.line_bytes_max);
         }
@@ -44,9 +38,14 @@ impl<T: AsyncWrite + Unpin> Explained<T> {
     }
 
     /// Sends the other answer, in place of `count` bytes.
-    fn poll_instead(&mut self, context: &mut Context<'_>, count: usize) -> Poll<io::Result<usize>> {
+    pub(super) fn poll_instead(
+        &mut self,
+        stream: &mut (impl AsyncWrite + Unpin),
+        context: &mut Context<'_>,
+        count: usize,
+    ) -> Poll<io::Result<usize>> {
         while let Some(rest) = self.instead.as_mut().filter(|rest| !rest.is_empty()) {
-            let written = ready!(Pin::new(&mut self.stream).poll_write(context, rest))?;
+            let written = ready!(Pin::new(&mut *stream).poll_write(context, rest))?;
             if written == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
@@ -83,50 +82,4 @@ fn explained(head: &[u8], line_bytes_max: usize) -> Option<Bytes> {
         "{status}\r\ncontent-type: application/json\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}"
     );
     Some(answer.into())
-}
-
-impl<T: AsyncRead + Unpin> AsyncRead for Explained<T> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        into: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, into)
-    }
-}
-
-impl<T: AsyncWrite + Unpin> AsyncWrite for Explained<T> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        if self.replaces(bytes) {
-            return self.poll_instead(context, bytes.len());
-        }
-        Pin::new(&mut self.stream).poll_write(context, bytes)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        parts: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        if self.replaces(parts.first().map_or(&[], |part| part)) {
-            return self.poll_instead(context, parts.iter().map(|part| part.len()).sum());
-        }
-        Pin::new(&mut self.stream).poll_write_vectored(context, parts)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
 }
