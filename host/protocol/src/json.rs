@@ -3,7 +3,6 @@
 mod backup;
 mod operations;
 mod past;
-mod settings;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -12,10 +11,9 @@ use serde_json::{Map, Value, json};
 pub use self::backup::{of_backups, of_coverage};
 pub use self::operations::{
     of_endpoint, of_failed_timer, of_logged, of_outcome, of_pending_timer, of_plugin_line,
-    of_request, of_timer,
+    of_request, of_setting, of_timer,
 };
 pub use self::past::{of_history, of_logged_command, of_reach, of_row_change};
-pub use self::settings::of_setting;
 use crate::{
     Access, Argument, ArgumentKind, ArgumentType, Change, ChangeEvent, CommandDescription,
     PluginInfo, PresentKey, Reply, Revision,

@@ -1,4 +1,4 @@
-//! What operators list, as JSON: the log, plugins' logs, timers and the outbox. The caller's `format` writes the dates.
+//! What operators list, as JSON: the log, plugins' logs and settings, timers and the outbox. The caller's `format` writes the dates.
 
 use std::fmt::Display;
 use std::time::{Duration, SystemTime};
@@ -9,6 +9,7 @@ use super::{of_bytes, of_reply};
 use crate::history::Tree;
 use crate::outbox::{Endpoint, EndpointOptions, EndpointStatus, Header, Pause, RequestInfo};
 use crate::plugin_logs::{Line, Place};
+use crate::settings::SettingInfo;
 use crate::timers::{ListedTimer, PendingTimer, TimerStatus, show_id};
 use crate::{FailedTimer, LogLine, Logged, Outcome, TimeNs};
 
@@ -227,5 +228,23 @@ pub fn of_request<D: Display>(
         "state": request.state.as_str(),
         "attempts": request.attempts,
         "error": request.error,
+    })
+}
+
+/// A setting. A secret one has `null` for its value and its default.
+pub fn of_setting<D: Display>(setting: &SettingInfo, format: fn(SystemTime) -> D) -> Value {
+    let parsed = |json: Option<&str>| json.and_then(|it| serde_json::from_str::<Value>(it).ok());
+    let changed = setting.changed.as_ref();
+    json!({
+        "name": setting.name,
+        "type": setting.type_name,
+        "summary": setting.summary,
+        "value": parsed(setting.value.as_deref()),
+        "default": parsed(setting.default.as_deref()),
+        "secret": setting.value.is_none(),
+        "set": changed.is_some(),
+        "declared": setting.is_declared,
+        "changed": changed.map(|(_, time)| date(*time, format)),
+        "changed_by": changed.map(|(principal, _)| principal),
     })
 }

@@ -4,7 +4,6 @@ mod callers;
 mod calls;
 mod conversions;
 mod difference;
-mod handlers;
 mod stored;
 #[cfg(test)]
 mod tests;
