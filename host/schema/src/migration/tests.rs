@@ -27,6 +27,14 @@ fn schema(mut fields: Value, old: Option<Value>) -> Schema {
     .unwrap()
 }
 
+fn migration<'a>(old: &'a Schema, new: &'a Schema) -> Transition<'a> {
+    Transition {
+        old,
+        new,
+        from: Some(1),
+    }
+}
+
 fn encode(schema: &Schema, row: &Value) -> (Vec<u8>, Vec<u8>) {
     let (table, dates) = (&schema.tables[0], Dates::default());
     let key = schema
@@ -67,11 +75,7 @@ fn refusal(fields: &Value, read: &Value, rows: &Value) -> String {
         &schema(fields.clone(), None),
         &schema(fields.clone(), Some(read.clone())),
     );
-    let transition = Transition {
-        old,
-        new,
-        from: Some(1),
-    };
+    let transition = migration(old, new);
     transition
         .refusal(&report(transition, rows), Language::Go)
         .unwrap_or_default()
@@ -129,11 +133,7 @@ fn a_sequence_goes_on_after_the_last_new_id_unless_the_ids_stay() {
         &schema(json!({}), None),
         &schema(json!({}), Some(json!({}))),
     );
-    let transition = Transition {
-        old,
-        new,
-        from: Some(1),
-    };
+    let transition = migration(old, new);
     let last_id = |id: u32| {
         let report = report(transition, &json!([[{"id": 7}, {"id": id}]])).report;
         transition.last_id(&report, &encode(new, &json!({"id": id})).0)
@@ -238,11 +238,7 @@ fn an_empty_value_that_becomes_none_and_a_value_that_moves_are_not_lost() {
         &schema(before.clone(), None),
         &schema(json!({"note": text, "old_note": text}), Some(before)),
     );
-    let transition = Transition {
-        old,
-        new,
-        from: Some(1),
-    };
+    let transition = migration(old, new);
     let rows = json!([
         [{"id": 1, "note": ""}, {"id": 1}],
         [{"id": 2, "note": "moved"}, {"id": 2, "old_note": "moved"}],
@@ -259,11 +255,7 @@ fn a_rename_that_does_not_copy_its_values_is_named() {
         &schema(before.clone(), None),
         &schema(json!({"mobile": "text"}), Some(before)),
     );
-    let transition = Transition {
-        old,
-        new,
-        from: Some(1),
-    };
+    let transition = migration(old, new);
     let said = |mobile: &str| {
         let rows = json!([[{"id": 1, "phone": "555"}, {"id": 1, "mobile": mobile}]]);
         transition.incomplete_rename(&report(transition, &rows), Language::Go)
@@ -310,11 +302,7 @@ fn times_are_converted_for_a_split_if_its_conversions_agree() {
         let mut new = schema(fields.clone(), Some(other));
         new.conversions
             .extend(schema(json!({}), Some(json!({"at": "timestamp"}))).conversions);
-        let transition = Transition {
-            old,
-            new: &new,
-            from: Some(1),
-        };
+        let transition = migration(old, &new);
         assert_eq!(transition.converts_times("t"), agrees);
         if agrees {
             let (_, stored) = encode(old, &row("2040-06-01T09:00:03Z"));
@@ -333,11 +321,7 @@ fn refusal_of(case: &Value) -> String {
         &schema(before.clone(), None),
         &schema(json!({name: case[3]}), Some(before)),
     );
-    let transition = Transition {
-        old,
-        new,
-        from: Some(1),
-    };
+    let transition = migration(old, new);
     let ids = 0..case[1].as_array().unwrap().len();
     let rows = ids.map(|id| json!([{"id": id, "v": case[1][id]}, {"id": id, name: case[4][id]}]));
     let ledger = report(transition, &rows.collect());

@@ -132,14 +132,7 @@ fn declared(ty: &Type) -> &'static str {
     match ty {
         // With a declared type, SQLite would round a large `u64` and drop the sign of -0.
         Type::U64 | Type::F32 | Type::F64 => "",
-        Type::Bool
-        | Type::U8
-        | Type::U16
-        | Type::U32
-        | Type::I8
-        | Type::I16
-        | Type::I32
-        | Type::I64 => " INTEGER",
+        _ if *ty == Type::Bool || ty.integers().is_some() => " INTEGER",
         Type::Bytes | Type::FixedBytes(_) => " BLOB",
         _ => " TEXT",
     }
