@@ -33,6 +33,11 @@ jobs:
           cache: false
       # The checkout belongs to another user than the container's.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/cache@v4
+        with:
+          path: ~/.cache/hostd-ci
+          key: dependencies-${{ hashFiles('Cargo.lock', 'Cargo.toml') }}
+          restore-keys: dependencies-
       - run: .ci/run
       - if: failure()
         uses: actions/upload-artifact@v4
