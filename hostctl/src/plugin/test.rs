@@ -5,7 +5,7 @@ use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 
 use hostd_plugin_build::Language;
-use hostd_testing::{run_script, scripts_in};
+use hostd_testing::{scripts_in, transcribe};
 use serde_json::{Value, json};
 use tracing_subscriber::EnvFilter;
 
@@ -213,7 +213,7 @@ enum Outcome {
 }
 
 fn run_one(component: &[u8], script: &Path, bless: bool) -> Result<Outcome, Exit> {
-    let run = || run_script(component, script);
+    let run = || transcribe(component, script, bless);
     let transcript = match std::panic::catch_unwind(AssertUnwindSafe(run)) {
         Ok(Ok(transcript)) => transcript,
         Ok(Err(error)) => return Ok(Outcome::Broken(error.to_string())),

@@ -78,7 +78,7 @@ pub fn run_scripts(component: &[u8], directory: impl AsRef<Path>) {
     let mut failed = Vec::new();
     for script in scripts {
         // A panic is caught, so that the other scripts run too.
-        let run = || run_script(component, &script)?.check(&script);
+        let run = || transcribe(component, &script, transcript::is_blessed())?.check(&script);
         match std::panic::catch_unwind(AssertUnwindSafe(run)) {
             Ok(Ok(())) => {}
             Ok(Err(error)) => failed.push(format!("{}: {error}", script.display())),
@@ -96,14 +96,18 @@ pub fn run_scripts(component: &[u8], directory: impl AsRef<Path>) {
 ///
 /// # Errors
 /// When it cannot be read, has no calls, or a line of it cannot be run. If the plugin keeps its memory, the script runs twice:
-/// with a new instance for each call, and with instances that last. It is an error if the outcomes differ. So are
-/// other outcomes than written, if a timer, job or schedule has failed that no line `failed` shows.
+/// with a new instance for each call, and with instances that last. It is an error if the outcomes differ.
 ///
 /// # Panics
 /// When the bytes are no plugin, or the plugin's timers never stop.
 pub fn run_script(component: &[u8], script: impl AsRef<Path>) -> io::Result<Transcript> {
-    let script = script.as_ref();
-    let run = |engine| run_story(Story::new(engine, component, script), script);
+    transcribe(component, script.as_ref(), false)
+}
+
+/// As [`run_script`]. If `is_blessed`, the caller accepts new outcomes, so it is an error if they hide a failure.
+#[doc(hidden)]
+pub fn transcribe(component: &[u8], script: &Path, is_blessed: bool) -> io::Result<Transcript> {
+    let run = |engine| run_story(Story::new(engine, component, script), script, is_blessed);
     if !compile(component).is_ok_and(|plugin| plugin.keeps_memory(u32::MAX)) {
         return run(Engine::clone(&engine()));
     }
@@ -126,10 +130,11 @@ pub fn run_script(component: &[u8], script: impl AsRef<Path>) -> io::Result<Tran
 }
 
 /// Refuses new outcomes that hide a failure, because their reviewer would accept it unseen. A script that passes is left alone.
-fn run_story(mut story: Story, script: &Path) -> io::Result<Transcript> {
+fn run_story(mut story: Story, script: &Path, is_blessed: bool) -> io::Result<Transcript> {
     let transcript = Transcript::of(&mut story, script)?;
+    let is_rewritten = is_blessed && transcript.now != transcript.written;
     match story.hidden_failure(&transcript.now) {
-        Some(failure) if transcript.now != transcript.written => Err(io::Error::other(format!(
+        Some(failure) if is_rewritten => Err(io::Error::other(format!(
             "a timer, job or schedule has failed: {failure}\nCorrect the plugin. If the failure is intended, add the line \
              `failed` after the `advance` or `outage`\n{}",
             transcript.diff(script)

@@ -64,7 +64,7 @@ impl Transcript {
         if self.now == self.written {
             return Ok(());
         }
-        if std::env::var_os("UPDATE_GOLDENFILES").is_some_and(|value| value == "1") {
+        if is_blessed() {
             return fs::write(script, &self.now);
         }
         Err(io::Error::other(format!(
@@ -72,6 +72,11 @@ impl Transcript {
             self.diff(script)
         )))
     }
+}
+
+/// Whether `cargo test` is asked to accept new outcomes.
+pub(super) fn is_blessed() -> bool {
+    std::env::var_os("UPDATE_GOLDENFILES").is_some_and(|value| value == "1")
 }
 
 /// Removes the white space that a reader cannot see. No value loses any: replies are shown in quotes.

@@ -105,8 +105,14 @@ fn a_script_lists_and_retries_failed_jobs() {
 
 #[test]
 fn new_outcomes_that_hide_a_failed_step_are_refused() {
-    let run = |text: &str| crate::script("poll", text);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let run = |text: &str| {
+        std::fs::write(&file, text).unwrap();
+        hostd_testing::transcribe(&fixture("poll"), file.path(), true)
+    };
     let calls = "> start a 4\n> fail reject\nadvance 1s\n";
+    let unblessed = crate::script("poll", &format!("{calls}---\n")).unwrap();
+    assert_ne!(unblessed.now, unblessed.written);
     for rest in ["---\n", "> cancel a\nfailed\n---\n"] {
         let error = run(&format!("{calls}{rest}")).unwrap_err().to_string();
         assert!(error.contains("has failed: job:add:a "), "{error}");
