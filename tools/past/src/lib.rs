@@ -96,7 +96,7 @@ impl Past {
     ) -> Result<Source, DataError> {
         match self.client.clone() {
             Some(client) => self.state_through(&client, target, purpose, secrets).await,
-            None => self.archived_state(target, secrets).await,
+            None => self.archived_state(target, secrets, |why| why).await,
         }
     }
 
@@ -115,16 +115,24 @@ impl Past {
         };
         match with_spinner(self.observer, client.read_snapshot(open)).await? {
             Ok((snapshot, contents)) => Source::of_node(snapshot, contents, secrets),
-            Err(oldest) => self
-                .archived_state(target, secrets)
-                .await
-                .map_err(|why| out_of_reach(oldest, &why)),
+            Err(oldest) => {
+                let explain = |why| out_of_reach(oldest, &why);
+                self.archived_state(target, secrets, explain).await
+            }
         }
     }
 
-    async fn archived_state(&mut self, target: Target, secrets: bool) -> Result<Source, DataError> {
-        let archive = Archive::find(self, &Question::Moment(target)).await?;
-        let ((until, view), problems) = archive.run(move |past| past.state(target)).await?;
+    /// `explain` gets the error if the archive does not have the moment.
+    async fn archived_state(
+        &mut self,
+        target: Target,
+        secrets: bool,
+        explain: impl Fn(DataError) -> DataError,
+    ) -> Result<Source, DataError> {
+        let archive = Archive::find(self, &Question::Moment(target)).await;
+        let archive = archive.map_err(&explain)?;
+        let state = archive.run(move |past| past.state(target)).await;
+        let ((until, view), problems) = state.map_err(explain)?;
         self.note(problems.iter().map(|it| format!("warning: {it}")));
         let failed = |fault: Fault| DataError::Failed(fault.to_string());
         let contents = view.contents(Some(until)).map_err(failed)?;
