@@ -45,6 +45,15 @@ use secrets::{pull, store};
 /// Runs the command line of this process. `version` is what `--version` prints.
 pub fn run(version: &'static str) -> ExitCode {
     let Arguments { global, command } = command_line::read(version);
+    if let Command::Call(_)
+    | Command::Data(_)
+    | Command::Sql(_)
+    | Command::Watch(_)
+    | Command::Follow(_)
+    | Command::Log(_) = command
+    {
+        output::end_when_closed();
+    }
     let done = match command {
         Command::Call(call) => run_here(call::run(&global, call)),
         Command::Commands(commands) => run_connected(&global, commands::run, commands),

@@ -131,6 +131,16 @@ fn a_closed_pipe_is_no_error() {
 }
 
 #[test]
+fn a_closed_pipe_does_not_turn_a_failure_into_success() {
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    // It prints its report before it fails.
+    let words = ["-o", "json", "plugin", "check", "Cargo.toml"];
+    let output = hostctl().args(words).stdout(writer).output().unwrap();
+    assert_eq!(output.status.code(), Some(3), "{output:?}");
+}
+
+#[test]
 fn an_argument_can_come_from_standard_input_and_bytes_go_through_unchanged() {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()

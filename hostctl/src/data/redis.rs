@@ -167,7 +167,7 @@ pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exi
              with --replace",
         );
     }
-    // A closed pipe counts as success, and must not hide that keys are missing.
+    // An output that fails must not hide that keys are missing.
     ended?;
     report.verdict()?;
     Ok(printed?)

@@ -99,10 +99,7 @@ impl Exit {
             Self::Differs(message) => ("differs", message.clone(), 4),
             Self::Incomplete(message) => ("incomplete", message.clone(), 4),
             Self::Failed(message) => ("failed", message.clone(), 1),
-            // The reader, such as `head`, has closed the pipe.
-            Self::Io(error) if error.kind() == io::ErrorKind::BrokenPipe => {
-                return ExitCode::SUCCESS;
-            }
+            Self::Io(error) if output::is_end(error) => return ExitCode::SUCCESS,
             Self::Io(error) => ("io", error.to_string(), 1),
         };
         let text = format!("{code}: {message}");

@@ -19,6 +19,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
 use std::process::Stdio;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use hostd_protocol::{TimeNs, text};
@@ -34,6 +35,9 @@ pub(crate) use table::Table;
 
 /// Standard output and standard error, after [`never_wait`].
 static UNWAITED: OnceLock<[Unwaited; 2]> = OnceLock::new();
+
+/// See [`end_when_closed`].
+static ENDS_WHEN_CLOSED: AtomicBool = AtomicBool::new(false);
 
 /// Text that is put together line by line and printed at once.
 #[derive(Debug, Default)]
@@ -158,6 +162,17 @@ pub(crate) fn never_wait() -> io::Result<()> {
     Ok(())
 }
 
+/// For a command that has nothing left to do but print, perhaps without end: from now on, a closed pipe ends it with
+/// success. Other commands go on without their reader, so that their work is done and their exit code is true.
+pub(crate) fn end_when_closed() {
+    ENDS_WHEN_CLOSED.store(true, Ordering::Relaxed);
+}
+
+/// Whether the reader, such as `head`, has closed the pipe of a command that only prints.
+pub(crate) fn is_end(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::BrokenPipe && ENDS_WHEN_CLOSED.load(Ordering::Relaxed)
+}
+
 /// Waits until everything is printed, but not for ever. Called before the process ends.
 pub(crate) fn flush() {
     UNWAITED
@@ -194,8 +209,10 @@ pub(crate) fn write(bytes: &[u8]) -> io::Result<()> {
         return Ok(());
     }
     let mut out = io::stdout().lock();
-    out.write_all(bytes)?;
-    out.flush()
+    match out.write_all(bytes).and_then(|()| out.flush()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe && !is_end(&error) => Ok(()),
+        written => written,
+    }
 }
 
 /// Tells the user something, in one line on standard error.

@@ -70,6 +70,7 @@ fn since(text: &str) -> Result<TimeNs, &'static str> {
 pub(super) async fn run(global: &Global, options: Logs) -> Result<(), Exit> {
     let client = connect::builder(global)?.connect().await?;
     let stopped = stopped()?;
+    output::end_when_closed();
     let done = tokio::select! {
         done = show(&client, options, global.output) => done,
         () = stopped => Ok(()),

@@ -145,6 +145,7 @@ async fn print(
         ));
     };
     let _progress = (!output::values_are_seen()).then(|| source.progress(&Terminal, "exporting"));
+    output::end_when_closed();
     files.lines(source, table, output::values).await?;
     Ok(())
 }
