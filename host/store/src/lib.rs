@@ -33,8 +33,8 @@
 //!
 //! What comes from the disk or from a snapshot is validated, and is [`Fault::Corrupt`] or [`InstallError::Damaged`] if it is
 //! wrong. What the store is about to write is asserted, also in release builds: keys rise within a run, a merge preserves the
-//! size of the rows, and the ranges of partitions join. A failed assertion panics before the commit. Since the panic is not
-//! redb's, [`catch_panic`] and the node's panic hook report a bug in hostd, and no damage.
+//! size and the checksum of the rows, and the ranges of partitions join. A failed assertion panics before the commit. Since the
+//! panic is not redb's, [`catch_panic`] and the node's panic hook report a bug in hostd, and no damage.
 
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]

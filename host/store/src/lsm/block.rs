@@ -9,6 +9,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use twox_hash::XxHash3_64;
+
 use super::pages::Extent;
 use crate::{Revision, decode, encode};
 
@@ -26,6 +28,11 @@ pub(super) enum Content<'a> {
 /// What a row or a tombstone takes before compression.
 pub(crate) fn row_bytes(key: &[u8], value_bytes: Option<usize>) -> u64 {
     (6 + key.len() + value_bytes.map_or(0, |bytes| 13 + bytes)) as u64
+}
+
+/// Checksum of a large value, which also depends on its key.
+pub(super) fn large_checksum(key: &[u8], value: &[u8]) -> u64 {
+    XxHash3_64::oneshot_with_seed(XxHash3_64::oneshot(key), value)
 }
 
 /// A block whose checksum was verified.
@@ -72,6 +79,14 @@ impl Block {
     pub(super) fn self_contained(&self, entry: usize, key: &Range<usize>) -> Option<&[u8]> {
         let end = self.start(entry + 1);
         (key.end == end || self.0[key.end + 12] == 0).then(|| &self.0[key.start - 4..end])
+    }
+
+    /// Checksum of an entry. It leaves out the extent of a large value, which changes with each merge.
+    #[inline]
+    pub(super) fn checksum(&self, entry: usize) -> u64 {
+        let key = self.key_range(entry);
+        let bytes = self.self_contained(entry, &key);
+        XxHash3_64::oneshot(bytes.unwrap_or_else(|| &self.0[key.start - 4..key.end + 13]))
     }
 
     /// How many entries are before a key.

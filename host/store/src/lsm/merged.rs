@@ -75,6 +75,11 @@ impl Cursor {
         self.block.row(self.entry)
     }
 
+    /// See [`Block::checksum`].
+    pub(super) fn checksum(&self) -> u64 {
+        self.block.checksum(self.entry)
+    }
+
     /// See [`Block::self_contained`].
     pub(super) fn self_contained(&self) -> Option<&[u8]> {
         self.block.self_contained(self.entry, &self.key)
@@ -160,7 +165,10 @@ impl Merged {
 
     /// Goes to the next key.
     pub(super) fn advance(&mut self) -> Result<(), Fault> {
-        while matches!(&self.cursors[..], [newest, older, ..] if newest.key() == older.key()) {
+        while let [newest, older, ..] = &self.cursors[..]
+            && newest.key() == older.key()
+        {
+            assert!(newest.rank > older.rank, "an old row hides a newer one");
             self.wasted_steps += 1;
             self.step(1)?;
         }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::block::Content;
+use super::block::{Content, large_checksum};
 use super::filter::KeyHash;
 use super::merged::{Cursor, KeyRange, Merged};
 use super::pages::{Caching, PageWriter, Pages};
@@ -117,6 +117,7 @@ impl Partition {
         let mut entries = Merged::new(&self.runs[kept..], KeyRange::bulk(&[], None))?;
         let mut run = RunWriter::new(out);
         while let Some(entry) = entries.current() {
+            run.must_contain(entry.checksum());
             copy(entry, &mut run)?;
             entries.advance()?;
         }
@@ -149,6 +150,7 @@ impl Partition {
                         merged.push(Self::of(start, run.finish()?));
                         (start, run) = (entry.key().into(), RunWriter::new(out));
                     }
+                    run.must_contain(entry.checksum());
                     copy(entry, &mut run)?;
                 }
                 entries.advance()?;
@@ -168,10 +170,18 @@ pub(crate) fn partition_bytes(partitions: &[Arc<Partition>], unit: u64) -> u64 {
 }
 
 fn copy(entry: &Cursor, to: &mut RunWriter<'_, '_>) -> Result<(), Fault> {
-    match entry.self_contained() {
-        Some(bytes) => to.push_encoded(entry.key(), bytes),
-        None => read(entry, |key, row| to.push(key, row))?,
+    if let Some(bytes) = entry.self_contained() {
+        #[cfg(test)]
+        let bytes = &crate::tests::copied(bytes);
+        return to.push_encoded(entry.key(), bytes);
     }
+    read(entry, |key, row| {
+        let (revision, value) = row.expect("a tombstone is self-contained");
+        to.must_contain(large_checksum(key, value));
+        #[cfg(test)]
+        let value = &crate::tests::copied(value)[..];
+        to.push(key, Some((revision, value)))
+    })?
 }
 
 #[inline]

@@ -1,17 +1,20 @@
 //! A run: sorted rows and tombstones that are written once.
 
+use std::num::Wrapping;
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
 
-use super::block::{BLOCK_BYTES_MAX, Block, BlockWriter, Content, partition_point, row_bytes};
+use super::block::{
+    BLOCK_BYTES_MAX, Block, BlockWriter, Content, large_checksum, partition_point, row_bytes,
+};
 use super::filter::{Filter, KeyHash};
 use super::pages::{Caching, Extent, PageWriter, Pages};
 use crate::{Fault, Revision, Row, Value, decode, encode};
 
-/// A larger value is stored outside of its block.
+/// A larger value is stored outside of its block. Merges assert that no value changes sides, so this is part of the format.
 const INLINE_BYTES_MAX: usize = 4 << 10;
 
 /// What a checkpoint's record says of a run.
@@ -181,6 +184,8 @@ pub(crate) struct RunWriter<'a, 'b> {
     block_bytes_max: usize,
     index: Index,
     keys: Vec<KeyHash>,
+    /// In a merge: the checksums of what it has read, minus those of what it has written.
+    balance: Option<Wrapping<u64>>,
     /// Size of its entries so far.
     pub(crate) bytes: u64,
 }
@@ -194,8 +199,15 @@ impl<'a, 'b> RunWriter<'a, 'b> {
             block_bytes_max: 0,
             index: Index::default(),
             keys: Vec::new(),
+            balance: None,
             bytes: 0,
         }
+    }
+
+    /// Notes the checksum of an entry or a large value that a merge has read. [`Self::finish`] asserts that the run has
+    /// exactly these. Unlike the state's digest, they need no cryptographic hash of each row.
+    pub(super) fn must_contain(&mut self, checksum: u64) {
+        *self.balance.get_or_insert_default() += checksum;
     }
 
     /// Adds a row, or a tombstone.
@@ -205,6 +217,9 @@ impl<'a, 'b> RunWriter<'a, 'b> {
         let (row, inline_bytes) = match row {
             None => (None, None),
             Some((revision, value)) if value.len() > INLINE_BYTES_MAX => {
+                if let Some(balance) = &mut self.balance {
+                    *balance -= large_checksum(key, value);
+                }
                 let content = Content::Large(self.out.append(value)?);
                 (Some((revision, content)), Some(size_of::<Extent>()))
             }
@@ -256,17 +271,28 @@ impl<'a, 'b> RunWriter<'a, 'b> {
     fn end_block(&mut self) -> Result<(), Fault> {
         let last_key = self.block.last_key().expect("a block has an entry");
         last_key.clone_into(&mut self.index.last_key);
-        let extent = self.block.finish(|bytes| self.out.append_block(bytes))?;
+        let extent = self.block.finish(|bytes| {
+            if let Some(balance) = &mut self.balance {
+                // The finished block is decoded as readers will decode it.
+                let block = Block(bytes.into());
+                (0..block.len()).for_each(|entry| *balance -= block.checksum(entry));
+            }
+            self.out.append_block(bytes)
+        })?;
         self.index.blocks.push(extent);
         Ok(())
     }
 
     /// `None` if it has no entries. The run can be read once the transaction is committed.
     pub(crate) fn finish(mut self) -> Result<Option<Arc<Run>>, Fault> {
+        if !self.keys.is_empty() {
+            self.end_block()?;
+        }
+        let balance = self.balance.unwrap_or_default().0;
+        assert_eq!(balance, 0, "a merge has changed the checksum of the rows");
         if self.keys.is_empty() {
             return Ok(None);
         }
-        self.end_block()?;
         self.index.filter = Filter::of(&self.keys);
         let index = encode(&self.index);
         let record = RunRecord {

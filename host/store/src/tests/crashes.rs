@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use redb::ReadableDatabase as _;
 
+use super::MERGES_ALTER;
 use super::disk::{BLOCK_BYTES, Disk, Image, Mishap};
 use crate::lsm::{DISK_PAGE_BYTES, KeyRange, PageWriter, Partition, RunWriter};
 use crate::*;
@@ -734,6 +735,39 @@ fn a_merge_that_changes_the_size_of_the_rows_is_a_bug_and_is_not_committed() {
         |node| node.settle(),
         "changed the size",
     );
+}
+
+#[test]
+fn a_merge_that_alters_a_value_is_a_bug_and_is_not_committed() {
+    // With its last run twice, a partition has the same rows, and a merge is due.
+    check_assertion(
+        |partitions| {
+            for it in partitions {
+                *it = it.with(it.runs.len(), it.runs.last().cloned(), it.live_bytes);
+            }
+        },
+        |node| {
+            MERGES_ALTER.set(true);
+            node.settle()
+        },
+        "changed the checksum",
+    );
+}
+
+#[test]
+fn a_merge_of_newer_runs_checks_small_and_large_values() {
+    for (value_bytes, alters) in [(10, false), (10, true), (5_000, false), (5_000, true)] {
+        let mut node = Node::new(Format::Runs);
+        node.write([1], Some(value_bytes)).unwrap();
+        let writer = node.store.writer();
+        let (tree, transaction) = (writer.tree(), writer.database.begin_write().unwrap());
+        let mut out = PageWriter::new(&transaction, &tree.pages).unwrap();
+        MERGES_ALTER.set(alters);
+        let result = catch_panic(|| tree.partitions[0].merge_newer(0, &mut out).unwrap());
+        MERGES_ALTER.set(false);
+        let is_bug = matches!(&result, Err(Fault::Internal(it)) if it.contains("the checksum"));
+        assert_eq!((is_bug, result.is_ok()), (alters, !alters));
+    }
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod crashes;
 mod disk;
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,6 +18,18 @@ use crate::lsm::{Caching, DISK_PAGE_BYTES, KeyRange};
 use crate::*;
 
 type Model = BTreeMap<Key, Value>;
+
+thread_local! {
+    /// Makes the merges of this thread alter values, as a bug would.
+    static MERGES_ALTER: Cell<bool> = const { Cell::new(false) };
+}
+
+/// What a merge writes for an entry or a large value.
+pub(crate) fn copied(bytes: &[u8]) -> Vec<u8> {
+    let mut copy = bytes.to_vec();
+    *copy.last_mut().unwrap() ^= u8::from(MERGES_ALTER.get());
+    copy
+}
 
 struct State {
     store: Store,
