@@ -22,8 +22,7 @@
 //! | `row` | keys, values, and the digest of all rows |
 //! | `memtable` | rows in memory, and the write set of a command |
 //! | `lsm` | partitions, runs, blocks and pages |
-//! | `format1` | the table of older cluster versions, and its conversion |
-//! | `tree` | the rows of one commit, in either format |
+//! | `tree` | the rows of one commit, in either format; its private `format1` has the older one and its conversion |
 //! | `cache` | recently used rows and ranges |
 //! | `layers` | reads, writes and scans through all layers |
 //! | `database` | the file, its one writer, and the checkpoints that are retained |
@@ -44,7 +43,6 @@ mod checkpoint;
 mod compaction;
 mod database;
 mod fault;
-mod format1;
 mod layers;
 mod lsm;
 mod memory;

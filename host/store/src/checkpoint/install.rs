@@ -5,7 +5,6 @@ use std::sync::Arc;
 use redb::ReadableDatabase;
 
 use crate::database::{BESIDE, Writer, begin, optional};
-use crate::format1::{self, Legacy};
 use crate::lsm::{PAGES, PageWriter, Partition, RunWriter, partition_bytes, row_bytes};
 use crate::tree::Tree;
 use crate::{
@@ -72,11 +71,7 @@ impl Writer {
         format_of: FormatOf,
     ) -> Result<(Arc<Base>, Checkpoint), InstallError> {
         let unit = self.options.unit_bytes;
-        let mut tree = Tree {
-            partitions: Vec::new(),
-            legacy: None,
-            ..self.tree()
-        };
+        let mut tree = self.tree().emptied();
         let (mut rows, mut space, mut format) = (Vec::new(), unit, None);
         let mut write = |rows: &[(Key, Row)]| -> Result<u64, Fault> {
             let known = format.map_or_else(|| format_of(rows), Ok)?;
@@ -98,8 +93,7 @@ impl Writer {
         write(&rows)?;
         if format == Some(Format::Table) {
             let transaction = self.database.begin_read().map_err(Fault::from)?;
-            let legacy = Legacy::open_incoming(&transaction, summed.digest, &self.legacy_readers);
-            tree.legacy = Some(legacy?);
+            tree.open_incoming(&transaction, summed.digest)?;
         } else {
             let written: u64 = tree.partitions.iter().map(|it| it.live_bytes).sum();
             assert_eq!(
@@ -119,7 +113,7 @@ impl Writer {
     ) -> Result<(), Fault> {
         let transaction = begin(&self.database)?;
         if format == Format::Table {
-            format1::write_incoming(&transaction, rows)?;
+            Tree::write_incoming(&transaction, rows)?;
         } else {
             let mut out = PageWriter::new(&transaction, &tree.pages)?;
             let mut run = RunWriter::new(&mut out);
@@ -139,11 +133,8 @@ impl Writer {
     fn take_received(&self, base: Arc<Base>, checkpoint: Checkpoint) -> Result<(), Fault> {
         let mut tree = Tree::clone(&base.tree.load());
         let transaction = begin(&self.database)?;
-        format1::delete(&transaction)?;
+        tree.accept_incoming(&transaction)?;
         transaction.delete_table(BESIDE)?;
-        if tree.has_legacy() {
-            format1::accept_incoming(&transaction)?;
-        }
         self.commit(transaction, &checkpoint, &mut tree)?;
         base.tree.store(tree.into());
         self.retained.reset_to(base, checkpoint);
@@ -153,7 +144,7 @@ impl Writer {
     fn drop_incoming(&mut self) -> Result<(), Fault> {
         while self.delete_unused()? {}
         let transaction = begin(&self.database)?;
-        if format1::delete_incoming(&transaction)? {
+        if Tree::delete_incoming(&transaction)? {
             transaction.commit()?;
         }
         Ok(())

@@ -18,7 +18,6 @@ use crate::row::key::Sought;
 use crate::tree::Tree;
 use crate::{
     Base, Changes, Checkpoint, Fault, Key, Layers, Position, StateDigest, Store, catch_panic,
-    format1,
 };
 use changed::{ChangedRows, KeptChanges};
 
@@ -129,15 +128,10 @@ impl FlushJob {
         let (mut tree, mut digest) = (writer.tree(), StateDigest::from_bytes(&last.digest));
         let changes = self.changes.all();
         let transaction = begin(&writer.database)?;
-        if self.format == Format::Runs && tree.partitions.is_empty() {
-            tree.partitions.push(Arc::default());
-            // A new node has nothing to convert.
-            if last.position.is_none() {
-                tree.legacy = None;
-                format1::delete(&transaction)?;
-            }
+        if self.format == Format::Runs {
+            tree.allow_runs(&transaction, last.position.is_none())?;
         }
-        let in_runs = changes.partition_point(|(key, _)| tree.legacy_of(key).is_none());
+        let in_runs = changes.partition_point(|(key, _)| tree.is_in_runs(key));
         let disk_bytes = tree.disk_bytes();
         let (runs, hashes) = add_runs(
             &transaction,
@@ -149,9 +143,7 @@ impl FlushJob {
         writer
             .shrinker
             .note_checkpoint(tree.disk_bytes() - disk_bytes);
-        if let Some(legacy) = &mut tree.legacy {
-            tree.released_bytes += legacy.write(&transaction, &changes[in_runs..], &mut digest)?;
-        }
+        tree.write_rest(&transaction, &changes[in_runs..], &mut digest)?;
         if let Some(write) = self.beside {
             write(&transaction)?;
         }

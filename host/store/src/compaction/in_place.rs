@@ -29,7 +29,7 @@ impl Writer {
         self.shrinker.compaction_delay = self.shrinker.compaction_delay.saturating_sub(1);
         if self.shrinker.compaction_delay > 0
             || self.shrinker.copy.is_some()
-            || self.has_legacy_readers()
+            || self.tree().is_file_pinned()
             || !self.is_disk_almost_full()
         {
             return Ok(false);

@@ -88,7 +88,7 @@ impl Maintenance {
         }
         let (tree, unit) = (writer.tree(), writer.options.unit_bytes);
         drop(writer);
-        let awaits_space = tree.has_legacy() && !tree.partitions.is_empty();
+        let awaits_space = tree.is_converting();
         if awaits_space && !self.has_asked_for_space {
             let needed = (CONVERSION_RESERVE_UNITS * unit) >> 20;
             tracing::warn!(
@@ -184,18 +184,12 @@ impl Writer {
     /// Moves the first rows of the table of format 1 into a new partition. The next step reuses their space.
     fn convert(&self) -> Result<Option<u64>, Fault> {
         let (mut tree, unit) = (self.tree(), self.options.unit_bytes);
-        let Some(legacy) = tree.legacy.take().filter(|_| !tree.partitions.is_empty()) else {
-            return Ok(None);
-        };
-        if self.free_bytes() < CONVERSION_RESERVE_UNITS * unit {
+        if !tree.is_converting() || self.free_bytes() < CONVERSION_RESERVE_UNITS * unit {
             return Ok(None);
         }
         free_replaced(&self.database)?;
         let transaction = begin(&self.database)?;
-        let (step, partitions) = (CONVERSION_UNITS * unit, &mut tree.partitions);
-        let (rest, bytes) = legacy.convert(&transaction, &tree.pages, partitions, step)?;
-        tree.legacy = rest;
-        tree.released_bytes += bytes;
+        let bytes = tree.convert(&transaction, CONVERSION_UNITS * unit)?;
         self.commit_same_rows(transaction, tree)?;
         Ok(Some(bytes))
     }

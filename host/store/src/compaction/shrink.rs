@@ -84,7 +84,7 @@ impl Writer {
 
     /// Returns the copy once it is complete.
     fn copy_some(&mut self, file: &dyn StateFile) -> Result<Option<FileCopy>, Fault> {
-        if self.has_legacy_readers() {
+        if self.tree().is_file_pinned() {
             if self.shrinker.copy.take().is_some() {
                 file.remove_copy().map_err(failed)?;
             }
@@ -128,7 +128,8 @@ impl Writer {
             return Ok(None);
         }
         self.copy_table(BESIDE, 0, usize::MAX, &transaction)?;
-        record::write(&transaction, &self.retained.newest().1, Some(&self.tree()))?;
+        let checkpoint = self.retained.newest().1;
+        record::write(&transaction, &checkpoint, self.tree().manifest())?;
         transaction.commit()?;
         Ok(Some(copy))
     }

@@ -43,8 +43,6 @@ pub(crate) struct Writer {
     pub(crate) options: StoreOptions,
     /// The newest of them is what the record on disk names. Holding it keeps its runs from being deleted.
     pub(crate) retained: Arc<RetainedCheckpoints>,
-    /// Each reader of the table of format 1 has a clone.
-    pub(crate) legacy_readers: Arc<()>,
     pub(crate) shrinker: Shrinker,
     /// Whether all of the file was verified when it was opened.
     pub(crate) was_verified: bool,
@@ -83,11 +81,6 @@ impl Writer {
         Tree::clone(&self.retained.newest().0.tree.load())
     }
 
-    /// Whether a reader of format 1 has a transaction of the file.
-    pub(crate) fn has_legacy_readers(&self) -> bool {
-        Arc::strong_count(&self.legacy_readers) > 1
-    }
-
     /// Makes position, digest and rows durable together. Afterwards `tree` can be read, and must become the newest.
     pub(crate) fn commit(
         &self,
@@ -99,7 +92,7 @@ impl Writer {
             tree.ranges_join(),
             "the key ranges of the partitions do not join"
         );
-        record::write(&transaction, checkpoint, Some(tree))?;
+        record::write(&transaction, checkpoint, tree.manifest())?;
         transaction.commit()?;
         // If the tree cannot be read, it is dropped. The record names its runs by now, so they must not be deleted.
         self.read_last_commit(tree)
@@ -122,10 +115,7 @@ impl Writer {
     pub(crate) fn read_last_commit(&self, tree: &mut Tree) -> Result<(), Fault> {
         let transaction = self.database.begin_read()?;
         tree.pages.set_table(optional(&transaction, PAGES)?);
-        if let Some(legacy) = &mut tree.legacy {
-            legacy.reopen(&transaction)?;
-        }
-        Ok(())
+        tree.reopen(&transaction)
     }
 
     /// Deletes some of the pages that nobody reads any more. Returns whether there were any.

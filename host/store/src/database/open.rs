@@ -1,18 +1,16 @@
 //! Opens the state database, and refuses it if it is damaged.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use redb::{Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, StorageBackend};
 
 use super::options::StoreOptions;
-use super::record::{self, Checkpoint, FORMAT, Manifest, Record};
+use super::record::{self, Checkpoint, FORMAT, Record};
 use super::retained::RetainedCheckpoints;
 use super::shrinker::Shrinker;
 use super::{Writer, begin, builder, delete_pages, free_replaced, optional};
-use crate::format1::{self, Legacy};
-use crate::lsm::{DISK_PAGE_BYTES, PAGES, Pages, Partition};
-use crate::tree::Tree;
+use crate::lsm::{DISK_PAGE_BYTES, PAGES, Pages};
+use crate::tree::{Manifest, Tree};
 use crate::{Base, Fault, OpenError, StateDigest, Store, catch_panic};
 
 /// A file up to this size is never compacted.
@@ -47,7 +45,7 @@ fn open(backend: impl StorageBackend, options: StoreOptions) -> Result<Store, Op
     let read = |database: &Database| record::read(&database.begin_read()?);
     // Only runs have checksums that lead to the record. For all else, redb has to check its own.
     let unverified = (!verifies).then(|| read(&database));
-    if !matches!(&unverified, Some(Ok(Record::Known(_, it))) if it.legacy.is_none()) {
+    if !matches!(&unverified, Some(Ok(Record::Known(_, it))) if it.has_only_runs()) {
         // After a failed read, redb only says that there was one.
         let first = unverified.and_then(Result::err);
         database
@@ -72,8 +70,10 @@ fn open(backend: impl StorageBackend, options: StoreOptions) -> Result<Store, Op
     {
         compact(&mut database, &pages, bytes)?;
     }
-    let legacy_readers = Arc::default();
-    let base = Base::new(tree(&database, manifest, pages, &legacy_readers)?);
+    let transaction = database.begin_read().map_err(Fault::from)?;
+    pages.set_table(optional(&transaction, PAGES)?);
+    let base = Base::new(Tree::open(&transaction, manifest, pages.into())?);
+    drop(transaction);
     if verifies {
         verify(&base, &checkpoint)?;
     }
@@ -81,7 +81,6 @@ fn open(backend: impl StorageBackend, options: StoreOptions) -> Result<Store, Op
         database,
         retained: RetainedCheckpoints::new(base, checkpoint, options.unit_bytes).into(),
         options,
-        legacy_readers,
         shrinker: Shrinker::default(),
         was_verified: verifies,
     };
@@ -92,7 +91,7 @@ fn open(backend: impl StorageBackend, options: StoreOptions) -> Result<Store, Op
 /// A new database has format 1, since its cluster's version is not known yet.
 fn initialize(database: &Database) -> Result<(), Fault> {
     let transaction = begin(database)?;
-    format1::create(&transaction)?;
+    Tree::create(&transaction)?;
     record::write(&transaction, &Checkpoint::default(), None)?;
     Ok(transaction.commit()?)
 }
@@ -123,31 +122,6 @@ fn pages(database: &Database, manifest: &Manifest) -> Result<Pages, Fault> {
 
 fn count(pages: &[Range<u64>]) -> u64 {
     pages.iter().map(|it| it.end - it.start).sum()
-}
-
-fn tree(
-    database: &Database,
-    manifest: Manifest,
-    pages: Pages,
-    legacy_readers: &Arc<()>,
-) -> Result<Tree, Fault> {
-    let (transaction, pages) = (database.begin_read()?, Arc::new(pages));
-    pages.set_table(optional(&transaction, PAGES)?);
-    let legacy = manifest.legacy.map(|(start, digest)| {
-        let digest = StateDigest::from_bytes(&digest);
-        Legacy::open(&transaction, start.into(), digest, legacy_readers)
-    });
-    let partitions = manifest.partitions.into_iter();
-    let tree = Tree {
-        legacy: legacy.transpose()?,
-        partitions: partitions.map(|it| Partition::load(it, &pages)).collect(),
-        pages,
-        released_bytes: 0,
-    };
-    if !tree.ranges_join() {
-        return Err(Fault::Corrupt("its partitions are out of order".into()));
-    }
-    Ok(tree)
 }
 
 fn verify(base: &Base, checkpoint: &Checkpoint) -> Result<(), Fault> {

@@ -2,13 +2,11 @@
 //!
 //! In postcard: the format, the [`Checkpoint`], and from format 2 on a [`Manifest`] and a checksum of all that.
 
-use std::ops::Range;
-
 use redb::{ReadTransaction, TableDefinition, WriteTransaction};
 use serde::{Deserialize, Serialize};
 
-use crate::lsm::{PartitionRecord, checksum};
-use crate::tree::Tree;
+use crate::lsm::checksum;
+use crate::tree::Manifest;
 use crate::{Fault, Position, StateDigest, decode, decode_first, encode};
 
 /// The newest format of the file.
@@ -35,23 +33,6 @@ impl Checkpoint {
     }
 }
 
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Manifest {
-    pub(crate) partitions: Vec<PartitionRecord>,
-    /// The key from which rows are in the table of format 1, and their digest.
-    pub(crate) legacy: Option<(Vec<u8>, [u8; 32])>,
-}
-
-impl Manifest {
-    /// The pages of its runs, in order.
-    pub(crate) fn pages(&self) -> Vec<Range<u64>> {
-        let runs = self.partitions.iter().flat_map(|it| &it.runs);
-        let mut pages: Vec<_> = runs.map(|run| run.pages.clone()).collect();
-        pages.sort_by_key(|pages| pages.start);
-        pages
-    }
-}
-
 pub(crate) enum Record {
     /// The database is new.
     Missing,
@@ -74,30 +55,22 @@ pub(crate) fn read(transaction: &ReadTransaction) -> Result<Record, Fault> {
     }
     let (checkpoint, rest) = decode_first::<Checkpoint>(rest)?;
     let manifest = match bytes.value().split_last_chunk() {
-        _ if format == 1 => Manifest {
-            partitions: Vec::new(),
-            legacy: Some((Vec::new(), checkpoint.digest)),
-        },
+        _ if format == 1 => Manifest::without_runs(checkpoint.digest),
         Some((covered, sum)) if checksum(covered) == *sum => decode(rest)?,
         _ => return Err(damaged()),
     };
     Ok(Record::Known(checkpoint, manifest))
 }
 
-/// Without a tree that has partitions, the record is of format 1.
+/// Without a manifest, the record is of format 1.
 pub(crate) fn write(
     transaction: &WriteTransaction,
     checkpoint: &Checkpoint,
-    tree: Option<&Tree>,
+    manifest: Option<Manifest>,
 ) -> Result<(), Fault> {
-    let bytes = match tree.filter(|tree| !tree.partitions.is_empty()) {
+    let bytes = match manifest {
         None => encode(&(1_u32, checkpoint)),
-        Some(tree) => {
-            let legacy = tree.legacy.as_ref();
-            let manifest = Manifest {
-                partitions: tree.partitions.iter().map(|it| it.record()).collect(),
-                legacy: legacy.map(|it| (it.start.to_vec(), it.digest.to_bytes())),
-            };
+        Some(manifest) => {
             let mut bytes = encode(&(FORMAT, checkpoint, manifest));
             bytes.extend(checksum(&bytes));
             bytes

@@ -309,7 +309,7 @@ fn a_conversion_can_be_interrupted() {
     interrupt(&filled(Format::Table, 22), |node| {
         node.write([4], None)?;
         let tree = node.store.writer().tree();
-        assert!(tree.legacy_of(&key(2)).is_none() && tree.legacy_of(&key(20)).is_some());
+        assert!(tree.is_in_runs(&key(2)) && !tree.is_in_runs(&key(20)));
         drop(tree);
         node.write([2, 20], Some(5))?;
         node.settle()

@@ -163,7 +163,7 @@ fn each_checkpoint_keeps_its_rows_through_the_conversion_and_merges() {
         }
         let tree = state.store.writer().tree();
         assert_eq!(tree.partitions.is_empty(), round < 8);
-        half_converted += u32::from(tree.legacy.is_some() && tree.partitions.len() > 1);
+        half_converted += u32::from(tree.has_legacy() && tree.partitions.len() > 1);
     }
     let metrics = state.store.base().metrics();
     assert!(half_converted > 0 && metrics.format == 2 && metrics.merged_bytes > 0);

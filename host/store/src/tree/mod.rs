@@ -1,11 +1,18 @@
 //! The rows on disk as one commit has them: in partitions of runs, in the table of format 1, or during a conversion in both.
 
+mod format1;
+
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::format1::{Legacy, LegacyRange, LegacyRow};
-use crate::lsm::{DISK_PAGE_BYTES, KeyRange, Pages, Partition, PartitionRows, Run, RunRow};
-use crate::{Fault, Key, Revision, Row};
+use redb::ReadTransaction;
+use serde::{Deserialize, Serialize};
+
+use crate::lsm::{
+    DISK_PAGE_BYTES, KeyRange, Pages, Partition, PartitionRecord, PartitionRows, Run, RunRow,
+};
+use crate::{Fault, Key, Revision, Row, StateDigest};
+use format1::{Legacy, LegacyRange, LegacyRow, ROWS};
 
 #[derive(Clone)]
 pub(crate) struct Tree {
@@ -13,9 +20,42 @@ pub(crate) struct Tree {
     /// In the order of their keys; the first begins at the empty key. Format 1 has none.
     pub(crate) partitions: Vec<Arc<Partition>>,
     /// The rows that are not converted yet. Their keys are after all others.
-    pub(crate) legacy: Option<Legacy>,
+    legacy: Option<Legacy>,
+    /// Each [`Legacy`] of this file has a weak reference to it.
+    legacy_readers: Arc<()>,
     /// Disk space that this commit and earlier ones have stopped using. An older tree keeps at most the difference.
     pub(crate) released_bytes: u64,
+}
+
+/// What a checkpoint's record says of its tree.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Manifest {
+    partitions: Vec<PartitionRecord>,
+    /// The key from which rows are in the table of format 1, and their digest.
+    legacy: Option<(Vec<u8>, [u8; 32])>,
+}
+
+impl Manifest {
+    /// Stands for the manifest that a record of format 1 lacks.
+    pub(crate) fn without_runs(digest: [u8; 32]) -> Self {
+        Self {
+            partitions: Vec::new(),
+            legacy: Some((Vec::new(), digest)),
+        }
+    }
+
+    /// Whether all rows are in runs.
+    pub(crate) fn has_only_runs(&self) -> bool {
+        self.legacy.is_none()
+    }
+
+    /// The pages of its runs, in order.
+    pub(crate) fn pages(&self) -> Vec<Range<u64>> {
+        let runs = self.partitions.iter().flat_map(|it| &it.runs);
+        let mut pages: Vec<_> = runs.map(|run| run.pages.clone()).collect();
+        pages.sort_by_key(|pages| pages.start);
+        pages
+    }
 }
 
 /// A row on disk.
@@ -48,6 +88,44 @@ impl Stored {
 }
 
 impl Tree {
+    pub(crate) fn open(
+        transaction: &ReadTransaction,
+        manifest: Manifest,
+        pages: Arc<Pages>,
+    ) -> Result<Self, Fault> {
+        let partitions = manifest.partitions.into_iter();
+        let mut tree = Self {
+            partitions: partitions.map(|it| Partition::load(it, &pages)).collect(),
+            pages,
+            legacy: None,
+            legacy_readers: Arc::default(),
+            released_bytes: 0,
+        };
+        if let Some((start, digest)) = manifest.legacy {
+            let digest = StateDigest::from_bytes(&digest);
+            tree.open_legacy(transaction.open_table(ROWS)?, start.into(), digest);
+        }
+        if !tree.ranges_join() {
+            return Err(Fault::Corrupt("its partitions are out of order".into()));
+        }
+        Ok(tree)
+    }
+
+    /// `None` in format 1.
+    pub(crate) fn manifest(&self) -> Option<Manifest> {
+        let legacy = self.legacy.as_ref();
+        (!self.partitions.is_empty()).then(|| Manifest {
+            partitions: self.partitions.iter().map(|it| it.record()).collect(),
+            legacy: legacy.map(|it| (it.start.to_vec(), it.digest.to_bytes())),
+        })
+    }
+
+    /// A tree without rows in the same file, to receive a snapshot.
+    pub(crate) fn emptied(mut self) -> Self {
+        (self.partitions, self.legacy) = (Vec::new(), None);
+        self
+    }
+
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Stored>, Fault> {
         Ok(match self.legacy_of(key) {
             Some(legacy) => legacy.get(key)?.map(Stored::Legacy),
@@ -57,7 +135,12 @@ impl Tree {
         })
     }
 
-    pub(crate) fn legacy_of(&self, key: &[u8]) -> Option<&Legacy> {
+    /// Whether a key belongs to a partition.
+    pub(crate) fn is_in_runs(&self, key: &[u8]) -> bool {
+        self.legacy_of(key).is_none()
+    }
+
+    fn legacy_of(&self, key: &[u8]) -> Option<&Legacy> {
         self.legacy.as_ref().filter(|legacy| *legacy.start <= *key)
     }
 
