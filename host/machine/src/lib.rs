@@ -9,15 +9,17 @@
 //! work that may run elsewhere ([`FlushJob`], [`Maintenance`], queries on a [`View`]) is handed out as values. Only compiled code is
 //! kept in files of its own ([`Engine::keep_compiled`]): nothing depends on whether they are there.
 //!
-//! The rows are kept by [`hostd_store`]. A feature's folder has its rows, and up to two modules with fixed names: `commands`
-//! has the methods of [`Machine`] that change them, and `reads` has those of [`View`]. These two count as parts of `machine` and
-//! `view`. With that, each module uses only modules of the lines above it, or of its own line, never in a circle:
+//! The rows are kept by [`hostd_store`]. A feature's folder has its rows, and up to three modules with fixed names: `commands`
+//! has the methods of [`Machine`] that change them, `reads` has those of [`View`], and `imports` has the functions that plugins
+//! call. These count as parts of `machine`, `view` and `sandbox`.
+//!
+//! With that, each module uses only modules of the lines above it, or of its own line, never in a circle:
 //!
 //! | modules | what they are |
 //! |---|---|
-//! | `time` | when a command runs |
-//! | `keyspace`, `tables`, `timers`, `outbox`, `settings`, `sessions` | features whose rows need no plugin |
-//! | `sandbox` | compiles plugins and runs their code; `imports` has a file for each interface in `wit/` |
+//! | `time` | when a command runs; timers, jobs and schedules |
+//! | `data` (key spaces, tables, settings), `outbox`, `sessions` | features whose rows need no plugin |
+//! | `sandbox`, each `imports` | compiles plugins and runs their code |
 //! | `plugins`, `access`, `watch` | features that know plugins |
 //! | `state` | all parts together |
 //! | `view`, each `reads` | answers queries |
@@ -26,17 +28,14 @@
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
 mod access;
-mod keyspace;
+mod data;
 mod machine;
 mod outbox;
 mod plugins;
 mod sandbox;
 mod sessions;
-mod settings;
 mod state;
-mod tables;
 mod time;
-mod timers;
 mod view;
 mod watch;
 

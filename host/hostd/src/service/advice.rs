@@ -217,9 +217,9 @@ mod tests {
         let files = [
             "../../schema/src/call/mod.rs",
             "plugins/commands/mod.rs",
-            "sandbox/imports/events.rs",
-            "sandbox/imports/state.rs",
-            "sandbox/imports/timer.rs",
+            "watch/imports.rs",
+            "data/keyspace/imports/state.rs",
+            "time/timers/imports.rs",
             "sandbox/reply.rs",
         ];
         let read = |file| std::fs::read_to_string(source.join(file)).unwrap();
@@ -229,7 +229,7 @@ mod tests {
             assert!(Limits::info(limit).is_some(), "{limit}");
         }
         let quota = "the plugin may have {max} {what}; remove some";
-        assert!(read("keyspace/usage.rs").contains(quota));
+        assert!(read("data/keyspace/usage.rs").contains(quota));
         for (_, limit) in QUOTAS {
             assert!(Limits::info(limit).is_some(), "{limit}");
         }

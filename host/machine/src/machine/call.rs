@@ -18,7 +18,7 @@ use super::{Called, Machine};
 use crate::Fault;
 use crate::access::callees::Callees;
 use crate::access::policy;
-use crate::keyspace::databases::{Database, Selection};
+use crate::data::keyspace::databases::{Database, Selection};
 use crate::outbox::Source;
 use crate::plugins::catalogue::{Catalogue, Installed, Target};
 use crate::sandbox::{

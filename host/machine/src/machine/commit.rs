@@ -11,7 +11,7 @@ use hostd_store::{Table, Writes, space_prefix, writes_bytes};
 use super::Machine;
 use super::logs::Cause;
 use crate::Fault;
-use crate::keyspace::databases::{Database, Selection};
+use crate::data::keyspace::databases::{Database, Selection};
 use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::plugins::writers;
 use crate::sandbox::{Event, Writer};

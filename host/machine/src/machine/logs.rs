@@ -12,7 +12,7 @@ use crate::outbox::Source;
 use crate::plugins::logs::PluginLogs;
 use crate::sandbox::{Message, end_run, is_failure};
 use crate::time::moment::Moment;
-use crate::timers::jobs::name_and_key;
+use crate::time::timers::jobs::name_and_key;
 
 /// Characters of a timer's name that are kept with each line.
 const NAME_CHARS_MAX: usize = 200;

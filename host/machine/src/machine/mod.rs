@@ -10,7 +10,7 @@
 //!
 //! `transaction` decides whether a group of calls runs, and `turns` bounds what timers, handlers and migrations take of one
 //! entry. `checkpoint` hands the state to the disk and takes it from there. `logs` and `record` keep what calls did.
-//! The commands of a feature are in its folder, such as `timers::commands`.
+//! The commands of a feature are in its folder, such as `outbox::commands`.
 //!
 //! `replay`, `rebuild` and `restore` use a machine that is not the node's own.
 //!

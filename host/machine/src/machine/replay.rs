@@ -161,7 +161,7 @@ impl Replay {
         };
         let state = &mut self.machine.state;
         let (name, next) = (&plugin.description().name, &plugin.settings);
-        let writes = crate::settings::forget_misread(&state.layers, name, next)?;
+        let writes = crate::data::settings::forget_misread(&state.layers, name, next)?;
         let index = state.position.map_or(0, |position| position.index);
         state.layers.merge(writes, Revision::start_of(index))
     }

@@ -12,7 +12,7 @@ use super::commit::overlay_is_full;
 use crate::Fault;
 use crate::access::callees::can_reach_migration;
 use crate::access::policy::{self, Action};
-use crate::keyspace::databases::Database;
+use crate::data::keyspace::databases::Database;
 use crate::sandbox::{Event, busy};
 use crate::state::State;
 use crate::time::moment::Moment;

@@ -7,13 +7,15 @@
 //! | `queue` | adds and ends requests, and keeps those with one ordering key in order |
 //! | `source`, `flows` | sort the ready requests by what has made them, so that the leader can be fair |
 //! | `endpoints` | settings and pauses |
+//! | `imports` | how a plugin makes a request |
 //! | `commands`, `reads` | responses and operators' changes; what the leader and operators read |
 //!
-//! Except for `commands` and `reads`, it must not know: how a request is sent, what a handler does, and who may change what.
+//! Except for `commands`, `reads` and `imports`, it must not know: how a request is sent, what a handler does, and who may change what.
 
 mod commands;
 pub(crate) mod endpoints;
 pub(crate) mod flows;
+pub(crate) mod imports;
 mod queue;
 pub(crate) mod reads;
 pub(crate) mod rows;

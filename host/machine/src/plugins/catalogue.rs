@@ -23,9 +23,9 @@ use serde_bytes::ByteBuf;
 
 use super::uploads;
 use crate::Fault;
-use crate::keyspace::databases::Database;
-use crate::keyspace::prefetch::KeyPatterns;
-use crate::keyspace::usage::{Usage, Usages};
+use crate::data::keyspace::databases::Database;
+use crate::data::keyspace::prefetch::KeyPatterns;
+use crate::data::keyspace::usage::{Usage, Usages};
 use crate::sandbox::{
     Blueprint, CommandUsage, CompileError, Engine, InstancePool, Plugin, UsageMetrics,
 };

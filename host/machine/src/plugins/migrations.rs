@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::catalogue::{Installed, compile};
 use crate::Fault;
-use crate::keyspace::databases::Database;
+use crate::data::keyspace::databases::Database;
 use crate::sandbox::{Engine, Plugin};
 use crate::time::dates::Dates;
 use crate::time::moment::Moment;

@@ -16,7 +16,7 @@ use hostd_store::{Key, Layers, Span, Table, Writes, prefix_end, space_prefix};
 use super::catalogue::{Catalogue, Installed, Record};
 use super::migrations::Moving;
 use crate::Fault;
-use crate::keyspace::databases::Database;
+use crate::data::keyspace::databases::Database;
 use crate::outbox::endpoints;
 use crate::outbox::rows::{Sender, sender_key};
 use crate::sandbox::{Plugin, Shape};
@@ -236,7 +236,7 @@ pub(crate) fn check(
     };
     let mut report = upgrade.check();
     let versions = (running.map(|it| &*it.settings), &*next.settings);
-    crate::settings::check_upgrade(layers, name, versions, &mut report)?;
+    crate::data::settings::check_upgrade(layers, name, versions, &mut report)?;
     Ok(report)
 }
 

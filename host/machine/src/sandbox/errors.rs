@@ -94,12 +94,12 @@ pub(crate) fn out_of_fuel() -> Rejection {
 }
 
 /// The rejection of a command whose plugin broke a rule.
-pub(super) fn trapped(message: &str) -> Rejection {
+pub(crate) fn trapped(message: &str) -> Rejection {
     Rejection::new(RejectionCode::Trapped, message)
 }
 
 /// The rejection of a command that hands the host more than it takes.
-pub(super) fn too_large(message: &str) -> Rejection {
+pub(crate) fn too_large(message: &str) -> Rejection {
     Rejection::new(RejectionCode::TooLarge, message)
 }
 

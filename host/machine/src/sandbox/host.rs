@@ -17,10 +17,10 @@ use super::reply::ReplyBudget;
 use super::shared_buffer::SharedBuffer;
 use super::target::Named;
 use crate::Fault;
-use crate::keyspace::databases::Selection;
-use crate::keyspace::prefetch;
+use crate::data::keyspace::databases::Selection;
+use crate::data::keyspace::prefetch;
+use crate::data::tables::Scratch;
 use crate::outbox::Source;
-use crate::tables::Scratch;
 use crate::time::dates::Dates;
 
 /// Fuel of each host call, in addition to its bytes. It corresponds to the call's time, at one unit for each
@@ -35,15 +35,15 @@ pub(super) const TABLE_ELEMENTS_MAX: usize = 10_000;
 pub(super) const TYPED_TABLE_ELEMENTS_MAX: usize = 20_000;
 
 /// Data of a wasmtime store.
-pub(super) struct HostState {
-    pub(super) scope: Scope,
+pub(crate) struct HostState {
+    pub(crate) scope: Scope,
     pub(super) memory: MemoryLimiter,
     /// Whether the plugin imports `hostd:plugin/typed`.
     pub(super) is_typed: bool,
-    pub(super) layouts: Arc<Layouts>,
-    pub(super) settings: Arc<Settings>,
-    pub(super) scratch: Scratch,
-    pub(super) shared: SharedBuffer,
+    pub(crate) layouts: Arc<Layouts>,
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) scratch: Scratch,
+    pub(crate) shared: SharedBuffer,
 }
 
 impl AsMut<SharedBuffer> for HostState {
@@ -66,22 +66,22 @@ pub struct Event {
 /// What one command works on, and what it has done so far.
 pub(crate) struct Scope {
     /// `None` between commands.
-    pub(super) task: Option<Box<Task>>,
-    pub(super) writes: Writes,
-    pub(super) events: Vec<Event>,
+    pub(crate) task: Option<Box<Task>>,
+    pub(crate) writes: Writes,
+    pub(crate) events: Vec<Event>,
     /// The fuel that the plugins that it called have used.
     pub(super) callees_fuel: u64,
     /// Rows that it has read by the import `state`, and those of its callees. Tables count theirs in [`Scratch`].
-    pub(super) rows_read: Cell<u64>,
-    pub(super) output: Output,
+    pub(crate) rows_read: Cell<u64>,
+    pub(crate) output: Output,
     /// Whether the command has asked who calls.
-    pub(super) asked_caller: bool,
+    pub(crate) asked_caller: bool,
     /// Whether the plugin has got a handle of a resource. Its instance keeps that outside of its memory.
     pub(super) has_new_handle: bool,
     /// Reused for building keys.
-    pub(super) buffer: Vec<u8>,
+    pub(crate) buffer: Vec<u8>,
     /// The first keys that the command has read or written, if they are asked for.
-    pub(super) used_keys: Option<Vec<Key>>,
+    pub(crate) used_keys: Option<Vec<Key>>,
     /// Random numbers for code that runs before the first command.
     beginning: Generator,
 }
@@ -120,9 +120,9 @@ pub(crate) struct Task {
 /// Events that count towards a plugin's limits.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Published {
-    pub(super) events: u64,
+    pub(crate) events: u64,
     /// Total size of their topics and payloads.
-    pub(super) bytes: u64,
+    pub(crate) bytes: u64,
 }
 
 /// Lets a command call other plugins. It is a trait because its implementation, in `nested`, makes instances, which are
@@ -138,7 +138,7 @@ pub(crate) type CallFunction =
 
 impl Task {
     /// A range of rows whose scan has the steps for which the cluster version takes fuel.
-    pub(super) fn span<'a>(&self, start: &'a [u8], end: &'a [u8]) -> Span<'a> {
+    pub(crate) fn span<'a>(&self, start: &'a [u8], end: &'a [u8]) -> Span<'a> {
         Span {
             counts_tombstones: self.cluster_version < VERSION_FREE_TOMBSTONES,
             ..Span::new(start, end)
@@ -250,12 +250,12 @@ impl Scope {
         }
     }
 
-    pub(super) fn task(&mut self) -> Result<&mut Task, Rejection> {
+    pub(crate) fn task(&mut self) -> Result<&mut Task, Rejection> {
         self.task.as_deref_mut().ok_or_else(outside)
     }
 
     /// Notes that the command has used a row, if its keys are asked for.
-    pub(super) fn note_used(&mut self, row_key: &[u8]) {
+    pub(crate) fn note_used(&mut self, row_key: &[u8]) {
         if let Some(used) = &mut self.used_keys
             && let key = &row_key[space_prefix(0).len()..]
             && used.len() < prefetch::KEYS_MAX
@@ -275,7 +275,7 @@ impl Scope {
     }
 
     /// The task and the writes of a command that may write.
-    pub(super) fn writable(&mut self) -> Result<(&mut Task, &mut Writes), Rejection> {
+    pub(crate) fn writable(&mut self) -> Result<(&mut Task, &mut Writes), Rejection> {
         let task = self.task.as_deref_mut().ok_or_else(outside)?;
         match task.access {
             Access::Write => Ok((task, &mut self.writes)),
@@ -287,7 +287,7 @@ impl Scope {
     }
 
     /// The task and the writes of a command that only reads here.
-    pub(super) fn readable(&self) -> Result<(&Task, &Writes), Rejection> {
+    pub(crate) fn readable(&self) -> Result<(&Task, &Writes), Rejection> {
         let task = self.task.as_deref().ok_or_else(outside)?;
         Ok((task, &self.writes))
     }
@@ -299,18 +299,18 @@ impl Scope {
     }
 
     /// Writes a message to the node's log.
-    pub(super) fn log(&mut self, level: Level, message: &str) {
+    pub(crate) fn log(&mut self, level: Level, message: &str) {
         let (output, plugin) = self.output();
         output.message(plugin, level, message);
     }
 }
 
-pub(super) fn outside() -> Rejection {
+pub(crate) fn outside() -> Rejection {
     trapped("the plugin called its host outside of a command")
 }
 
 /// Takes a host call's fuel from the command: a fixed part and one unit a byte moved.
-pub(super) fn charge(
+pub(crate) fn charge(
     store: &mut StoreContextMut<'_, HostState>,
     bytes: usize,
 ) -> wasmtime::Result<()> {
@@ -318,7 +318,7 @@ pub(super) fn charge(
 }
 
 /// Takes fuel for bytes that a host call has read.
-pub(super) fn charge_bytes(
+pub(crate) fn charge_bytes(
     store: &mut StoreContextMut<'_, HostState>,
     bytes: usize,
 ) -> wasmtime::Result<()> {
@@ -336,7 +336,7 @@ impl Meter {
     }
 
     /// Takes so much, or all there is and ends the command.
-    pub(super) fn take(&mut self, units: u64) -> wasmtime::Result<()> {
+    pub(crate) fn take(&mut self, units: u64) -> wasmtime::Result<()> {
         let left = self.left.checked_sub(units);
         self.left = left.unwrap_or(0);
         left.map(drop).ok_or_else(|| out_of_fuel().into())
@@ -344,7 +344,7 @@ impl Meter {
 }
 
 /// Does a host call's work, which takes fuel as it goes.
-pub(super) fn metered<T>(
+pub(crate) fn metered<T>(
     store: &mut StoreContextMut<'_, HostState>,
     work: impl FnOnce(&mut Scope, &mut Meter) -> wasmtime::Result<T>,
 ) -> wasmtime::Result<T> {

@@ -29,9 +29,9 @@ use super::source_lines::SourceLines;
 use super::types::{Description, Refused, Token, pack};
 use super::{Engine, Plugin, reply};
 use crate::Fault;
-use crate::keyspace::databases::Selection;
-use crate::keyspace::prefetch::KeyPatterns;
-use crate::tables::Scratch;
+use crate::data::keyspace::databases::Selection;
+use crate::data::keyspace::prefetch::KeyPatterns;
+use crate::data::tables::Scratch;
 
 /// Bytes that may be copied out of a guest for one call, so that a list whose items all point at
 /// the same memory cannot become gigabytes here. Fixed by the cluster version.

@@ -14,7 +14,7 @@
 //! | `instances`, `instance_pool` | where commands and queries get instances; idle ones for the next query |
 //! | `slots`, `address_space` | how many instances there can be, and which of them get a slot first |
 //! | `host` | what one command works on, and its fuel |
-//! | `imports`, `wasi` | the functions that a plugin can call |
+//! | `imports`, `wasi` | the functions that a plugin can call; those of a feature are in its folder |
 //! | `errors`, `source_lines` | tells rejections from faults; where in its source a plugin has stopped |
 //!
 //! It must not know: the log, sessions, access rules, which plugins a cluster has.
@@ -25,8 +25,8 @@ mod compile;
 mod compile_cost;
 mod compiled;
 mod engine;
-mod errors;
-mod host;
+pub(crate) mod errors;
+pub(crate) mod host;
 mod imports;
 mod inspect;
 mod instance;
@@ -34,18 +34,18 @@ mod instance_pool;
 mod instances;
 mod instruction_costs;
 mod nested;
-mod output;
+pub(crate) mod output;
 mod parts;
 mod plugin;
 mod random;
 mod reply;
 mod reset;
 mod shapes;
-mod shared_buffer;
+pub(crate) mod shared_buffer;
 mod slots;
 mod source_lines;
 mod target;
-mod types;
+pub(crate) mod types;
 mod unsupported;
 mod usage_metrics;
 mod wasi;

@@ -22,8 +22,8 @@ use super::instances::{Blueprint, Instances};
 use super::output::{end_run, is_failure};
 use super::target::Named;
 use super::{CommandUsage, ReplyBudget};
-use crate::keyspace::databases::{Database, Selection};
-use crate::keyspace::prefetch::KeyPatterns;
+use crate::data::keyspace::databases::{Database, Selection};
+use crate::data::keyspace::prefetch::KeyPatterns;
 
 /// How many calls can be inside each other, below the command itself. Fixed by the cluster version.
 pub const CALL_DEPTH_MAX: usize = 4;

@@ -175,7 +175,7 @@ impl Message {
 
 /// What one command has written.
 #[derive(Debug, Default)]
-pub(super) struct Output {
+pub(crate) struct Output {
     lines: u32,
     bytes: usize,
     /// Unfinished lines of standard output and standard error: many programs write a line in pieces.
@@ -207,7 +207,7 @@ impl Output {
     }
 
     /// Replaces the places that [`Self::explain`] shows if it gets none.
-    pub(super) fn note_sample(&mut self, places: &str) {
+    pub(crate) fn note_sample(&mut self, places: &str) {
         places[..places.floor_char_boundary(MESSAGE_BYTES_MAX)].clone_into(&mut self.sample);
     }
 
@@ -268,7 +268,7 @@ impl Output {
     }
 
     /// Adds a line to [`Self::first_errors`].
-    pub(super) fn note_first_error(&mut self, line: &str) {
+    pub(crate) fn note_first_error(&mut self, line: &str) {
         if self.first_errors.len() < FIRST_ERRORS_MAX {
             let line = line[..line.floor_char_boundary(ERROR_BYTES_MAX)].replace('\n', " ");
             self.first_errors.push(one_line(&line).to_string());

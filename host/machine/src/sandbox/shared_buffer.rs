@@ -20,11 +20,11 @@ pub(super) const ABSENT: u32 = u32::MAX;
 
 /// A plugin's shared buffer. It exists only inside the data of the plugin's store, and must not be moved out of it.
 #[derive(Default)]
-pub(super) struct SharedBuffer {
+pub(crate) struct SharedBuffer {
     /// Its address in this process, and its size. `None` if the plugin has none.
     place: Option<(usize, usize)>,
     /// The last result that did not fit, until the plugin takes it.
-    pub(super) overflow: Vec<u8>,
+    pub(crate) overflow: Vec<u8>,
 }
 
 impl SharedBuffer {
@@ -68,7 +68,7 @@ impl SharedBuffer {
 
     /// Consecutive parts of these sizes, from the start of the exchange area.
     #[inline]
-    pub(super) fn read<const N: usize>(
+    pub(crate) fn read<const N: usize>(
         &mut self,
         sizes: [u32; N],
     ) -> Result<[&[u8]; N], Rejection> {
@@ -82,7 +82,7 @@ impl SharedBuffer {
 
     /// Hands over the result of an import, and returns its size.
     #[inline]
-    pub(super) fn put_result(&mut self, result: Option<&[u8]>) -> Result<u32, Rejection> {
+    pub(crate) fn put_result(&mut self, result: Option<&[u8]>) -> Result<u32, Rejection> {
         let Some(result) = result else {
             return Ok(ABSENT);
         };

@@ -197,7 +197,7 @@ impl From<protocol::Rejection> for Refused {
 }
 
 /// Appends bytes after their length, as `scan` and `call-packed` have them.
-pub(super) fn pack(buffer: &mut Vec<u8>, bytes: &[u8]) {
+pub(crate) fn pack(buffer: &mut Vec<u8>, bytes: &[u8]) {
     // Keys, values and arguments are bounded far below 4 GiB.
     buffer.extend_from_slice(&(bytes.len() as u32).to_le_bytes());
     buffer.extend_from_slice(bytes);

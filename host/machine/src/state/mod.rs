@@ -16,17 +16,17 @@ use hostd_store::{
     Base, Checkpoint, Layers, Old, REUSED_WRITES_MAX, Revision, Sizes, Table, Writes,
 };
 
-use crate::keyspace::databases::Database;
-use crate::keyspace::usage::{self, Usage};
+use crate::data::keyspace::databases::Database;
+use crate::data::keyspace::usage::{self, Usage};
+use crate::data::tables::indexes;
 use crate::outbox::OutboxVersion;
 use crate::plugins::catalogue::Catalogue;
 use crate::plugins::migrations::{self, Migrations};
 use crate::plugins::writers::NotedShapes;
 use crate::sandbox::Engine;
 use crate::sessions::Sessions;
-use crate::tables::indexes;
-use crate::timers::failed::Groups;
-use crate::timers::{Front, Timer};
+use crate::time::timers::failed::Groups;
+use crate::time::timers::{Front, Timer};
 use crate::{Fault, Position};
 use backoffs::{Backoffs, Kind};
 use system::System;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::removals::Removals;
 use crate::Fault;
-use crate::keyspace::usage::Usages;
+use crate::data::keyspace::usage::Usages;
 use crate::time::dates::Dates;
 
 /// What the cluster's first command fixed.

@@ -7,7 +7,7 @@
 //! | `rows` | join tokens, uploads, versions of keys |
 //! | `past` | what admins read of an earlier state |
 //!
-//! The reads of a feature are in its folder, such as `timers::reads`.
+//! The reads of a feature are in its folder, such as `outbox::reads`.
 //!
 //! It must not know: the machine, and where entries come from.
 
@@ -34,7 +34,8 @@ use serde_bytes::ByteBuf;
 pub use query::{Budget, Dependencies, Query, QueryTime};
 
 use crate::access::policy;
-use crate::keyspace::usage::Usages;
+use crate::data::keyspace::usage::Usages;
+use crate::data::tables::indexes::Indexes;
 use crate::outbox::OutboxVersion;
 use crate::plugins::catalogue::Catalogue;
 use crate::plugins::logs::PluginLogs;
@@ -44,9 +45,8 @@ use crate::sandbox::{Engine, Plugin};
 use crate::state::State;
 use crate::state::backoffs::Backoffs;
 use crate::state::system::System;
-use crate::tables::indexes::Indexes;
 use crate::time::dates::Dates;
-use crate::timers::failed::Groups;
+use crate::time::timers::failed::Groups;
 use crate::{Fault, Position};
 
 /// The state after some entry, frozen.

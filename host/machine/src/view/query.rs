@@ -11,7 +11,7 @@ use super::View;
 use crate::Fault;
 use crate::access::callees::Callees;
 use crate::access::policy::{self, Action};
-use crate::keyspace::databases::Selection;
+use crate::data::keyspace::databases::Selection;
 use crate::outbox::Source;
 use crate::plugins::catalogue::{QUERY_FUEL_TIMES, Target};
 use crate::sandbox::{

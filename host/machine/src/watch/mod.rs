@@ -4,6 +4,7 @@
 
 mod collect;
 mod deferred;
+pub(crate) mod imports;
 mod keys;
 mod lazy;
 mod past;

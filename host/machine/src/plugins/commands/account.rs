@@ -8,12 +8,12 @@ use hostd_store::{Key, Span, Value, Writes, prefix_end, space_prefix};
 
 use super::convert::{Converter, Halt, in_space};
 use crate::Fault;
+use crate::data::tables::indexes::Indexes;
 use crate::machine::Machine;
 use crate::plugins::catalogue::{Installed, Record};
 use crate::plugins::migrations::{self, Accounting, Moving, Phase};
 use crate::plugins::writers;
 use crate::sandbox::Plugin;
-use crate::tables::indexes::Indexes;
 use crate::time::moment::Moment;
 
 impl Machine {

@@ -9,13 +9,13 @@ use hostd_schema::{Language, Ledger, Table, Transition};
 use hostd_store::{Key, Value, Writes, data_key, space_prefix};
 
 use crate::Fault;
+use crate::data::tables::indexes::{self, Indexes};
+use crate::data::tables::refusals;
 use crate::machine::Machine;
 use crate::plugins::catalogue::Installed;
 use crate::plugins::migrations::{self, Accounting, Moving, Phase};
 use crate::sandbox::{CommandTime, Generator, GuestPair};
 use crate::state::backoffs::TURN_FUEL;
-use crate::tables::indexes::{self, Indexes};
-use crate::tables::refusals;
 use crate::time::moment::Moment;
 
 /// A key and its value.

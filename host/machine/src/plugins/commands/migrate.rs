@@ -11,7 +11,8 @@ use hostd_store::{Layers, Span, Writes, prefix_end, space_prefix};
 
 use super::convert::{Converter, Halt, Pair};
 use crate::Fault;
-use crate::keyspace::usage;
+use crate::data::keyspace::usage;
+use crate::data::tables::indexes;
 use crate::machine::Machine;
 use crate::machine::call::{Code, Origin};
 use crate::machine::commit::Ran;
@@ -22,7 +23,6 @@ use crate::plugins::migrations::{Accounting, Migration, Moving, Others, Phase, r
 use crate::sandbox::{Finished, Instance, Plugin, Task};
 use crate::state::backoffs::TURN_FUEL;
 use crate::state::system::Dropping;
-use crate::tables::indexes;
 use crate::time::moment::Moment;
 
 /// Rows and bytes of one step. Steps are small, so that other commands are not delayed. Fixed by the cluster version.

@@ -19,12 +19,13 @@ use hostd_store::{Table, Writes};
 use super::catalogue::{Catalogue, KeptVersion, Record};
 use super::migrations::Phase;
 use super::uploads;
-use crate::keyspace::databases::Database;
+use crate::Fault;
+use crate::data::keyspace::databases::Database;
+use crate::data::settings;
 use crate::machine::Machine;
 use crate::sandbox::{CompileError, Engine, Plugin, PluginError};
 use crate::state::system::Dropping;
 use crate::time::moment::Moment;
-use crate::{Fault, settings};
 
 /// How the reason of a migration that an operator has ended begins.
 const CANCELLED: &str = "cancelled by";

@@ -12,12 +12,12 @@ use hostd_store::{Key, Writes, space_prefix};
 use super::convert::Halt;
 use super::migrate::{is_last_step, rows_after};
 use crate::Fault;
+use crate::data::tables::indexes::{self, Indexes, Prefix};
 use crate::machine::Machine;
 use crate::plugins::catalogue::{Installed, Record};
 use crate::plugins::migrations::{self, Moving};
 use crate::plugins::writers;
 use crate::sandbox::Plugin;
-use crate::tables::indexes::{self, Indexes, Prefix};
 use crate::time::moment::Moment;
 
 /// Findings that a refusal names. `hostctl plugin upgrade` lists all.

@@ -5,6 +5,7 @@
 //!
 //! It must not know: other nodes, and who asks.
 
+pub(crate) mod imports;
 mod lines;
 
 use std::collections::{BTreeMap, VecDeque};

@@ -1,27 +1,23 @@
 //! The functions that a plugin can import: one file for each interface of `wit/`, with the same name.
 
-pub(super) mod caller;
 pub(super) mod calls;
-pub(super) mod claims;
-mod clock;
-pub(super) mod databases;
-pub(super) mod deadlines;
-mod events;
 pub(super) mod hashes;
-mod log;
-pub(super) mod outbox;
 pub(super) mod random;
-pub(super) mod settings;
-mod state;
-pub(super) mod tables;
-mod timer;
 pub(super) mod triggers;
 pub(super) mod typed;
-pub(super) mod zones;
 
 use wasmtime::component::Linker;
 
 use super::host::HostState;
+pub(super) use crate::access::imports::{caller, claims};
+pub(super) use crate::data::keyspace::imports::{databases, state};
+pub(super) use crate::data::settings::imports as settings;
+pub(super) use crate::data::tables::imports as tables;
+pub(super) use crate::outbox::imports as outbox;
+pub(super) use crate::plugins::logs::imports as log;
+pub(super) use crate::time::imports::{clock, deadlines, zones};
+pub(super) use crate::time::timers::imports as timer;
+pub(super) use crate::watch::imports as events;
 
 /// Every interface that a component may import.
 pub(super) const INTERFACES: [&str; 19] = [

@@ -1,0 +1,17 @@
+//! Reads and writes the rows of tables, with their indexes and sequences: for plugins, and for operators.
+//!
+//! Its fuel follows from the rows alone, never from where a node has them.
+//!
+//! Except for `commands`, `reads` and `imports`, it must not know: WebAssembly, the log, who asks.
+
+mod access;
+mod commands;
+pub(crate) mod imports;
+pub(crate) mod indexes;
+mod query;
+pub(crate) mod reads;
+pub(crate) mod refusals;
+mod write;
+
+pub(crate) use access::{Scratch, Stop, Tables};
+pub(crate) use write::Mode;

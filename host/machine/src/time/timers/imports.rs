@@ -1,0 +1,83 @@
+//! The import `wit/timer.wit`. Timers are rows of the state, so a rejected command sets none.
+
+use hostd_protocol::cluster_version::VERSION_TRIGGERS;
+use hostd_protocol::timers::parse_run;
+use hostd_store::Writes;
+use wasmtime::StoreContextMut;
+use wasmtime::component::Linker;
+
+use crate::sandbox::errors::{too_large, trapped};
+use crate::sandbox::host::{HostState, Scope, Task, charge};
+use crate::time::timers;
+
+pub(crate) const INTERFACE: &str = "hostd:plugin/timer@0.1.0";
+
+pub(crate) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
+    let mut interface = linker.instance(INTERFACE)?;
+    interface.func_wrap(
+        "set",
+        |mut store: StoreContextMut<'_, HostState>, (id, at): (Vec<u8>, u64)| {
+            charge(&mut store, id.len())?;
+            let (task, writes) = changeable(&mut store.data_mut().scope)?;
+            check_own(task, &id)?;
+            if id.len() as u64 > task.limits.key_bytes_max {
+                return Err(too_large("a timer's id is over the limit").into());
+            }
+            // A handler that sets its timer for now, or for the past, comes after all other timers
+            // that are due.
+            let at = at.max(task.time.now() + 1);
+            Ok(timers::set(
+                &task.layers,
+                writes,
+                task.databases.get().timers,
+                &id,
+                at,
+            )?)
+        },
+    )?;
+    interface.func_wrap(
+        "cancel",
+        |mut store: StoreContextMut<'_, HostState>, (id,): (Vec<u8>,)| {
+            charge(&mut store, id.len())?;
+            let (task, writes) = changeable(&mut store.data_mut().scope)?;
+            check_own(task, &id)?;
+            Ok(timers::cancel(
+                &task.layers,
+                writes,
+                task.databases.get().timers,
+                &id,
+            )?)
+        },
+    )?;
+    interface.func_wrap(
+        "get",
+        |mut store: StoreContextMut<'_, HostState>, (id,): (Vec<u8>,)| {
+            charge(&mut store, id.len())?;
+            let (task, writes) = store.data().scope.readable()?;
+            Ok((timers::due(
+                &task.layers,
+                writes,
+                task.databases.get().timers,
+                &id,
+            )?,))
+        },
+    )
+}
+
+/// A plugin's callers may choose its ids, and must not start or stop a schedule that way.
+fn check_own(task: &Task, id: &[u8]) -> wasmtime::Result<()> {
+    if task.cluster_version >= VERSION_TRIGGERS && parse_run(id).is_some() {
+        return Err(trapped("the plugin tried to change the timer of a schedule").into());
+    }
+    Ok(())
+}
+
+/// The task and the writes of a command that may change timers, and so whole databases.
+pub(crate) fn changeable(scope: &mut Scope) -> wasmtime::Result<(&mut Task, &mut Writes)> {
+    let (task, writes) = scope.writable()?;
+    if task.migrating {
+        let message = "the plugin tried to change a timer while its state is migrated";
+        return Err(trapped(message).into());
+    }
+    Ok((task, writes))
+}

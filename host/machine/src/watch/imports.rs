@@ -1,0 +1,42 @@
+//! The import `wit/events.wit`: events that subscribers get once the command has taken effect.
+
+use std::sync::Arc;
+
+use wasmtime::StoreContextMut;
+use wasmtime::component::{Linker, WasmList, WasmStr};
+
+use crate::sandbox::errors::too_large;
+use crate::sandbox::host::{Event, HostState, charge};
+
+pub(crate) const INTERFACE: &str = "hostd:plugin/events@0.1.0";
+
+pub(crate) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
+    linker.instance(INTERFACE)?.func_wrap(
+        "publish",
+        |mut store: StoreContextMut<'_, HostState>, (topic, payload): (WasmStr, WasmList<u8>)| {
+            let topic: Arc<str> = (&*topic.to_str(&store)?).into();
+            let payload: Arc<[u8]> = payload.as_le_slice(&store).into();
+            let bytes = topic.len() + payload.len();
+            charge(&mut store, bytes)?;
+            let scope = &mut store.data_mut().scope;
+            let (task, _) = scope.writable()?;
+            let plugin = Arc::clone(&task.plugin_name);
+            let (limits, published) = (&task.limits, &mut task.published);
+            if published.events >= limits.events_max {
+                return Err(too_large("more events than one command may publish").into());
+            }
+            published.events += 1;
+            published.bytes += bytes as u64;
+            if published.bytes > limits.event_bytes_max {
+                let message = "more bytes of events than one command may publish";
+                return Err(too_large(message).into());
+            }
+            scope.events.push(Event {
+                plugin,
+                topic,
+                payload,
+            });
+            Ok(())
+        },
+    )
+}
