@@ -7,7 +7,7 @@
 //! - A name that a module only imports or re-exports counts as a use of that module and of the one it comes from. So
 //!   `super::Page` uses the sibling `page` if `mod.rs` says `use page::Page`. Glob imports are not followed.
 //! - A parent and its children are one unit: a child may use what its parent's `mod.rs` defines, and the parent its children.
-//! - A module that only adds methods to a type of another module counts as a child of that one, if [`PARTS`] says so. So a
+//! - A module that only extends another one, as with methods of its type, counts as its child if [`PARTS`] says so. So a
 //!   feature's folder can have its rows, which the machine uses, and its commands, which use the machine.
 //! - Method calls name no module, so they are not seen. Tests may import what they like.
 
@@ -43,10 +43,11 @@ const FLAT: [&str; 9] = [
     "tools/data",
 ];
 
-/// (crate, child, owner): in this crate, `feature::child` counts as `owner::feature`.
-const PARTS: [(&str, &str, &str); 2] = [
+/// (crate, child, owner): in this crate, `feature::child` counts as `owner::feature`, also if the feature is in a folder.
+const PARTS: [(&str, &str, &str); 3] = [
     ("host/machine", "commands", "machine"),
     ("host/machine", "reads", "view"),
+    ("host/machine", "imports", "sandbox::imports"),
 ];
 
 /// Checks all crates, and says which files close a circle.
@@ -82,6 +83,8 @@ struct Graph {
     uses: BTreeMap<String, BTreeMap<String, Vec<Use>>>,
     /// What the first lines of each module say.
     about: BTreeMap<String, String>,
+    /// The modules that have one of [`PARTS`].
+    features: BTreeSet<String>,
 }
 
 /// A file that uses something of another module.
@@ -111,15 +114,26 @@ fn resolve<'a>(path: &[String], modules: &BTreeMap<&[String], &'a Module>) -> Ve
     }
 }
 
+/// If a module is in one of [`PARTS`]: the length of its feature's path, and the owner.
+fn part(of_crate: &str, path: &[String]) -> Option<(usize, &'static str)> {
+    (1..path.len()).find_map(|at| {
+        let (.., owner) = PARTS
+            .iter()
+            .find(|it| it.0 == of_crate && it.1 == path[at])?;
+        (path[..=at].join("::") != *owner).then_some((at, *owner))
+    })
+}
+
 /// Where a module of a crate stands in the order: at its own path, unless it is one of [`PARTS`].
 fn place(of_crate: &str, path: &[String]) -> Vec<String> {
-    let [feature, child, rest @ ..] = path else {
+    let Some((at, owner)) = part(of_crate, path) else {
         return path.to_vec();
     };
-    match PARTS.iter().find(|it| it.0 == of_crate && it.1 == child) {
-        Some((_, _, owner)) => [&[(*owner).to_owned(), feature.clone()], rest].concat(),
-        None => path.to_vec(),
-    }
+    let mut place: Vec<_> = owner.split("::").map(str::to_owned).collect();
+    // As one name, so that the parts of all features are siblings.
+    place.push(path[..at].join("/"));
+    place.extend_from_slice(&path[at + 1..]);
+    place
 }
 
 /// The two children of one folder that contain these modules. `None` if one of the modules contains the other.
@@ -135,8 +149,12 @@ impl Graph {
         let mut graph = Self {
             uses: BTreeMap::new(),
             about: BTreeMap::new(),
+            features: BTreeSet::new(),
         };
         for module in modules.iter().filter(|module| !module.path.is_empty()) {
+            if let Some((at, _)) = part(of_crate, &module.path) {
+                graph.features.insert(module.path[..at].join("::"));
+            }
             let own = place(of_crate, &module.path);
             let name = own.join("::");
             graph.about.insert(name.clone(), module.about.clone());
@@ -190,9 +208,10 @@ impl Graph {
             .collect()
     }
 
-    /// The top-level modules whose first lines do not say what they must not know.
+    /// The top-level modules and features whose first lines do not say what they must not know.
     fn without_border(&self) -> Vec<&str> {
-        let about = self.about.iter().filter(|(name, _)| !name.contains("::"));
+        let needs_border = |name: &str| !name.contains("::") || self.features.contains(name);
+        let about = self.about.iter().filter(|(name, _)| needs_border(name));
         let silent = about.filter(|(_, about)| !about.contains("must not know"));
         silent.map(|(module, _)| module.as_str()).collect()
     }
@@ -276,6 +295,30 @@ mod tests {
         };
         assert_eq!(circles("mod commands;"), 0);
         assert_eq!(circles("mod commands; use crate::machine::Machine;"), 1);
+    }
+
+    #[test]
+    fn imports_of_a_feature_stand_where_those_of_the_sandbox_do() {
+        for (rows, imports, circles) in [
+            ("", "use crate::sandbox::host::Host; use super::Row;", 0),
+            ("use crate::sandbox::host::Host;", "use super::Row;", 1),
+            ("", "use crate::sandbox::engine::Engine;", 1),
+            ("", "use crate::machine::Machine;", 1),
+        ] {
+            let (graph, _) = graph_of(&[
+                ("lib.rs", "mod data; mod machine; mod sandbox;"),
+                ("machine.rs", "use crate::sandbox::engine::Engine;"),
+                ("sandbox/mod.rs", "mod engine; mod host; mod imports;"),
+                ("sandbox/engine.rs", "use super::imports::add_all;"),
+                ("sandbox/host.rs", ""),
+                ("sandbox/imports.rs", "use crate::data::rows::imports::add;"),
+                ("data/mod.rs", "mod rows;"),
+                ("data/rows/mod.rs", format!("mod imports; {rows}").as_str()),
+                ("data/rows/imports.rs", imports),
+            ]);
+            assert_eq!(graph.circles().len(), circles, "{rows} {imports}");
+            assert!(graph.without_border().contains(&"data::rows"));
+        }
     }
 
     #[test]
