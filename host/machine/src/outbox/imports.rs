@@ -3,14 +3,11 @@
 use hostd_protocol::Revision;
 use hostd_protocol::cluster_version::VERSION_SHORT_KEYS;
 use hostd_protocol::outbox::{self, Header, HttpRequest, HttpResponse, check_handler};
-use wasmtime::StoreContextMut;
-use wasmtime::component::{ComponentType, Lift, Linker, Lower};
+use wasmtime::component::{ComponentType, Lift, Lower};
 
 use crate::outbox::{Queue, rows};
 use crate::sandbox::errors::trapped;
-use crate::sandbox::host::{HostState, charge};
-
-pub(crate) const INTERFACE: &str = "hostd:plugin/outbox@0.1.0";
+use crate::sandbox::host::{Interface, Store, charge};
 
 /// Fuel for the rows of a request, and for each of its headers, beside that for its bytes. Fixed by the cluster version.
 const REQUEST_FUEL: usize = 5_000;
@@ -90,14 +87,11 @@ impl From<outbox::Undelivered> for Undelivered {
     }
 }
 
-pub(crate) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
-    linker.instance(INTERFACE)?.func_wrap("send", send)
+pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
+    interface.func_wrap("send", send)
 }
 
-fn send(
-    mut store: StoreContextMut<'_, HostState>,
-    (mut asked,): (Request,),
-) -> wasmtime::Result<()> {
+fn send(mut store: Store<'_>, (mut asked,): (Request,)) -> wasmtime::Result<()> {
     charge(&mut store, asked.fuel())?;
     let (task, writes) = store.data_mut().scope.writable()?;
     if task.migrating {

@@ -106,10 +106,9 @@ impl Engine {
         let (mut description, start_warnings) = sorted(described)?
             .map_err(|rejection| PluginError::Description(rejection.to_string()))?;
         first(description_problems(&description))?;
-        let component_type = component.component_type();
-        let has = |name| component_type.get_import(&self.wasmtime, name).is_some();
-        let is_typed = has(imports::typed::INTERFACE);
-        let has_triggers = has(imports::triggers::INTERFACE);
+        let has = |interface| imports::has(&component, interface);
+        let is_typed = has("typed");
+        let has_triggers = has("triggers");
         let schema = self.schema(&code, &description, is_typed, has_triggers)?;
         let (mut schema, schema_problem) = match schema {
             Ok(schema) => (schema, None),
@@ -119,24 +118,21 @@ impl Engine {
                 (derived, Some(problem))
             }
         };
-        let has_host_tables = has(imports::tables::INTERFACE);
+        let has_host_tables = has("tables");
         if has_host_tables {
             schema = schema.with_host_tables().map_err(PluginError::Schema)?;
         }
         let mut schedules = schema.commands.iter().flat_map(|it| &it.schedule);
-        if has(imports::databases::INTERFACE) && schedules.clone().next().is_some() {
+        if has("databases") && schedules.clone().next().is_some() {
             let problem = "a plugin that imports `databases` cannot have schedules: emptying a database removes its timers";
             return Err(PluginError::Schema(problem.into()).into());
         }
-        let needs_zones = has(imports::zones::INTERFACE) || schedules.any(|it| it.zone.is_some());
-        let has_settings = has(imports::settings::INTERFACE);
+        let needs_zones = has("zones") || schedules.any(|it| it.zone.is_some());
+        let has_settings = has("settings");
         let settings = has_settings.then(|| self.settings(&code, &schema));
         let settings = settings.transpose()?.unwrap_or_default();
-        let is_application = has_host_tables
-            || has_triggers
-            || has_settings
-            || needs_zones
-            || has(imports::hashes::INTERFACE);
+        let is_application =
+            has_host_tables || has_triggers || has_settings || needs_zones || has("hashes");
         mark_secrets(&mut description, &schema);
         let name = &description.name;
         let watched: Parts = self.declared(&code, name, "watched", |parts: Vec<WatchedPart>| {
@@ -163,11 +159,11 @@ impl Engine {
         };
         schema.declare_blocking(&blocking);
         let schema = Arc::new(schema);
-        let asks_caller = has(imports::caller::INTERFACE);
-        let is_extended = asks_caller || has(imports::databases::INTERFACE);
-        let reaches_out = has(imports::calls::INTERFACE) || has(imports::outbox::INTERFACE);
-        let asks_claims = has(imports::claims::INTERFACE);
-        let asks_more = asks_claims || has(imports::deadlines::INTERFACE);
+        let asks_caller = has("caller");
+        let is_extended = asks_caller || has("databases");
+        let reaches_out = has("calls") || has("outbox");
+        let asks_claims = has("claims");
+        let asks_more = asks_claims || has("deadlines");
         let cluster_version_min = match (is_typed || reaches_out || asks_more, is_extended) {
             _ if has_settings => VERSION_SETTINGS,
             _ if is_application => VERSION_TABLES,
@@ -182,7 +178,8 @@ impl Engine {
             "wasi:cli/stdout@0.2.0",
             "wasi:cli/environment@0.2.0",
         ];
-        let language = match wasi.map(has) {
+        let ty = component.component_type();
+        let language = match wasi.map(|name| ty.get_import(&self.wasmtime, name).is_some()) {
             [true, true, false] => Language::Go,
             [true, false, false] => Language::TypeScript,
             _ => Language::Rust,
@@ -226,7 +223,7 @@ impl Engine {
         let exported = sorted(exported)?.map_err(|rejection| rejection.to_string());
         let schema = exported.and_then(|mut text| {
             if !has_triggers && let Some(rest) = without_triggers(&text) {
-                let (plugin, import) = (&description.name, imports::triggers::INTERFACE);
+                let (plugin, import) = (&description.name, imports::full_name("triggers"));
                 tracing::warn!(plugin, "routes and schedules are ignored without the import {import}");
                 text = rest;
             }
@@ -234,7 +231,7 @@ impl Engine {
             if schema.needs_host() && !is_typed {
                 return Err(format!(
                     "it has tables, topics, compound arguments, timestamps or dates, so the component must import {}",
-                    imports::typed::INTERFACE
+                    imports::full_name("typed")
                 ));
             }
             Ok(schema)
@@ -335,12 +332,13 @@ fn first(problems: Vec<PluginError>) -> Result<(), PluginError> {
 /// Every import that hostd does not provide, and every export that is missing.
 pub(super) fn name_problems(engine: &Engine, component: &Component) -> Vec<PluginError> {
     let component_type = component.component_type();
+    let provided = imports::full_names();
     let unknown = component_type
         .imports(&engine.wasmtime)
-        .filter(|(name, _)| !imports::INTERFACES.contains(name) && !wasi::provides(name))
+        .filter(|(name, _)| !provided.iter().any(|it| it == name) && !wasi::provides(name))
         .map(|(name, _)| PluginError::UnknownImport {
             name: name.to_owned(),
-            provided: imports::INTERFACES.join(", "),
+            provided: provided.join(", "),
         });
     let exports: Vec<&str> = component_type
         .exports(&engine.wasmtime)

@@ -8,6 +8,7 @@ use hostd_protocol::cluster_version::VERSION_FREE_TOMBSTONES;
 use hostd_protocol::{Access, Limits, Outcome, Rejection, RejectionCode, Reply, Revision, TimeNs};
 use hostd_schema::{Layouts, Settings};
 use hostd_store::{Key, Layers, Span, Writes, space_prefix};
+use wasmtime::component::LinkerInstance;
 use wasmtime::{ResourceLimiter, StoreContextMut};
 
 use super::errors::{out_of_fuel, out_of_memory, trapped};
@@ -33,6 +34,12 @@ pub(super) const TABLE_ELEMENTS_MAX: usize = 10_000;
 /// The same for a plugin that imports `hostd:plugin/typed`: Go needs an element for each function. It is also the size of
 /// the pool's tables, so a larger number would change why other plugins are refused.
 pub(super) const TYPED_TABLE_ELEMENTS_MAX: usize = 20_000;
+
+/// What a host function is called with.
+pub(crate) type Store<'a> = StoreContextMut<'a, HostState>;
+
+/// Where the host functions of one interface are linked.
+pub(crate) type Interface<'a> = LinkerInstance<'a, HostState>;
 
 /// Data of a wasmtime store.
 pub(crate) struct HostState {
@@ -310,18 +317,12 @@ pub(crate) fn outside() -> Rejection {
 }
 
 /// Takes a host call's fuel from the command: a fixed part and one unit a byte moved.
-pub(crate) fn charge(
-    store: &mut StoreContextMut<'_, HostState>,
-    bytes: usize,
-) -> wasmtime::Result<()> {
+pub(crate) fn charge(store: &mut Store<'_>, bytes: usize) -> wasmtime::Result<()> {
     metered(store, |_, meter| meter.take(HOST_CALL_FUEL + bytes as u64))
 }
 
 /// Takes fuel for bytes that a host call has read.
-pub(crate) fn charge_bytes(
-    store: &mut StoreContextMut<'_, HostState>,
-    bytes: usize,
-) -> wasmtime::Result<()> {
+pub(crate) fn charge_bytes(store: &mut Store<'_>, bytes: usize) -> wasmtime::Result<()> {
     metered(store, |_, meter| meter.take(bytes as u64))
 }
 
@@ -345,7 +346,7 @@ impl Meter {
 
 /// Does a host call's work, which takes fuel as it goes.
 pub(crate) fn metered<T>(
-    store: &mut StoreContextMut<'_, HostState>,
+    store: &mut Store<'_>,
     work: impl FnOnce(&mut Scope, &mut Meter) -> wasmtime::Result<T>,
 ) -> wasmtime::Result<T> {
     let mut meter = Meter {

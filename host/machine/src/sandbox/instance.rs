@@ -19,19 +19,18 @@ use super::host::{
     Event, HostState, MemoryLimiter, Nest, Published, Scope, TABLE_ELEMENTS_MAX,
     TYPED_TABLE_ELEMENTS_MAX, Task, TimeUse,
 };
-use super::imports::outbox::{Response, Undelivered};
-use super::imports::typed;
 use super::output::Message;
 use super::reset::{self, Image, Policy};
 use super::shared_buffer::{ABSENT, PACKED_BYTES_MAX, SharedBuffer};
 use super::slots::{Purpose, Slot};
 use super::source_lines::SourceLines;
 use super::types::{Description, Refused, Token, pack};
-use super::{Engine, Plugin, reply};
+use super::{Engine, Plugin, imports, reply};
 use crate::Fault;
 use crate::data::keyspace::databases::Selection;
 use crate::data::keyspace::prefetch::KeyPatterns;
 use crate::data::tables::Scratch;
+use crate::outbox::imports::{Response, Undelivered};
 
 /// Bytes that may be copied out of a guest for one call, so that a list whose items all point at
 /// the same memory cannot become gigabytes here. Fixed by the cluster version.
@@ -619,10 +618,7 @@ fn new_store(
     memory_bytes: u64,
     fuel: u64,
 ) -> Store<HostState> {
-    let component = code.component().component_type();
-    let is_typed = component
-        .get_import(&engine.wasmtime, typed::INTERFACE)
-        .is_some();
+    let is_typed = imports::has(code.component(), "typed");
     let memory = MemoryLimiter {
         bytes: 0,
         bytes_max: memory_bytes as usize,

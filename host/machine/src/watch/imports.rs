@@ -2,18 +2,15 @@
 
 use std::sync::Arc;
 
-use wasmtime::StoreContextMut;
-use wasmtime::component::{Linker, WasmList, WasmStr};
+use wasmtime::component::{WasmList, WasmStr};
 
 use crate::sandbox::errors::too_large;
-use crate::sandbox::host::{Event, HostState, charge};
+use crate::sandbox::host::{Event, Interface, charge};
 
-pub(crate) const INTERFACE: &str = "hostd:plugin/events@0.1.0";
-
-pub(crate) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
-    linker.instance(INTERFACE)?.func_wrap(
+pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
+    interface.func_wrap(
         "publish",
-        |mut store: StoreContextMut<'_, HostState>, (topic, payload): (WasmStr, WasmList<u8>)| {
+        |mut store, (topic, payload): (WasmStr, WasmList<u8>)| {
             let topic: Arc<str> = (&*topic.to_str(&store)?).into();
             let payload: Arc<[u8]> = payload.as_le_slice(&store).into();
             let bytes = topic.len() + payload.len();

@@ -1,32 +1,25 @@
 //! The import `wit/settings.wit`: the values of the plugin's settings.
 
 use hostd_protocol::text::shortened;
-use wasmtime::StoreContextMut;
-use wasmtime::component::Linker;
 
 use crate::data::settings;
 use crate::sandbox::errors::trapped;
-use crate::sandbox::host::{HostState, charge, charge_bytes};
+use crate::sandbox::host::{Interface, charge, charge_bytes};
 
-pub(crate) const INTERFACE: &str = "hostd:plugin/settings@0.1.0";
-
-pub(crate) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
-    linker.instance(INTERFACE)?.func_wrap(
-        "get",
-        |mut store: StoreContextMut<'_, HostState>, (name,): (String,)| {
-            charge(&mut store, name.len())?;
-            let host = store.data();
-            let (task, _) = host.scope.readable()?;
-            let Some(setting) = host.settings.get(&name) else {
-                let name = shortened(&name, 64);
-                let name = name.escape_default();
-                let message =
-                    format!("the plugin reads the setting `{name}`, which it does not declare");
-                return Err(trapped(&message).into());
-            };
-            let value = settings::value(&task.layers, &task.plugin_name, setting)?;
-            charge_bytes(&mut store, value.len())?;
-            Ok((value,))
-        },
-    )
+pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
+    interface.func_wrap("get", |mut store, (name,): (String,)| {
+        charge(&mut store, name.len())?;
+        let host = store.data();
+        let (task, _) = host.scope.readable()?;
+        let Some(setting) = host.settings.get(&name) else {
+            let name = shortened(&name, 64);
+            let name = name.escape_default();
+            let message =
+                format!("the plugin reads the setting `{name}`, which it does not declare");
+            return Err(trapped(&message).into());
+        };
+        let value = settings::value(&task.layers, &task.plugin_name, setting)?;
+        charge_bytes(&mut store, value.len())?;
+        Ok((value,))
+    })
 }

@@ -6,20 +6,16 @@ use hostd_protocol::Access::{self, Read, Write};
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::Layout;
 use hostd_store::{Value, space_prefix};
-use wasmtime::StoreContextMut;
-use wasmtime::component::{ComponentType, Lift, Linker, LinkerInstance, WasmList};
+use wasmtime::component::{ComponentType, Lift, WasmList};
 
 use crate::data::tables::{Mode, Stop, Tables};
 use crate::sandbox::errors::{out_of_fuel, trapped};
-use crate::sandbox::host::{HostState, charge, outside};
+use crate::sandbox::host::{HostState, Interface, Store, charge, outside};
 use crate::sandbox::shared_buffer::SharedBuffer;
-
-pub(crate) const INTERFACE: &str = "hostd:plugin/tables@0.1.0";
 
 /// Fuel of a call, on top of the bytes that it hands over and of its work. Fixed by the cluster version.
 const CALL_FUEL: usize = 200;
 
-type Store<'a> = StoreContextMut<'a, HostState>;
 type Bytes = WasmList<u8>;
 /// Table, index, conditions, fields, position or cursor, and limit.
 type Query = (u32, u32, Bytes, Bytes, Bytes, u32);
@@ -36,35 +32,34 @@ enum WriteMode {
     Replace,
 }
 
-pub(crate) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
-    let mut interface = linker.instance(INTERFACE)?;
-    add_reads(&mut interface)?;
-    add_queries(&mut interface)?;
-    add_writes(&mut interface)
+pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
+    add_reads(interface)?;
+    add_queries(interface)?;
+    add_writes(interface)
 }
 
-fn add_reads(interface: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<()> {
+fn add_reads(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
     interface.func_wrap(
         "get",
-        |mut store: Store<'_>, (table, key, fields): (u32, Bytes, Bytes)| {
+        |mut store, (table, key, fields): (u32, Bytes, Bytes)| {
             let row = get(&mut store, table, [key, fields])?;
             Ok((row.map(Arc::<[u8]>::from),))
         },
     )?;
     interface.func_wrap(
         "get-in-buffer",
-        |mut store: Store<'_>, (table, key, fields): (u32, u32, u32)| {
+        |mut store, (table, key, fields): (u32, u32, u32)| {
             let row = get(&mut store, table, [key, fields])?;
             Ok((store.data_mut().shared.put_result(row.as_deref())?,))
         },
     )?;
-    interface.func_wrap("take-overflow", |mut store: Store<'_>, (): ()| {
+    interface.func_wrap("take-overflow", |mut store, (): ()| {
         charge(&mut store, 0)?;
         Ok((std::mem::take(&mut store.data_mut().shared.overflow),))
     })?;
     interface.func_wrap(
         "get-many",
-        |mut store: Store<'_>, (table, keys, fields): (u32, Bytes, Bytes)| {
+        |mut store, (table, keys, fields): (u32, Bytes, Bytes)| {
             run(
                 &mut store,
                 Read,
@@ -85,37 +80,28 @@ fn add_reads(interface: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<
             )
         },
     )?;
-    interface.func_wrap(
-        "contains",
-        |mut store: Store<'_>, (table, key): (u32, Bytes)| {
-            run(&mut store, Read, table, [key], |tables, table, [key]| {
-                let key = tables.key(table, key)?;
-                Ok(tables.get(&key)?.is_some())
-            })
-        },
-    )?;
-    interface.func_wrap(
-        "key-text",
-        |mut store: Store<'_>, (table, key): (u32, Bytes)| {
-            charge(&mut store, 16 * key.len())?;
-            run(&mut store, Read, table, [key], |tables, table, [key]| {
-                let key = tables.key(table, key)?;
-                Ok(table.key_text(tables.primary_key(table, &key)))
-            })
-        },
-    )?;
-    interface.func_wrap(
-        "state-key",
-        |mut store: Store<'_>, (table, row): (u32, Bytes)| {
-            run(&mut store, Read, table, [row], |tables, table, [row]| {
-                Ok(tables.key_of(table, row)?[tables.space.len()..].to_vec())
-            })
-        },
-    )
+    interface.func_wrap("contains", |mut store, (table, key): (u32, Bytes)| {
+        run(&mut store, Read, table, [key], |tables, table, [key]| {
+            let key = tables.key(table, key)?;
+            Ok(tables.get(&key)?.is_some())
+        })
+    })?;
+    interface.func_wrap("key-text", |mut store, (table, key): (u32, Bytes)| {
+        charge(&mut store, 16 * key.len())?;
+        run(&mut store, Read, table, [key], |tables, table, [key]| {
+            let key = tables.key(table, key)?;
+            Ok(table.key_text(tables.primary_key(table, &key)))
+        })
+    })?;
+    interface.func_wrap("state-key", |mut store, (table, row): (u32, Bytes)| {
+        run(&mut store, Read, table, [row], |tables, table, [row]| {
+            Ok(tables.key_of(table, row)?[tables.space.len()..].to_vec())
+        })
+    })
 }
 
-fn add_queries(interface: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<()> {
-    interface.func_wrap("query", |mut store: Store<'_>, query: Query| {
+fn add_queries(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
+    interface.func_wrap("query", |mut store, query: Query| {
         let (table, index, conditions, fields, position, limit) = query;
         let lists = [conditions, fields, position];
         run(&mut store, Read, table, lists, |tables, table, lists| {
@@ -124,7 +110,7 @@ fn add_queries(interface: &mut LinkerInstance<'_, HostState>) -> wasmtime::Resul
             tables.query(&selection, fields, limit)
         })
     })?;
-    interface.func_wrap("page", |mut store: Store<'_>, query: Query| {
+    interface.func_wrap("page", |mut store, query: Query| {
         let (table, index, conditions, fields, cursor, limit) = query;
         let lists = [conditions, fields, cursor];
         run(&mut store, Read, table, lists, |tables, table, lists| {
@@ -135,7 +121,7 @@ fn add_queries(interface: &mut LinkerInstance<'_, HostState>) -> wasmtime::Resul
     })?;
     interface.func_wrap(
         "count",
-        |mut store: Store<'_>, query: (u32, u32, Bytes, Bytes, u32)| {
+        |mut store, query: (u32, u32, Bytes, Bytes, u32)| {
             let (table, index, conditions, position, limit) = query;
             let lists = [conditions, position];
             run(&mut store, Read, table, lists, |tables, table, lists| {
@@ -145,45 +131,39 @@ fn add_queries(interface: &mut LinkerInstance<'_, HostState>) -> wasmtime::Resul
             })
         },
     )?;
-    interface.func_wrap("is-cursor", |mut store: Store<'_>, (text,): (Bytes,)| {
+    interface.func_wrap("is-cursor", |mut store, (text,): (Bytes,)| {
         charge(&mut store, 8 * text.len())?;
         Ok((hostd_schema::is_cursor(text.as_le_slice(&store)),))
     })
 }
 
-fn add_writes(interface: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<()> {
+fn add_writes(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
     for (name, mode) in [("insert", WriteMode::Insert), ("put", WriteMode::Put)] {
-        interface.func_wrap(
-            name,
-            move |mut store: Store<'_>, (table, row): (u32, Bytes)| {
-                Ok((write(&mut store, table, mode, [row])?,))
-            },
-        )?;
+        interface.func_wrap(name, move |mut store, (table, row): (u32, Bytes)| {
+            Ok((write(&mut store, table, mode, [row])?,))
+        })?;
     }
     interface.func_wrap(
         "replace",
-        |mut store: Store<'_>, (table, key, row): (u32, Bytes, Bytes)| {
+        |mut store, (table, key, row): (u32, Bytes, Bytes)| {
             Ok((write(&mut store, table, WriteMode::Replace, [key, row])?,))
         },
     )?;
     interface.func_wrap(
         "write-in-buffer",
-        |mut store: Store<'_>, (table, mode, key, row): (u32, WriteMode, u32, u32)| {
+        |mut store, (table, mode, key, row): (u32, WriteMode, u32, u32)| {
             let duplicate = write(&mut store, table, mode, [key, row])?;
             let message = duplicate.as_ref().map(String::as_bytes);
             Ok((store.data_mut().shared.put_result(message)?,))
         },
     )?;
-    interface.func_wrap(
-        "delete",
-        |mut store: Store<'_>, (table, key): (u32, Bytes)| {
-            run(&mut store, Write, table, [key], |tables, table, [key]| {
-                let key = tables.key(table, key)?;
-                Ok(tables.delete(table, &key)?.map(Arc::<[u8]>::from))
-            })
-        },
-    )?;
-    interface.func_wrap("next-id", |mut store: Store<'_>, (table,): (u32,)| {
+    interface.func_wrap("delete", |mut store, (table, key): (u32, Bytes)| {
+        run(&mut store, Write, table, [key], |tables, table, [key]| {
+            let key = tables.key(table, key)?;
+            Ok(tables.delete(table, &key)?.map(Arc::<[u8]>::from))
+        })
+    })?;
+    interface.func_wrap("next-id", |mut store, (table,): (u32,)| {
         run::<_, Bytes, 0>(&mut store, Write, table, [], |tables, table, []| {
             Ok(tables.advance_sequence(table, |last| last.checked_add(1))? as u64)
         })

@@ -1,33 +1,25 @@
 //! The import `wit/log.wit`: messages for this node's log. The plugin gets nothing back, so a command's outcome
 //! cannot depend on it.
 
-use wasmtime::StoreContextMut;
-use wasmtime::component::Linker;
-
-use crate::sandbox::host::{HostState, charge};
+use crate::sandbox::host::{Interface, charge};
 use crate::sandbox::output::Level;
-
-pub(crate) const INTERFACE: &str = "hostd:plugin/log@0.1.0";
 
 /// The beginning of a message by which an interpreter says where it is: the host sees only the interpreter's own stack.
 const SAMPLE: &str = "hostd-stack:";
 
-pub(crate) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
-    linker.instance(INTERFACE)?.func_wrap(
-        "write",
-        |mut store: StoreContextMut<'_, HostState>, (level, message): (Level, String)| {
-            charge(&mut store, message.len())?;
-            let scope = &mut store.data_mut().scope;
-            if scope.task.is_none() {
-                // It may be the text of a panic, which says why the plugin does not start.
-                scope.output.note_first_error(&message);
-            }
-            scope.task()?;
-            match (level, message.strip_prefix(SAMPLE)) {
-                (Level::Trace, Some(places)) => scope.output.note_sample(places),
-                _ => scope.log(level, &message),
-            }
-            Ok(())
-        },
-    )
+pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
+    interface.func_wrap("write", |mut store, (level, message): (Level, String)| {
+        charge(&mut store, message.len())?;
+        let scope = &mut store.data_mut().scope;
+        if scope.task.is_none() {
+            // It may be the text of a panic, which says why the plugin does not start.
+            scope.output.note_first_error(&message);
+        }
+        scope.task()?;
+        match (level, message.strip_prefix(SAMPLE)) {
+            (Level::Trace, Some(places)) => scope.output.note_sample(places),
+            _ => scope.log(level, &message),
+        }
+        Ok(())
+    })
 }

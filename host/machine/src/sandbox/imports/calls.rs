@@ -1,25 +1,21 @@
 //! The import `wit/calls.wit`: a plugin calls another one.
 
 use hostd_protocol::{Outcome, Reply};
-use wasmtime::StoreContextMut;
-use wasmtime::component::Linker;
 
 use crate::sandbox::errors::trapped;
-use crate::sandbox::host::{HostState, Meter, Scope, metered};
+use crate::sandbox::host::{Interface, Meter, Scope, metered};
 use crate::sandbox::reply;
 use crate::sandbox::target::Named;
 use crate::sandbox::types::{Refused, Token};
-
-pub(in crate::sandbox) const INTERFACE: &str = "hostd:plugin/calls@0.1.0";
 
 /// Fuel of a call, besides what the callee uses and one unit for each byte of arguments and reply. Fixed by the
 /// cluster version.
 const CALL_FUEL: u64 = 1_000;
 
-pub(super) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
-    linker.instance(INTERFACE)?.func_wrap(
+pub(super) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
+    interface.func_wrap(
         "call",
-        |mut store: StoreContextMut<'_, HostState>, (target, arguments): (String, Vec<Token>)| {
+        |mut store, (target, arguments): (String, Vec<Token>)| {
             metered(&mut store, |scope, meter| {
                 let arguments = reply::tree(arguments)
                     .map_err(|_| trapped("the arguments of the plugin's call are malformed"))?;

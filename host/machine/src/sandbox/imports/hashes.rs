@@ -3,12 +3,9 @@
 use hmac::digest::Digest;
 use hmac::digest::common::BlockSizeUser;
 use hmac::{KeyInit, Mac, SimpleHmac};
-use wasmtime::StoreContextMut;
-use wasmtime::component::{ComponentType, Lift, Linker, WasmList};
+use wasmtime::component::{ComponentType, Lift, WasmList};
 
-use crate::sandbox::host::{HostState, charge_bytes};
-
-pub(in crate::sandbox) const INTERFACE: &str = "hostd:plugin/hashes@0.1.0";
+use crate::sandbox::host::{Interface, Store, charge_bytes};
 
 /// Fuel of a call and of each byte. Fixed by the cluster version.
 const CALL_FUEL: usize = 2_000;
@@ -35,8 +32,7 @@ enum Algorithm {
 
 type Bytes = WasmList<u8>;
 
-pub(super) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
-    let mut interface = linker.instance(INTERFACE)?;
+pub(super) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
     interface.func_wrap("digest", |store, (algorithm, data)| {
         call(store, algorithm, None, data)
     })?;
@@ -46,7 +42,7 @@ pub(super) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
 }
 
 fn call(
-    mut store: StoreContextMut<'_, HostState>,
+    mut store: Store<'_>,
     algorithm: Algorithm,
     key: Option<Bytes>,
     data: Bytes,

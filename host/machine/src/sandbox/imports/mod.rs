@@ -1,64 +1,67 @@
-//! The functions that a plugin can import: one file for each interface of `wit/`, with the same name.
+//! Lists the interfaces of `wit/` that a plugin can import, and implements those that belong to no feature.
 
-pub(super) mod calls;
-pub(super) mod hashes;
+mod calls;
+mod hashes;
 pub(super) mod random;
-pub(super) mod triggers;
-pub(super) mod typed;
 
-use wasmtime::component::Linker;
+use wasmtime::component::{Component, Linker};
 
-use super::host::HostState;
-pub(super) use crate::access::imports::{caller, claims};
-pub(super) use crate::data::keyspace::imports::{databases, state};
-pub(super) use crate::data::settings::imports as settings;
-pub(super) use crate::data::tables::imports as tables;
-pub(super) use crate::outbox::imports as outbox;
-pub(super) use crate::plugins::logs::imports as log;
-pub(super) use crate::time::imports::{clock, deadlines, zones};
-pub(super) use crate::time::timers::imports as timer;
-pub(super) use crate::watch::imports as events;
+use super::host::{HostState, Interface, charge};
+use crate::data::keyspace::imports::{databases, state};
+
+/// Links the functions of an interface.
+type Add = fn(&mut Interface<'_>) -> wasmtime::Result<()>;
 
 /// Every interface that a component may import.
-pub(super) const INTERFACES: [&str; 19] = [
-    caller::INTERFACE,
-    calls::INTERFACE,
-    claims::INTERFACE,
-    clock::INTERFACE,
-    databases::INTERFACE,
-    deadlines::INTERFACE,
-    events::INTERFACE,
-    hashes::INTERFACE,
-    log::INTERFACE,
-    outbox::INTERFACE,
-    random::INTERFACE,
-    settings::INTERFACE,
-    state::INTERFACE,
-    tables::INTERFACE,
-    timer::INTERFACE,
-    triggers::INTERFACE,
-    typed::INTERFACE,
-    "hostd:plugin/types@0.1.0",
-    zones::INTERFACE,
+const INTERFACES: &[(&str, Option<Add>)] = &[
+    ("caller", Some(crate::access::imports::add_caller)),
+    ("calls", Some(calls::add)),
+    ("claims", Some(crate::access::imports::add_claims)),
+    ("clock", Some(crate::time::imports::add_clock)),
+    ("databases", Some(databases::add)),
+    ("deadlines", Some(crate::time::imports::add_deadlines)),
+    ("events", Some(crate::watch::imports::add)),
+    ("hashes", Some(hashes::add)),
+    ("log", Some(crate::plugins::logs::imports::add)),
+    ("outbox", Some(crate::outbox::imports::add)),
+    ("random", Some(random::add)),
+    ("settings", Some(crate::data::settings::imports::add)),
+    ("state", Some(state::add)),
+    ("tables", Some(crate::data::tables::imports::add)),
+    ("timer", Some(crate::time::timers::imports::add)),
+    ("triggers", Some(add_marker)),
+    ("typed", Some(add_marker)),
+    ("types", None),
+    ("zones", Some(crate::time::imports::add_zones)),
 ];
 
+/// The name under which components import an interface.
+pub(super) fn full_name(interface: &str) -> String {
+    assert!(INTERFACES.iter().any(|(name, _)| *name == interface));
+    format!("hostd:plugin/{interface}@0.1.0")
+}
+
+pub(super) fn full_names() -> Vec<String> {
+    INTERFACES.iter().map(|(name, _)| full_name(name)).collect()
+}
+
+/// Whether a component imports an interface.
+pub(super) fn has(component: &Component, interface: &str) -> bool {
+    let (ty, name) = (component.component_type(), full_name(interface));
+    ty.get_import(component.engine(), &name).is_some()
+}
+
 pub(super) fn add_all(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
-    caller::add(linker)?;
-    calls::add(linker)?;
-    claims::add(linker)?;
-    clock::add(linker)?;
-    databases::add(linker)?;
-    deadlines::add(linker)?;
-    events::add(linker)?;
-    hashes::add(linker)?;
-    log::add(linker)?;
-    outbox::add(linker)?;
-    random::add(linker)?;
-    settings::add(linker)?;
-    state::add(linker)?;
-    tables::add(linker)?;
-    timer::add(linker)?;
-    triggers::add(linker)?;
-    typed::add(linker)?;
-    zones::add(linker)
+    for (name, add) in INTERFACES {
+        if let Some(add) = add {
+            add(&mut linker.instance(&full_name(name))?)?;
+        }
+    }
+    Ok(())
+}
+
+/// `typed` and `triggers` do nothing. A hostd without schemas, or without routes and schedules, lacks them, and so refuses the
+/// plugin.
+fn add_marker(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
+    interface.func_wrap("require", |mut store, (): ()| charge(&mut store, 0))
 }

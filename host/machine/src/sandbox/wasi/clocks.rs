@@ -1,10 +1,10 @@
 //! `wasi:clocks`: the wall clock shows the command's date, the monotonic clock shows elapsed time. Neither moves
 //! while the command runs. Waiting ends the command: plugins have timers for that.
 
-use wasmtime::StoreContextMut;
-use wasmtime::component::{ComponentType, LinkerInstance, Lower};
+use wasmtime::component::{ComponentType, Lower};
 
-use crate::sandbox::host::{CommandTime, HostState, charge};
+use super::add_constant;
+use crate::sandbox::host::{CommandTime, Interface, Store, charge};
 
 const NS_PER_SECOND: u64 = 1_000_000_000;
 
@@ -26,7 +26,7 @@ impl From<u64> for Datetime {
 
 /// What a clock shows; 0 before the first command.
 fn read(
-    mut store: StoreContextMut<'_, HostState>,
+    mut store: Store<'_>,
     clock: impl FnOnce(&mut CommandTime) -> u64,
 ) -> wasmtime::Result<u64> {
     charge(&mut store, 0)?;
@@ -34,37 +34,19 @@ fn read(
     Ok(task.map_or(0, |task| clock(&mut task.time)))
 }
 
-pub(super) fn add_wall(linker: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<()> {
-    linker.func_wrap("now", |store: StoreContextMut<'_, HostState>, (): ()| {
+pub(super) fn add_wall(linker: &mut Interface<'_>) -> wasmtime::Result<()> {
+    linker.func_wrap("now", |store, (): ()| {
         Ok((Datetime::from(read(store, CommandTime::date)?),))
     })?;
-    linker.func_wrap(
-        "resolution",
-        |mut store: StoreContextMut<'_, HostState>, (): ()| {
-            charge(&mut store, 0)?;
-            Ok((Datetime::from(1),))
-        },
-    )
+    add_constant(linker, "resolution", || Datetime::from(1))
 }
 
 /// The clock never shows less than `start`.
-pub(super) fn add_monotonic(
-    linker: &mut LinkerInstance<'_, HostState>,
-    start: u64,
-) -> wasmtime::Result<()> {
+pub(super) fn add_monotonic(linker: &mut Interface<'_>, start: u64) -> wasmtime::Result<()> {
     // In a query, this is the latest time that it can be. It is always known, while the exact time (`clock.now` of
     // `wit/`) may need a new log entry.
-    linker.func_wrap(
-        "now",
-        move |store: StoreContextMut<'_, HostState>, (): ()| {
-            Ok((read(store, CommandTime::latest)?.max(start),))
-        },
-    )?;
-    linker.func_wrap(
-        "resolution",
-        |mut store: StoreContextMut<'_, HostState>, (): ()| {
-            charge(&mut store, 0)?;
-            Ok((1u64,))
-        },
-    )
+    linker.func_wrap("now", move |store, (): ()| {
+        Ok((read(store, CommandTime::latest)?.max(start),))
+    })?;
+    add_constant(linker, "resolution", || 1u64)
 }

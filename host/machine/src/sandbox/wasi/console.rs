@@ -1,17 +1,13 @@
 //! Writes a plugin's standard output and standard error to the node's log, as `wit/log.wit` does. Standard input is
 //! empty.
 
-use wasmtime::StoreContextMut;
-use wasmtime::component::{ComponentType, LinkerInstance, Lower, Resource};
+use wasmtime::component::{ComponentType, Lower, Resource};
 
 use super::Handle;
 use crate::sandbox::errors::trapped;
-use crate::sandbox::host::{HOST_CALL_FUEL, HostState, charge};
-use crate::sandbox::output::{STDERR, STDOUT};
+use crate::sandbox::host::{HOST_CALL_FUEL, Interface, Store, charge};
 
-type Store<'a> = StoreContextMut<'a, HostState>;
-
-const STDIN: u32 = 2;
+pub(super) const STDIN: u32 = 2;
 
 /// How much a plugin is told that it can write at once.
 const WRITABLE_BYTES: u64 = 64 << 10;
@@ -46,10 +42,10 @@ fn flush(mut store: Store<'_>, _: (Resource<Handle>,)) -> wasmtime::Result<(Done
     Ok((Ok(()),))
 }
 
-pub(super) fn add_streams(linker: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<()> {
+pub(super) fn add_streams(linker: &mut Interface<'_>) -> wasmtime::Result<()> {
     linker.func_wrap(
         "[method]output-stream.check-write",
-        |mut store: Store<'_>, _: (Resource<Handle>,)| {
+        |mut store, _: (Resource<Handle>,)| {
             charge(&mut store, 0)?;
             Ok((Ok::<_, StreamError>(WRITABLE_BYTES),))
         },
@@ -61,10 +57,10 @@ pub(super) fn add_streams(linker: &mut LinkerInstance<'_, HostState>) -> wasmtim
 }
 
 /// Ends the command with the last line of standard error, which is where a program says why it exits.
-pub(super) fn add_exit(linker: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<()> {
+pub(super) fn add_exit(linker: &mut Interface<'_>) -> wasmtime::Result<()> {
     linker.func_wrap(
         "exit",
-        |mut store: Store<'_>, _: (Result<(), ()>,)| -> wasmtime::Result<()> {
+        |mut store, _: (Result<(), ()>,)| -> wasmtime::Result<()> {
             let (output, plugin) = store.data_mut().scope.output();
             let reason = match output.last_error(plugin) {
                 "" => "the plugin exited",
@@ -75,26 +71,15 @@ pub(super) fn add_exit(linker: &mut LinkerInstance<'_, HostState>) -> wasmtime::
     )
 }
 
-fn add(
+/// Links the function that returns a standard stream.
+pub(super) fn add_getter(
     name: &str,
     stream: u32,
-    linker: &mut LinkerInstance<'_, HostState>,
+    linker: &mut Interface<'_>,
 ) -> wasmtime::Result<()> {
-    linker.func_wrap(name, move |mut store: Store<'_>, (): ()| {
+    linker.func_wrap(name, move |mut store, (): ()| {
         charge(&mut store, 0)?;
         store.data_mut().scope.has_new_handle = true;
         Ok((Resource::<Handle>::new_own(stream),))
     })
-}
-
-pub(super) fn add_stdin(linker: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<()> {
-    add("get-stdin", STDIN, linker)
-}
-
-pub(super) fn add_stdout(linker: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<()> {
-    add("get-stdout", STDOUT, linker)
-}
-
-pub(super) fn add_stderr(linker: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<()> {
-    add("get-stderr", STDERR, linker)
 }

@@ -13,7 +13,6 @@
 
 mod clocks;
 mod console;
-mod nothing;
 mod random;
 #[cfg(test)]
 mod tests;
@@ -21,12 +20,12 @@ mod tests;
 use std::borrow::Cow;
 
 use wasmtime::component::types::{ComponentInstance, ComponentItem};
-use wasmtime::component::{Component, Linker, LinkerInstance, ResourceType};
+use wasmtime::component::{Component, ComponentNamedList, Linker, Lower, Resource, ResourceType};
 
-use super::Engine;
 use super::errors::trapped;
-use super::host::HostState;
-use super::imports::typed;
+use super::host::{HostState, Interface, charge};
+use super::output::{STDERR, STDOUT};
+use super::{Engine, imports};
 
 /// The packages of WASI 0.2, without their version.
 const PACKAGES: [&str; 7] = [
@@ -67,8 +66,7 @@ pub(super) fn linker<'a>(
 ) -> wasmtime::Result<Cow<'a, Linker<HostState>>> {
     let mut linker = Cow::Borrowed(&engine.linker);
     let component_type = component.component_type();
-    let typed = component_type.get_import(&engine.wasmtime, typed::INTERFACE);
-    let is_typed = typed.is_some();
+    let is_typed = imports::has(component, "typed");
     for (import, item) in component_type.imports(&engine.wasmtime) {
         let (Some(name), ComponentItem::ComponentInstance(ty)) = (interface(import), item.ty)
         else {
@@ -84,23 +82,25 @@ pub(super) fn linker<'a>(
     Ok(linker)
 }
 
-fn serve(
-    interface: &str,
-    is_typed: bool,
-    linker: &mut LinkerInstance<'_, HostState>,
-) -> wasmtime::Result<()> {
+fn serve(interface: &str, is_typed: bool, linker: &mut Interface<'_>) -> wasmtime::Result<()> {
+    let no_terminal = || None::<Resource<Handle>>;
+    let no_directories = Vec::<(Resource<Handle>, String)>::new;
     match interface {
-        "cli/environment" => nothing::add_environment(linker),
+        "cli/environment" => {
+            add_constant(linker, "get-environment", Vec::<(String, String)>::new)?;
+            add_constant(linker, "get-arguments", Vec::<String>::new)?;
+            add_constant(linker, "initial-cwd", || None::<String>)
+        }
         "cli/exit" if is_typed => console::add_exit(linker),
-        "cli/stderr" => console::add_stderr(linker),
-        "cli/stdin" => console::add_stdin(linker),
-        "cli/stdout" => console::add_stdout(linker),
-        "cli/terminal-stderr" => nothing::add_terminal("get-terminal-stderr", linker),
-        "cli/terminal-stdin" => nothing::add_terminal("get-terminal-stdin", linker),
-        "cli/terminal-stdout" => nothing::add_terminal("get-terminal-stdout", linker),
+        "cli/stderr" => console::add_getter("get-stderr", STDERR, linker),
+        "cli/stdin" => console::add_getter("get-stdin", console::STDIN, linker),
+        "cli/stdout" => console::add_getter("get-stdout", STDOUT, linker),
+        "cli/terminal-stderr" => add_constant(linker, "get-terminal-stderr", no_terminal),
+        "cli/terminal-stdin" => add_constant(linker, "get-terminal-stdin", no_terminal),
+        "cli/terminal-stdout" => add_constant(linker, "get-terminal-stdout", no_terminal),
         "clocks/monotonic-clock" => clocks::add_monotonic(linker, is_typed.into()),
         "clocks/wall-clock" => clocks::add_wall(linker),
-        "filesystem/preopens" => nothing::add_preopens(linker),
+        "filesystem/preopens" => add_constant(linker, "get-directories", no_directories),
         "io/streams" => console::add_streams(linker),
         "random/insecure" => random::add_insecure(linker),
         "random/insecure-seed" => random::add_insecure_seed(linker),
@@ -109,12 +109,27 @@ fn serve(
     }
 }
 
+/// Links a function that always returns the same.
+fn add_constant<T>(
+    linker: &mut Interface<'_>,
+    name: &str,
+    answer: fn() -> T,
+) -> wasmtime::Result<()>
+where
+    (T,): ComponentNamedList + Lower + 'static,
+{
+    linker.func_wrap(name, move |mut store, (): ()| {
+        charge(&mut store, 0)?;
+        Ok((answer(),))
+    })
+}
+
 /// Links every function that a component imports of an interface to one that ends the command.
 fn refuse_all(
     engine: &Engine,
     import: &str,
     interface: &ComponentInstance,
-    linker: &mut LinkerInstance<'_, HostState>,
+    linker: &mut Interface<'_>,
 ) -> wasmtime::Result<()> {
     for (name, item) in interface.exports(&engine.wasmtime) {
         match item.ty {

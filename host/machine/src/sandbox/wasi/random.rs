@@ -1,13 +1,8 @@
 //! `wasi:random`: the command's random numbers, from the same generator as `wit/random.wit`.
 
-use wasmtime::StoreContextMut;
-use wasmtime::component::LinkerInstance;
-
 use crate::sandbox::errors::too_large;
-use crate::sandbox::host::{HostState, charge};
+use crate::sandbox::host::{Interface, Store, charge};
 use crate::sandbox::imports::random::BYTES_MAX;
-
-type Store<'a> = StoreContextMut<'a, HostState>;
 
 fn number(mut store: Store<'_>, (): ()) -> wasmtime::Result<(u64,)> {
     charge(&mut store, 8)?;
@@ -29,18 +24,16 @@ fn seed(mut store: Store<'_>, (): ()) -> wasmtime::Result<((u64, u64),)> {
     Ok(((generator.next(), generator.next()),))
 }
 
-pub(super) fn add_random(linker: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<()> {
+pub(super) fn add_random(linker: &mut Interface<'_>) -> wasmtime::Result<()> {
     linker.func_wrap("get-random-bytes", bytes)?;
     linker.func_wrap("get-random-u64", number)
 }
 
-pub(super) fn add_insecure(linker: &mut LinkerInstance<'_, HostState>) -> wasmtime::Result<()> {
+pub(super) fn add_insecure(linker: &mut Interface<'_>) -> wasmtime::Result<()> {
     linker.func_wrap("get-insecure-random-bytes", bytes)?;
     linker.func_wrap("get-insecure-random-u64", number)
 }
 
-pub(super) fn add_insecure_seed(
-    linker: &mut LinkerInstance<'_, HostState>,
-) -> wasmtime::Result<()> {
+pub(super) fn add_insecure_seed(linker: &mut Interface<'_>) -> wasmtime::Result<()> {
     linker.func_wrap("insecure-seed", seed)
 }

@@ -3,65 +3,38 @@
 use hostd_protocol::cluster_version::VERSION_TRIGGERS;
 use hostd_protocol::timers::parse_run;
 use hostd_store::Writes;
-use wasmtime::StoreContextMut;
-use wasmtime::component::Linker;
 
 use crate::sandbox::errors::{too_large, trapped};
-use crate::sandbox::host::{HostState, Scope, Task, charge};
+use crate::sandbox::host::{Interface, Scope, Task, charge};
 use crate::time::timers;
 
-pub(crate) const INTERFACE: &str = "hostd:plugin/timer@0.1.0";
-
-pub(crate) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
-    let mut interface = linker.instance(INTERFACE)?;
-    interface.func_wrap(
-        "set",
-        |mut store: StoreContextMut<'_, HostState>, (id, at): (Vec<u8>, u64)| {
-            charge(&mut store, id.len())?;
-            let (task, writes) = changeable(&mut store.data_mut().scope)?;
-            check_own(task, &id)?;
-            if id.len() as u64 > task.limits.key_bytes_max {
-                return Err(too_large("a timer's id is over the limit").into());
-            }
-            // A handler that sets its timer for now, or for the past, comes after all other timers
-            // that are due.
-            let at = at.max(task.time.now() + 1);
-            Ok(timers::set(
-                &task.layers,
-                writes,
-                task.databases.get().timers,
-                &id,
-                at,
-            )?)
-        },
-    )?;
-    interface.func_wrap(
-        "cancel",
-        |mut store: StoreContextMut<'_, HostState>, (id,): (Vec<u8>,)| {
-            charge(&mut store, id.len())?;
-            let (task, writes) = changeable(&mut store.data_mut().scope)?;
-            check_own(task, &id)?;
-            Ok(timers::cancel(
-                &task.layers,
-                writes,
-                task.databases.get().timers,
-                &id,
-            )?)
-        },
-    )?;
-    interface.func_wrap(
-        "get",
-        |mut store: StoreContextMut<'_, HostState>, (id,): (Vec<u8>,)| {
-            charge(&mut store, id.len())?;
-            let (task, writes) = store.data().scope.readable()?;
-            Ok((timers::due(
-                &task.layers,
-                writes,
-                task.databases.get().timers,
-                &id,
-            )?,))
-        },
-    )
+pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
+    interface.func_wrap("set", |mut store, (id, at): (Vec<u8>, u64)| {
+        charge(&mut store, id.len())?;
+        let (task, writes) = changeable(&mut store.data_mut().scope)?;
+        check_own(task, &id)?;
+        if id.len() as u64 > task.limits.key_bytes_max {
+            return Err(too_large("a timer's id is over the limit").into());
+        }
+        // A handler that sets its timer for now, or for the past, comes after all other timers
+        // that are due.
+        let at = at.max(task.time.now() + 1);
+        let number = task.databases.get().timers;
+        Ok(timers::set(&task.layers, writes, number, &id, at)?)
+    })?;
+    interface.func_wrap("cancel", |mut store, (id,): (Vec<u8>,)| {
+        charge(&mut store, id.len())?;
+        let (task, writes) = changeable(&mut store.data_mut().scope)?;
+        check_own(task, &id)?;
+        let number = task.databases.get().timers;
+        Ok(timers::cancel(&task.layers, writes, number, &id)?)
+    })?;
+    interface.func_wrap("get", |mut store, (id,): (Vec<u8>,)| {
+        charge(&mut store, id.len())?;
+        let (task, writes) = store.data().scope.readable()?;
+        let number = task.databases.get().timers;
+        Ok((timers::due(&task.layers, writes, number, &id)?,))
+    })
 }
 
 /// A plugin's callers may choose its ids, and must not start or stop a schedule that way.

@@ -1,16 +1,12 @@
 //! The import `wit/databases.wit`. What a command changes here takes effect with its writes, or not at all.
 
 use hostd_store::{Key, Span, Step, Table, prefix_end, space_prefix};
-use wasmtime::StoreContextMut;
-use wasmtime::component::Linker;
 
 use super::state::{REMOVED_FUEL, ROW_FUEL};
 use crate::sandbox::errors::trapped;
-use crate::sandbox::host::{HostState, Meter, Scope, Task, charge, metered};
+use crate::sandbox::host::{Interface, Meter, Scope, Task, charge, metered};
 use crate::time::timers;
 use crate::time::timers::imports::changeable;
-
-pub(crate) const INTERFACE: &str = "hostd:plugin/databases@0.1.0";
 
 /// Keys and timers that `clear` removes one by one, so that watchers learn of each. Fixed by the cluster version.
 const REMOVED_MAX: usize = 20_000;
@@ -18,43 +14,30 @@ const REMOVED_MAX: usize = 20_000;
 /// Fuel for changing where a database has its rows, after which the catalogue is made anew.
 const REPLACE_FUEL: u64 = 100_000;
 
-pub(crate) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
-    let mut interface = linker.instance(INTERFACE)?;
-    interface.func_wrap(
-        "selected",
-        |mut store: StoreContextMut<'_, HostState>, (): ()| {
-            charge(&mut store, 0)?;
-            Ok((store.data_mut().scope.task()?.databases.selected,))
-        },
-    )?;
-    interface.func_wrap(
-        "select",
-        |mut store: StoreContextMut<'_, HostState>, (number,): (u32,)| {
-            charge(&mut store, 0)?;
-            let task = store.data_mut().scope.task()?;
-            task.databases.selected = existing(task, number)?;
+pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
+    interface.func_wrap("selected", |mut store, (): ()| {
+        charge(&mut store, 0)?;
+        Ok((store.data_mut().scope.task()?.databases.selected,))
+    })?;
+    interface.func_wrap("select", |mut store, (number,): (u32,)| {
+        charge(&mut store, 0)?;
+        let task = store.data_mut().scope.task()?;
+        task.databases.selected = existing(task, number)?;
+        Ok(())
+    })?;
+    interface.func_wrap("clear", |mut store, (): ()| {
+        charge(&mut store, 0)?;
+        metered(&mut store, clear)
+    })?;
+    interface.func_wrap("swap", |mut store, (one, other): (u32, u32)| {
+        metered(&mut store, |scope, meter| {
+            meter.take(REPLACE_FUEL)?;
+            let (task, _) = changeable(scope)?;
+            let (one, other) = (existing(task, one)?, existing(task, other)?);
+            task.databases.swap(one, other);
             Ok(())
-        },
-    )?;
-    interface.func_wrap(
-        "clear",
-        |mut store: StoreContextMut<'_, HostState>, (): ()| {
-            charge(&mut store, 0)?;
-            metered(&mut store, clear)
-        },
-    )?;
-    interface.func_wrap(
-        "swap",
-        |mut store: StoreContextMut<'_, HostState>, (one, other): (u32, u32)| {
-            metered(&mut store, |scope, meter| {
-                meter.take(REPLACE_FUEL)?;
-                let (task, _) = changeable(scope)?;
-                let (one, other) = (existing(task, one)?, existing(task, other)?);
-                task.databases.swap(one, other);
-                Ok(())
-            })
-        },
-    )
+        })
+    })
 }
 
 fn existing(task: &Task, number: u32) -> wasmtime::Result<u32> {

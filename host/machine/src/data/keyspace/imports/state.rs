@@ -6,15 +6,14 @@ use std::sync::Arc;
 use hostd_protocol::Rejection;
 use hostd_protocol::cluster_version::VERSION_TABLES;
 use hostd_store::{Key, Row, Span, Step, Value, data_key, prefix_end, space_prefix};
-use wasmtime::StoreContextMut;
-use wasmtime::component::{ComponentType, Lift, Linker, WasmList};
+use wasmtime::component::{ComponentType, Lift, WasmList};
 
 use crate::data::tables::refusals;
 use crate::sandbox::errors::too_large;
-use crate::sandbox::host::{HostState, Meter, Scope, charge, charge_bytes, metered};
+use crate::sandbox::host::{
+    HostState, Interface, Meter, Scope, Store, charge, charge_bytes, metered,
+};
 use crate::sandbox::types::pack;
-
-pub(crate) const INTERFACE: &str = "hostd:plugin/state@0.1.0";
 
 /// Size from which a scan's buffer is handed over. Fixed by the cluster version.
 const SCAN_BUFFER_BYTES: usize = 64 << 10;
@@ -46,68 +45,46 @@ impl Range {
     }
 }
 
-pub(crate) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
-    let mut interface = linker.instance(INTERFACE)?;
-    interface.func_wrap(
-        "get",
-        |mut store: StoreContextMut<'_, HostState>, (key,): (WasmList<u8>,)| {
-            Ok((get(&mut store, &key)?,))
-        },
-    )?;
-    interface.func_wrap(
-        "get-many",
-        |mut store: StoreContextMut<'_, HostState>, (keys,): (Vec<WasmList<u8>>,)| {
-            let mut values = Vec::with_capacity(keys.len());
-            for key in &keys {
-                values.push(get(&mut store, key)?);
-            }
-            Ok((values,))
-        },
-    )?;
+pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
+    interface.func_wrap("get", |mut store, (key,): (WasmList<u8>,)| {
+        Ok((get(&mut store, &key)?,))
+    })?;
+    interface.func_wrap("get-many", |mut store, (keys,): (Vec<WasmList<u8>>,)| {
+        let mut values = Vec::with_capacity(keys.len());
+        for key in &keys {
+            values.push(get(&mut store, key)?);
+        }
+        Ok((values,))
+    })?;
     interface.func_wrap(
         "put",
-        |mut store: StoreContextMut<'_, HostState>, (key, value): (WasmList<u8>, WasmList<u8>)| {
+        |mut store, (key, value): (WasmList<u8>, WasmList<u8>)| {
             write(&mut store, &key, Some(&value))
         },
     )?;
-    interface.func_wrap(
-        "delete",
-        |mut store: StoreContextMut<'_, HostState>, (key,): (WasmList<u8>,)| {
-            write(&mut store, &key, None)
-        },
-    )?;
-    interface.func_wrap(
-        "write-batch",
-        |mut store: StoreContextMut<'_, HostState>, (writes,): (Vec<GuestWrite>,)| {
-            for (key, value) in &writes {
-                write(&mut store, key, value.as_ref())?;
-            }
-            Ok(())
-        },
-    )?;
-    interface.func_wrap(
-        "scan",
-        |mut store: StoreContextMut<'_, HostState>, (range,): (Range,)| {
-            charge(&mut store, range.bytes())?;
-            let buffer = metered(&mut store, |scope, meter| scan(scope, &range, meter))?;
-            Ok((buffer,))
-        },
-    )?;
-    interface.func_wrap(
-        "delete-range",
-        |mut store: StoreContextMut<'_, HostState>, (range,): (Range,)| {
-            charge(&mut store, range.bytes())?;
-            let removed = metered(&mut store, |scope, meter| delete_range(scope, range, meter))?;
-            Ok((removed,))
-        },
-    )
+    interface.func_wrap("delete", |mut store, (key,): (WasmList<u8>,)| {
+        write(&mut store, &key, None)
+    })?;
+    interface.func_wrap("write-batch", |mut store, (writes,): (Vec<GuestWrite>,)| {
+        for (key, value) in &writes {
+            write(&mut store, key, value.as_ref())?;
+        }
+        Ok(())
+    })?;
+    interface.func_wrap("scan", |mut store, (range,): (Range,)| {
+        charge(&mut store, range.bytes())?;
+        let buffer = metered(&mut store, |scope, meter| scan(scope, &range, meter))?;
+        Ok((buffer,))
+    })?;
+    interface.func_wrap("delete-range", |mut store, (range,): (Range,)| {
+        charge(&mut store, range.bytes())?;
+        let removed = metered(&mut store, |scope, meter| delete_range(scope, range, meter))?;
+        Ok((removed,))
+    })
 }
 
 /// The row key of a guest's key, in the scope's buffer; give it back through `get`.
-fn own_key(
-    store: &mut StoreContextMut<'_, HostState>,
-    key: &WasmList<u8>,
-) -> wasmtime::Result<Vec<u8>> {
+fn own_key(store: &mut Store<'_>, key: &WasmList<u8>) -> wasmtime::Result<Vec<u8>> {
     let scope = &mut store.data_mut().scope;
     let mut buffer = std::mem::take(&mut scope.buffer);
     let space = scope.task()?.databases.get().space;
@@ -116,10 +93,7 @@ fn own_key(
     Ok(buffer)
 }
 
-fn get(
-    store: &mut StoreContextMut<'_, HostState>,
-    key: &WasmList<u8>,
-) -> wasmtime::Result<Option<Arc<[u8]>>> {
+fn get(store: &mut Store<'_>, key: &WasmList<u8>) -> wasmtime::Result<Option<Arc<[u8]>>> {
     charge(store, key.len())?;
     let key = own_key(store, key)?;
     let scope = &mut store.data_mut().scope;
@@ -133,7 +107,7 @@ fn get(
 
 #[hostd_planted::site("forget-tokens", "forget-merged", "forget-commits")]
 fn write(
-    store: &mut StoreContextMut<'_, HostState>,
+    store: &mut Store<'_>,
     key: &WasmList<u8>,
     value: Option<&WasmList<u8>>,
 ) -> wasmtime::Result<()> {

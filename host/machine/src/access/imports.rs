@@ -1,26 +1,31 @@
-//! The import `wit/claims.wit`: the claims of an end user's token.
+//! The imports by which a plugin learns who calls.
 
 use serde::de::{DeserializeOwned, IgnoredAny};
-use wasmtime::StoreContextMut;
-use wasmtime::component::{Linker, WasmStr};
+use wasmtime::component::WasmStr;
 
-use crate::sandbox::host::{HostState, charge};
+use crate::sandbox::host::{Interface, charge};
 
-pub(crate) const INTERFACE: &str = "hostd:plugin/claims@0.1.0";
+/// The import `wit/caller.wit`: who calls.
+pub(crate) fn add_caller(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
+    interface.func_wrap("identity", |mut store, (): ()| {
+        store.data_mut().scope.asked_caller = true;
+        let identity = store.data_mut().scope.task()?.caller.clone();
+        charge(&mut store, identity.len())?;
+        Ok((identity,))
+    })
+}
 
-pub(crate) fn add(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
-    linker.instance(INTERFACE)?.func_wrap(
-        "claim",
-        |mut store: StoreContextMut<'_, HostState>, (name,): (WasmStr,)| {
-            let name = name.to_str(&store)?.into_owned();
-            let scope = &mut store.data_mut().scope;
-            scope.asked_caller = true;
-            let claims = &scope.task()?.claims;
-            let (value, bytes) = (find(claims, &name), name.len() + claims.len());
-            charge(&mut store, bytes)?;
-            Ok((value,))
-        },
-    )
+/// The import `wit/claims.wit`: the claims of an end user's token.
+pub(crate) fn add_claims(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
+    interface.func_wrap("claim", |mut store, (name,): (WasmStr,)| {
+        let name = name.to_str(&store)?.into_owned();
+        let scope = &mut store.data_mut().scope;
+        scope.asked_caller = true;
+        let claims = &scope.task()?.claims;
+        let (value, bytes) = (find(claims, &name), name.len() + claims.len());
+        charge(&mut store, bytes)?;
+        Ok((value,))
+    })
 }
 
 /// A member of a JSON object. Other values than strings are cut out of the text and not written anew, because how a library

@@ -1,4 +1,0 @@
-//! The imports that say who calls.
-
-pub(crate) mod caller;
-pub(crate) mod claims;
