@@ -65,6 +65,25 @@ pub(crate) struct Origin<'a> {
     pub(crate) claims: Option<&'a str>,
 }
 
+impl<'a> Origin<'a> {
+    /// Of code that no client has called.
+    pub(crate) fn of_host(
+        cause: Cause<'a>,
+        counters: &'a Counters,
+        step: u32,
+        database: u32,
+    ) -> Self {
+        Self {
+            cause,
+            counters,
+            step,
+            database,
+            principal: "",
+            claims: None,
+        }
+    }
+}
+
 impl Machine {
     /// The outcome of a call. A retry gets the outcome of the first attempt.
     #[hostd_planted::site("forget-attempt")]
@@ -445,7 +464,7 @@ fn admitted<'a>(
 ) -> Result<(&'a Target, u32), Rejection> {
     let (target, database) = catalogue.locate(call.plugin, call.command)?;
     let (description, installed) = (target.description(), &target.installed);
-    let version = state.system.engine().map_or(0, |engine| engine.rules);
+    let version = state.system.cluster_version();
     policy::judge_trigger(
         &state.policy,
         version,

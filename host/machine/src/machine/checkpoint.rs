@@ -43,7 +43,7 @@ impl Machine {
         deliveries::sweep(&mut state.layers, now, SWEPT_BY_CHECKPOINT, revision)?;
         state.system.save(&mut state.layers, revision);
         let follows = state.checkpoint.replace(position.index).unwrap_or(0);
-        let format = format_for(state.system.engine().map(|engine| engine.rules));
+        let format = format_for(state.system.cluster_version());
         let past = self.collector.save(follows, position.index, format);
         self.frozen_membership.clone_from(&state.system.membership);
         let layers = &mut state.layers;
@@ -172,7 +172,7 @@ impl Machine {
         system.set_membership(membership, layers, revision);
         // The old cluster may have sent these requests, and later ones that the new one will make again.
         let is_paused = Pauses::after_restore(layers, revision)?;
-        let format = format_for(system.engine().map(|engine| engine.rules));
+        let format = format_for(system.cluster_version());
         // The new cluster has had no watchers.
         FlushJob::new(&self.store, layers, position, format, None).run()?;
         Ok(is_paused)
@@ -180,8 +180,8 @@ impl Machine {
 }
 
 /// The format for a state in this cluster version.
-fn format_for(version: Option<u32>) -> Format {
-    if version >= Some(VERSION_RUNS) {
+fn format_for(version: u32) -> Format {
+    if version >= VERSION_RUNS {
         Format::Runs
     } else {
         Format::Table
@@ -195,9 +195,9 @@ fn format_of(rows: &[(Key, Row)]) -> Result<Format, Fault> {
         rows.iter().find(|it| it.0 == key).map(|it| &it.1.value)
     };
     Ok(format_for(match (value(ENGINE), value(BOOTSTRAP)) {
-        (Some(engine), _) => Some(decode::<EngineIdentity>(engine)?.rules),
-        (None, Some(bootstrap)) => Some(decode::<Bootstrap>(bootstrap)?.engine.rules),
-        (None, None) => None,
+        (Some(engine), _) => decode::<EngineIdentity>(engine)?.rules,
+        (None, Some(bootstrap)) => decode::<Bootstrap>(bootstrap)?.engine.rules,
+        (None, None) => 0,
     }))
 }
 

@@ -240,7 +240,7 @@ impl Machine {
     /// The cluster version in force; 0 before the bootstrap.
     #[hostd_planted::site("own-rules")]
     pub fn cluster_version(&self) -> u32 {
-        self.state.system.engine().map_or(0, |engine| engine.rules)
+        self.state.system.cluster_version()
     }
 
     /// How times are shown to the callers of a command.

@@ -135,15 +135,6 @@ pub(crate) struct Recorder {
 }
 
 impl Recorder {
-    fn new(sink: Sink) -> Self {
-        Self {
-            sink,
-            changes: Vec::new(),
-            requests: Vec::new(),
-            trace: Vec::new(),
-        }
-    }
-
     /// Saves the changes of the running command, once they have taken effect.
     pub(super) fn note(&mut self, installed: &Installed, writes: &Writes) {
         self.changes = changes(installed, writes);
@@ -154,7 +145,12 @@ impl Recorder {
 impl Machine {
     /// Records each call from now on.
     pub fn record(&mut self, sink: Sink) {
-        self.recorder = Some(Recorder::new(sink));
+        self.recorder = Some(Recorder {
+            sink,
+            changes: Vec::new(),
+            requests: Vec::new(),
+            trace: Vec::new(),
+        });
     }
 
     /// Passes a finished call to the recorder's sink.

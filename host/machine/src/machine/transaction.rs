@@ -156,7 +156,7 @@ fn may_run(state: &State, command: &Command) -> Result<(), Rejection> {
     };
     let target = state.catalogue.resolve(plugin.as_deref(), command)?;
     let description = target.description();
-    let version = state.system.engine().map_or(0, |engine| engine.rules);
+    let version = state.system.cluster_version();
     target.check_arguments(arguments, version)?;
     let (identity, _) = policy::caller_of(&state.policy, principal);
     policy::judge_trigger(&state.policy, version, (identity, None), &target.spec)?;

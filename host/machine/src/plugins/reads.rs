@@ -13,9 +13,53 @@ use crate::access::policy::{self, Action};
 use crate::view::View;
 
 impl View {
-    /// Every plugin with its versions, sorted by name.
+    /// Every plugin with its versions, sorted by name. This includes removed plugins whose state is kept.
     pub fn plugins(&self) -> Vec<PluginInfo> {
-        describe(self)
+        let mut plugins: Vec<PluginInfo> = self
+            .catalogue
+            .records()
+            .map(|(name, record)| {
+                let running = self.catalogue.get(name);
+                let usage = record.usage(&self.usage);
+                let moving = self.migrations.get(&record.id);
+                PluginInfo {
+                    name: name.to_owned(),
+                    description: running.map(|installed| installed.plugin.description().clone()),
+                    digest: record.active.as_ref().map(|digest| hex(digest)),
+                    state_version: record.state_version,
+                    keys: usage.keys,
+                    data_bytes: usage.bytes,
+                    timers: usage.timers,
+                    versions: record
+                        .kept
+                        .iter()
+                        .map(|kept| VersionInfo {
+                            digest: hex(&kept.digest),
+                            version: kept.version.clone(),
+                            state_version: kept.state_version,
+                            index: kept.index,
+                            time: self.date(kept.time),
+                            principal: kept.principal.clone(),
+                            active: record.active == Some(kept.digest),
+                        })
+                        .collect(),
+                    limits: running.map_or(&record.limits, |it| &it.own_limits).clone(),
+                    migration: moving.map(|moving| MigrationInfo {
+                        to: hex(&moving.row.to),
+                        version: moving.plugin.description().version.clone(),
+                        writes_wait: moving.row.phase == Phase::Steps,
+                        keys: moving.row.keys,
+                        since: self.date(moving.row.since),
+                    }),
+                    failed: record.failed.clone().map(|failed| FailedMigration {
+                        time: self.date(failed.time),
+                        ..failed
+                    }),
+                }
+            })
+            .collect();
+        plugins.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+        plugins
     }
 
     /// The report of a plugin's last migration, if that has counted all rows.
@@ -80,54 +124,4 @@ fn allows(policy: &Policy, caller: &str, plugin: &str, command: &Command) -> boo
         )
         .is_ok()
     })
-}
-
-/// All plugins, sorted by name. This includes removed plugins whose state is kept.
-fn describe(view: &View) -> Vec<PluginInfo> {
-    let date = |time| view.date(time);
-    let mut plugins: Vec<PluginInfo> = view
-        .catalogue
-        .records()
-        .map(|(name, record)| {
-            let running = view.catalogue.get(name);
-            let usage = record.usage(&view.usage);
-            let moving = view.migrations.get(&record.id);
-            PluginInfo {
-                name: name.to_owned(),
-                description: running.map(|installed| installed.plugin.description().clone()),
-                digest: record.active.as_ref().map(|digest| hex(digest)),
-                state_version: record.state_version,
-                keys: usage.keys,
-                data_bytes: usage.bytes,
-                timers: usage.timers,
-                versions: record
-                    .kept
-                    .iter()
-                    .map(|kept| VersionInfo {
-                        digest: hex(&kept.digest),
-                        version: kept.version.clone(),
-                        state_version: kept.state_version,
-                        index: kept.index,
-                        time: date(kept.time),
-                        principal: kept.principal.clone(),
-                        active: record.active == Some(kept.digest),
-                    })
-                    .collect(),
-                limits: running.map_or(&record.limits, |it| &it.own_limits).clone(),
-                migration: moving.map(|moving| MigrationInfo {
-                    to: hex(&moving.row.to),
-                    version: moving.plugin.description().version.clone(),
-                    writes_wait: moving.row.phase == Phase::Steps,
-                    keys: moving.row.keys,
-                    since: date(moving.row.since),
-                }),
-                failed: record.failed.clone().map(|failed| FailedMigration {
-                    time: date(failed.time),
-                    ..failed
-                }),
-            }
-        })
-        .collect();
-    plugins.sort_unstable_by(|one, other| one.name.cmp(&other.name));
-    plugins
 }

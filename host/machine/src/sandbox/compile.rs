@@ -23,10 +23,6 @@ use super::{
 };
 use crate::Fault;
 
-/// Limits for the code that runs while a plugin is checked, before it is part of a cluster.
-pub(super) const DESCRIBE_FUEL: u64 = 50_000_000;
-pub(super) const DESCRIBE_MEMORY_BYTES: u64 = 64 << 20;
-
 /// Commands that one plugin may have, and the size of its whole description.
 const COMMANDS_MAX: usize = 1_000;
 const DESCRIPTION_BYTES_MAX: usize = 1 << 20;
@@ -59,8 +55,8 @@ impl Plugin {
         if !file.starts_with(b"\0asm") {
             return Err(PluginError::NotWebAssembly);
         }
+        wasmparser::validate(file).map_err(|error| PluginError::Invalid(error.to_string()))?;
         if Parser::is_core_wasm(file) {
-            wasmparser::validate(file).map_err(|error| PluginError::Invalid(error.to_string()))?;
             let encode = || {
                 ComponentEncoder::default()
                     .module(file)?
@@ -69,7 +65,6 @@ impl Plugin {
             };
             return encode().map_err(|error| PluginError::CoreModule(format!("{error:#}")));
         }
-        wasmparser::validate(file).map_err(|error| PluginError::Invalid(error.to_string()))?;
         Ok(file.to_vec())
     }
 }
@@ -102,7 +97,7 @@ impl Engine {
         let code = wasi::linker(self, &component)
             .and_then(|linker| linker.instantiate_pre(&component))
             .map_err(|error| blamed(&error, PluginError::WrongTypes))?;
-        let described = describe(self, &code, DESCRIBE_MEMORY_BYTES, DESCRIBE_FUEL);
+        let described = describe(self, &code);
         let (mut description, start_warnings) = sorted(described)?
             .map_err(|rejection| PluginError::Description(rejection.to_string()))?;
         first(description_problems(&description))?;
@@ -219,7 +214,7 @@ impl Engine {
         is_typed: bool,
         has_triggers: bool,
     ) -> Result<Result<Schema, PluginError>, Fault> {
-        let exported = ask::<String>(self, code, "schema", (DESCRIBE_MEMORY_BYTES, DESCRIBE_FUEL));
+        let exported = ask::<String>(self, code, "schema");
         let exported = sorted(exported)?.map_err(|rejection| rejection.to_string());
         let schema = exported.and_then(|mut text| {
             if !has_triggers && let Some(rest) = without_triggers(&text) {
@@ -249,7 +244,7 @@ impl Engine {
         if !schema.declared {
             return Ok(Settings::default());
         }
-        let exported = ask::<String>(self, code, "schema", (DESCRIBE_MEMORY_BYTES, DESCRIBE_FUEL));
+        let exported = ask::<String>(self, code, "schema");
         let exported = sorted(exported)?.map_err(|rejection| rejection.to_string());
         let settings = exported.and_then(|text| Settings::new(&text, schema));
         Ok(settings.map_err(PluginError::Schema)?)
@@ -264,7 +259,7 @@ impl Engine {
         export: &str,
         check: impl FnOnce(T) -> Result<U, String>,
     ) -> Result<U, Fault> {
-        let declared = ask(self, code, export, (DESCRIBE_MEMORY_BYTES, DESCRIBE_FUEL));
+        let declared = ask(self, code, export);
         let declared = sorted(declared)?.map_err(|rejection| rejection.to_string());
         Ok(declared.and_then(check).unwrap_or_else(|reason| {
             tracing::warn!(%plugin, export, reason, "an export of the plugin cannot be used, and is ignored");

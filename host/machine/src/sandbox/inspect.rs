@@ -7,7 +7,7 @@ use hostd_protocol::{PluginDescription, Rejection};
 use hostd_schema::Schema;
 use wasmtime::component::{Component, InstancePre, Linker};
 
-use super::compile::{DESCRIBE_FUEL, DESCRIBE_MEMORY_BYTES, description_problems, name_problems};
+use super::compile::{description_problems, name_problems};
 use super::errors::{own_failure, sorted};
 use super::host::HostState;
 use super::instance::{ask_description, instantiate, mistyped_exports};
@@ -97,7 +97,7 @@ impl Engine {
     /// Finds problems that only a running instance shows: exports of wrong types, and the description.
     fn run(&self, linked: &InstancePre<HostState>, found: &mut Inspection) -> Result<(), Fault> {
         let _slot = self.slots.take(Purpose::Describe)?;
-        let instance = instantiate(self, linked, DESCRIBE_MEMORY_BYTES, DESCRIBE_FUEL);
+        let instance = instantiate(self, linked);
         let (mut store, instance) = match sorted(instance)? {
             Ok(living) => living,
             Err(rejection) => {

@@ -43,6 +43,10 @@ const INITIALIZE_FUEL_MIN: u64 = 100_000_000;
 /// Fuel for making an instance, besides what the plugin's code uses for it. Fixed by the cluster version.
 const RESTART_FUEL: u64 = 100_000;
 
+/// Limits for the code that runs while a plugin is checked, before it is part of a cluster.
+const DESCRIBE_FUEL: u64 = 50_000_000;
+const DESCRIBE_MEMORY_BYTES: u64 = 64 << 20;
+
 /// One of so many calls shows which keys its command uses. A prime, so that each command of a repeated sequence has
 /// its turn.
 const SAMPLED_EVERY: u32 = 127;
@@ -270,14 +274,9 @@ impl Instance {
     /// Runs the timer handler.
     pub(crate) fn wake(&mut self, task: Box<Task>, id: Vec<u8>) -> Finished {
         let function = self.wake;
-        self.run(
-            task,
-            lowered(id.len()),
-            |Self { store, .. }| match function.call(store, (id,))? {
-                (Ok(()),) => Ok(Ok(Reply::Ok)),
-                (Err(refused),) => Ok(Err(refused.into())),
-            },
-        )
+        self.run(task, lowered(id.len()), |Self { store, .. }| {
+            Ok(outcome_of(function.call(store, (id,))?.0))
+        })
     }
 
     /// Runs the handler of a response.
@@ -296,7 +295,7 @@ impl Instance {
                 return Ok(Err(Rejection::new(RejectionCode::NotFound, message)));
             };
             let (result,) = function.call(store, (handler, context, outcome))?;
-            Ok(result.map(|()| Reply::Ok).map_err(Into::into))
+            Ok(outcome_of(result))
         })
     }
 
@@ -310,17 +309,10 @@ impl Instance {
         next: &mut Option<Vec<u8>>,
     ) -> Finished {
         let function = self.migrate;
-        self.run(
-            task,
-            lowered(cursor.len()),
-            |Self { store, .. }| match function.call(store, (from, cursor))? {
-                (Ok(cursor),) => {
-                    *next = cursor;
-                    Ok(Ok(Reply::Ok))
-                }
-                (Err(refused),) => Ok(Err(refused.into())),
-            },
-        )
+        self.run(task, lowered(cursor.len()), |Self { store, .. }| {
+            let (result,) = function.call(store, (from, cursor))?;
+            Ok(outcome_of(result.map(|cursor| *next = cursor)))
+        })
     }
 
     /// Translates a pair of an older schema version; the pairs that it becomes are added to `pairs`.
@@ -332,17 +324,11 @@ impl Instance {
         pairs: &mut Vec<GuestPair>,
     ) -> Finished {
         let function = self.migrate_key;
-        self.run(
-            task,
-            lowered(key.len() + value.len()),
-            |Self { store, .. }| match function.call(store, (from, key, value))? {
-                (Ok(mut new),) => {
-                    pairs.append(&mut new);
-                    Ok(Ok(Reply::Ok))
-                }
-                (Err(refused),) => Ok(Err(refused.into())),
-            },
-        )
+        let handed = lowered(key.len() + value.len());
+        self.run(task, handed, |Self { store, .. }| {
+            let (result,) = function.call(store, (from, key, value))?;
+            Ok(outcome_of(result.map(|new| pairs.extend(new))))
+        })
     }
 
     /// Asks for the shared buffer, with the fuel of the first call that can use it.
@@ -509,15 +495,18 @@ impl Instance {
     }
 }
 
+/// The outcome of an export that has no reply.
+fn outcome_of(result: Result<(), Refused>) -> Outcome {
+    result.map(|()| Reply::Ok).map_err(Into::into)
+}
+
 /// Asks a plugin for its description, in an instance of its own. Also returns its warnings.
 pub(super) fn describe(
     engine: &Engine,
     code: &InstancePre<HostState>,
-    memory_bytes: u64,
-    fuel: u64,
 ) -> wasmtime::Result<(PluginDescription, Vec<String>)> {
     let _slot = engine.slots.take(Purpose::Describe)?;
-    let (mut store, instance) = instantiate(engine, code, memory_bytes, fuel)?;
+    let (mut store, instance) = instantiate(engine, code)?;
     if let Some((_, error)) = mistyped_exports(&mut store, &instance).into_iter().next() {
         return Err(error);
     }
@@ -569,14 +558,13 @@ pub(super) fn ask<T: Lift + Default + 'static>(
     engine: &Engine,
     code: &InstancePre<HostState>,
     export: &str,
-    (memory_bytes, fuel): (u64, u64),
 ) -> wasmtime::Result<T> {
     let component = code.component().component_type();
     if component.get_export(&engine.wasmtime, export).is_none() {
         return Ok(T::default());
     }
     let _slot = engine.slots.take(Purpose::Describe)?;
-    let (mut store, instance) = instantiate(engine, code, memory_bytes, fuel)?;
+    let (mut store, instance) = instantiate(engine, code)?;
     let function = instance.get_typed_func::<(), (T,)>(&mut store, export)?;
     let answer = function.call(&mut store, ());
     Ok(with_standard_error(&mut store, answer)?.0)
@@ -586,10 +574,8 @@ pub(super) fn ask<T: Lift + Default + 'static>(
 pub(super) fn instantiate(
     engine: &Engine,
     code: &InstancePre<HostState>,
-    memory_bytes: u64,
-    fuel: u64,
 ) -> wasmtime::Result<(Store<HostState>, component::Instance)> {
-    let mut store = new_store(engine, code, memory_bytes, fuel);
+    let mut store = new_store(engine, code, DESCRIBE_MEMORY_BYTES, DESCRIBE_FUEL);
     let instance = code.instantiate(&mut store);
     let instance = with_standard_error(&mut store, instance)?;
     Ok((store, instance))

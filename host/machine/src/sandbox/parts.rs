@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use hostd_schema::{Dates, Schema, Table};
+use wasmtime::component::{ComponentType, Lift};
 
 /// How many parts a plugin may declare, and how large the description of one may be.
 const PARTS_MAX: usize = 64;
@@ -69,7 +70,8 @@ impl PartialEq for Rows {
 impl Eq for Rows {}
 
 /// The hidden end of values that have a certain last byte.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ComponentType, Lift)]
+#[component(record)]
 pub(crate) struct Tail {
     pub(crate) last: u8,
     /// How many bytes are not shown, including the last one.

@@ -69,15 +69,7 @@ pub(super) struct WatchedPart {
     prefix: Vec<u8>,
     shown: Vec<u8>,
     escaped: bool,
-    tails: Vec<WatchedTail>,
-}
-
-#[derive(ComponentType, Lift)]
-#[component(record)]
-pub(super) struct WatchedTail {
-    last: u8,
-    bytes: u32,
-    counted: bool,
+    tails: Vec<Tail>,
 }
 
 #[derive(ComponentType, Lift)]
@@ -143,23 +135,13 @@ pub(super) enum ArgumentType {
     Bytes,
 }
 
-impl From<WatchedTail> for Tail {
-    fn from(tail: WatchedTail) -> Self {
-        Self {
-            last: tail.last,
-            bytes: tail.bytes,
-            counted: tail.counted,
-        }
-    }
-}
-
 impl From<WatchedPart> for Part {
     fn from(part: WatchedPart) -> Self {
         Self {
             prefix: part.prefix,
             shown: part.shown,
             escaped: part.escaped,
-            tails: part.tails.into_iter().map(Into::into).collect(),
+            tails: part.tails,
             rows: None,
         }
     }

@@ -138,7 +138,7 @@ impl State {
         spec: &hostd_schema::CommandSpec,
         arguments: &[serde_bytes::ByteBuf],
     ) -> Result<(), hostd_protocol::Rejection> {
-        let version = self.system.engine().map_or(0, |engine| engine.rules);
+        let version = self.system.cluster_version();
         crate::access::policy::judge_call(&self.policy, version, identity, spec, arguments)
     }
 
@@ -191,7 +191,7 @@ impl State {
 
     /// Tells the access rules, the sessions and the catalogue what the cluster version in force has.
     pub(crate) fn follow_cluster_version(&mut self) {
-        let version = self.system.engine().map_or(0, |engine| engine.rules);
+        let version = self.system.cluster_version();
         let has_end_users = version >= VERSION_END_USERS;
         if self.policy.has_end_users != has_end_users {
             Arc::make_mut(&mut self.policy).has_end_users = has_end_users;

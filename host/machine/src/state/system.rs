@@ -186,6 +186,12 @@ impl System {
         self.engine.as_ref()
     }
 
+    /// The cluster version in force; 0 before the bootstrap.
+    #[inline]
+    pub(crate) fn cluster_version(&self) -> u32 {
+        self.engine().map_or(0, |engine| engine.rules)
+    }
+
     /// The limits in force; the defaults before the bootstrap.
     pub(crate) fn limits(&self) -> Limits {
         let bootstrap = self.bootstrap.as_ref();

@@ -198,16 +198,11 @@ impl Machine {
             );
             return Ok(Err(Rejection::new(RejectionCode::Migrating, message)));
         }
-        let origin = Origin {
-            cause: Cause::Response(&request.handler, request.source),
-            counters: installed
-                .usage_metrics
-                .handler("response", request.handler.as_bytes()),
-            step: 0,
-            database: request.database,
-            principal: "",
-            claims: None,
-        };
+        let cause = Cause::Response(&request.handler, request.source);
+        let counters = installed
+            .usage_metrics
+            .handler("response", request.handler.as_bytes());
+        let origin = Origin::of_host(cause, counters, 0, request.database);
         let fuel_before = self.state.system.running.fuel;
         let handler = (request.handler.clone(), request.context.to_vec());
         let result = self.run(

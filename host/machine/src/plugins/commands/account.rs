@@ -127,6 +127,7 @@ impl Machine {
         };
         let (layers, transition) = (&self.state.layers, moving.transition(installed));
         let mut ledger = migrations::report(layers, installed.id)?.unwrap_or_default();
+        let dates = accounting.correction();
         let indexes = Indexes::of(transition.new).prefixes();
         for (database, space) in installed.databases.iter().zip(moving.row.spaces()) {
             for (key, write) in &*writes {
@@ -147,27 +148,11 @@ impl Machine {
                 let [old, before] =
                     [&old, &before].map(|row| row.as_ref().map(|row| (own, &*row.value)));
                 let after = write.as_deref().map(|value| (own, value));
-                transition.count(
-                    &mut ledger,
-                    old.as_slice(),
-                    before.as_slice(),
-                    -1,
-                    accounting.correction(),
-                );
-                let loses = transition.count(
-                    &mut ledger,
-                    old.as_slice(),
-                    after.as_slice(),
-                    1,
-                    accounting.correction(),
-                );
+                let [old, before, after] = [&old, &before, &after].map(Option::as_slice);
+                transition.count(&mut ledger, old, before, -1, dates);
+                let loses = transition.count(&mut ledger, old, after, 1, dates);
                 if accounting.takes_samples {
-                    transition.sample(
-                        &mut ledger.report,
-                        [old.as_slice(), after.as_slice()],
-                        loses,
-                        accounting.correction(),
-                    );
+                    transition.sample(&mut ledger.report, [old, after], loses, dates);
                 }
             }
         }

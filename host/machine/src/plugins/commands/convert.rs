@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use hostd_protocol::Access;
 use hostd_protocol::cluster_version::VERSION_TURNS;
 use hostd_schema::{Language, Ledger, Table, Transition};
-use hostd_store::{Key, Value, Writes, data_key, space_prefix};
+use hostd_store::{Key, Layers, Value, Writes, data_key, space_prefix};
 
 use crate::Fault;
 use crate::data::tables::indexes::{self, Indexes};
@@ -86,7 +86,7 @@ impl<'a> Converter<'a> {
         for old in rows {
             passed += 1;
             // Indexes are built anew from the new rows.
-            if indexes::is_entry(&self.machine.state.layers, old_space, &maintained, &old.0)? {
+            if indexes::is_entry(self.layers(), old_space, &maintained, &old.0)? {
                 continue;
             }
             let new = self.convert(database, old, &Writes::new(), 1)?;
@@ -119,7 +119,7 @@ impl<'a> Converter<'a> {
             else {
                 continue;
             };
-            let layers = &self.machine.state.layers;
+            let layers = self.layers();
             let old_space = self.installed.databases[database].space;
             if indexes::is_entry(layers, old_space, &maintained, own)? {
                 continue;
@@ -136,9 +136,7 @@ impl<'a> Converter<'a> {
                     // Otherwise the row that was made before would stay, and another one would be deleted.
                     if self.checked_table(own).is_some()
                         && self
-                            .machine
-                            .state
-                            .layers
+                            .layers()
                             .get(&key)?
                             .is_none_or(|made| made.value != value)
                     {
@@ -210,11 +208,7 @@ impl<'a> Converter<'a> {
                 let mut rows = vec![old.clone()];
                 let space = self.installed.databases[database].space;
                 for key in self.transition.joined_to(&old.0) {
-                    let value = self
-                        .machine
-                        .state
-                        .layers
-                        .get_with(pending, &in_space(space, &key))?;
+                    let value = self.layers().get_with(pending, &in_space(space, &key))?;
                     rows.extend(value.map(|value| (key.into(), value)));
                 }
                 self.convert_and_count(accounting, database, &rows, sign)?
@@ -257,20 +251,10 @@ impl<'a> Converter<'a> {
             _ => self.translate(database, &input)?,
         };
         let (before, after) = (borrowed(old), borrowed(&new));
-        let loses = transition.count(
-            &mut self.ledger,
-            &before,
-            &after,
-            sign,
-            accounting.correction(),
-        );
+        let dates = accounting.correction();
+        let loses = transition.count(&mut self.ledger, &before, &after, sign, dates);
         if accounting.takes_samples && sign > 0 {
-            transition.sample(
-                &mut self.ledger.report,
-                [&before, &after],
-                loses,
-                accounting.correction(),
-            );
+            transition.sample(&mut self.ledger.report, [&before, &after], loses, dates);
         }
         Ok(new)
     }
@@ -371,14 +355,7 @@ impl<'a> Converter<'a> {
     fn add(&mut self, rows: Vec<Pair>) -> Result<(), Halt> {
         let schema = self.transition.new;
         for (key, value) in rows {
-            if self.must_be_new(&key)
-                && self
-                    .machine
-                    .state
-                    .layers
-                    .get_with(&self.writes, &key)?
-                    .is_some()
-            {
+            if self.must_be_new(&key) && self.layers().get_with(&self.writes, &key)?.is_some() {
                 let name = match schema.table_of(own_part(&key)) {
                     Some((table, primary)) => indexes::row_name(schema, table, primary),
                     None => own_part(&key).escape_ascii().to_string(),
@@ -428,6 +405,10 @@ impl<'a> Converter<'a> {
             }
             None => format!("at the key {}", key.escape_ascii()),
         }
+    }
+
+    fn layers(&self) -> &Layers {
+        &self.machine.state.layers
     }
 
     fn new_key(&self, database: usize, key: &[u8]) -> Key {

@@ -269,16 +269,10 @@ impl Machine {
         call: impl FnOnce(&mut Instance, Box<Task>) -> Finished,
     ) -> Result<Result<Ran, Rejection>, Fault> {
         let counters = installed.usage_metrics.handler("migration", b"*");
+        let database = moving.row.others.database as u32;
         let code = Code {
             databases: moving.row.databases(&installed.databases).into(),
-            origin: Origin {
-                cause: Cause::Migration,
-                counters,
-                step: 0,
-                database: moving.row.others.database as u32,
-                principal: "",
-                claims: None,
-            },
+            origin: Origin::of_host(Cause::Migration, counters, 0, database),
             plugin: &moving.plugin,
             migrating: true,
         };

@@ -179,27 +179,24 @@ impl Machine {
     }
 
     fn compiled(&self, bytes: &[u8]) -> Result<Result<Arc<Plugin>, Rejection>, Fault> {
-        match self.engine.compile(bytes) {
-            Ok(plugin) if self.engine.accepts(&plugin, self.cluster_version()) => Ok(Ok(plugin)),
-            Ok(plugin) if plugin.schema().needs_version_13() && !plugin.is_application => Ok(Err(
-                Rejection::new(RejectionCode::InvalidArgument, PluginError::UNUSABLE_SCHEMA),
-            )),
-            Ok(_) => Ok(Err(Rejection::new(
-                RejectionCode::InvalidArgument,
-                PluginError::UNKNOWN_IMPORT,
-            ))),
-            Err(CompileError::Fault(fault)) => Err(fault),
+        let problem = match self.engine.compile(bytes) {
+            Ok(plugin) if self.engine.accepts(&plugin, self.cluster_version()) => {
+                return Ok(Ok(plugin));
+            }
+            Ok(plugin) if plugin.schema().needs_version_13() && !plugin.is_application => {
+                PluginError::UNUSABLE_SCHEMA
+            }
+            Ok(_) => PluginError::UNKNOWN_IMPORT,
+            Err(CompileError::Fault(fault)) => return Err(fault),
             Err(CompileError::Plugin(error)) => {
                 if !self.is_replay {
                     // As a string, whose line breaks are escaped: it may quote the component.
                     tracing::warn!(error = error.to_string(), "a plugin was refused");
                 }
-                Ok(Err(Rejection::new(
-                    RejectionCode::InvalidArgument,
-                    error.kind(),
-                )))
+                error.kind()
             }
-        }
+        };
+        Ok(Err(Rejection::new(RejectionCode::InvalidArgument, problem)))
     }
 
     /// Decides which code runs. This is the only place that does.

@@ -40,7 +40,7 @@ fn start(is_typed: bool, body: &str) -> Option<String> {
     let component = engine.component(&encoder.encode().unwrap()).unwrap();
     let linker = linker(&engine, &component).unwrap();
     let code = linker.instantiate_pre(&component).unwrap();
-    let started = sorted(instantiate(&engine, &code, 1 << 20, 1_000_000)).unwrap();
+    let started = sorted(instantiate(&engine, &code)).unwrap();
     started.err().map(|rejection| rejection.message)
 }
 

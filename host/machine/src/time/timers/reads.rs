@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use hostd_protocol::cluster_version::VERSION_TURNS;
 use hostd_protocol::timers::{
     Backoff, Job, ListedTimer, PendingSchedule, PendingTimer, PendingTimerPage, TIMERS_MAX,
-    TimerPage, TimerQuery, TimerStatus, is_named, job_of, job_row,
+    TimerPage, TimerQuery, TimerStatus, is_named, job_of, job_row, parse_run,
 };
 use hostd_protocol::{FailedTimer, FailedTimerPage, Rejection, TimeNs, database};
 use hostd_store::{Span, Table, space_prefix};
 
+use super::failed;
 use super::jobs::name_and_key;
-use super::{failed, schedules};
+use super::schedules::Scheduled;
 use crate::Fault;
 use crate::state::backoffs::Kind;
 use crate::time::timers;
@@ -221,13 +222,14 @@ impl View {
             schedule: None,
         };
         if let Some(schema) = self.catalogue.schema(database::split(plugin).0)
-            && let Some(run) = schedules::describe(&self.layers, schema, &timer.id)?
+            && let Some((command, due)) = parse_run(&timer.id)
+            && let Some(run) = Scheduled::find(&self.layers, schema, timer.plugin, command)?
         {
-            pending.name = run.command;
-            pending.due = run.due.unsigned_abs().saturating_mul(1_000_000_000);
+            pending.name = command.into();
+            pending.due = due.unsigned_abs().saturating_mul(1_000_000_000);
             pending.schedule = Some(PendingSchedule {
-                rule: run.rule,
-                local: run.local,
+                rule: run.declared.to_string(),
+                local: run.zone.show(due),
             });
         }
         Ok(TimerStatus::Pending(pending))

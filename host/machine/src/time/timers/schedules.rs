@@ -4,7 +4,7 @@
 //! It must not know: how a command runs.
 
 use hostd_protocol::TimeNs;
-use hostd_protocol::timers::{parse_run, run_id};
+use hostd_protocol::timers::run_id;
 use hostd_schema::{Recurrence, Schedule, Schema, Zone};
 use hostd_store::{Key, Layers, Table, Writes, encode};
 use serde::{Deserialize, Serialize};
@@ -38,15 +38,6 @@ pub(crate) struct Scheduled<'a> {
     pub(crate) declared: &'a Schedule,
     pub(crate) rule: Recurrence,
     pub(crate) zone: Zone,
-}
-
-/// A pending run, for people.
-pub(crate) struct Described {
-    pub(crate) command: String,
-    pub(crate) rule: String,
-    pub(crate) due: i64,
-    /// `due` in the schedule's zone.
-    pub(crate) local: String,
 }
 
 impl<'a> Scheduled<'a> {
@@ -154,23 +145,4 @@ impl<'a> Scheduled<'a> {
     ) -> Result<(), Fault> {
         timers::cancel(layers, writes, self.number, &run_id(self.command, due))
     }
-}
-
-/// `None` if the timer is no run of a schedule that this version has.
-pub(crate) fn describe(
-    layers: &Layers,
-    schema: &Schema,
-    timer_id: &[u8],
-) -> Result<Option<Described>, Fault> {
-    let Some((command, due)) = parse_run(timer_id) else {
-        return Ok(None);
-    };
-    Ok(
-        Scheduled::find(layers, schema, 0, command)?.map(|it| Described {
-            command: command.into(),
-            rule: it.declared.to_string(),
-            due,
-            local: it.zone.show(due),
-        }),
-    )
 }

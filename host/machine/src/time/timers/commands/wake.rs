@@ -14,7 +14,7 @@ use crate::machine::logs::Cause;
 use crate::machine::turns::Work;
 use crate::machine::{Called, Machine};
 use crate::plugins::catalogue::Installed;
-use crate::sandbox::{Counters, Event, Finished};
+use crate::sandbox::{Event, Finished};
 use crate::state::backoffs::Kind;
 use crate::time::moment::Moment;
 use crate::time::timers::failed::Failure;
@@ -27,19 +27,6 @@ const TIMER_WAIT_NS: TimeNs = 100_000_000;
 /// may free space. After so many attempts, a minute in all, its timer fails. Fixed by the cluster version.
 const NO_SPACE_WAIT_NS: TimeNs = 1_000_000_000;
 const NO_SPACE_ATTEMPTS: u32 = 7;
-
-impl<'a> Origin<'a> {
-    fn of_timer(cause: Cause<'a>, counters: &'a Counters, step: u32, database: u32) -> Self {
-        Self {
-            cause,
-            counters,
-            step,
-            database,
-            principal: "",
-            claims: None,
-        }
-    }
-}
 
 impl Machine {
     /// Fires due timers, each as a command of its own: atomic, with a time and a generator of its
@@ -85,7 +72,7 @@ impl Machine {
                 let counters = installed
                     .usage_metrics
                     .handler("schedule", command.as_bytes());
-                let origin = Origin::of_timer(Cause::Schedule(&command), counters, fired, database);
+                let origin = Origin::of_host(Cause::Schedule(&command), counters, fired, database);
                 let run = (&mut timer, &*command, due);
                 self.run_schedule(&firing, (origin, &installed), run, events)?
             } else {
@@ -94,7 +81,7 @@ impl Machine {
                     // The ids of other timers are data, so they share one row.
                     None => installed.usage_metrics.handler("timer", b"*"),
                 };
-                let origin = Origin::of_timer(Cause::Timer(&timer.id), counters, fired, database);
+                let origin = Origin::of_host(Cause::Timer(&timer.id), counters, fired, database);
                 self.fire(&firing, origin, &installed, &timer.id, events)?
             };
             let fuel = self.state.system.running.fuel - fuel_before;
