@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::policy::{Action, judge};
 use crate::Fault;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 const TOKENS: &[u8] = b"tokens";
 

@@ -19,7 +19,7 @@ use crate::access::policy::{self, Action};
 use crate::access::tokens;
 use crate::sandbox::{Engine, Event, ReplyBudget};
 use crate::state::system::{Bootstrap, System};
-use crate::time::moment::Moment;
+use crate::time::Moment;
 use crate::{Fault, Position};
 
 /// Limit for all replies of one batch together, and the size up to which a reply is always accepted. Fixed by the

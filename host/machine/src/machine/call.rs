@@ -27,7 +27,7 @@ use crate::sandbox::{
 };
 use crate::sessions::{Admission, CallIdentity};
 use crate::state::State;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 /// A call, as it is in the log.
 pub(crate) struct Call<'a> {

@@ -17,7 +17,7 @@ use crate::plugins::writers;
 use crate::sandbox::{Event, Writer};
 use crate::state::Counted;
 use crate::state::system::Dropping;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 /// The result of guest code, before any of it is part of the state.
 pub(crate) struct Ran {

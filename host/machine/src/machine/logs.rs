@@ -11,7 +11,7 @@ use super::Machine;
 use crate::outbox::Source;
 use crate::plugins::logs::PluginLogs;
 use crate::sandbox::{Message, end_run, is_failure};
-use crate::time::moment::Moment;
+use crate::time::Moment;
 use crate::time::timers::jobs::name_and_key;
 
 /// Characters of a timer's name that are kept with each line.

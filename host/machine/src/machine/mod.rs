@@ -44,7 +44,7 @@ use crate::plugins::logs::PluginLogs;
 use crate::sandbox::{Engine, Event, LogInstances};
 use crate::state::State;
 use crate::state::verification::Verifier;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 use crate::view::{View, Views};
 use crate::watch::{self, Collector, LazyChanged, Past};
 use crate::{Fault, OpenError, Position};

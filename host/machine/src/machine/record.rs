@@ -11,7 +11,7 @@ use super::Machine;
 use crate::outbox::{self, RequestRecord};
 use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::sandbox::Traced;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 /// One run of a command, or of a timer's handler.
 #[derive(Clone, Debug, PartialEq)]

@@ -17,7 +17,7 @@ use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::sandbox::{CompileError, Engine, Plugin};
 use crate::state::State;
 use crate::state::system::{PARENT, System};
-use crate::time::moment::Moment;
+use crate::time::Moment;
 use crate::view::View;
 use crate::{Fault, Position};
 

@@ -15,7 +15,7 @@ use crate::access::policy::{self, Action};
 use crate::data::keyspace::databases::Database;
 use crate::sandbox::{Event, busy};
 use crate::state::State;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 /// All calls of a transaction together may use this many times the fuel of a command. No node applies anything else
 /// meanwhile.

@@ -7,7 +7,7 @@ use hostd_protocol::{Outcome, Rejection, RejectionCode};
 
 use super::Machine;
 use crate::state::backoffs::{Kind, TURN_FUEL};
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 /// Background work that shares the fuel of a turn. Work that comes first in each entry cannot starve another sort.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -15,8 +15,8 @@ use super::catalogue::{Installed, compile};
 use crate::Fault;
 use crate::data::keyspace::databases::Database;
 use crate::sandbox::{Engine, Plugin};
+use crate::time::Moment;
 use crate::time::dates::Dates;
-use crate::time::moment::Moment;
 
 /// A migration's row in the state.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -14,7 +14,7 @@ use crate::machine::Machine;
 use crate::machine::call::Call;
 use crate::machine::logs::Cause;
 use crate::sandbox::Event;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 impl Machine {
     /// The outcome of a call whose principal is that of a webhook.

@@ -8,7 +8,7 @@ use hostd_store::{Key, Layers, Revision, Span, Table, decode, encode};
 use serde::{Deserialize, Serialize};
 
 use crate::Fault;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 /// How long a delivery is remembered. Stripe retries for three days, and Standard Webhooks suggests 76 hours.
 const KEPT_DAYS: u64 = 7;

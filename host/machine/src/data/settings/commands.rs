@@ -11,7 +11,7 @@ use super::Stored;
 use crate::Fault;
 use crate::data::settings;
 use crate::machine::Machine;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 impl Machine {
     /// Applies all values of a change, or none if one is refused.

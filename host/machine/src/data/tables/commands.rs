@@ -13,7 +13,7 @@ use crate::Fault;
 use crate::machine::record::changes;
 use crate::machine::{Called, Machine};
 use crate::sessions::{Admission, CallIdentity};
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 impl Machine {
     #[hostd_planted::site("write-rows-twice")]

@@ -14,7 +14,7 @@ use crate::Fault;
 use crate::machine::Machine;
 use crate::machine::commit::overlay_is_full;
 use crate::sandbox::Event;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 use respond::Handled;
 
 /// Size of the requests after which an operator's command ends. It also ends once its handlers have used the fuel of one

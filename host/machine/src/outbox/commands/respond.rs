@@ -22,7 +22,7 @@ use crate::outbox::Queue;
 use crate::outbox::rows::{Failed, Request};
 use crate::sandbox::Event;
 use crate::state::backoffs::Kind;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 /// Characters that are kept of why a request has failed. Fixed by the cluster version.
 const ERROR_CHARS_MAX: usize = 300;

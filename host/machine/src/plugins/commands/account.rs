@@ -14,7 +14,7 @@ use crate::plugins::catalogue::{Installed, Record};
 use crate::plugins::migrations::{self, Accounting, Moving, Phase};
 use crate::plugins::writers;
 use crate::sandbox::Plugin;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 impl Machine {
     /// How a migration to this version would account for the data; `None` in a cluster version that has no accounting. The

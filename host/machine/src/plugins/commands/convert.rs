@@ -16,7 +16,7 @@ use crate::plugins::catalogue::Installed;
 use crate::plugins::migrations::{self, Accounting, Moving, Phase};
 use crate::sandbox::{CommandTime, Generator, GuestPair};
 use crate::state::backoffs::TURN_FUEL;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 /// A key and its value.
 pub(crate) type Pair = (Key, Value);

@@ -23,7 +23,7 @@ use crate::plugins::migrations::{Accounting, Migration, Moving, Others, Phase, r
 use crate::sandbox::{Finished, Instance, Plugin, Task};
 use crate::state::backoffs::TURN_FUEL;
 use crate::state::system::Dropping;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 /// Rows and bytes of one step. Steps are small, so that other commands are not delayed. Fixed by the cluster version.
 const STEP_ROWS: usize = 1_000;

@@ -25,7 +25,7 @@ use crate::data::settings;
 use crate::machine::Machine;
 use crate::sandbox::{CompileError, Engine, Plugin, PluginError};
 use crate::state::system::Dropping;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 /// How the reason of a migration that an operator has ended begins.
 const CANCELLED: &str = "cancelled by";

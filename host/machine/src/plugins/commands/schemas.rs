@@ -18,7 +18,7 @@ use crate::plugins::catalogue::{Installed, Record};
 use crate::plugins::migrations::{self, Moving};
 use crate::plugins::writers;
 use crate::sandbox::Plugin;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 /// Findings that a refusal names. `hostctl plugin upgrade` lists all.
 const NAMED_MAX: usize = 3;

@@ -9,7 +9,7 @@ use hostd_store::Writes;
 use crate::Fault;
 use crate::machine::Machine;
 use crate::plugins::commands::convert::in_space;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 use crate::time::timers;
 
 impl Machine {

@@ -13,7 +13,7 @@ use crate::access::policy::Action;
 use crate::machine::Machine;
 use crate::machine::commit::overlay_is_full;
 use crate::plugins::catalogue::Record;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 use crate::time::timers::failed::{self, Failure, Sweep};
 use crate::time::timers::{self, Runs};
 

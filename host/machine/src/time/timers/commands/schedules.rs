@@ -14,7 +14,7 @@ use crate::machine::call::Origin;
 use crate::machine::{Called, Machine};
 use crate::plugins::catalogue::{Installed, Record};
 use crate::sandbox::{Event, Plugin};
-use crate::time::moment::Moment;
+use crate::time::Moment;
 use crate::time::timers::Timer;
 use crate::time::timers::schedules::{Progress, SECOND_NS, Scheduled};
 use crate::time::zones;

@@ -16,7 +16,7 @@ use crate::machine::{Called, Machine};
 use crate::plugins::catalogue::Installed;
 use crate::sandbox::{Event, Finished};
 use crate::state::backoffs::Kind;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 use crate::time::timers::failed::Failure;
 use crate::time::timers::{self, Runs, Timer};
 
