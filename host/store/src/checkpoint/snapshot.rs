@@ -7,9 +7,10 @@ use std::sync::Arc;
 
 use hostd_protocol::codec;
 use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
 use thiserror::Error;
 
-use crate::{Base, Fault, Position, Row, StateDigest, decode_first};
+use crate::{Base, Fault, Position, Row, StateDigest, decode_first, encode};
 
 /// Size from which a chunk is handed over.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -18,7 +19,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 const FORMAT: u32 = 1;
 
 /// A row's key and its stored form.
-type Pair = (Vec<u8>, Vec<u8>);
+type Pair = (ByteBuf, ByteBuf);
 
 #[derive(Serialize, Deserialize)]
 enum Chunk {
@@ -27,40 +28,11 @@ enum Chunk {
         position: Position,
     },
     /// Keys with rows as they are stored.
-    Rows(#[serde(with = "pairs")] Vec<Pair>),
+    Rows(Vec<Pair>),
     End {
         rows: u64,
         digest: [u8; 32],
     },
-}
-
-/// Pairs of byte strings, encoded as bytes rather than as sequences of numbers.
-mod pairs {
-    use serde::{Deserialize, Deserializer, Serialize, Serializer};
-    use serde_bytes::{ByteBuf, Bytes};
-
-    use super::Pair;
-
-    pub(super) fn serialize<S: Serializer>(
-        pairs: &[Pair],
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
-        let pairs: Vec<(&Bytes, &Bytes)> = pairs
-            .iter()
-            .map(|(key, row)| (Bytes::new(key), Bytes::new(row)))
-            .collect();
-        pairs.serialize(serializer)
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<Vec<Pair>, D::Error> {
-        let pairs = Vec::<(ByteBuf, ByteBuf)>::deserialize(deserializer)?;
-        Ok(pairs
-            .into_iter()
-            .map(|(key, row)| (key.into_vec(), row.into_vec()))
-            .collect())
-    }
 }
 
 /// Why a snapshot was not installed. The state is as it was before.
@@ -129,7 +101,7 @@ impl SnapshotReader {
             let (key, row) = item?;
             let stored = row.encode(&key).0;
             bytes += key.len() + stored.len();
-            pairs.push((key.to_vec(), stored));
+            pairs.push((ByteBuf::from(key.to_vec()), stored.into()));
         }
         if let Some((last, _)) = pairs.last() {
             self.next_key = [last.as_slice(), &[0]].concat();
@@ -164,11 +136,7 @@ impl Iterator for SnapshotReader {
         if chunk.is_err() {
             self.stage = Stage::Done;
         }
-        Some(
-            chunk.map(|chunk| {
-                postcard::to_allocvec(&chunk).expect("chunks have a postcard encoding")
-            }),
-        )
+        Some(chunk.map(|chunk| encode(&chunk)))
     }
 }
 
@@ -214,7 +182,7 @@ pub fn read_rows(
         rows: 0,
         digest: StateDigest::default(),
     };
-    let mut last: Option<Vec<u8>> = None;
+    let mut last: Option<ByteBuf> = None;
     loop {
         match next()? {
             Chunk::Head { .. } => return Err(damaged("it has two heads")),

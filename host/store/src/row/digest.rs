@@ -14,10 +14,7 @@ impl StateDigest {
     pub fn add(&mut self, hash: &[u8; 32]) {
         let mut carry = false;
         for (limb, word) in self.0.iter_mut().zip(words(hash)) {
-            let (sum, first) = limb.overflowing_add(word);
-            let (sum, second) = sum.overflowing_add(u64::from(carry));
-            *limb = sum;
-            carry = first || second;
+            (*limb, carry) = limb.carrying_add(word, carry);
         }
     }
 
@@ -25,10 +22,7 @@ impl StateDigest {
     pub fn remove(&mut self, hash: &[u8; 32]) {
         let mut borrow = false;
         for (limb, word) in self.0.iter_mut().zip(words(hash)) {
-            let (difference, first) = limb.overflowing_sub(word);
-            let (difference, second) = difference.overflowing_sub(u64::from(borrow));
-            *limb = difference;
-            borrow = first || second;
+            (*limb, borrow) = limb.borrowing_sub(word, borrow);
         }
     }
 
