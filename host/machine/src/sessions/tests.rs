@@ -1,5 +1,6 @@
 //! Tests of sessions without a machine.
 
+use hostd_protocol::RejectionCode::{InvalidArgument, ReplyForgotten, SessionExpired, SessionFull};
 use hostd_protocol::{Limits, Once, Outcome, Rejection, RejectionCode, Reply, TimeNs};
 use hostd_store::{Layers, Revision};
 
@@ -42,8 +43,8 @@ fn opened() -> Sessions {
     sessions
 }
 
-fn code(outcome: Outcome) -> RejectionCode {
-    outcome.unwrap_err().code
+fn refusal(sessions: &mut Sessions, once: &Once, now: TimeNs) -> RejectionCode {
+    run(sessions, once, now).unwrap_err().code
 }
 
 #[test]
@@ -71,10 +72,7 @@ fn acknowledged_commands_are_forgotten_and_never_run_again() {
     let mut sessions = opened();
     run(&mut sessions, &once(1, 0), 10).unwrap();
     run(&mut sessions, &once(2, 1), 11).unwrap();
-    assert_eq!(
-        code(run(&mut sessions, &once(1, 0), 12)),
-        RejectionCode::ReplyForgotten
-    );
+    assert_eq!(refusal(&mut sessions, &once(1, 0), 12), ReplyForgotten);
     assert_eq!(sessions.kept_bytes, Reply::Integer(11).size_bytes());
 }
 
@@ -84,7 +82,7 @@ fn a_session_belongs_to_one_principal() {
     let stolen = sessions.admit(&once(1, 0), None, "bob", 5, &LIMITS());
     assert_eq!(
         stolen.err().map(|rejection| rejection.code),
-        Some(RejectionCode::SessionExpired)
+        Some(SessionExpired)
     );
     sessions.close(1, "bob");
     run(&mut sessions, &once(1, 0), 6).unwrap();
@@ -95,14 +93,8 @@ fn an_idle_session_expires_by_replicated_time() {
     let mut sessions = opened();
     run(&mut sessions, &once(1, 0), 500).unwrap();
     run(&mut sessions, &once(2, 0), 1_500).unwrap();
-    assert_eq!(
-        code(run(&mut sessions, &once(3, 0), 2_501)),
-        RejectionCode::SessionExpired
-    );
-    assert_eq!(
-        code(run(&mut sessions, &once(2, 0), 2_502)),
-        RejectionCode::SessionExpired
-    );
+    assert_eq!(refusal(&mut sessions, &once(3, 0), 2_501), SessionExpired);
+    assert_eq!(refusal(&mut sessions, &once(2, 0), 2_502), SessionExpired);
     assert!(sessions.kept.is_empty() && sessions.kept_bytes == 0);
 }
 
@@ -112,15 +104,9 @@ fn unacknowledged_commands_are_limited() {
     for sequence in 1..=3 {
         run(&mut sessions, &once(sequence, 0), 10 + sequence).unwrap();
     }
-    assert_eq!(
-        code(run(&mut sessions, &once(4, 0), 20)),
-        RejectionCode::SessionFull
-    );
+    assert_eq!(refusal(&mut sessions, &once(4, 0), 20), SessionFull);
     run(&mut sessions, &once(4, 1), 21).unwrap();
-    assert_eq!(
-        code(run(&mut sessions, &once(9, 1), 22)),
-        RejectionCode::SessionFull
-    );
+    assert_eq!(refusal(&mut sessions, &once(9, 1), 22), SessionFull);
 }
 
 #[test]
@@ -134,10 +120,7 @@ fn old_replies_are_forgotten_for_room_but_their_commands_never_run_again() {
         ));
         sessions.record(&once(sequence, 0), None, "ann", &large, sequence, &LIMITS());
     }
-    assert_eq!(
-        code(run(&mut sessions, &once(1, 0), 5)),
-        RejectionCode::ReplyForgotten
-    );
+    assert_eq!(refusal(&mut sessions, &once(1, 0), 5), ReplyForgotten);
     assert_eq!(run(&mut sessions, &once(2, 0), 6), large);
 }
 
@@ -166,10 +149,7 @@ fn no_key_is_forgotten_early() {
     for number in 1..=3 {
         run(&mut sessions, &key(number), number).unwrap();
     }
-    assert_eq!(
-        code(run(&mut sessions, &key(4), 10)),
-        RejectionCode::SessionFull
-    );
+    assert_eq!(refusal(&mut sessions, &key(4), 10), SessionFull);
     assert_eq!(run(&mut sessions, &key(1), 11), Ok(Reply::Integer(1)));
     let bob = |sessions: &mut Sessions, number, now| {
         let outcome = Ok(Reply::Ok);
@@ -190,13 +170,10 @@ fn no_key_is_forgotten_early() {
     assert_eq!(run(&mut sessions, &key(2), 501), Ok(Reply::Integer(2)));
     // The first one is old enough to be forgotten, which makes room for one.
     run(&mut sessions, &key(4), 502).unwrap();
-    assert_eq!(
-        code(run(&mut sessions, &key(5), 502)),
-        RejectionCode::SessionFull
-    );
+    assert_eq!(refusal(&mut sessions, &key(5), 502), SessionFull);
     // A third principal has no key yet, and finds no room either.
     let eve = sessions.admit(&key(1), None, "eve", 502, &LIMITS());
-    assert!(matches!(eve, Err(full) if full.code == RejectionCode::SessionFull));
+    assert!(matches!(eve, Err(full) if full.code == SessionFull));
     assert_eq!(sessions.keys.len(), 6);
     sessions.sweep(2_000, &LIMITS());
     assert!(sessions.keys.is_empty() && sessions.keys_of.is_empty());
@@ -208,10 +185,7 @@ fn keys_and_acknowledgements_are_checked() {
     let mut sessions = opened();
     let long = Once::Key("k".repeat(257));
     for once in [long, once(1, 1), once(1, 2)] {
-        assert_eq!(
-            code(run(&mut sessions, &once, 5)),
-            RejectionCode::InvalidArgument
-        );
+        assert_eq!(refusal(&mut sessions, &once, 5), InvalidArgument);
     }
     run(&mut sessions, &Once::Key("k".repeat(256)), 6).unwrap();
 }
