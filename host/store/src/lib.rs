@@ -22,8 +22,7 @@
 //! | `row` | keys, values, and the digest of all rows |
 //! | `memtable` | rows in memory, and the write set of a command |
 //! | `lsm` | partitions, runs, blocks and pages |
-//! | `format1` | the table of older cluster versions, and its conversion |
-//! | `tree` | the rows of one commit, in either format |
+//! | `tree` | the rows of one commit, in either format; its private `format1` has the older one and its conversion |
 //! | `cache` | recently used rows and ranges |
 //! | `layers` | reads, writes and scans through all layers |
 //! | `database` | the file, its one writer, and the checkpoints that are retained |
@@ -33,8 +32,8 @@
 //!
 //! What comes from the disk or from a snapshot is validated, and is [`Fault::Corrupt`] or [`InstallError::Damaged`] if it is
 //! wrong. What the store is about to write is asserted, also in release builds: keys rise within a run, a merge preserves the
-//! size of the rows, and the ranges of partitions join. A failed assertion panics before the commit. Since the panic is not
-//! redb's, [`catch_panic`] and the node's panic hook report a bug in hostd, and no damage.
+//! size and the checksum of the rows, and the ranges of partitions join. A failed assertion panics before the commit. Since the
+//! panic is not redb's, [`catch_panic`] and the node's panic hook report a bug in hostd, and no damage.
 
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
@@ -44,7 +43,6 @@ mod checkpoint;
 mod compaction;
 mod database;
 mod fault;
-mod format1;
 mod layers;
 mod lsm;
 mod memory;

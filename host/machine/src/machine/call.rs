@@ -18,7 +18,7 @@ use super::{Called, Machine};
 use crate::Fault;
 use crate::access::callees::Callees;
 use crate::access::policy;
-use crate::keyspace::databases::{Database, Selection};
+use crate::data::keyspace::databases::{Database, Selection};
 use crate::outbox::Source;
 use crate::plugins::catalogue::{Catalogue, Installed, Target};
 use crate::sandbox::{
@@ -27,7 +27,7 @@ use crate::sandbox::{
 };
 use crate::sessions::{Admission, CallIdentity};
 use crate::state::State;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 /// A call, as it is in the log.
 pub(crate) struct Call<'a> {
@@ -63,6 +63,25 @@ pub(crate) struct Origin<'a> {
     pub(crate) principal: &'a str,
     /// Of an end user's call.
     pub(crate) claims: Option<&'a str>,
+}
+
+impl<'a> Origin<'a> {
+    /// Of code that no client has called.
+    pub(crate) fn of_host(
+        cause: Cause<'a>,
+        counters: &'a Counters,
+        step: u32,
+        database: u32,
+    ) -> Self {
+        Self {
+            cause,
+            counters,
+            step,
+            database,
+            principal: "",
+            claims: None,
+        }
+    }
 }
 
 impl Machine {
@@ -445,7 +464,7 @@ fn admitted<'a>(
 ) -> Result<(&'a Target, u32), Rejection> {
     let (target, database) = catalogue.locate(call.plugin, call.command)?;
     let (description, installed) = (target.description(), &target.installed);
-    let version = state.system.engine().map_or(0, |engine| engine.rules);
+    let version = state.system.cluster_version();
     policy::judge_trigger(
         &state.policy,
         version,

@@ -11,13 +11,13 @@ use hostd_store::{Table, Writes, space_prefix, writes_bytes};
 use super::Machine;
 use super::logs::Cause;
 use crate::Fault;
-use crate::keyspace::databases::{Database, Selection};
+use crate::data::keyspace::databases::{Database, Selection};
 use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::plugins::writers;
 use crate::sandbox::{Event, Writer};
 use crate::state::Counted;
 use crate::state::system::Dropping;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 /// The result of guest code, before any of it is part of the state.
 pub(crate) struct Ran {

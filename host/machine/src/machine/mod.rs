@@ -10,7 +10,7 @@
 //!
 //! `transaction` decides whether a group of calls runs, and `turns` bounds what timers, handlers and migrations take of one
 //! entry. `checkpoint` hands the state to the disk and takes it from there. `logs` and `record` keep what calls did.
-//! The commands of a feature are in its folder, such as `timers::commands`.
+//! The commands of a feature are in its folder, such as `outbox::commands`.
 //!
 //! `replay`, `rebuild` and `restore` use a machine that is not the node's own.
 //!
@@ -44,7 +44,7 @@ use crate::plugins::logs::PluginLogs;
 use crate::sandbox::{Engine, Event, LogInstances};
 use crate::state::State;
 use crate::state::verification::Verifier;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 use crate::view::{View, Views};
 use crate::watch::{self, Collector, LazyChanged, Past};
 use crate::{Fault, OpenError, Position};
@@ -240,7 +240,7 @@ impl Machine {
     /// The cluster version in force; 0 before the bootstrap.
     #[hostd_planted::site("own-rules")]
     pub fn cluster_version(&self) -> u32 {
-        self.state.system.engine().map_or(0, |engine| engine.rules)
+        self.state.system.cluster_version()
     }
 
     /// How times are shown to the callers of a command.

@@ -12,10 +12,10 @@ use super::commit::overlay_is_full;
 use crate::Fault;
 use crate::access::callees::can_reach_migration;
 use crate::access::policy::{self, Action};
-use crate::keyspace::databases::Database;
+use crate::data::keyspace::databases::Database;
 use crate::sandbox::{Event, busy};
 use crate::state::State;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 /// All calls of a transaction together may use this many times the fuel of a command. No node applies anything else
 /// meanwhile.
@@ -156,7 +156,7 @@ fn may_run(state: &State, command: &Command) -> Result<(), Rejection> {
     };
     let target = state.catalogue.resolve(plugin.as_deref(), command)?;
     let description = target.description();
-    let version = state.system.engine().map_or(0, |engine| engine.rules);
+    let version = state.system.cluster_version();
     target.check_arguments(arguments, version)?;
     let (identity, _) = policy::caller_of(&state.policy, principal);
     policy::judge_trigger(&state.policy, version, (identity, None), &target.spec)?;

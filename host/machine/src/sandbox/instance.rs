@@ -19,19 +19,18 @@ use super::host::{
     Event, HostState, MemoryLimiter, Nest, Published, Scope, TABLE_ELEMENTS_MAX,
     TYPED_TABLE_ELEMENTS_MAX, Task, TimeUse,
 };
-use super::imports::outbox::{Response, Undelivered};
-use super::imports::typed;
 use super::output::Message;
 use super::reset::{self, Image, Policy};
 use super::shared_buffer::{ABSENT, PACKED_BYTES_MAX, SharedBuffer};
 use super::slots::{Purpose, Slot};
 use super::source_lines::SourceLines;
 use super::types::{Description, Refused, Token, pack};
-use super::{Engine, Plugin, reply};
+use super::{Engine, Plugin, imports, reply};
 use crate::Fault;
-use crate::keyspace::databases::Selection;
-use crate::keyspace::prefetch::KeyPatterns;
-use crate::tables::Scratch;
+use crate::data::keyspace::databases::Selection;
+use crate::data::keyspace::prefetch::KeyPatterns;
+use crate::data::tables::Scratch;
+use crate::outbox::imports::{Response, Undelivered};
 
 /// Bytes that may be copied out of a guest for one call, so that a list whose items all point at
 /// the same memory cannot become gigabytes here. Fixed by the cluster version.
@@ -43,6 +42,10 @@ const INITIALIZE_FUEL_MIN: u64 = 100_000_000;
 
 /// Fuel for making an instance, besides what the plugin's code uses for it. Fixed by the cluster version.
 const RESTART_FUEL: u64 = 100_000;
+
+/// Limits for the code that runs while a plugin is checked, before it is part of a cluster.
+const DESCRIBE_FUEL: u64 = 50_000_000;
+const DESCRIBE_MEMORY_BYTES: u64 = 64 << 20;
 
 /// One of so many calls shows which keys its command uses. A prime, so that each command of a repeated sequence has
 /// its turn.
@@ -271,14 +274,9 @@ impl Instance {
     /// Runs the timer handler.
     pub(crate) fn wake(&mut self, task: Box<Task>, id: Vec<u8>) -> Finished {
         let function = self.wake;
-        self.run(
-            task,
-            lowered(id.len()),
-            |Self { store, .. }| match function.call(store, (id,))? {
-                (Ok(()),) => Ok(Ok(Reply::Ok)),
-                (Err(refused),) => Ok(Err(refused.into())),
-            },
-        )
+        self.run(task, lowered(id.len()), |Self { store, .. }| {
+            Ok(outcome_of(function.call(store, (id,))?.0))
+        })
     }
 
     /// Runs the handler of a response.
@@ -297,7 +295,7 @@ impl Instance {
                 return Ok(Err(Rejection::new(RejectionCode::NotFound, message)));
             };
             let (result,) = function.call(store, (handler, context, outcome))?;
-            Ok(result.map(|()| Reply::Ok).map_err(Into::into))
+            Ok(outcome_of(result))
         })
     }
 
@@ -311,17 +309,10 @@ impl Instance {
         next: &mut Option<Vec<u8>>,
     ) -> Finished {
         let function = self.migrate;
-        self.run(
-            task,
-            lowered(cursor.len()),
-            |Self { store, .. }| match function.call(store, (from, cursor))? {
-                (Ok(cursor),) => {
-                    *next = cursor;
-                    Ok(Ok(Reply::Ok))
-                }
-                (Err(refused),) => Ok(Err(refused.into())),
-            },
-        )
+        self.run(task, lowered(cursor.len()), |Self { store, .. }| {
+            let (result,) = function.call(store, (from, cursor))?;
+            Ok(outcome_of(result.map(|cursor| *next = cursor)))
+        })
     }
 
     /// Translates a pair of an older schema version; the pairs that it becomes are added to `pairs`.
@@ -333,17 +324,11 @@ impl Instance {
         pairs: &mut Vec<GuestPair>,
     ) -> Finished {
         let function = self.migrate_key;
-        self.run(
-            task,
-            lowered(key.len() + value.len()),
-            |Self { store, .. }| match function.call(store, (from, key, value))? {
-                (Ok(mut new),) => {
-                    pairs.append(&mut new);
-                    Ok(Ok(Reply::Ok))
-                }
-                (Err(refused),) => Ok(Err(refused.into())),
-            },
-        )
+        let handed = lowered(key.len() + value.len());
+        self.run(task, handed, |Self { store, .. }| {
+            let (result,) = function.call(store, (from, key, value))?;
+            Ok(outcome_of(result.map(|new| pairs.extend(new))))
+        })
     }
 
     /// Asks for the shared buffer, with the fuel of the first call that can use it.
@@ -510,15 +495,18 @@ impl Instance {
     }
 }
 
+/// The outcome of an export that has no reply.
+fn outcome_of(result: Result<(), Refused>) -> Outcome {
+    result.map(|()| Reply::Ok).map_err(Into::into)
+}
+
 /// Asks a plugin for its description, in an instance of its own. Also returns its warnings.
 pub(super) fn describe(
     engine: &Engine,
     code: &InstancePre<HostState>,
-    memory_bytes: u64,
-    fuel: u64,
 ) -> wasmtime::Result<(PluginDescription, Vec<String>)> {
     let _slot = engine.slots.take(Purpose::Describe)?;
-    let (mut store, instance) = instantiate(engine, code, memory_bytes, fuel)?;
+    let (mut store, instance) = instantiate(engine, code)?;
     if let Some((_, error)) = mistyped_exports(&mut store, &instance).into_iter().next() {
         return Err(error);
     }
@@ -570,14 +558,13 @@ pub(super) fn ask<T: Lift + Default + 'static>(
     engine: &Engine,
     code: &InstancePre<HostState>,
     export: &str,
-    (memory_bytes, fuel): (u64, u64),
 ) -> wasmtime::Result<T> {
     let component = code.component().component_type();
     if component.get_export(&engine.wasmtime, export).is_none() {
         return Ok(T::default());
     }
     let _slot = engine.slots.take(Purpose::Describe)?;
-    let (mut store, instance) = instantiate(engine, code, memory_bytes, fuel)?;
+    let (mut store, instance) = instantiate(engine, code)?;
     let function = instance.get_typed_func::<(), (T,)>(&mut store, export)?;
     let answer = function.call(&mut store, ());
     Ok(with_standard_error(&mut store, answer)?.0)
@@ -587,10 +574,8 @@ pub(super) fn ask<T: Lift + Default + 'static>(
 pub(super) fn instantiate(
     engine: &Engine,
     code: &InstancePre<HostState>,
-    memory_bytes: u64,
-    fuel: u64,
 ) -> wasmtime::Result<(Store<HostState>, component::Instance)> {
-    let mut store = new_store(engine, code, memory_bytes, fuel);
+    let mut store = new_store(engine, code, DESCRIBE_MEMORY_BYTES, DESCRIBE_FUEL);
     let instance = code.instantiate(&mut store);
     let instance = with_standard_error(&mut store, instance)?;
     Ok((store, instance))
@@ -619,10 +604,7 @@ fn new_store(
     memory_bytes: u64,
     fuel: u64,
 ) -> Store<HostState> {
-    let component = code.component().component_type();
-    let is_typed = component
-        .get_import(&engine.wasmtime, typed::INTERFACE)
-        .is_some();
+    let is_typed = imports::has(code.component(), "typed");
     let memory = MemoryLimiter {
         bytes: 0,
         bytes_max: memory_bytes as usize,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::removals::Removals;
 use crate::Fault;
-use crate::keyspace::usage::Usages;
+use crate::data::keyspace::usage::Usages;
 use crate::time::dates::Dates;
 
 /// What the cluster's first command fixed.
@@ -184,6 +184,12 @@ impl System {
     /// The engine in force; `None` before the bootstrap.
     pub(crate) fn engine(&self) -> Option<&Arc<EngineIdentity>> {
         self.engine.as_ref()
+    }
+
+    /// The cluster version in force; 0 before the bootstrap.
+    #[inline]
+    pub(crate) fn cluster_version(&self) -> u32 {
+        self.engine().map_or(0, |engine| engine.rules)
     }
 
     /// The limits in force; the defaults before the bootstrap.

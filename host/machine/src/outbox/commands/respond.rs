@@ -22,7 +22,7 @@ use crate::outbox::Queue;
 use crate::outbox::rows::{Failed, Request};
 use crate::sandbox::Event;
 use crate::state::backoffs::Kind;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 /// Characters that are kept of why a request has failed. Fixed by the cluster version.
 const ERROR_CHARS_MAX: usize = 300;
@@ -198,16 +198,11 @@ impl Machine {
             );
             return Ok(Err(Rejection::new(RejectionCode::Migrating, message)));
         }
-        let origin = Origin {
-            cause: Cause::Response(&request.handler, request.source),
-            counters: installed
-                .usage_metrics
-                .handler("response", request.handler.as_bytes()),
-            step: 0,
-            database: request.database,
-            principal: "",
-            claims: None,
-        };
+        let cause = Cause::Response(&request.handler, request.source);
+        let counters = installed
+            .usage_metrics
+            .handler("response", request.handler.as_bytes());
+        let origin = Origin::of_host(cause, counters, 0, request.database);
         let fuel_before = self.state.system.running.fuel;
         let handler = (request.handler.clone(), request.context.to_vec());
         let result = self.run(

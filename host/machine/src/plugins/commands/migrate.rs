@@ -11,7 +11,8 @@ use hostd_store::{Layers, Span, Writes, prefix_end, space_prefix};
 
 use super::convert::{Converter, Halt, Pair};
 use crate::Fault;
-use crate::keyspace::usage;
+use crate::data::keyspace::usage;
+use crate::data::tables::indexes;
 use crate::machine::Machine;
 use crate::machine::call::{Code, Origin};
 use crate::machine::commit::Ran;
@@ -22,8 +23,7 @@ use crate::plugins::migrations::{Accounting, Migration, Moving, Others, Phase, r
 use crate::sandbox::{Finished, Instance, Plugin, Task};
 use crate::state::backoffs::TURN_FUEL;
 use crate::state::system::Dropping;
-use crate::tables::indexes;
-use crate::time::moment::Moment;
+use crate::time::Moment;
 
 /// Rows and bytes of one step. Steps are small, so that other commands are not delayed. Fixed by the cluster version.
 const STEP_ROWS: usize = 1_000;
@@ -269,16 +269,10 @@ impl Machine {
         call: impl FnOnce(&mut Instance, Box<Task>) -> Finished,
     ) -> Result<Result<Ran, Rejection>, Fault> {
         let counters = installed.usage_metrics.handler("migration", b"*");
+        let database = moving.row.others.database as u32;
         let code = Code {
             databases: moving.row.databases(&installed.databases).into(),
-            origin: Origin {
-                cause: Cause::Migration,
-                counters,
-                step: 0,
-                database: moving.row.others.database as u32,
-                principal: "",
-                claims: None,
-            },
+            origin: Origin::of_host(Cause::Migration, counters, 0, database),
             plugin: &moving.plugin,
             migrating: true,
         };

@@ -1,0 +1,56 @@
+//! The import `wit/timer.wit`. Timers are rows of the state, so a rejected command sets none.
+
+use hostd_protocol::cluster_version::VERSION_TRIGGERS;
+use hostd_protocol::timers::parse_run;
+use hostd_store::Writes;
+
+use crate::sandbox::errors::{too_large, trapped};
+use crate::sandbox::host::{Interface, Scope, Task, charge};
+use crate::time::timers;
+
+pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
+    interface.func_wrap("set", |mut store, (id, at): (Vec<u8>, u64)| {
+        charge(&mut store, id.len())?;
+        let (task, writes) = changeable(&mut store.data_mut().scope)?;
+        check_own(task, &id)?;
+        if id.len() as u64 > task.limits.key_bytes_max {
+            return Err(too_large("a timer's id is over the limit").into());
+        }
+        // A handler that sets its timer for now, or for the past, comes after all other timers
+        // that are due.
+        let at = at.max(task.time.now() + 1);
+        let number = task.databases.get().timers;
+        Ok(timers::set(&task.layers, writes, number, &id, at)?)
+    })?;
+    interface.func_wrap("cancel", |mut store, (id,): (Vec<u8>,)| {
+        charge(&mut store, id.len())?;
+        let (task, writes) = changeable(&mut store.data_mut().scope)?;
+        check_own(task, &id)?;
+        let number = task.databases.get().timers;
+        Ok(timers::cancel(&task.layers, writes, number, &id)?)
+    })?;
+    interface.func_wrap("get", |mut store, (id,): (Vec<u8>,)| {
+        charge(&mut store, id.len())?;
+        let (task, writes) = store.data().scope.readable()?;
+        let number = task.databases.get().timers;
+        Ok((timers::due(&task.layers, writes, number, &id)?,))
+    })
+}
+
+/// A plugin's callers may choose its ids, and must not start or stop a schedule that way.
+fn check_own(task: &Task, id: &[u8]) -> wasmtime::Result<()> {
+    if task.cluster_version >= VERSION_TRIGGERS && parse_run(id).is_some() {
+        return Err(trapped("the plugin tried to change the timer of a schedule").into());
+    }
+    Ok(())
+}
+
+/// The task and the writes of a command that may change timers, and so whole databases.
+pub(crate) fn changeable(scope: &mut Scope) -> wasmtime::Result<(&mut Task, &mut Writes)> {
+    let (task, writes) = scope.writable()?;
+    if task.migrating {
+        let message = "the plugin tried to change a timer while its state is migrated";
+        return Err(trapped(message).into());
+    }
+    Ok((task, writes))
+}
