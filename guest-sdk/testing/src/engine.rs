@@ -1,6 +1,5 @@
-//! The engine of tests and of hostctl, which keeps compiled code from one run to the next.
+//! The engine of tests, which keeps compiled code from one run to the next.
 
-use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use hostd_machine::{Engine, Fault};
@@ -17,18 +16,5 @@ pub fn engine() -> Arc<Engine> {
 /// An engine with the user's code cache. Without a home directory, or with a read-only one, it has none.
 #[doc(hidden)]
 pub fn new_engine() -> Result<Engine, Fault> {
-    let engine = Engine::new()?;
-    Ok(match cache_directory() {
-        Some(directory) => engine.keep_compiled(directory.join("compiled")),
-        None => engine,
-    })
-}
-
-fn cache_directory() -> Option<PathBuf> {
-    let chosen = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
-    let home = std::env::home_dir().filter(|home| home.is_dir());
-    let usual = home.map(|home| home.join(".cache"));
-    let caches = chosen.filter(|path| path.is_absolute()).or(usual)?;
-    let directory = caches.join("hostd");
-    std::fs::create_dir_all(&directory).ok().map(|()| directory)
+    Ok(Engine::new()?.with_user_cache())
 }

@@ -47,6 +47,7 @@ impl NewNode {
             incarnation: random()?,
         };
         let engine = Engine::new().map_err(|fault| Exit::Failed(fault.to_string()))?;
+        let engine = engine.with_user_cache();
         let stopped = stop::stopped()?;
         let directory = self.data.join(format!("node-{}", self.node));
         let made: Vec<_> = directory

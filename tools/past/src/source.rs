@@ -37,7 +37,7 @@ pub fn open(
 
 /// Prepares a state in the directory `scratch`, or else in the system's temporary directory.
 ///
-/// The state has decrypted rows. Its file loses its name while it is still empty, so nothing stays however hostctl ends.
+/// The state has decrypted rows. Its file loses its name while it is still empty, so no row stays however hostctl ends.
 pub fn recovery(reader: ArchiveReader, scratch: Option<PathBuf>) -> Result<Recovery, DataError> {
     let parent = scratch.unwrap_or_else(std::env::temp_dir);
     let private = tempfile::Builder::new()
@@ -55,7 +55,7 @@ pub fn recovery(reader: ArchiveReader, scratch: Option<PathBuf>) -> Result<Recov
     // On a full disk it fails, where a node would wait.
     let state = state.optional_while(Arc::new(true.into()));
     let engine = Engine::new().map_err(|fault| error(&fault.into(), None))?;
-    Recovery::new(reader, &engine, state).map_err(|why| error(&why, None))
+    Recovery::new(reader, &engine.with_user_cache(), state).map_err(|why| error(&why, None))
 }
 
 /// An error of an archive, with a last line that says what to run instead.

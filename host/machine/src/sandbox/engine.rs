@@ -116,6 +116,21 @@ impl Engine {
         }
     }
 
+    /// Keeps compiled code in `~/.cache/hostd`, for a program without a data directory. Without a home directory, or with a
+    /// read-only one, it keeps none.
+    #[must_use]
+    pub fn with_user_cache(self) -> Self {
+        let chosen = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+        let home = std::env::home_dir().filter(|home| home.is_dir());
+        let usual = home.map(|home| home.join(".cache"));
+        match chosen.filter(|path| path.is_absolute()).or(usual) {
+            Some(caches) if std::fs::create_dir_all(caches.join("hostd")).is_ok() => {
+                self.keep_compiled(caches.join("hostd/compiled"))
+            }
+            _ => self,
+        }
+    }
+
     /// Compiles a valid component, or reads what was compiled before.
     pub(super) fn component(&self, binary: &[u8]) -> wasmtime::Result<Component> {
         match &self.code_cache {
