@@ -74,6 +74,9 @@ func TestMistakesAreExplained(t *testing.T) {
 		"it has a route already":                           func() { Write[None, None]("c", nil, Route("POST /"), Every(time.Hour)) },
 		"needs a positive interval":                        func() { Write[None, None]("c", nil, Every(-time.Hour)) },
 		"so use it in a command":                           func() { Zone("UTC").StartOf(Date{}) },
+		"another invariant has this name":                  func() { Invariant("i", nil); Invariant("i", nil) },
+		"invariant i: its table is nil":                    func() { RowInvariant[uint64, order]("i", nil, nil) },
+		"only invariants see pending requests":             func() { Endpoint("e").Pending(nil) },
 		"another handler has this name":                    func() { NewHandler[int]("h"); NewHandler[None]("h") },
 		"Plugin.Migrates: list the schema versions":        func() { MigrateCounter("c", nil); checkMigrations() },
 	} {

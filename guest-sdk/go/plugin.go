@@ -33,11 +33,12 @@ type Plugin struct {
 type declarations struct {
 	plugin   Plugin
 	commands []*command
-	// byName has the commands in buckets, which is cheaper than a map.
+	// byName has the commands and the reads of invariants in buckets, which is cheaper than a map.
 	byName      [64][]*command
 	tables      []*table
 	topics      []*topic
 	settings    []*setting
+	invariants  []*invariant
 	jobs        []*job
 	timer       *timerHandler
 	calls       []string
@@ -50,6 +51,8 @@ type declarations struct {
 	drops []string
 	// requireTriggers is set by a route or a schedule. Without one, the linker drops the import that it calls.
 	requireTriggers func()
+	// pending is set by an invariant.
+	pending *pendingImports
 	// isComplete is set when hostd first calls the plugin.
 	isComplete bool
 }

@@ -33,6 +33,7 @@ func schema() string {
 	return codec.Object("commands", commands, "tables", tables, "topics", topics, "jobs", jobs, "timer", timer,
 		"secret_calls", codec.If(len(declared.secretCalls) > 0, codec.Array(declared.secretCalls, codec.Quote)), "limits", limitsSchema(),
 		"settings", codec.If(len(declared.settings) > 0, settings),
+		"invariants", codec.If(len(declared.invariants) > 0, codec.Array(declared.invariants, (*invariant).schema)),
 		"calls", codec.Array(declared.calls, codec.Quote), "handlers", handlers, "conversions", conversions, "types", types.Named())
 }
 

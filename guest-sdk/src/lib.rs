@@ -138,6 +138,11 @@
 //! request to the [outbox], and a method with [`#[response]`](macro@response) gets the response. Both need a cluster of
 //! version 12.
 //!
+//! # Invariants
+//!
+//! A method with [`#[invariant]`](macro@invariant) says what is true after every call, and fails with [`ensure!`].
+//! `hostctl plugin fuzz` looks for an order of events that breaks it.
+//!
 //! # Callers, databases, waiting
 //!
 //! [`View::caller`] tells who calls. With `#[plugin(databases = 16)]`, clients choose one of several [`Databases`]. A command
@@ -162,6 +167,7 @@ mod describe;
 mod dispatch;
 mod events;
 mod from_reply;
+mod invariants;
 pub mod log;
 mod memory;
 pub mod outbox;
@@ -192,8 +198,8 @@ pub use events::{Topic, TopicKind};
 pub use from_reply::FromReply;
 pub use hostd_sdk_macros::Record;
 pub use hostd_sdk_macros::{
-    FromReply, IntoReply, StateValue, commands, migrate, migrate_key, plugin, read, response, step,
-    wake, write,
+    FromReply, IntoReply, StateValue, commands, invariant, migrate, migrate_key, plugin, read,
+    response, step, wake, write,
 };
 pub use memory::CommandMemory;
 pub use own::OwnCommand;
@@ -219,8 +225,8 @@ pub mod prelude {
     pub use crate::outbox::{Response, Undelivered};
     pub use crate::{
         Context, FromReply, IntoReply, Key, Record, Rejection, Reply, Result, StateValue, Tail,
-        Time, View, Watched, commands, debug, error, info, migrate, migrate_key, plugin, read,
-        response, step, trace, wake, warn, write,
+        Time, View, Watched, commands, debug, ensure, error, info, invariant, migrate, migrate_key,
+        plugin, read, response, step, trace, wake, warn, write,
     };
     pub use core::time::Duration;
 }
@@ -250,6 +256,7 @@ pub mod __private {
         pub use crate::describe::Kind;
         pub use crate::dispatch::{Runner, Slot, slot_count, slots};
         pub use crate::from_reply::{Fields, items, unknown_variant, variant};
+        pub use crate::invariants::{CheckedRow, InvariantInfo, InvariantResult, all_invariants};
         pub use crate::plugin::Unit;
         pub use crate::redis::RedisInfo;
         pub use crate::table::buffer::import_realloc;

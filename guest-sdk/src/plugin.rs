@@ -8,6 +8,7 @@ use crate::bindings::hostd::plugin::{settings, triggers, typed};
 use crate::bindings::{Guest, Response, Undelivered};
 use crate::describe::{CommandInfo, PluginInfo};
 use crate::dispatch::{self, Runner, Slot, Tokens};
+use crate::invariants::{self, InvariantInfo};
 use crate::outbox::Ended;
 use crate::redis::RedisInfo;
 use crate::replies::ReplyBuffer;
@@ -23,6 +24,8 @@ pub trait Commands {
     const REDIS: &'static [RedisInfo];
     /// Their functions, in the same order.
     const RUNNERS: &'static [Runner];
+    /// The block's invariants.
+    const INVARIANTS: &'static [InvariantInfo] = &[];
 }
 
 /// A whole plugin: what `#[plugin]` makes of an `impl` block.
@@ -37,6 +40,8 @@ pub trait Plugin {
     const SLOTS: &'static [Slot];
     /// Its settings.
     const SETTINGS: &'static [SettingInfo] = &[];
+    /// The invariants of each block. Empty if no block has any.
+    const INVARIANTS: &'static [&'static [InvariantInfo]] = &[];
 
     /// Whether it does without the reset of its memory after each call.
     const KEEPS_MEMORY: bool = false;
@@ -122,7 +127,7 @@ impl<P: Plugin> Guest for P {
             core::hint::black_box::<fn(&str) -> Vec<u8>>(settings::get);
             import_typed();
         }
-        crate::schema::document(&P::INFO, P::SETTINGS, P::ERRORS, &mut types)
+        crate::schema::document(&P::INFO, P::SETTINGS, P::INVARIANTS, P::ERRORS, &mut types)
     }
 
     fn watched() -> Vec<WatchedPart> {
@@ -227,14 +232,22 @@ fn call_packed<P: Plugin>(writes: bool, mut packed: &[u8]) -> Result<Tokens> {
     call::<P>(writes, command, &mut Arguments::packed(packed, P::ERRORS))
 }
 
-/// Runs a write command or a read command.
+/// Runs a write command, a read command or an invariant.
 #[inline]
 fn call<P: Plugin>(writes: bool, command: &[u8], arguments: &mut Arguments) -> Result<Tokens> {
     start::<P>();
     match dispatch::find(P::SLOTS, command).map(|entry| entry.runner) {
         Some(Runner::Write(run)) if writes => run(&mut Context::new(), arguments),
         Some(Runner::Read(run)) if !writes => run(&View::new(), arguments),
-        _ => Err(unknown(command)),
+        _ => {
+            if const { !P::INVARIANTS.is_empty() }
+                && !writes
+                && let Some(outcome) = invariants::run(P::INVARIANTS, command, arguments)
+            {
+                return finish(outcome);
+            }
+            Err(unknown(command))
+        }
     }
 }
 

@@ -5,7 +5,7 @@ package source
 
 // Command is what the source says about a command.
 type Command struct {
-	// Name is the command's name.
+	// Name is the command's name, or "invariant:" and an invariant's.
 	Name string
 	// Help is the doc comment of its function, without the function's name.
 	Help string

@@ -6,6 +6,7 @@ use syn::{Error, Ident, ItemImpl, LitStr, Result};
 
 use crate::conversion;
 use crate::help;
+use crate::invariant;
 use crate::methods::{Command, Handler, Methods};
 use crate::parameter::Parameter;
 use crate::plugin::Arguments;
@@ -108,6 +109,10 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
                     <#owner as Plugin>::INFO.commands,
                     &[<#owner as Commands>::RUNNERS, #(<#groups as Commands>::RUNNERS),*],
                 );
+                const INVARIANTS: &'static [&'static [__sdk::InvariantInfo]] = __sdk::all_invariants(&[
+                    <#owner as Commands>::INVARIANTS,
+                    #(<#groups as Commands>::INVARIANTS),*
+                ]);
 
                 #(fn init() { #init() })*
                 #settings
@@ -193,7 +198,7 @@ fn parse_block(item: TokenStream) -> Result<ItemImpl> {
     })
 }
 
-/// The code for a block's commands: their constants and their functions.
+/// The code for a block's commands and invariants: their constants and their functions.
 fn table(methods: &Methods) -> TokenStream {
     let owner = &methods.owner;
     let commands = &methods.commands;
@@ -211,6 +216,7 @@ fn table(methods: &Methods) -> TokenStream {
             quote!(__sdk::Runner::Read(#run))
         }
     });
+    let invariants = invariant::describe(methods);
     quote! {
         #(#runners)*
 
@@ -218,6 +224,7 @@ fn table(methods: &Methods) -> TokenStream {
             const COMMANDS: &'static [CommandInfo] = &[#(#infos),*];
             const REDIS: &'static [__sdk::RedisInfo] = &[#(#redis),*];
             const RUNNERS: &'static [__sdk::Runner] = &[#(#pointers),*];
+            const INVARIANTS: &'static [__sdk::InvariantInfo] = #invariants;
         }
     }
 }

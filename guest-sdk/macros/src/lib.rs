@@ -10,6 +10,7 @@ mod conversion;
 mod expand;
 mod from_reply;
 mod help;
+mod invariant;
 mod methods;
 mod parameter;
 mod plugin;
@@ -83,8 +84,8 @@ use syn::Error;
 /// - `errors = "redis"`: use Redis's wording for errors about arguments.
 ///
 /// Methods with [`macro@write`] and [`macro@read`] are commands; at most one each has [`macro@wake`]
-/// and [`macro@migrate`]. Several can have [`macro@step`], [`macro@response`] or [`macro@migrate_key`]. Other methods
-/// stay as they are.
+/// and [`macro@migrate`]. Several can have [`macro@step`], [`macro@response`], [`macro@invariant`] or
+/// [`macro@migrate_key`]. Other methods stay as they are.
 #[proc_macro_attribute]
 pub fn plugin(arguments: TokenStream, item: TokenStream) -> TokenStream {
     finish(expand::plugin(arguments.into(), item.into()))
@@ -219,6 +220,52 @@ pub fn step(_: TokenStream, item: TokenStream) -> TokenStream {
 #[proc_macro_attribute]
 pub fn response(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("response", item)
+}
+
+/// Marks a method as an *invariant*: a statement about the state that is true after every call.
+///
+/// ```no_run
+/// use hostd_sdk::prelude::*;
+///
+/// #[derive(Record)]
+/// struct Account {
+///     #[key]
+///     id: u64,
+///     balance: i64,
+/// }
+///
+/// struct Bank;
+///
+/// #[plugin(tables = [Account])]
+/// impl Bank {
+///     /// No money is made or lost.
+///     #[invariant]
+///     fn balanced(view: &View) -> Result<()> {
+///         let sum: i64 = view.table::<Account>().all().map(|it| it.balance).sum();
+///         let total = view.counter("total").get();
+///         ensure!(sum == total, "{sum} is not {total}");
+///         Ok(())
+///     }
+///
+///     /// No account is overdrawn.
+///     #[invariant]
+///     fn solvent(_: &View, account: Account) -> Result<()> {
+///         ensure!(account.balance >= 0);
+///         Ok(())
+///     }
+/// }
+/// # fn main() {}
+/// ```
+///
+/// The method takes `(view)`, or `(view, row)` to run once for each row of that type's table, which works at any size. It
+/// returns `Result<()>` or nothing. Any rejection or panic means that the invariant is broken. It is named as the method
+/// is, with dashes for underscores, and can also be in a block with [`macro@commands`].
+///
+/// It sees what a read sees, including `View::timer` and `View::job`, and also the outbox: see `View::pending`. Script
+/// tests, `hostctl plugin fuzz` and `hostctl plugin audit` check it. It never changes the result of a command.
+#[proc_macro_attribute]
+pub fn invariant(_: TokenStream, item: TokenStream) -> TokenStream {
+    misplaced("invariant", item)
 }
 
 /// Marks a function that converts the values of one collection from an older layout to this version's layout.

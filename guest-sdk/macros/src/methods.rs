@@ -1,4 +1,4 @@
-//! Reads the methods of an `impl` block and finds commands, handlers and migrations.
+//! Reads the methods of an `impl` block and finds commands, handlers, invariants and migrations.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +13,7 @@ use syn::{
 
 use crate::conversion::{Conversion, only_drops};
 use crate::help::{self, Help};
+use crate::invariant::Invariant;
 use crate::parameter::{self, Parameter};
 use crate::plugin;
 use crate::redis;
@@ -36,6 +37,7 @@ pub(crate) struct Methods {
     pub(crate) drops: Vec<Expr>,
     pub(crate) steps: Vec<Step>,
     pub(crate) responses: Vec<Response>,
+    pub(crate) invariants: Vec<Invariant>,
 }
 
 /// A method with `#[write]` or `#[read]`.
@@ -75,6 +77,7 @@ enum Role {
     Wake,
     Step,
     Response,
+    Invariant,
     Migrate,
     MigrateKey,
 }
@@ -92,6 +95,7 @@ impl Methods {
             drops: Vec::new(),
             steps: Vec::new(),
             responses: Vec::new(),
+            invariants: Vec::new(),
         };
         let mut errors: Option<Error> = None;
         for item in &mut block.items {
@@ -140,6 +144,7 @@ impl Methods {
                 self.responses
                     .push(Response::parse(method, &attribute, &self.responses)?);
             }
+            Role::Invariant => self.invariants.push(Invariant::parse(method, &attribute)?),
             Role::MigrateKey if only_drops(&attribute).is_err() => {
                 self.conversions
                     .push(Conversion::parse(method, &attribute)?);
@@ -314,7 +319,7 @@ fn take_role(attributes: &mut Vec<Attribute>) -> Result<Option<(Role, Attribute)
     match found.next() {
         Some(second) => Err(Error::new_spanned(
             second,
-            "a method is one of write, read, wake, step, response, migrate and migrate_key",
+            "a method is one of write, read, wake, step, response, invariant, migrate and migrate_key",
         )),
         None => Ok(first),
     }
@@ -328,6 +333,7 @@ fn role(path: &Path) -> Option<Role> {
         "wake" => Some(Role::Wake),
         "step" => Some(Role::Step),
         "response" => Some(Role::Response),
+        "invariant" => Some(Role::Invariant),
         "migrate" => Some(Role::Migrate),
         "migrate_key" => Some(Role::MigrateKey),
         _ => None,

@@ -35,6 +35,7 @@
 
 mod handler;
 mod json;
+mod pending;
 mod request;
 mod response;
 
@@ -42,5 +43,6 @@ pub use handler::{AsContext, Handler};
 #[doc(hidden)]
 pub use handler::{Ended, HandlerResult};
 pub use json::{FromJson, ToJson};
+pub use pending::{Pending, PendingRequest};
 pub use request::{Endpoint, Request};
 pub use response::{Response, Undelivered};

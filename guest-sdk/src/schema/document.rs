@@ -5,6 +5,7 @@ use super::{JobInfo, SettingInfo, Type, Types, stored};
 use crate::Watched;
 use crate::arguments::{ArgumentType, Errors};
 use crate::describe::{ArgumentInfo, CommandInfo, Kind, PluginInfo};
+use crate::invariants::InvariantInfo;
 use crate::state::ConversionSubject;
 use crate::table::TableInfo;
 
@@ -17,6 +18,7 @@ use crate::table::TableInfo;
 pub(crate) fn document(
     plugin: &PluginInfo,
     settings: &[SettingInfo],
+    invariants: &[&[InvariantInfo]],
     errors: Errors,
     types: &mut Types,
 ) -> String {
@@ -62,6 +64,9 @@ pub(crate) fn document(
     if !settings.is_empty() {
         json.key("settings")
             .array(settings, |json, info| setting(json, types, info));
+    }
+    if !invariants.is_empty() {
+        list_invariants(&mut json, invariants);
     }
     if !plugin.migrates.is_empty() {
         conversions(&mut json, types, plugin);
@@ -157,6 +162,18 @@ fn setting(json: &mut Json, types: &mut Types, info: &SettingInfo) {
     json.key("default").text(&hex);
     json.key("summary").text(info.summary);
     json.flag("secret", info.secret).append("}");
+}
+
+fn list_invariants(json: &mut Json, groups: &[&[InvariantInfo]]) {
+    json.key("invariants").raw("[");
+    for info in groups.iter().copied().flatten() {
+        json.named(info.name).key("summary").text(info.summary);
+        if let Some(table) = info.table {
+            json.key("table").text(table);
+        }
+        json.append("}");
+    }
+    json.append("]");
 }
 
 fn pieces(json: &mut Json, part: &Watched) {

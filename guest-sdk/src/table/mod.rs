@@ -374,7 +374,7 @@ fn encode_row<R: Row>(row: &R) -> Buffer {
     Buffer::of(|out| row.encode(out))
 }
 
-fn decode_row<R: Row, S: Projection>(key: Option<&[u8]>, row: &[u8]) -> S::Output {
+pub(crate) fn decode_row<R: Row, S: Projection>(key: Option<&[u8]>, row: &[u8]) -> S::Output {
     S::__decode_selected(row).unwrap_or_else(|| unreadable(R::__ID, R::TABLE.name, key))
 }
 

@@ -31,8 +31,12 @@
   (i32.wrap_i64 (call $integer (i64.load offset=32 (local.get $arguments)))))
 
 (func (export "native:scan") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (local $at i32) (local $end i32) (local $size i32) (local $index i32) (local $items i64)
   (call $state.scan (call $range (local.get $arguments)) (global.get $returned))
+  (call $returned-items))
+
+;; The packed list that the host has returned, as an array of byte strings.
+(func $returned-items (result i64)
+  (local $at i32) (local $end i32) (local $size i32) (local $index i32) (local $items i64)
   (call $returned-list (i32.const 0)) (local.set $size) (local.set $at)
   (local.set $end (i32.add (local.get $at) (local.get $size)))
   (local.set $items (call $JS_NewArray (global.get $context)))

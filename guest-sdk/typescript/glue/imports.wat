@@ -59,6 +59,9 @@
 (import "hostd:plugin/log@0.1.0" "write" (func $log.write (param i32 i32 i32)))
 (import "hostd:plugin/outbox@0.1.0" "send"
   (func $outbox.send (param i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32)))
+(import "hostd:plugin/pending@0.1.0" "contexts" (func $pending.contexts (param i32 i32 i32)))
+(import "hostd:plugin/pending@0.1.0" "count" (func $pending.count (param i32 i32 i32 i32) (result i32)))
+(import "hostd:plugin/pending@0.1.0" "requests" (func $pending.requests (param i32 i32 i32)))
 (import "hostd:plugin/random@0.1.0" "bytes" (func $random.bytes (param i32 i32)))
 (import "hostd:plugin/random@0.1.0" "next" (func $random.next (result i64)))
 (import "hostd:plugin/settings@0.1.0" "get" (func $settings.get (param i32 i32 i32)))

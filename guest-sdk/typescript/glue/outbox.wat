@@ -1,4 +1,4 @@
-;; Requests of the outbox (wit/outbox.wit), and the export that gets their responses.
+;; Requests of the outbox (wit/outbox.wit, wit/pending.wit), and the export that gets their responses.
 
 ;; The argument is an array with seven byte strings, and then the names and values of the headers.
 (func (export "native:send") (param i32 i64 i32) (param $arguments i32) (result i64)
@@ -16,6 +16,18 @@
     (call $span (i32.add (local.get $parts) (i32.const 48))))
   (global.set $consumed (i32.const 1))
   (global.get $UNDEFINED))
+
+(func (export "native:pendingCount") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (i64.extend_i32_u
+    (call $pending.count (call $bytes (i64.load (local.get $arguments))) (call $bytes (i64.load offset=8 (local.get $arguments))))))
+
+(func (export "native:pendingContexts") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $pending.contexts (call $bytes (i64.load (local.get $arguments))) (global.get $returned))
+  (call $returned-items))
+
+(func (export "native:pendingRequests") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $pending.requests (call $bytes (i64.load (local.get $arguments))) (global.get $returned))
+  (call $returned-items))
 
 ;; Calls `dispatch` with the `Ended` of src/outbox/handler.ts. If the request is undelivered, the four parameters from
 ;; `$status` on are the address and size of its code and of its message.

@@ -10,6 +10,7 @@ export { type Callee, type CalleeOptions, callee } from "./calls/callee";
 export type { Argument, Reply } from "./calls/untyped";
 export { type Awaitable, type Command, type CommandOptions, read, write } from "./command";
 export type { Context, View } from "./context";
+export { type Invariant, type InvariantOptions, type InvariantView, invariant } from "./invariant";
 export { type Job, type JobKind, type JobOptions, type JobStatus, type ReadJob, job } from "./job";
 export {
   type Conversion,
@@ -21,6 +22,7 @@ export {
 } from "./migration";
 export type { Endpoint, Method, Path, RequestOptions } from "./outbox/endpoint";
 export { type Handler, type HandlerOptions, handler } from "./outbox/handler";
+export type { Pending, PendingRequest } from "./outbox/pending";
 export type { Outcome, Undelivered } from "./outbox/response";
 export { type Limits, type Plugin, type PluginOptions, plugin } from "./plugin";
 export type { Random } from "./random";

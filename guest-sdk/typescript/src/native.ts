@@ -109,6 +109,10 @@ export interface Native {
   call(this: void, target: Uint8Array, args: Tokens): Tokens;
   /** Endpoint, method, path, body, ordering key, handler and context, and then the headers' names and values in turn. */
   send(this: void, parts: readonly (Uint8Array | string)[]): void;
+  pendingCount(this: void, handler: Uint8Array, context: Uint8Array): number;
+  pendingContexts(this: void, handler: Uint8Array): Uint8Array[];
+  /** Methods, paths and bodies in turn. */
+  pendingRequests(this: void, endpoint: Uint8Array): Uint8Array[];
   /** Ends the command with `trapped` and this line. hostd drops the instance. */
   crash(this: void, line: Uint8Array): never;
 

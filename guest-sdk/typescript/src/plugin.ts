@@ -4,6 +4,7 @@ import type { Bytes } from "./bytes";
 import type { Callee } from "./calls/callee";
 import type { Awaitable, Command } from "./command";
 import type { Context } from "./context";
+import type { Invariant } from "./invariant";
 import type { JobKind } from "./job";
 import { type Conversion, type Pair, checkConversions } from "./migration";
 import { checkSpelling } from "./options";
@@ -40,6 +41,8 @@ export interface PluginOptions {
   summary?: string;
   /** The commands by name. Clients call `forgetSite` as `forget-site`. */
   commands: Record<string, Command>;
+  /** What must be true after every command, named as commands are. With any, it needs cluster version 14. */
+  invariants?: Record<string, Invariant>;
   /** All tables that it uses. */
   tables?: readonly TableDefinition[];
   /** All declared topics that it uses. */
@@ -88,6 +91,7 @@ const OPTIONS = {
   version: true,
   summary: true,
   commands: true,
+  invariants: true,
   tables: true,
   topics: true,
   settings: true,

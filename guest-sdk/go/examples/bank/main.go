@@ -3,6 +3,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 
 	hostd "hostd.local/sdk"
 )
@@ -22,6 +23,7 @@ func init() {
 	hostd.Write("open", open)
 	hostd.Write("transfer", transfer)
 	hostd.Read("balance", balance)
+	hostd.RowInvariant("solvent", accounts, solvent)
 }
 
 type openArgs struct {
@@ -78,6 +80,14 @@ func balance(view *hostd.View, args balanceArgs) (int64, error) {
 		return 0, noAccount(args.Name)
 	}
 	return account.Balance, nil
+}
+
+// solvent checks that no account is overdrawn.
+func solvent(_ *hostd.View, account Account) error {
+	if account.Balance < 0 {
+		return fmt.Errorf("its balance is %d", account.Balance)
+	}
+	return nil
 }
 
 func noAccount(name string) error {

@@ -37,6 +37,10 @@ func Call(string, []Token) ([]Token, *Rejection) { panic(absent) }
 
 func Setting(string) []byte { panic(absent) }
 
+func PendingCount(string, []byte) uint32 { panic(absent) }
+func PendingContexts(string) []byte      { panic(absent) }
+func PendingRequests(string) []byte      { panic(absent) }
+
 func ZoneName(string) (string, bool)            { panic(absent) }
 func ZoneOffset(string, int64) (int, bool)      { panic(absent) }
 func ZoneLocalOffset(string, int64) (int, bool) { panic(absent) }

@@ -43,13 +43,24 @@ export function handler<C = void>(name: string, options: HandlerOptions<C>): Han
   return new Handler(name, options);
 }
 
-export function encodeContext(handler: Handler, value: unknown): Uint8Array {
+export function checkListed(handler: Handler): void {
   if (!handler.isListed) throw new TypeError(`add the handler '${handler.name}' to \`handlers\` of the plugin`);
+}
+
+export function encodeContext(handler: Handler, value: unknown): Uint8Array {
+  checkListed(handler);
   try {
     return encodeValue(handler.context, value);
   } catch (error) {
     throw within(error, "context");
   }
+}
+
+export function decodeContext({ name, context }: Handler, stored: Uint8Array): unknown {
+  return decoding(
+    () => decodeValue(context, stored),
+    () => new Error(`the request was stored with a context of another type than the handler '${name}' has now`),
+  );
 }
 
 /** The parameters of the export `respond`. The headers are names and values in turn. */
@@ -62,11 +73,7 @@ export function respond(handlers: readonly Handler[], ctx: Context, ended: Ended
   const [name, stored] = ended;
   const found = handlers.find((handler) => handler.name === name);
   if (!found) throw new Rejection("unknown_handler", `none in \`handlers\` of the plugin has the name '${name}'`);
-  const context = decoding(
-    () => decodeValue(found.context, stored),
-    () => new Error(`the request was stored with a context of another type than the handler '${name}' has now`),
-  );
-  return found.options.run(ctx, context, outcomeOf(ended));
+  return found.options.run(ctx, decodeContext(found, stored), outcomeOf(ended));
 }
 
 function outcomeOf(ended: Ended): Outcome {

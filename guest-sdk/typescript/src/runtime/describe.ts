@@ -11,6 +11,7 @@ import { type Shape, isPlainInteger } from "../shape";
 import { listed } from "../table/layout";
 import { describeTriggers } from "../triggers";
 import type { Installed } from "./dispatch";
+import { invariantsOf } from "./invariants";
 
 /** What package.json says. */
 export interface Manifest {
@@ -55,6 +56,7 @@ export function describe(plugin: PluginOptions, commands: Installed[], manifest:
       ...(listed.size > 0 ? [] : ["hostd:plugin/tables@0.1.0"]),
       ...(commands.some(({ command }) => command.route || command.schedule) ? [] : ["hostd:plugin/triggers@0.1.0"]),
       ...(plugin.settings?.length ? [] : ["hostd:plugin/settings@0.1.0"]),
+      ...(invariantsOf(plugin).size > 0 ? [] : ["hostd:plugin/pending@0.1.0"]),
     ],
   };
 }
@@ -76,6 +78,11 @@ function splitHelp(help: string): { summary: string; details: string } {
 function schema(plugin: PluginOptions, commands: Installed[]): object {
   const { tables = [], topics = [], jobs = [], calls = [], handlers = [], conversions = [], wake } = plugin;
   const types = new Types();
+  const invariants = Array.from(invariantsOf(plugin), ([name, { help, each }]) => ({
+    name,
+    summary: splitHelp(help).summary,
+    table: each?.layout.name,
+  }));
   return {
     commands: commands.map(({ name, command, args }) => ({
       name,
@@ -117,6 +124,7 @@ function schema(plugin: PluginOptions, commands: Installed[]): object {
       summary,
       secret,
     })),
+    ...(invariants.length > 0 && { invariants }),
     limits: plugin.limits,
     types: Object.fromEntries(types.definitions),
   };

@@ -17,6 +17,7 @@ import { type Reply, replier } from "../replies";
 import { Rows } from "../table/rows";
 import { t } from "../types";
 import { ERROR, TRACE, log } from "./console";
+import { invariantsOf, runInvariant } from "./invariants";
 import { explain, runningPlaces } from "./stack";
 
 const { parseWords, runJobs, word } = native;
@@ -45,6 +46,10 @@ export function install(options: PluginOptions): Installed[] {
   for (const table of options.tables ?? []) table.rows = new Rows(table.layout);
   const { topics = [], jobs = [], handlers = [], settings = [] } = options;
   for (const kind of [...topics, ...jobs, ...handlers, ...settings]) kind.isListed = true;
+  for (const [name, invariant] of invariantsOf(options)) {
+    declarations.set(`invariant:${name}`, invariant.declaration);
+    commands[0]![`invariant:${name}`] = () => runInvariant(invariant, settle);
+  }
   return Object.entries(options.commands).map(([property, command]) => {
     const name = dashed(property);
     checkSpelling(`the command '${name}'`, command, COMMAND_OPTIONS);

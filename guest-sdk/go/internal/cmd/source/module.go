@@ -39,9 +39,22 @@ type declaration struct {
 	isMethod bool
 }
 
-// registration is a call of hostd.Write or hostd.Read.
+// registrar is a function of the SDK that declares a command or an invariant.
+type registrar struct {
+	// prefix comes before the declared name.
+	prefix string
+	// function is the position of the author's function among the arguments.
+	function int
+}
+
+var registrars = map[string]registrar{
+	"Write": {"", 1}, "Read": {"", 1}, "Invariant": {"invariant:", 1}, "RowInvariant": {"invariant:", 2},
+}
+
+// registration is a call of a registrar.
 type registration struct {
 	*scope
+	registrar
 	call *ast.CallExpr
 	// comment is the one right above the call.
 	comment *ast.CommentGroup
@@ -64,8 +77,9 @@ func (m *module) add(files *token.FileSet, directory string, file *ast.File) {
 		above[files.Position(comment.End()).Line+1] = comment
 	}
 	for node := range ast.Preorder(file) {
-		if call, name := s.sdkCall(node); (name == "Write" || name == "Read") && len(call.Args) >= 2 {
-			m.registrations = append(m.registrations, registration{s, call, above[files.Position(call.Pos()).Line]})
+		call, name := s.sdkCall(node)
+		if r, ok := registrars[name]; ok && len(call.Args) > r.function {
+			m.registrations = append(m.registrations, registration{s, r, call, above[files.Position(call.Pos()).Line]})
 		} else if spec, ok := node.(*ast.TypeSpec); ok {
 			m.addFields(spec)
 		}
@@ -178,8 +192,8 @@ func (m *module) commands() (commands []source.Command) {
 	for _, r := range m.registrations {
 		if name, ok := m.constant(r.scope, r.call.Args[0]); ok {
 			codes := map[string]bool{}
-			m.findCodes(r.scope, r.call.Args[1], codes, map[ast.Node]bool{})
-			commands = append(commands, source.Command{Name: name, Help: m.help(r), Rejections: slices.Sorted(maps.Keys(codes))})
+			m.findCodes(r.scope, r.call.Args[r.function], codes, map[ast.Node]bool{})
+			commands = append(commands, source.Command{Name: r.prefix + name, Help: m.help(r), Rejections: slices.Sorted(maps.Keys(codes))})
 		}
 	}
 	return commands
@@ -187,7 +201,7 @@ func (m *module) commands() (commands []source.Command) {
 
 // help returns the doc comment of a command's function, or else the comment above its registration.
 func (m *module) help(r registration) string {
-	found := m.resolve(r.scope, withoutTypeArguments(r.call.Args[1]))
+	found := m.resolve(r.scope, withoutTypeArguments(r.call.Args[r.function]))
 	if len(found) != 1 || found[0].doc == nil {
 		return r.comment.Text()
 	}

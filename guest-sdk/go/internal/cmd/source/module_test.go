@@ -29,7 +29,11 @@ func init() {
 	sdk.Write(buyName, buy)
 	// Says hello.
 	sdk.Read("hello", func() { unused := 1; print(unused) })
+	sdk.RowInvariant("paid", orders, paid)
 }
+
+// paid checks the payment.
+func paid() {}
 
 // buy sells a seat.
 func buy() { mail.Start(); Order{}.pay(); print(errClosed) }
@@ -50,6 +54,7 @@ func TestCommentsAndReachableCodesAreFound(t *testing.T) {
 	commands := []source.Command{
 		{Name: "buy", Help: "Sells a seat.\n", Rejections: []string{"closed", "declined"}},
 		{Name: "hello", Help: "Says hello.\n"},
+		{Name: "invariant:paid", Help: "Checks the payment.\n"},
 	}
 	if got := m.commands(); !reflect.DeepEqual(got, commands) {
 		t.Errorf("%q", got)

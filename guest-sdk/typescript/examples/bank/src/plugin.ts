@@ -1,6 +1,6 @@
 // Accounts with balances. A transfer changes two of them, or none.
 
-import { Rejection, plugin, read, t, table, write } from "@hostd/sdk";
+import { Rejection, invariant, plugin, read, t, table, write } from "@hostd/sdk";
 
 const Account = t.record("Account", { name: t.text, balance: t.i64 });
 
@@ -46,4 +46,12 @@ const balance = read({
   run: (view, { name }) => (view.table(accounts).get(name) ?? noAccount(name)).balance,
 });
 
-export default plugin({ tables: [accounts], commands: { open, transfer, balance } });
+const solvent = invariant({
+  help: "No account is overdrawn.",
+  each: accounts,
+  run(_view, account) {
+    if (account.balance < 0n) throw new Error(`its balance is ${account.balance}`);
+  },
+});
+
+export default plugin({ tables: [accounts], commands: { open, transfer, balance }, invariants: { solvent } });
