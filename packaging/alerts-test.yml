@@ -31,6 +31,8 @@ tests:
       - { series: 'hostd_command_rejections_total{job="hostd", instance="a", plugin="kv", command="set", code="rejected"}', values: "0+300x600" }
       - { series: 'hostd_plugin_traps_total{job="hostd", instance="a", plugin="kv"}', values: "7x600" }
       - { series: 'hostd_plugin_failed_timers{job="hostd", instance="a", plugin="kv"}', values: "0x600" }
+      - { series: 'hostd_invariant_broken{job="hostd", instance="a", plugin="bank", invariant="solvent"}', values: "0x600" }
+      - { series: 'hostd_invariant_unknown{job="hostd", instance="a", plugin="bank", invariant="solvent"}', values: "0x600" }
     promql_expr_test:
       - expr: ALERTS
         eval_time: 10h
@@ -87,6 +89,8 @@ tests:
       - { series: 'hostd_command_rejections_total{job="hostd", instance="a", plugin="kv", command="set", code="timeout"}', values: "0+12x1500" }
       - { series: 'hostd_plugin_traps_total{job="hostd", instance="a", plugin="kv"}', values: "0+1x1500" }
       - { series: 'hostd_plugin_failed_timers{job="hostd", instance="a", plugin="kv"}', values: "2x1500" }
+      - { series: 'hostd_invariant_broken{job="hostd", instance="a", plugin="bank", invariant="solvent"}', values: "2x1500" }
+      - { series: 'hostd_invariant_unknown{job="hostd", instance="a", plugin="bank", invariant="solvent"}', values: "2x1500" }
       - { series: 'hostd_outbox_backlog_ratio{job="hostd", instance="a", endpoint="mail"}', values: "0.6x1500" }
       - { series: 'hostd_outbox_failed{job="hostd", instance="a", endpoint="mail"}', values: "3x1500" }
       - { series: 'hostd_outbox_oldest_age_seconds{job="hostd", instance="a", endpoint="mail"}', values: "0+60x1500" }
@@ -110,6 +114,8 @@ tests:
           - { labels: '{alertname="HostdCallsFail"}', value: 1 }
           - { labels: '{alertname="HostdPluginTraps"}', value: 1 }
           - { labels: '{alertname="HostdTimersFailed"}', value: 1 }
+          - { labels: '{alertname="HostdInvariantBroken"}', value: 1 }
+          - { labels: '{alertname="HostdInvariantUnknown"}', value: 1 }
           - { labels: '{alertname="HostdOutboxBacklog"}', value: 1 }
           - { labels: '{alertname="HostdOutboxStalled"}', value: 1 }
           - { labels: '{alertname="HostdOutboxFailed"}', value: 1 }

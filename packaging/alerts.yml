@@ -139,6 +139,22 @@ groups:
           summary: Timers or jobs of the plugin {{ $labels.plugin }} have failed
           description: Their work waits until they are retried. See hostctl timer list {{ $labels.plugin }}.
 
+      - alert: HostdInvariantBroken
+        expr: max by (job, plugin, invariant) (hostd_invariant_broken{job="hostd"}) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: The invariant {{ $labels.invariant }} of the plugin {{ $labels.plugin }} is broken
+          description: Its data is wrong. hostctl plugin audit {{ $labels.plugin }} shows where.
+
+      - alert: HostdInvariantUnknown
+        expr: max by (job, plugin, invariant) (hostd_invariant_unknown{job="hostd"}) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: The invariant {{ $labels.invariant }} of the plugin {{ $labels.plugin }} cannot be checked
+          description: hostctl plugin audit {{ $labels.plugin }} says why.
+
       - alert: HostdOutboxBacklog
         expr: max by (job, endpoint) (hostd_outbox_backlog_ratio{job="hostd"}) > 0.5
         for: 5m

@@ -297,11 +297,7 @@ impl Client {
                 timeout_ms: 0,
             }
         } else {
-            let change = MigrationChange::Activate {
-                digest,
-                replace,
-                options,
-            };
+            let change = MigrationChange::activate(digest, replace, options);
             migration_request(MigrationRequest::Change(change))
         };
         let Response::Reply(reply) = self.ask_compiling(request, progress).await? else {

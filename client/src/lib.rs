@@ -59,6 +59,7 @@ mod failure;
 pub mod feed;
 mod follow;
 mod full_scan;
+pub mod invariants;
 mod leader_discovery;
 mod link;
 mod live;
@@ -99,6 +100,7 @@ pub use hostd_protocol::timers::{
     Backoff, Job, ListedTimer, PendingSchedule, PendingTimer, PendingTimerPage, TimerPage,
     TimerQuery, TimerStatus,
 };
+pub use hostd_protocol::trial::{CallGroup, Trial, TriedInvariant};
 pub use hostd_protocol::zones::ZoneData;
 pub use hostd_protocol::{
     Access, Activated, CallError, Consistency, Failure, FailureCode, Limits, Member, MemberChange,

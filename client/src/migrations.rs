@@ -4,6 +4,7 @@
 use hostd_protocol::migration::{
     MigrationChange, MigrationDryRun, MigrationReport, MigrationRequest, UpgradeOptions,
 };
+use hostd_protocol::trial::Trial;
 use hostd_protocol::{CallError, Reply, Response};
 
 use crate::client::{Client, check_component_size, migration_request};
@@ -33,6 +34,17 @@ impl Client {
         }
     }
 
+    /// Whether a plugin's migration has converted all rows, and waits for the check of the new version's invariants. It
+    /// needs cluster version 14.
+    pub async fn migration_awaits_verdict(&self, plugin: &str) -> Result<bool, CallError> {
+        let plugin = plugin.to_owned();
+        let request = migration_request(MigrationRequest::AwaitsVerdict { plugin });
+        match self.ask(request).await? {
+            Response::Reply(Reply::Integer(waits)) => Ok(waits != 0),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
     /// [`Client::dry_run`] with options, and with the report of the migration.
     pub async fn dry_run_with(
         &self,
@@ -40,6 +52,9 @@ impl Client {
         last: u32,
         options: UpgradeOptions,
     ) -> Result<MigrationDryRun, CallError> {
+        if options.skip_invariants {
+            return Ok(self.trial(component, last, options).await?.run);
+        }
         check_component_size(&component)?;
         let request = migration_request(MigrationRequest::DryRun {
             component,
@@ -48,6 +63,27 @@ impl Client {
         });
         match self.ask_compiling(request, |_| {}).await? {
             Response::MigrationDryRun(run) => Ok(*run),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    /// [`Client::dry_run_with`] that also reports the new version's invariants, and the commands that were never replayed.
+    /// It needs cluster version 14.
+    pub async fn trial(
+        &self,
+        component: Vec<u8>,
+        last: u32,
+        options: UpgradeOptions,
+    ) -> Result<Trial, CallError> {
+        check_component_size(&component)?;
+        let request = migration_request(MigrationRequest::Trial {
+            component,
+            last,
+            options,
+            skip_invariants: options.skip_invariants,
+        });
+        match self.ask_compiling(request, |_| {}).await? {
+            Response::Trial(trial) => Ok(*trial),
             _ => Err(failure::unexpected()),
         }
     }

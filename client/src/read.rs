@@ -22,8 +22,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// A state that a node keeps until this is closed or dropped. It ends with the connection to that node.
 #[derive(Debug)]
 pub struct ReadSnapshot {
-    route: Route,
-    number: u64,
+    pub(crate) route: Route,
+    pub(crate) number: u64,
     timeout: Duration,
     keep_alive: JoinHandle<()>,
 }

@@ -21,6 +21,11 @@ fn branch() {
 }
 
 #[test]
+fn checkout() {
+    tell("checkout");
+}
+
+#[test]
 fn election() {
     tell("election");
 }

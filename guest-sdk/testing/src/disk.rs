@@ -10,6 +10,13 @@ use redb::StorageBackend;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Disk(Arc<RwLock<Vec<u8>>>);
 
+impl Disk {
+    /// Another disk with the same bytes.
+    pub(crate) fn copy(&self) -> Self {
+        Self(Arc::new(RwLock::new(self.0.read().clone())))
+    }
+}
+
 impl StorageBackend for Disk {
     fn len(&self) -> Result<u64> {
         Ok(self.0.read().len() as u64)

@@ -23,13 +23,15 @@
 //! [`Host::install`] adds the plugins that it calls. Its HTTP requests are never sent: the test finds them in
 //! [`Host::requests`], and [answers](Host::respond) them. [`Host::http`] sends a request to one of its routes.
 //!
-//! [`scripts!`] runs golden scripts: calls and their replies, written down in files.
+//! [`scripts!`] runs golden scripts: calls and their replies, written down in files. They check the plugin's
+//! [invariants](Host::invariants) after each line, and [`fuzz`] searches for scripts that break one.
 
 #![forbid(unsafe_code)]
 
 mod component;
 mod disk;
 mod engine;
+pub mod fuzz;
 mod host;
 mod lookup;
 mod script;
@@ -37,6 +39,7 @@ mod script;
 pub use component::component;
 pub use engine::{engine, new_engine};
 pub use host::{Call, Event, Host, HttpAnswer, Request, Reruns};
+pub use hostd_protocol::invariants::{Checked, Verdict};
 pub use hostd_protocol::outbox::{HttpResponse, RequestInfo, RequestState};
 pub use hostd_protocol::settings::{SettingInfo, SettingValue};
 pub use hostd_protocol::{FailedTimer, Limits, Outcome, Rejection, RejectionCode, Reply, show};

@@ -4,6 +4,7 @@ mod bindings;
 mod conversion;
 mod expansion;
 mod handlers;
+mod invariants;
 mod schema;
 mod table_conversion;
 mod table_types;

@@ -27,7 +27,10 @@ pub use self::{
     archive::{
         ArchiveError, ArchiveProgress, ArchiveReader, ArchiveSource, Depth, Recovery, Verified,
     },
-    history::{ArchivedPast, Compared, History, HistoryError, NodePast, Replays},
+    history::{
+        ArchivedPast, ArchivedTrial, Blame, BlameQuery, Cause, Compared, Covered, History,
+        HistoryError, NodePast, Replays,
+    },
     snapshot::{
         Checked, OUTBOX_PAUSED, Restored, RestoredMoment, SnapshotError, SnapshotFile,
         SnapshotHeader, Snapshots, Survivor, Syncing, UNFINISHED_RESTORE_FILE, announce_restore,

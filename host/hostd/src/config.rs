@@ -99,6 +99,8 @@ pub struct ExtendedConfig {
     pub webhook_secrets: Option<PathBuf>,
     /// Whether the addresses and names of plugins' functions are written to `/tmp/perf-PID.map`, for `perf`.
     pub perf_map: bool,
+    /// How often this node checks the invariants of all plugins. `None`: never.
+    pub audit_every: Option<Duration>,
     /// `--watch-history` is given, so it counts even if it equals the default.
     pub(crate) is_watch_history_set: bool,
 }
@@ -132,6 +134,7 @@ impl From<Config> for ExtendedConfig {
             backup_backlog_bytes: None,
             webhook_secrets: None,
             perf_map: false,
+            audit_every: None,
             is_watch_history_set: false,
         }
     }

@@ -22,6 +22,7 @@ mod enroll;
 mod environment;
 mod fair_queue;
 mod health;
+mod invariants;
 mod issuers;
 pub mod logging;
 mod memory;

@@ -17,6 +17,7 @@ use hostd_protocol::{
 };
 use hostd_replica::{Backup, JOURNAL_FILE, WriterMode};
 use hostd_schema::ResolvedCall;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::certificates::{self, Upkeep};
@@ -68,6 +69,8 @@ pub struct Node {
     service: Service,
     gateway: Gateway,
     outbox: Dispatcher,
+    /// The task of `--audit-every`.
+    audits: JoinSet<()>,
     pub(crate) replica: hostd_replica::Replica,
     endpoint: quinn::Endpoint,
     /// Reads certificates again when they change on disk.
@@ -266,7 +269,8 @@ impl Node {
             WriterMode::Task(_) => Arc::new(Offline),
         });
         let entropy = Arc::clone(&environment.entropy);
-        let webhook_secrets = WebhookSecrets::new(config, environment.mode.clone());
+        let mode = environment.mode.clone();
+        let webhook_secrets = WebhookSecrets::new(config, mode.clone());
         let (doors, audit) = (environment.doors.clone(), environment.audit.clone());
         let (current, room) = (
             environment.credentials.clone(),
@@ -343,6 +347,11 @@ impl Node {
             formed = formed => formed?,
             reason = replica.fault() => return Err(StartError::Fault(reason)),
         };
+        let mut audits = JoinSet::new();
+        if let Some(period) = config.audit_every {
+            let regular = service.regular_audits.clone();
+            audits.spawn(regular.run(replica.clone(), mode, period));
+        }
         Ok(Self {
             id: config.node_id,
             address,
@@ -350,6 +359,7 @@ impl Node {
             service,
             gateway,
             outbox,
+            audits,
             replica,
             endpoint,
             _reload: None,
@@ -448,11 +458,7 @@ impl Node {
                     .change_plugins(principal, change, deadline())
                     .await
             } else {
-                let change = MigrationChange::Activate {
-                    digest,
-                    replace,
-                    options,
-                };
+                let change = MigrationChange::activate(digest, replace, options);
                 self.service
                     .change_migration(principal, change, deadline())
                     .await
@@ -521,7 +527,8 @@ impl Node {
         Box::pin(self.stop())
     }
 
-    async fn stop(self) {
+    async fn stop(mut self) {
+        self.audits.shutdown().await;
         self.outbox.shutdown().await;
         // Before the handover: if all nodes stop at once, there is no next leader to log it.
         self.replica.checkpoint_before_stop(STOP_CHECKPOINT).await;

@@ -41,12 +41,15 @@ mod watch;
 
 pub use access::policy;
 pub use machine::{Applied, Durable, Input, Machine, turn_is_over};
+pub use machine::{AppliedPart, Rebuild, Replay, ReplaySource};
 pub use machine::{CallRecord, Called, Change, NestedCall, Sink, Subject};
-pub use machine::{Rebuild, Replay, ReplaySource};
 pub use machine::{SnapshotSum, check_snapshot, restore};
 pub use outbox::reads::{PluginBacklog, ReadyRequest};
 pub use outbox::{OutboxVersion, RequestRecord};
 pub use plugins::catalogue::Catalogue;
+pub use plugins::gate::reads::MigrationCheck;
+pub use plugins::invariants::reads::Audit;
+pub use plugins::invariants::reads::monitor::Monitor;
 pub use plugins::logs::{Kept, PluginLogs, Ring};
 pub use sandbox::{
     CALL_DEPTH_MAX, CompileError, Engine, Event, Inspection, Plugin, PluginError, UsageMetrics,
@@ -61,6 +64,7 @@ pub use watch::reads::initial_snapshot::{InitialSnapshotCursor, InitialSnapshotP
 pub use watch::{ChangedKeys, LazyChanged, Past};
 
 pub use hostd_protocol::Revision;
+pub use hostd_schema::Invariant;
 pub use hostd_store::{
     CacheMetrics, ChangedCursor, ChangedRows, Fault, FlushJob, Flushed, Frozen, InstallError,
     KeptChanges, Maintenance, OpenError, Position, RangeCount, ReadIndex, ReadSet, SnapshotReader,

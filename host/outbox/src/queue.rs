@@ -116,7 +116,9 @@ impl Queue for Replicated {
 
     fn is_busy(&self) -> bool {
         let view = self.replica.views().latest();
-        view.has_work() || view.overlay_bytes() > view.limits().overlay_bytes_max
+        view.has_work()
+            || view.awaited_verdicts().count() > 0
+            || view.overlay_bytes() > view.limits().overlay_bytes_max
     }
 
     fn respond<'a>(&'a self, commands: &'a [Command]) -> BoxFuture<'a, Results> {

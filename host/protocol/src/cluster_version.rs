@@ -112,5 +112,9 @@ pub const VERSION_DELIVERY_IDS: u32 = 14;
 pub const VERSION_FIELD_SPELLINGS: u32 = 14;
 /// Plugins can import `settings`, and operators can change them.
 pub const VERSION_SETTINGS: u32 = 14;
+/// Plugins can import `pending`.
+pub const VERSION_PENDING: u32 = 14;
+/// A migration that begins in it takes over only if the new version's invariants hold.
+pub const VERSION_VERDICTS: u32 = 14;
 /// Endpoints can have rate limits.
 pub const VERSION_RATE_LIMITS: u32 = 14;

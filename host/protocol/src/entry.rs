@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::migration::MigrationChange;
+use crate::migration::{MigrationChange, MigrationVerdict};
 use crate::outbox::{Delivery, OutboxChange};
 use crate::rows::write::Write;
 use crate::zones::ZoneData;
@@ -202,6 +202,9 @@ pub enum Command {
         /// Which jobs.
         jobs: crate::timers::JobCancellation,
     },
+    /// The leader has checked the invariants on a migration's result. Its outcome is nil if that migration does not wait any
+    /// more. Logged from cluster version 14 on.
+    MigrationVerdict(MigrationVerdict),
 }
 
 impl Command {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{DryRun, Failure};
+use crate::{DryRun, Failure, TimeNs};
 
 /// The first cluster version whose nodes know these messages.
 pub const CLUSTER_VERSION: u32 = crate::cluster_version::VERSION_ACCOUNTING;
@@ -20,14 +20,26 @@ pub struct UpgradeOptions {
     /// The migration also fails if a conversion removes a field and leaves a new one empty, as a rename does that does not
     /// copy the value.
     pub check_renames: bool,
+    /// The migration takes over without a check of the new version's invariants. It needs cluster version 14.
+    // The encoding of the options is released, so messages have variants for this.
+    #[serde(skip)]
+    pub skip_invariants: bool,
 }
 
 impl UpgradeOptions {
+    /// The same options with this value of [`UpgradeOptions::skip_invariants`].
+    #[must_use]
+    pub fn skipping_invariants(mut self, skips: bool) -> Self {
+        self.skip_invariants = skips;
+        self
+    }
+
     /// The flags of `hostctl` with which an operator has consented, each after a space.
     pub fn flags(self) -> String {
         let flags = [
             (self.allow_data_loss, " --allow-data-loss"),
             (self.keep_old_values, " --keep-old-values"),
+            (self.skip_invariants, " --skip-invariants"),
         ];
         flags
             .into_iter()
@@ -53,6 +65,45 @@ pub enum MigrationChange {
         /// The plugin's name.
         plugin: String,
     },
+    /// [`MigrationChange::Activate`] with [`UpgradeOptions::skip_invariants`], from cluster version 14 on.
+    ActivateUnchecked {
+        /// BLAKE3 of the component.
+        digest: [u8; 32],
+        /// Whether it may take the place of another version.
+        replace: bool,
+        /// The other options.
+        options: UpgradeOptions,
+    },
+}
+
+impl MigrationChange {
+    /// The activation that can carry these options.
+    pub fn activate(digest: [u8; 32], replace: bool, options: UpgradeOptions) -> Self {
+        if options.skip_invariants {
+            Self::ActivateUnchecked {
+                digest,
+                replace,
+                options,
+            }
+        } else {
+            Self::Activate {
+                digest,
+                replace,
+                options,
+            }
+        }
+    }
+}
+
+/// What the new version's invariants say about the result of a migration.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MigrationVerdict {
+    /// The plugin's name.
+    pub plugin: String,
+    /// The cluster's time at which the migration began. No other migration of the plugin has the same.
+    pub since: TimeNs,
+    /// Why it must not take over; `None` if all invariants hold.
+    pub failure: Option<String>,
 }
 
 /// A request about an upgrade.
@@ -74,6 +125,24 @@ pub enum MigrationRequest {
         last: u32,
         /// What the upgrade may do to stored data.
         options: UpgradeOptions,
+    },
+    /// A dry run that is answered by [`Response::Trial`](crate::Response::Trial), from cluster version 14 on.
+    Trial {
+        /// The component.
+        #[serde(with = "serde_bytes")]
+        component: Vec<u8>,
+        /// How many calls are repeated at most.
+        last: u32,
+        /// What the upgrade may do to stored data.
+        options: UpgradeOptions,
+        /// [`UpgradeOptions::skip_invariants`].
+        skip_invariants: bool,
+    },
+    /// Whether a migration waits for its [verdict](MigrationVerdict), from cluster version 14 on. Answered by
+    /// [`Response::Reply`](crate::Response::Reply): 1 or 0.
+    AwaitsVerdict {
+        /// The plugin's name.
+        plugin: String,
     },
 }
 

@@ -250,6 +250,8 @@ pub enum Request {
     Backoffs,
     /// Cancels jobs. Answered by [`Response::Reply`]: their number.
     CancelJobs(crate::timers::JobCancellation),
+    /// Checks a plugin's invariants. Answered by [`Response::Audit`]. Nodes with cluster version 14 or later know it.
+    Audit(Box<crate::invariants::AuditStep>),
 }
 
 /// Work that reads the whole state.
@@ -407,4 +409,13 @@ pub enum Response {
     Timers(TimerPage),
     /// Steps that are delayed, because they keep failing.
     Backoffs(Vec<Backoff>),
+    /// What an audit has found since its first step.
+    Audit {
+        /// One for each invariant.
+        checked: Vec<crate::invariants::Checked>,
+        /// Whether this was the last step. Before it, no invariant is known to hold.
+        is_done: bool,
+    },
+    /// The result of a dry run, with what it has covered.
+    Trial(Box<crate::trial::Trial>),
 }

@@ -19,6 +19,7 @@ mod document;
 mod encode;
 mod id_field;
 mod invalid;
+mod invariants;
 mod job;
 mod keep;
 mod key;
@@ -63,6 +64,7 @@ pub use document::{
 };
 pub use id_field::IdField;
 pub use invalid::Invalid;
+pub use invariants::Invariant;
 pub use layout::{Fields, Layout, Layouts, Order, Selection, is_cursor, project};
 pub use merge::SCHEMA_BYTES_MAX;
 pub use migration::{Ledger, Leftover, Pair, Transition, Wipes};

@@ -30,6 +30,8 @@ pub(crate) enum Exit {
     Build(String),
     /// Two things that were compared differ: versions of a plugin, or the states of nodes.
     Differs(String),
+    /// An invariant of a plugin is broken.
+    Broken(String),
     /// The command ran to its end, but left something out.
     Incomplete(String),
     /// The command began and could not be finished.
@@ -97,6 +99,7 @@ impl Exit {
             Self::Usage(message) => ("usage", message.clone(), 2),
             Self::Build(message) => ("build", message.clone(), 1),
             Self::Differs(message) => ("differs", message.clone(), 4),
+            Self::Broken(message) => ("broken", message.clone(), 4),
             Self::Incomplete(message) => ("incomplete", message.clone(), 4),
             Self::Failed(message) => ("failed", message.clone(), 1),
             Self::Io(error) if output::is_end(error) => return ExitCode::SUCCESS,

@@ -8,6 +8,10 @@ use hostd_protocol::past::Period;
 use crate::backup::options;
 use crate::exit::Exit;
 
+/// The help of `--archive` for commands that no node answers.
+pub(crate) const ONLY_ARCHIVE: &str =
+    "Replay this archive, DIR or S3 URL, and need no cluster [default: the cluster's archive]";
+
 /// Where the past is read.
 #[derive(Debug, clap::Args)]
 #[group(skip)]
@@ -99,6 +103,14 @@ fn since(text: &str) -> Result<Target, String> {
         Target::After(_) => before(text),
         other => Ok(other),
     }
+}
+
+/// Parses the beginning of a period that lasts until now. `7d` means `7d ago`.
+pub(crate) fn since_or_age(text: &str) -> Result<Target, String> {
+    since(text).or_else(|why| match hostd_schema::parse_duration(text) {
+        Some(_) => since(&format!("{text} ago")),
+        None => Err(why),
+    })
 }
 
 /// Parses the period of one command, or of one entry.

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hostd_client::{CallError, Client, MigrationReport};
+use hostd_protocol::backup::Target;
 use hostd_protocol::{Activated, Candidate, PluginChange, PluginDescription, RejectionCode, hex};
 use serde_json::json;
 
@@ -14,7 +15,7 @@ use super::{dry_run, find, report};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output::progress::{self, Progress};
-use crate::{connect, output};
+use crate::{connect, output, past};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Install {
@@ -26,9 +27,12 @@ pub(crate) struct Install {
 }
 
 #[derive(Debug, clap::Args)]
+#[command(mut_arg("archive", |it| it.help(past::ONLY_ARCHIVE)))]
+#[command(group(clap::ArgGroup::new("archived").args(["archive", "backup_identity", "timeline", "scratch"]).multiple(true).requires("since").conflicts_with("last")))]
 #[command(after_help = "\
 Examples:
   hostctl plugin upgrade votes.wasm --dry-run --last 500
+  hostctl plugin upgrade votes.wasm --dry-run --since 7d
   hostctl plugin upgrade votes.wasm
 
 First the cluster compares the schemas of the versions. A version that would misread stored data is refused. One that \
@@ -39,10 +43,11 @@ the cluster migrates the state in steps while the old version still answers; if 
 is usually no rollback: take a snapshot first (`hostctl snapshot save`).
 
 A migration reports the rows of each table and the values of each field, before and after. It stops if it would lose any that \
-the new version has a place for, unless the plugin declares that or you add --allow-data-loss. `hostctl plugin cancel` ends it.
+the new version has a place for, unless the plugin declares that or you add --allow-data-loss. It also stops if an invariant of \
+the new version fails on its result, unless you add --skip-invariants. `hostctl plugin cancel` ends it.
 
 --dry-run changes nothing. It lists the changes of the schema, and shows the report with sample rows. Then one node repeats the last calls on both versions, \
-and hostctl shows replies and writes that differ. Exit codes of a dry run: 0 no differences; 4 some, or the upgrade would be \
+and hostctl shows replies and writes that differ. Exit codes of a dry run: 0 no differences; 4 some, an invariant fails, or the upgrade would be \
 refused.")]
 pub(crate) struct Upgrade {
     /// The component, as `hostctl plugin build` makes it, or the name of one that comes with hostd, such as kv
@@ -57,6 +62,11 @@ pub(crate) struct Upgrade {
     /// How many calls a dry run repeats
     #[arg(long, value_name = "N", default_value_t = 1_000, requires = "dry_run", value_parser = clap::value_parser!(u32).range(1..))]
     last: u32,
+    /// Repeat all calls from so long ago (7d), a time or a revision on. hostctl replays the archive, and no node does
+    #[arg(long, value_name = "TIME|REVISION", requires = "dry_run", conflicts_with = "last", value_parser = past::since_or_age)]
+    since: Option<Target>,
+    #[command(flatten)]
+    source: past::Source,
     #[command(flatten)]
     consent: Consent,
 }
@@ -84,6 +94,15 @@ pub(super) async fn install(global: &Global, install: Install) -> Result<(), Exi
 }
 
 pub(super) async fn upgrade(global: &Global, upgrade: Upgrade) -> Result<(), Exit> {
+    if let Some(since) = upgrade.since {
+        return dry_run::since(
+            global,
+            &upgrade.file,
+            (upgrade.source, since),
+            upgrade.consent,
+        )
+        .await;
+    }
     if upgrade.dry_run {
         return dry_run::run(global, &upgrade.file, upgrade.last, upgrade.consent).await;
     }
@@ -249,10 +268,12 @@ async fn follow(client: &Client, activation: &Activated, digest: [u8; 32]) -> Re
     loop {
         let plugin = find(client, &activation.plugin).await?;
         if let Some(migration) = &plugin.migration {
-            progress.set(&format!(
-                "migrating: {} of about {} keys",
-                migration.keys, plugin.keys
-            ));
+            let (done, all) = (migration.keys, plugin.keys);
+            // An older cluster has no such phase.
+            progress.set(&match client.migration_awaits_verdict(&plugin.name).await {
+                Ok(true) => format!("checking the invariants on {done} migrated keys"),
+                _ => format!("migrating: {done} of about {all} keys"),
+            });
             tokio::time::sleep(Duration::from_millis(200)).await;
             continue;
         }

@@ -27,13 +27,16 @@ const GROUPS: [(Severity, &str); 5] = [
 pub(crate) struct Consent {
     /// Go on although the version has breaking changes
     #[arg(long)]
-    allow_breaking: bool,
+    pub(super) allow_breaking: bool,
     /// Go on although the migration loses rows or values. Without --keep-old-values, erases what is left of a removed field or table whose name is used again
     #[arg(long)]
     allow_data_loss: bool,
     /// Give a field or table the values that are left of a removed one with its name, also secret ones, as a rollback does
     #[arg(long)]
     keep_old_values: bool,
+    /// Do not check the version's invariants on the result of its migration, also if that has begun already
+    #[arg(long)]
+    skip_invariants: bool,
 }
 
 impl Consent {
@@ -44,6 +47,7 @@ impl Consent {
             !self.allow_breaking && checked.is_some_and(|checked| !checked.0.tables.is_empty());
         options.allow_data_loss = self.allow_data_loss;
         options.keep_old_values = self.keep_old_values;
+        options.skip_invariants = self.skip_invariants;
         options
     }
 }

@@ -1,25 +1,29 @@
-//! `hostctl plugin upgrade --dry-run`: repeats the last calls on a new version, without any effect, and shows differences.
+//! `hostctl plugin upgrade --dry-run`: repeats past calls on a new version, without any effect, and shows differences.
 
 use std::path::Path;
 use std::time::Duration;
 
-use hostd_backup::Compared;
+use hostd_backup::{Compared, Covered};
 use hostd_client::Client;
+use hostd_protocol::backup::Target;
+use hostd_protocol::invariants::Verdict;
 use hostd_protocol::json::{of_outcome, of_reply};
+use hostd_protocol::migration::MigrationDryRun;
 use hostd_protocol::text::excerpts;
+use hostd_protocol::trial::Trial;
 use hostd_protocol::{
     Candidate, Difference, DryRun, Outcome, WriteDifference, Written, show_bytes,
 };
 use serde_json::{Value, json};
 
 use super::compatibility::{Compatibility, Consent, note_unsupported};
-use super::report;
+use super::{coverage, report};
 use crate::args::{Format, Global};
-use crate::connect;
 use crate::exit::Exit;
 use crate::output::progress::Progress;
 use crate::output::{self, Page};
 use crate::past::log::call_words;
+use crate::{connect, past};
 
 /// The node migrates all rows before it answers.
 const REPLAY_TIMEOUT_MIN: Duration = Duration::from_hours(1);
@@ -27,92 +31,164 @@ const REPLAY_TIMEOUT_MIN: Duration = Duration::from_hours(1);
 /// Bytes that are shown of a reply or a value.
 const SHOWN_BYTES: usize = 60;
 
+/// What a dry run has found. Older nodes report only some parts.
+struct Findings<'a> {
+    checked: Option<&'a Compatibility>,
+    run: &'a MigrationDryRun,
+    trial: Option<&'a Trial>,
+    /// `None` if a node has replayed its log.
+    covered: Option<&'a Covered>,
+}
+
+/// The component in a file.
+pub(super) fn read(file: &Path) -> Result<Vec<u8>, Exit> {
+    hostd_machine::Plugin::component_bytes(&super::read_component(file)?)
+        .map_err(|error| Exit::invalid(format!("{}: {error}", file.display())))
+}
+
+/// Lets a node repeat the last calls.
 pub(super) async fn run(
     global: &Global,
     file: &Path,
     last: u32,
     consent: Consent,
 ) -> Result<(), Exit> {
-    let component = super::read_component(file)?;
-    let component = hostd_machine::Plugin::component_bytes(&component)
-        .map_err(|error| Exit::invalid(format!("{}: {error}", file.display())))?;
+    let component = read(file)?;
     let candidate = Candidate::Component(component.clone());
     let check = async |client: &Client| Compatibility::of(client, candidate).await;
     let checked = connect::with(global, check).await?;
+    if let Some(checked) = &checked {
+        print_changes(global.output, checked, consent)?;
+    }
+    let options = consent.options(checked.as_ref());
     let replay = async |client: &Client| {
-        compare(client, global.output, checked, component, last, consent).await
+        let _progress = Progress::start(
+            "a node tries the upgrade, and repeats the last calls on both versions",
+        );
+        match client.trial(component.clone(), last, options).await {
+            Err(error) if error.code() == "unsupported" => {}
+            trial => return Ok(trial.map(|it| (it.run.clone(), Some(it)))?),
+        }
+        output::note(
+            "this cluster is too old to check invariants, or to name the commands that were never replayed",
+        );
+        let options = options.skipping_invariants(false);
+        let run = match client.dry_run_with(component.clone(), last, options).await {
+            Err(error) if error.code() == "unsupported" => MigrationDryRun {
+                report: None,
+                calls: Ok(client.dry_run(component, last).await?),
+            },
+            run => run?,
+        };
+        Ok((run, None))
     };
-    connect::with(&global.with_timeout(REPLAY_TIMEOUT_MIN), replay).await
+    let (run, trial) = connect::with(&global.with_timeout(REPLAY_TIMEOUT_MIN), replay).await?;
+    let findings = Findings {
+        checked: checked.as_ref(),
+        run: &run,
+        trial: trial.as_ref(),
+        covered: None,
+    };
+    conclude(global.output, &findings, consent)
 }
 
-async fn compare(
-    client: &Client,
-    format: Format,
-    checked: Option<Compatibility>,
-    component: Vec<u8>,
-    last: u32,
+/// Repeats the archived calls from a moment on, in this process.
+pub(super) async fn since(
+    global: &Global,
+    file: &Path,
+    (source, since): (past::Source, Target),
     consent: Consent,
 ) -> Result<(), Exit> {
-    if let Some(checked) = &checked {
-        match format {
-            Format::Text => checked.page(true).print()?,
-            Format::Json if checked.misreads() => output::json(&checked.refused_json())?,
-            Format::Json => {}
-        }
-        if checked.misreads() {
-            // Such a version cannot take over, so no call can be repeated on it.
-            return checked.verdict(consent, None);
-        }
-    }
-    let progress =
-        Progress::start("a node tries the upgrade, and repeats the last calls on both versions");
-    let (run, migration) = match client
-        .dry_run_with(component.clone(), last, consent.options(checked.as_ref()))
-        .await
-    {
-        Ok(run) => (run.calls.map_err(Into::into), run.report),
-        Err(error) if error.code() == "unsupported" => {
-            (client.dry_run(component, last).await, None)
-        }
-        Err(error) => (Err(error), None),
+    let (component, mut options) = (read(file)?, consent.options(None));
+    options.check_renames = !consent.allow_breaking;
+    let found = past::with(global, source, async |past| {
+        Ok(past.dry_run(component, since, options).await?)
+    })
+    .await?;
+    let checked = Compatibility(found.check);
+    print_changes(global.output, &checked, consent)?;
+    let findings = Findings {
+        checked: Some(&checked),
+        run: &found.trial.run,
+        trial: Some(&found.trial),
+        covered: Some(&found.covered),
     };
-    drop(progress);
+    conclude(global.output, &findings, consent)
+}
+
+/// Fails for a version that would misread rows: it cannot take over, so no call can be repeated on it.
+fn print_changes(format: Format, checked: &Compatibility, consent: Consent) -> Result<(), Exit> {
+    match format {
+        Format::Text => checked.page(true).print()?,
+        Format::Json if checked.misreads() => output::json(&checked.refused_json())?,
+        Format::Json => {}
+    }
+    if checked.misreads() {
+        checked.verdict(consent, None)?;
+    }
+    Ok(())
+}
+
+/// Prints the findings, and decides the exit code.
+fn conclude(format: Format, findings: &Findings<'_>, consent: Consent) -> Result<(), Exit> {
+    let Findings {
+        checked,
+        run,
+        trial,
+        covered,
+    } = *findings;
     let print_json = |mut object: Value| {
-        if let Some(migration) = &migration {
+        if let Some(migration) = &run.report {
             object["migration_report"] = report::to_json(migration);
         }
         output::json(&object)
     };
-    match (&migration, &checked, format) {
+    match (&run.report, checked, format) {
         (Some(migration), _, Format::Text) => report::page(migration).print()?,
-        (Some(_), Some(checked), Format::Json) if run.is_err() => {
+        (Some(_), Some(checked), Format::Json) if run.calls.is_err() => {
             print_json(checked.refused_json())?;
         }
         _ => {}
     }
-    let run = run?;
-    let tables = checked
-        .as_ref()
-        .map_or(&[][..], |checked| &checked.0.tables);
+    let run = (run.calls.as_ref()).map_err(|it| Exit::Call(it.clone().into()))?;
+    let tables = checked.map_or(&[][..], |checked| &checked.0.tables);
     match format {
-        Format::Json => print_json(object(&run, checked.as_ref(), tables))?,
-        Format::Text => page(&run, tables).print()?,
+        Format::Json => print_json(object(run, findings, tables))?,
+        Format::Text => page(run, findings, tables).print()?,
     }
-    match &checked {
+    match checked {
         Some(checked) => checked.verdict(consent, None)?,
         None if run.differing == 0 => note_unsupported(),
         None => {}
     }
-    if run.differing == 0 {
-        return Ok(());
-    }
-    Err(Exit::Differs(format!(
-        "{} of {} calls have another result with {} {}",
-        run.differing, run.calls, run.plugin, run.candidate
-    )))
+    let version = format!("{} {}", run.plugin, run.candidate);
+    let invariants = trial.iter().flat_map(|it| &it.invariants);
+    let worst = invariants
+        .map(|it| (coverage::verdict(it), !it.was_broken, &it.checked.name))
+        .max();
+    Err(match worst {
+        Some((Verdict::Broken, true, name)) => {
+            Exit::Broken(format!("{version} breaks the invariant {name}"))
+        }
+        _ if run.differing > 0 => Exit::Differs(format!(
+            "{} of {} calls have another result with {version}",
+            run.differing, run.calls
+        )),
+        Some((Verdict::Broken, _, name)) => Exit::Broken(format!(
+            "the data breaks {name} already; `hostctl plugin blame {} {name} --with FILE` finds the cause",
+            run.plugin
+        )),
+        Some((Verdict::Unknown, _, name)) => {
+            Exit::Incomplete(format!("the invariant {name} could not be checked"))
+        }
+        _ if covered.is_some_and(|it| it.has_holes) => Exit::Incomplete(
+            "some calls could not be replayed; a later --since leaves out their period".into(),
+        ),
+        _ => return Ok(()),
+    })
 }
 
-fn page(run: &DryRun, tables: &[String]) -> Page {
+fn page(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Page {
     let DryRun {
         plugin,
         present,
@@ -127,19 +203,27 @@ fn page(run: &DryRun, tables: &[String]) -> Page {
     page.line(&format!(
         "{plugin} {present} runs; {candidate} {takes_over}"
     ));
-    let since = match checkpoint {
-        0 => "the log began".to_owned(),
-        index => format!("the checkpoint at entry {index}"),
+    if let Some(trial) = findings.trial {
+        coverage::add_invariants(&mut page, trial);
+    }
+    let (last, period) = match (findings.covered, checkpoint) {
+        (Some(covered), _) => ("", coverage::covered_words(covered)),
+        (None, 0) => ("the last ", "since the log began".to_owned()),
+        (None, index) => (
+            "the last ",
+            format!("since the checkpoint at entry {index}"),
+        ),
     };
+    page.line(&match available {
+        0 => format!("there is nothing to compare: {plugin} was not called {period}. Try again after some calls"),
+        _ => format!("repeated {last}{calls} of {available} calls {period}"),
+    });
+    for note in findings.covered.iter().flat_map(|it| &it.notes) {
+        page.wrapped("note: ", note);
+    }
     if *calls == 0 {
-        page.line(&format!(
-            "there is nothing to compare: {plugin} was not called since {since}. Try again after some calls"
-        ));
         return page;
     }
-    page.line(&format!(
-        "repeated the last {calls} of {available} calls since {since}"
-    ));
     if !run.same_layout {
         page.line("only replies are compared, because the versions store their state differently");
     }
@@ -149,6 +233,12 @@ fn page(run: &DryRun, tables: &[String]) -> Page {
     let shown = run.differences.len() as u64;
     if shown < run.differing {
         page.line(&format!("and {} more", run.differing - shown));
+    }
+    if let Some(trial) = findings.trial {
+        if run.differing > 0 || findings.covered.is_some() {
+            coverage::add_groups(&mut page, &trial.groups);
+        }
+        coverage::add_never_replayed(&mut page, trial);
     }
     page.line(&format!(
         "fuel: {} with {present}, {} with {candidate}{}",
@@ -296,12 +386,12 @@ fn written(written: &Written, value: String) -> String {
     }
 }
 
-fn object(run: &DryRun, checked: Option<&Compatibility>, tables: &[String]) -> Value {
+fn object(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Value {
     let differences = run
         .differences
         .iter()
         .map(|difference| difference_json(difference, tables));
-    json!({
+    let mut object = json!({
         "plugin": run.plugin,
         "present": run.present,
         "candidate": run.candidate,
@@ -313,8 +403,15 @@ fn object(run: &DryRun, checked: Option<&Compatibility>, tables: &[String]) -> V
         "differing": run.differing,
         "fuel": { "present": run.fuel_present, "candidate": run.fuel_candidate },
         "differences": differences.collect::<Vec<_>>(),
-        "findings": checked.map(Compatibility::to_json),
-    })
+        "findings": findings.checked.map(Compatibility::to_json),
+    });
+    if let Some(trial) = findings.trial {
+        coverage::add_json(&mut object, trial);
+    }
+    if let Some(covered) = findings.covered {
+        object["covered"] = coverage::covered_json(covered);
+    }
+    object
 }
 
 fn difference_json(difference: &Difference, tables: &[String]) -> Value {

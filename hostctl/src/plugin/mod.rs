@@ -1,12 +1,16 @@
-//! `hostctl plugin`: its subcommands. Those for authors (`new`, `sdk`, `build`, `test`, `check`, `world`) need no server.
+//! `hostctl plugin`: its subcommands. Those for authors (`new`, `sdk`, `build`, `test`, `fuzz`, `check`, `world`) need no server.
 
 mod activate;
+mod audit;
+mod blame;
 mod build;
 mod calls;
 mod check;
 mod client;
 mod compatibility;
+mod coverage;
 mod dry_run;
+mod fuzz;
 mod limits;
 mod list;
 mod logs;
@@ -38,6 +42,7 @@ use crate::{run_connected, run_here};
 Examples:
   hostctl plugin new ~/votes           make a plugin to start from
   hostctl plugin test ~/votes          build it and run its test scripts
+  hostctl plugin fuzz ~/votes          search for bugs in its logic
   hostctl plugin build ~/votes         build the component votes.wasm
   hostctl plugin check votes.wasm      find everything that is wrong with a file
   hostctl plugin install votes.wasm    add the plugin to the cluster
@@ -48,7 +53,7 @@ Examples:
   hostctl plugin profile votes         show what each of its commands uses
   hostctl plugin limits -p votes keys_max=1000000
 
-The first four need no server. docs/guide/2-plugin.md explains how to write a plugin.")]
+The first five need no server. docs/guide/2-plugin.md explains how to write a plugin.")]
 pub(crate) enum Command {
     /// List the cluster's plugins
     List,
@@ -58,6 +63,10 @@ pub(crate) enum Command {
     Logs(logs::Logs),
     /// Show the calls, time, fuel and rows of each command
     Profile(profile::Profile),
+    /// Check a plugin's invariants in the current state
+    Audit(audit::Audit),
+    /// Find the first call after which an invariant has failed
+    Blame(Box<blame::Blame>),
     /// Print the types of a plugin's commands and data, as JSON
     Schema(schema::Schema),
     /// Write a typed client of a plugin, in Rust, Go, Python or TypeScript
@@ -65,7 +74,7 @@ pub(crate) enum Command {
     /// Add a plugin to the cluster
     Install(activate::Install),
     /// Replace a plugin by another version while it runs
-    Upgrade(activate::Upgrade),
+    Upgrade(Box<activate::Upgrade>),
     /// End a migration or an index build; the old version goes on
     Cancel(versions::Cancel),
     /// Go back to an earlier version that the cluster keeps
@@ -86,6 +95,8 @@ pub(crate) enum Command {
     Build(build::Build),
     /// Build a plugin and run its test scripts
     Test(test::Test),
+    /// Search for a sequence of events after which a plugin is wrong
+    Fuzz(fuzz::Fuzz),
     /// Find everything that is wrong with a plugin file
     Check(check::Check),
     /// Write the interface files for plugins in other languages than Rust
@@ -99,10 +110,12 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
         Command::Show(show) => run_connected(global, show::run, show),
         Command::Logs(logs) => run_here(logs::run(global, logs)),
         Command::Profile(profile) => run_here(profile::run(global, profile)),
+        Command::Audit(audit) => run_connected(global, audit::run, audit),
+        Command::Blame(blame) => run_here(blame::run(global, *blame)),
         Command::Schema(schema) => schema::run(global, schema),
         Command::Client(client) => client::run(global, client),
         Command::Install(install) => run_here(activate::install(changing, install)),
-        Command::Upgrade(upgrade) => run_here(activate::upgrade(changing, upgrade)),
+        Command::Upgrade(upgrade) => run_here(activate::upgrade(changing, *upgrade)),
         Command::Cancel(cancel) => run_connected(changing, versions::cancel, cancel),
         Command::Rollback(rollback) => run_connected(changing, versions::rollback, rollback),
         Command::Forget(forget) => run_connected(changing, versions::forget, forget),
@@ -113,6 +126,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
         Command::Sdk(sdk) => sdk::run(global, sdk),
         Command::Build(build) => build::run(global, build),
         Command::Test(test) => test::run(global, test),
+        Command::Fuzz(fuzz) => fuzz::run(global, fuzz),
         Command::Check(check) => check::run(global, check),
         Command::World(world) => world::run(global, world),
     }

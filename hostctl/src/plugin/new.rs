@@ -101,7 +101,7 @@ fn next_steps(directory: &Path, project: &Project) -> String {
 }
 
 /// A path as one word for a shell.
-fn quoted(path: &Path) -> String {
+pub(super) fn quoted(path: &Path) -> String {
     let path = path.to_string_lossy();
     shlex::try_quote(&path).unwrap_or(path.clone()).into_owned()
 }

@@ -1,10 +1,16 @@
 //! Builds the directory of a plugin into a component.
 
+use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use hostd_machine::Plugin;
 use hostd_plugin_build::{Language, Options};
 use hostd_project::sdk::{self, VERSION};
+use tracing_subscriber::EnvFilter;
 
+use super::check::Report;
+use crate::args::Global;
 use crate::exit::Exit;
 use crate::output;
 
@@ -63,4 +69,52 @@ pub(super) fn from_here(path: &Path) -> PathBuf {
         .and_then(|here| path.strip_prefix(here).ok())
         .unwrap_or(path)
         .to_owned()
+}
+
+/// A plugin that is ready to be tested in this process.
+pub(super) struct Tested {
+    pub(super) component: Vec<u8>,
+    /// Kept, so that it is compiled only once.
+    pub(super) plugin: Arc<Plugin>,
+}
+
+/// Reads this file, or else builds the directory. It prints all that is wrong with the component.
+pub(super) fn for_tests(
+    global: &Global,
+    directory: &Path,
+    file: Option<&Path>,
+) -> Result<Tested, Exit> {
+    let component = match file {
+        Some(file) => super::read(file)?,
+        None => build(directory, Options::default())?.component,
+    };
+    let (engine, file) = (hostd_testing::engine(), file.unwrap_or(directory));
+    let compiled = engine.compile(&component);
+    let report = Report::by(&engine, &component)?;
+    if let Err(exit) = report.verdict(file) {
+        report.print(global.output, file)?;
+        return Err(exit);
+    }
+    let plugin = compiled.map_err(|error| Exit::Failed(error.to_string()))?;
+    for warning in plugin.start_warnings() {
+        output::warn(warning);
+    }
+    show_plugins_log();
+    Ok(Tested { component, plugin })
+}
+
+/// Shows on standard error what the plugin logs and why it panics. `RUST_LOG` sets the level.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "tracing-subscriber itself escapes what would control a terminal"
+)]
+fn show_plugins_log() {
+    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
+    // Fails only if a logger is set already.
+    let _ = tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_writer(io::stderr)
+        .with_ansi(output::notes_are_seen())
+        .without_time()
+        .try_init();
 }

@@ -31,6 +31,8 @@ pub(super) async fn run(global: &Global, client: &Client, show: Show) -> Result<
         .and_then(|mut all| all.remove(&show.name))
         .unwrap_or(0);
     let migration = report::fetch(client, &show.name).await;
+    let is_checked = plugin.migration.is_some()
+        && matches!(client.migration_awaits_verdict(&show.name).await, Ok(true));
     match global.output {
         Format::Json => {
             let mut json = of_plugin(&plugin);
@@ -40,11 +42,14 @@ pub(super) async fn run(global: &Global, client: &Client, show: Show) -> Result<
             if let Some(migration) = &migration {
                 json["migration_report"] = report::to_json(migration);
             }
+            if is_checked {
+                json["migration"]["checking_invariants"] = true.into();
+            }
             relations.add_to(&mut json);
             output::json(&json)?;
         }
         Format::Text => {
-            let mut page = page(&plugin, &relations, failed_timers);
+            let mut page = page(&plugin, &relations, failed_timers, is_checked);
             if let Some(migration) = &migration {
                 page.line("");
                 page.lines(report::page(migration).text().trim_end());
@@ -55,7 +60,7 @@ pub(super) async fn run(global: &Global, client: &Client, show: Show) -> Result<
     Ok(())
 }
 
-fn page(plugin: &PluginInfo, relations: &Relations, failed_timers: u64) -> Page {
+fn page(plugin: &PluginInfo, relations: &Relations, failed_timers: u64, is_checked: bool) -> Page {
     let mut page = Page::default();
     let mut line = |name: &str, value: &str| page.wrapped(&format!("{name:<12}"), value);
     if let Some(description) = &plugin.description {
@@ -77,6 +82,9 @@ fn page(plugin: &PluginInfo, relations: &Relations, failed_timers: u64) -> Page 
         line(label, &text);
     }
     line("condition", &list::condition(plugin));
+    if is_checked {
+        line("", "the invariants are being checked on the result");
+    }
     if let Some(migration) = &plugin.migration {
         let writes = if migration.writes_wait {
             "writes wait for its end"

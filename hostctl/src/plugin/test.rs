@@ -7,10 +7,8 @@ use std::path::{Path, PathBuf};
 use hostd_plugin_build::Language;
 use hostd_testing::{scripts_in, transcribe};
 use serde_json::{Value, json};
-use tracing_subscriber::EnvFilter;
 
-use super::check::Report;
-use super::package;
+use super::{fuzz, package};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output::{self, Page};
@@ -38,9 +36,12 @@ and after `---` the expected replies. `install ticket` adds another plugin, and 
 `endpoint NAME` adds an endpoint, `requests` shows what is sent to it, and `respond NAME 200`, `fail NAME` and \
 `timeout NAME` end a request.
 
-Exit codes: 0 all replies are as expected; 1 some are not.
+The plugin's invariants are checked after each line. If it has any and no script is named, a short run of \
+`hostctl plugin fuzz` follows, always with the same seed.
 
-The JSON is {\"ok\": …, \"scripts\": [{\"name\", \"ok\", \"blessed\", \"error\", \"diff\"}]}.")]
+Exit codes: 0 all replies are as expected; 1 some are not, or an invariant fails; 4 the fuzzer has found something.
+
+The JSON is {\"ok\": …, \"scripts\": [{\"name\", \"ok\", \"blessed\", \"error\", \"diff\"}]}, with \"fuzz\" if that has run.")]
 pub(crate) struct Test {
     /// Directory of the plugin
     #[arg(value_name = "DIR", default_value = ".")]
@@ -57,32 +58,18 @@ pub(crate) struct Test {
     /// Write the present replies into the scripts that differ, for you to review
     #[arg(long)]
     bless: bool,
+
+    /// Leave out the short run of the fuzzer
+    #[arg(long)]
+    no_fuzz: bool,
 }
 
 pub(super) fn run(global: &Global, arguments: Test) -> Result<(), Exit> {
     let scripts = chosen(&arguments)?;
-    let (file, component) = if let Some(file) = &arguments.component {
-        (file.clone(), super::read(file)?)
-    } else {
-        let built = package::build(&arguments.directory, hostd_plugin_build::Options::default())?;
-        (arguments.directory.clone(), built.component)
-    };
-    // Kept, so that it is compiled only once, for the report and all scripts. The report says what is wrong with it.
-    let engine = hostd_testing::engine();
-    let compiled = engine.compile(&component);
-    let report = Report::by(&engine, &component)?;
-    if report.verdict(&file).is_err() {
-        report.print(global.output, &file)?;
-        return report.verdict(&file);
-    }
-    for warning in compiled.iter().flat_map(|it| it.start_warnings()) {
-        output::warn(warning);
-    }
-    show_plugins_log();
-
+    let plugin = package::for_tests(global, &arguments.directory, arguments.component.as_deref())?;
     let mut tested = Vec::new();
     for script in scripts {
-        let outcome = run_one(&component, &script, arguments.bless)?;
+        let outcome = run_one(&plugin.component, &script, arguments.bless)?;
         let one = Tested { script, outcome };
         if global.output == Format::Text {
             one.print()?;
@@ -90,26 +77,54 @@ pub(super) fn run(global: &Global, arguments: Test) -> Result<(), Exit> {
         tested.push(one);
     }
     let failed = tested.iter().filter(|one| one.has_failed()).count();
+    let is_wanted = !arguments.no_fuzz && arguments.scripts.is_empty();
+    let fuzzes = is_wanted && failed == 0 && !plugin.plugin.invariants().is_empty();
+    let searched = fuzzes
+        .then(|| fuzz::short(&plugin, &arguments.directory))
+        .transpose()?;
+    let has_finding = searched
+        .as_ref()
+        .is_some_and(|it| it.report.finding.is_some());
+    let mut document = json!({
+        "ok": failed == 0 && !has_finding,
+        "scripts": tested.iter().map(Tested::to_json).collect::<Vec<_>>(),
+    });
+    let mut page = Page::default();
+    if let Some(searched) = &searched {
+        document["fuzz"] = searched.to_json(None);
+        page.line(if has_finding {
+            "FAILED   a short run of the fuzzer"
+        } else {
+            "fuzzed   a short run has found nothing"
+        });
+        searched.add_finding(&mut page);
+    }
+    let (passed, all_failed) = (tested.len() - failed, failed + usize::from(has_finding));
+    page.line(&format!("{passed} passed, {all_failed} failed"));
     match global.output {
-        Format::Json => output::json(&json!({
-            "ok": failed == 0,
-            "scripts": tested.iter().map(Tested::to_json).collect::<Vec<_>>(),
-        }))?,
-        Format::Text => {
-            output::line(&format!(
-                "{} passed, {failed} failed",
-                tested.len() - failed
-            ))?;
-        }
+        Format::Json => output::json(&document)?,
+        Format::Text => page.print()?,
+    }
+    if has_finding {
+        let (directory, seed) = (arguments.directory.display(), fuzz::SHORT_SEED);
+        return Err(Exit::Broken(format!(
+            "`hostctl plugin fuzz {directory} --seed {seed}` saves this finding as a script"
+        )));
     }
     if failed == 0 {
         return Ok(());
     }
     let is_broken = |one: &&Tested| matches!(one.outcome, Outcome::Broken(_));
+    let violates = |one: &&Tested| matches!(&one.outcome, Outcome::Broken(why) if why.contains(": invariant "));
+    let violating = tested.iter().filter(violates).count();
     let (count, why) = match tested.iter().filter(is_broken).count() {
         0 => (
             failed,
             "have other replies than expected; if the new ones are right, accept them with --bless",
+        ),
+        _ if violating > 0 => (
+            violating,
+            "do not keep an invariant; correct the plugin, or show an intended failure with the line `invariants`",
         ),
         broken => (broken, "cannot be run; correct them as their errors say"),
     };
@@ -274,20 +289,4 @@ impl Tested {
             "error": error,
         })
     }
-}
-
-/// Shows on standard error what the plugin logs and why it panics. `RUST_LOG` sets the level.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "tracing-subscriber itself escapes what would control a terminal"
-)]
-fn show_plugins_log() {
-    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
-    // Fails only if a logger is set already.
-    let _ = tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(io::stderr)
-        .with_ansi(output::notes_are_seen())
-        .without_time()
-        .try_init();
 }

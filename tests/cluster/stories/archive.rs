@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use crate::support::{Resp, copy_directory, story_with};
 
 mod accidents;
+mod replays;
 
 /// A key of age, made of the bytes 0 to 31, its public key, and another key.
 const KEY: &str = "AGE-SECRET-KEY-1QQQSYQCYQ5RQWZQFPG9SCRGWPUGPZYSNZS23V9CCRYDPK8QARC0SWRYDWG";

@@ -15,6 +15,7 @@ mod access_rules;
 mod address_space;
 mod archive;
 mod archive_s3;
+mod audits;
 mod backups;
 mod bad_calls;
 mod bad_files;

@@ -398,11 +398,13 @@ fn unit_tests_pass(sdk: Sdk) -> Result<()> {
 
 fn examples_and_fixtures_pass_their_scripts(sdk: Sdk) -> Result<()> {
     let mut tested = 0;
-    for parent in ["examples", "test/fixtures"] {
+    // The commands of fixtures break invariants on purpose.
+    let only_scripts = &["test", "--no-fuzz"][..];
+    for (parent, words) in [("test/fixtures", only_scripts), ("examples", &["test"])] {
         for entry in sdk.directory().join(parent).read_dir()? {
             let directory = entry?.path();
             if directory.join("tests/scripts").is_dir() {
-                plugin(&directory, &["test"])?;
+                plugin(&directory, words)?;
                 tested += 1;
             }
         }

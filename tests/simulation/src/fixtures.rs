@@ -57,6 +57,8 @@ pub(crate) struct Fixtures {
     pub(crate) guest: Credentials,
     /// The issuer of tokens, in runs with end users.
     pub(crate) jwt: Option<JwtSettings>,
+    /// The versions of the plugin `audited`, in runs with invariants.
+    pub(crate) audited: Vec<Arc<[u8]>>,
     /// The versions of the plugin `beat`, in runs with webhooks and schedules.
     pub(crate) beats: Vec<Arc<[u8]>>,
     /// The directory of its secrets.
@@ -134,6 +136,7 @@ impl Fixtures {
             guest,
             without_reuse: None,
             jwt: None,
+            audited: Vec::new(),
             beats: Vec::new(),
             webhook_secrets: None,
             directory: directory.to_owned(),
@@ -144,6 +147,18 @@ impl Fixtures {
             fixtures.engine.compile(&plugin)?;
         }
         Ok(fixtures)
+    }
+
+    /// Reads and compiles plugins that only some workloads install.
+    pub(crate) fn compile(&self, plugins: &Path, files: &[&str]) -> Result<Vec<Arc<[u8]>>> {
+        let mut components = Vec::new();
+        for file in files {
+            let advice = || format!("{file}; make it with: cargo xtask plugins --all");
+            let component = std::fs::read(plugins.join(file)).with_context(advice)?;
+            self.engine.compile(&component)?;
+            components.push(component.into());
+        }
+        Ok(components)
     }
 
     /// The plugins that a run may install after its start.

@@ -349,6 +349,24 @@ fn endless_timers_hold_up_nobody_and_the_planted_bugs_are_found() {
     }
 }
 
+#[test]
+fn audits_and_verdicts_withstand_faults_and_the_planted_bug_is_found() {
+    let run = ["--seed", "2", "--load", "invariants"];
+    let run = [&run[..], &["--only", "kill,transfer"]].concat();
+    let outcome = one(&run);
+    assert_eq!(outcome["violation"], Value::Null);
+    for what in [
+        "audits",
+        "verdicts awaited after a write",
+        "migrations stopped by invariants",
+        "migrations with invariants that hold",
+    ] {
+        assert!(outcome["counts"][what].as_u64() > Some(1), "few {what}");
+    }
+    let outcome = one(&[&run[..], &["--plant", "ignore-verdict"]].concat());
+    assert_eq!(outcome["check"], "invariants");
+}
+
 /// Blocked clients and large scripts of kv, while nodes are killed and leaders change.
 const KV: [&str; 6] = [
     "--seed",

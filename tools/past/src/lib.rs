@@ -11,6 +11,7 @@ mod archive;
 mod effects;
 mod join;
 pub mod older_nodes;
+mod replays;
 pub mod source;
 pub mod undo;
 

@@ -79,6 +79,14 @@ pub fn error(error: &ArchiveError, advice: Option<String>) -> DataError {
 pub fn progress(step: &str, source: &ArchiveSource, observer: &dyn Observer) -> Box<dyn Progress> {
     let (step, counters) = (step.to_owned(), Arc::clone(&source.progress));
     observer.poll(Box::new(move || {
+        if let reached @ 1.. = counters.reached_date.load(Relaxed) {
+            let date = SystemTime::UNIX_EPOCH + Duration::from_nanos(reached);
+            let (date, left) = (
+                humantime::format_rfc3339_seconds(date),
+                counters.entries_left.load(Relaxed),
+            );
+            return format!("{step}: replayed up to {date}, {left} entries left");
+        }
         let read = counters.read_bytes.load(Relaxed);
         let planned = counters.planned_bytes.load(Relaxed).max(read);
         let bytes = format!("{} of {} read", size(read), size(planned));

@@ -4,7 +4,6 @@ use std::fmt;
 use std::time::Duration;
 
 use hostd_machine::{Budget, Query};
-use hostd_protocol::Command;
 use serde_bytes::ByteBuf;
 
 use super::Host;
@@ -30,11 +29,8 @@ impl Host {
         command: &str,
         arguments: &[&str],
     ) -> Result<Reruns, crate::Rejection> {
-        // A live query sees the time of the log. This command only brings that up to date.
-        let _ = self.apply(Command::CloseSession {
-            principal: String::new(),
-            session: 0,
-        });
+        // A live query sees the time of the log.
+        let _ = self.apply(super::tick());
         let arguments: Vec<_> = arguments.iter().copied().map(ByteBuf::from).collect();
         let query = Query {
             principal: &self.caller,

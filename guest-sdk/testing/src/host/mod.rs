@@ -4,6 +4,7 @@ mod caller;
 mod calls;
 mod live;
 mod outbox;
+mod rewind;
 mod routes;
 mod settings;
 mod time;
@@ -16,6 +17,7 @@ use hostd_machine::{
     Applied, Budget, CORRECTION_NS, CallRecord, Called, Engine, Input, Machine, Plugin, Position,
     Query, QueryTime, View,
 };
+use hostd_protocol::invariants::Checked;
 use hostd_protocol::{
     Access, Batch, Command, Entry, FailedTimer, Limits, Once, Outcome, Rejection, RejectionCode,
     TimeNs, TimerAction, TimerChange, principal,
@@ -67,6 +69,8 @@ pub struct Host {
     calls_seen: usize,
     /// The outcome of the handler of a response, if the last command ran one.
     handled: Option<Outcome>,
+    /// Where [`Host::rewind`] returns to.
+    mark: Option<rewind::Mark>,
 }
 
 type Records = Arc<Mutex<Vec<CallRecord>>>;
@@ -120,6 +124,7 @@ impl Host {
             calls: Vec::new(),
             calls_seen: 0,
             handled: None,
+            mark: None,
         };
         let founding = Command::Bootstrap {
             cluster: "test".into(),
@@ -230,6 +235,13 @@ impl Host {
         self.advance(Duration::from_nanos(CORRECTION_NS));
     }
 
+    /// Checks the invariants of the plugin under test.
+    pub fn invariants(&self) -> Vec<Checked> {
+        let audit = self.view().audit(&self.plugin);
+        let audit = audit.expect("the plugin is installed").at(self.now());
+        audit.finish().expect(IN_MEMORY)
+    }
+
     /// When the next timer is due.
     pub fn next_timer(&self) -> Option<TimeNs> {
         self.view().next_timer()
@@ -307,6 +319,7 @@ impl Host {
 
     /// Stops the node and starts it again on the same disk.
     pub fn restart(&mut self) {
+        self.save_before_restart();
         // The database is closed before it is opened again.
         self.machine = None;
         self.machine = Some(open(&self.engine, &self.disk, &self.records));
@@ -322,6 +335,9 @@ impl Host {
     fn checkpoint(&mut self) {
         if !self.has_checkpoints {
             return;
+        }
+        if self.mark.is_some() {
+            return self.skip_checkpoint();
         }
         let checkpoint = self.entry(Entry::Checkpoint {
             time: self.clock,
@@ -355,6 +371,10 @@ impl Host {
         let view = self.view();
         self.handled = None;
         for record in self.records.lock().drain(..) {
+            if let Some(mark) = &mut self.mark {
+                mark.records.push(record);
+                continue;
+            }
             let calls = record.nested.into_iter();
             self.calls
                 .extend(calls.map(|call| Call::new(call, view.catalogue())));
@@ -394,7 +414,7 @@ impl Host {
     }
 
     /// The schema of the plugin under test.
-    fn schema(&self) -> Arc<Schema> {
+    pub(crate) fn schema(&self) -> Arc<Schema> {
         let schema = self.view().catalogue().schema(&self.plugin).cloned();
         schema.expect("the plugin is installed")
     }
@@ -403,12 +423,20 @@ impl Host {
         self.machine.as_mut().expect("the node is running")
     }
 
-    fn view(&self) -> Arc<View> {
+    pub(crate) fn view(&self) -> Arc<View> {
         self.machine().views().latest()
     }
 
     fn machine(&self) -> &Machine {
         self.machine.as_ref().expect("the node is running")
+    }
+}
+
+/// A command that changes nothing but the time of the log.
+fn tick() -> Command {
+    Command::CloseSession {
+        principal: String::new(),
+        session: 0,
     }
 }
 

@@ -29,7 +29,17 @@ impl Host {
     /// # Panics
     /// If timers keep setting themselves for the time at which they fire, or a job runs 200 steps in one call.
     pub fn advance(&mut self, duration: Duration) -> u64 {
-        let (start, end) = (self.now(), self.after(duration));
+        self.advance_within(duration, None).0
+    }
+
+    /// As [`Host::advance`], but it ends early after about so many wakes. Also returns the duration for which
+    /// [`Host::advance`] does the same.
+    pub(crate) fn advance_within(
+        &mut self,
+        duration: Duration,
+        wakes_max: Option<u64>,
+    ) -> (u64, Duration) {
+        let (start, mut end) = (self.now(), self.after(duration));
         let has_schedules = self
             .schema()
             .commands
@@ -47,6 +57,9 @@ impl Host {
             );
             self.clock = self.clock.max(due);
             wakes += 1;
+            if wakes_max.is_some_and(|most| wakes == most || wakes_at_once == WAKES_MAX / 2) {
+                end = self.now().min(end);
+            }
             let outcome = self.log(Command::Wake);
             let is_last = self.next_timer().is_none_or(|due| due > end);
             if !has_schedules
@@ -67,7 +80,7 @@ impl Host {
             }
         }
         self.clock = end;
-        fired
+        (fired, Duration::from_nanos(end - start))
     }
 
     /// Lets time pass while the cluster is down. What has become due runs late, at the end. Returns the number of timers

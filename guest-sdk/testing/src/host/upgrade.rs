@@ -39,13 +39,15 @@ impl Host {
         Ok(())
     }
 
-    /// Runs one step of a migration, which passes at most 1 000 keys. Returns whether more steps are needed.
+    /// Runs one step of a migration, which passes at most 1 000 keys or checks the invariants on the result. Returns whether
+    /// more steps are needed.
     ///
     /// # Errors
     /// The reason why the migration failed.
     pub fn migrate_some(&mut self) -> Result<bool, String> {
         let migrates = |plugin: &PluginInfo| plugin.migration.is_some();
-        let outcome = self.apply(Command::Work);
+        let work = self.view().next_work().map_err(|fault| fault.to_string())?;
+        let outcome = self.apply(work.unwrap_or(Command::Work));
         outcome.map_err(|rejection| rejection.to_string())?;
         let plugins = self.view().plugins();
         if plugins.iter().any(migrates) {

@@ -1,12 +1,13 @@
 //! Golden scripts: files with calls and the replies that they must have.
 
-mod http;
-mod outbox;
+pub(crate) mod http;
+mod invariants;
+pub(crate) mod outbox;
 mod paths;
 mod settings;
-mod story;
+pub(crate) mod story;
 mod transcript;
-mod words;
+pub(crate) mod words;
 
 use std::error::Error;
 use std::io;
@@ -23,7 +24,7 @@ use story::Story;
 pub use transcript::Transcript;
 
 /// The output of a line, or why it cannot be run.
-type Line<T = String> = Result<T, Box<dyn Error>>;
+pub(crate) type Line<T = String> = Result<T, Box<dyn Error>>;
 
 /// Runs every golden script (`*.script`) in a directory, each on a host of its own.
 ///
@@ -35,6 +36,8 @@ type Line<T = String> = Result<T, Box<dyn Error>>;
 /// - `schedules`: shows when each schedule is due next;
 /// - `http PUT /files/7 content-type=text/plain "body"`: sends a [request](crate::Host::http) to a route;
 /// - `upgrade ../next`: upgrades to another version, which is found as for `install`;
+/// - `from ../old`, as the first line: begins with another version, until `upgrade .` brings the one under test;
+/// - `invariants`: shows the verdicts of the invariants. One that fails after any line is an error, unless this shows it;
 /// - `caller ada`, `end-user ada email=ada@example.com`: who the next calls come from, and with which claims;
 /// - `live seats 1`: shows when this read would run again as a live query;
 /// - `settings fee=250 hold=15m`, `settings reset fee`, `settings`: set, reset and list the settings of the plugin;
@@ -107,7 +110,13 @@ pub fn run_script(component: &[u8], script: impl AsRef<Path>) -> io::Result<Tran
 /// As [`run_script`]. If `is_blessed`, the caller accepts new outcomes, so it is an error if they hide a failure.
 #[doc(hidden)]
 pub fn transcribe(component: &[u8], script: &Path, is_blessed: bool) -> io::Result<Transcript> {
-    let run = |engine| run_story(Story::new(engine, component, script), script, is_blessed);
+    let run = |engine| {
+        run_story(
+            Story::new(engine, component, story::base_of(script)),
+            script,
+            is_blessed,
+        )
+    };
     if !compile(component).is_ok_and(|plugin| plugin.keeps_memory(u32::MAX)) {
         return run(Engine::clone(&engine()));
     }

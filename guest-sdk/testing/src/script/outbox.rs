@@ -62,7 +62,12 @@ fn body(bytes: &[u8]) -> String {
 
 /// `respond ENDPOINT STATUS [BODY] [id=N] [header="NAME: VALUE"]… [truncated=true]`
 pub(super) fn respond(host: &mut Host, arguments: &mut ArgumentConsumer<'_>) -> Line {
-    let request = request(host, arguments)?;
+    let (request, response) = (request(host, arguments)?, response(arguments)?);
+    Ok(handled(&host.respond_with(&request, response)))
+}
+
+/// The rest of such a line, after its [`request`].
+pub(crate) fn response(arguments: &mut ArgumentConsumer<'_>) -> Line<HttpResponse> {
     let status = arguments.next_pos().and_then(|status| status.parse().ok());
     let status = status.filter(|status| (200..600).contains(status));
     let mut response = HttpResponse {
@@ -81,7 +86,7 @@ pub(super) fn respond(host: &mut Host, arguments: &mut ArgumentConsumer<'_>) -> 
             .headers
             .push((name.to_owned(), value.trim().to_owned()));
     }
-    Ok(handled(&host.respond_with(&request, response)))
+    Ok(response)
 }
 
 /// `fail ENDPOINT [id=N]` and `timeout ENDPOINT [id=N]`
@@ -95,7 +100,7 @@ pub(super) fn undelivered(
 }
 
 /// The request that a line means: the endpoint's oldest ready one, or that with `id`.
-fn request(host: &Host, arguments: &mut ArgumentConsumer<'_>) -> Line<Request> {
+pub(crate) fn request(host: &Host, arguments: &mut ArgumentConsumer<'_>) -> Line<Request> {
     let endpoint = arguments
         .next_pos()
         .ok_or("which endpoint? Name it after the first word")?;

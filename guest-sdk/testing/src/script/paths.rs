@@ -16,7 +16,9 @@ fn quoted(line: &str) -> Option<String> {
     let (name, rest) = line.trim_start_matches(['!', ' ']).split_once(' ')?;
     let mut rest = rest.trim_start();
     let word = match name {
-        "install" | "upgrade" if rest.starts_with(['.', '/']) => rest.split_whitespace().next()?,
+        "install" | "upgrade" | "from" if rest.starts_with(['.', '/']) => {
+            rest.split_whitespace().next()?
+        }
         "advance" | "outage" => {
             rest = rest.strip_prefix("to ")?.trim_start();
             let date = rest.split(['#', '/']).next()?.trim_end();

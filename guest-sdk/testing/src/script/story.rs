@@ -2,68 +2,118 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
-use goldenscript::{ArgumentConsumer, Command, Context, Runner};
+use goldenscript::{ArgumentConsumer, Block, Command, Context, Runner};
 use hostd_machine::Engine;
 use hostd_protocol::{Limits, Outcome, Reply, show, show_bytes};
 
+use super::invariants::Guard;
 use super::{Line, http, outbox, settings, words};
+use crate::host::compile;
 use crate::{Call, Host, lookup};
 
-const LINES: &str = "advance, outage, schedules, http, caller, end-user, live, settings, restart, events, failed, retry, install, upgrade, calls, endpoint, requests, respond, fail, timeout, or `> call`";
+const LINES: &str = "advance, outage, schedules, http, caller, end-user, live, settings, restart, events, failed, retry, install, from, upgrade, invariants, calls, endpoint, requests, respond, fail, timeout, or `> call`";
 
-pub(super) struct Story {
-    host: Host,
-    /// The directory of the plugin under test.
+pub(crate) struct Story {
+    pub(crate) host: Host,
+    engine: Arc<Engine>,
+    /// The plugin under test, and its directory.
+    component: Arc<[u8]>,
     base: PathBuf,
     /// The lines of `failed` for all timers, jobs and schedules that have failed so far.
     failures: BTreeSet<String>,
+    pub(crate) guard: Guard,
+    has_begun: bool,
 }
 
 impl Runner for Story {
     type Command = Command;
 
+    fn start_block(&mut self, block: &Block) -> Line {
+        let shows = |it: &Command| it.name == "invariants" && self.is_for_host(it);
+        self.guard.waits = block.commands.iter().any(shows);
+        Ok(String::new())
+    }
+
     fn run(&mut self, command: &Command, _: &Context) -> Line {
-        // goldenscript returns the whole line after `>` as a name without arguments.
-        let is_for_host = match &*command.name {
-            _ if !command.args.is_empty() => true,
-            "restart" | "events" => true,
-            // So it does not tell `retry` from `> retry`, and plugins may have commands of these names.
-            name @ ("failed" | "retry" | "requests" | "calls" | "schedules" | "settings") => {
-                !self.host.has_command(name)
-            }
-            _ => false,
-        };
-        let mut output = if is_for_host {
-            let mut arguments = command.consume_args();
-            let output = self.for_host(&command.name, &mut arguments)?;
-            arguments.reject_next()?;
+        let mut output = if self.is_for_host(command) {
+            let output = self.host_line(command)?;
             self.failures.extend(failed_timers(&self.host));
             output
         } else {
             self.call(&words::split(&command.name)?)?
         };
+        self.has_begun = true;
         if let Some(line) = self.missing_line(&output) {
             output = format!("{output}\n(hint) add the line `{line}` to the script");
         }
+        self.guard.check(&self.host)?;
         Ok(output)
+    }
+
+    fn end_block(&mut self, _: &Block) -> Line {
+        self.guard.verdict().map(|()| String::new())
     }
 }
 
+/// The directory of the plugin that a script tests.
+pub(crate) fn base_of(script: &Path) -> PathBuf {
+    let directory = script.parent().unwrap_or(script);
+    let above = if directory.ends_with("tests/scripts") {
+        2
+    } else {
+        0
+    };
+    Path::new(".").join(directory.ancestors().nth(above).unwrap_or(directory))
+}
+
+/// The endpoint whose absence has caused this error.
+pub(crate) fn missing_endpoint(error: &str) -> Option<&str> {
+    let (_, advice) = error.split_once("to add it: hostctl endpoint add ")?;
+    advice.split_whitespace().next()
+}
+
 impl Story {
-    pub(super) fn new(engine: Engine, component: &[u8], script: &Path) -> Self {
-        let directory = script.parent().unwrap_or(script);
-        let above = if directory.ends_with("tests/scripts") {
-            2
-        } else {
-            0
-        };
+    pub(crate) fn new(engine: Engine, component: &[u8], base: PathBuf) -> Self {
+        let engine = Arc::new(engine);
         Self {
-            host: Host::on(engine.into(), component, Limits::default()),
-            base: Path::new(".").join(directory.ancestors().nth(above).unwrap_or(directory)),
+            host: Host::on(Arc::clone(&engine), component, Limits::default()),
+            engine,
+            component: component.into(),
+            base,
             failures: BTreeSet::new(),
+            guard: Guard::default(),
+            has_begun: false,
         }
+    }
+
+    pub(crate) fn is_for_host(&self, command: &Command) -> bool {
+        // goldenscript returns the whole line after `>` as a name without arguments.
+        match &*command.name {
+            _ if !command.args.is_empty() => true,
+            "restart" | "events" => true,
+            // So it does not tell `retry` from `> retry`, and plugins may have commands of these names.
+            name @ ("failed" | "retry" | "requests" | "calls" | "schedules" | "settings"
+            | "invariants") => !self.host.has_command(name),
+            _ => false,
+        }
+    }
+
+    /// Runs a line that is no call.
+    pub(crate) fn host_line(&mut self, command: &Command) -> Line {
+        let mut arguments = command.consume_args();
+        let output = self.for_host(&command.name, &mut arguments)?;
+        arguments.reject_next()?;
+        Ok(output)
+    }
+
+    /// Upgrades to the version under test.
+    pub(crate) fn upgrade(&mut self) -> Result<(), String> {
+        self.host.upgrade(&self.component)?;
+        self.guard.is_old = false;
+        Ok(())
     }
 
     /// A failed timer, job or schedule that the script's text does not show: `advance` counts it like any other.
@@ -94,10 +144,29 @@ impl Story {
             }
             "http" => http::request(host, arguments.next_pos().unwrap_or_default())?,
             "upgrade" => {
-                let named = arguments.next_pos().ok_or("to what? `upgrade ../next`")?;
-                host.upgrade(&lookup::find(named, &self.base)?)?;
+                match arguments.next_pos().ok_or("to what? `upgrade ../next`")? {
+                    "." => self.upgrade()?,
+                    named => host.upgrade(&lookup::find(named, &self.base)?)?,
+                }
                 String::new()
             }
+            "from" if self.has_begun => return Err("`from` must be the first line".into()),
+            "from" => {
+                let named = arguments.next_pos().ok_or("which version? `from ../old`")?;
+                let old = lookup::find(named, &self.base)?;
+                let (name, own) = (compile(&old)?.description().name.clone(), host.schema());
+                if name != own.name {
+                    return Err(format!(
+                        "{named} is the plugin '{name}', not a version of '{}'",
+                        own.name
+                    )
+                    .into());
+                }
+                *host = Host::on(Arc::clone(&self.engine), &old, Limits::default());
+                self.guard.is_old = true;
+                String::new()
+            }
+            "invariants" => joined(&self.guard.show(host), "no invariants"),
             "caller" => {
                 host.call_as(arguments.next_pos().ok_or("who? `caller ada`")?);
                 String::new()
@@ -170,8 +239,7 @@ impl Story {
         if let Some(callee) = callee {
             return Some(format!("install {callee}"));
         }
-        let (_, advice) = output.split_once("to add it: hostctl endpoint add ")?;
-        Some(format!("endpoint {}", advice.split_whitespace().next()?))
+        Some(format!("endpoint {}", missing_endpoint(output)?))
     }
 }
 
@@ -189,15 +257,22 @@ fn pass_time(
     arguments: &mut ArgumentConsumer<'_>,
     pass: fn(&mut Host, Duration) -> u64,
 ) -> Line {
-    let duration = match arguments.next_pos().ok_or("how far? `advance 10s`")? {
-        "to" => host.until(arguments.next_pos().unwrap_or_default())?,
-        duration => humantime::parse_duration(duration)?,
-    };
+    let duration = duration(host, arguments)?;
     Ok(match pass(host, duration) {
         0 => "no timers".into(),
         1 => "1 timer".into(),
         fired => format!("{fired} timers"),
     })
+}
+
+/// How far such a line goes.
+pub(crate) fn duration(host: &Host, arguments: &mut ArgumentConsumer<'_>) -> Line<Duration> {
+    Ok(
+        match arguments.next_pos().ok_or("how far? `advance 10s`")? {
+            "to" => host.until(arguments.next_pos().unwrap_or_default())?,
+            duration => humantime::parse_duration(duration)?,
+        },
+    )
 }
 
 /// `failed [ENDPOINT]`
@@ -223,7 +298,7 @@ fn failed_timers(host: &Host) -> impl Iterator<Item = String> {
 }
 
 /// `retry [ENDPOINT]`
-fn retry(host: &mut Host, endpoint: Option<&str>) -> Line {
+pub(crate) fn retry(host: &mut Host, endpoint: Option<&str>) -> Line {
     let endpoints = outbox::chosen(host, endpoint)?;
     let timers = if endpoint.is_none() {
         host.retry_timers()

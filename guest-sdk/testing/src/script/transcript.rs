@@ -31,7 +31,7 @@ impl Transcript {
         Self::of_bytes(runner, &fs::read(script)?)
     }
 
-    fn of_bytes(runner: &mut impl Runner, bytes: &[u8]) -> io::Result<Self> {
+    pub(crate) fn of_bytes(runner: &mut impl Runner, bytes: &[u8]) -> io::Result<Self> {
         let written = tidy(&text::decode(bytes).map_err(|error| malformed(&error.to_string()))?);
         check_blocks(&written)?;
         let now = goldenscript::generate(runner, &paths::quote(&written))?;

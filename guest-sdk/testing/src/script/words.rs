@@ -2,13 +2,26 @@
 
 /// Splits a line at spaces. A word in double quotes may hold spaces and the escapes `\n`, `\r`,
 /// `\t`, `\"`, `\\` and `\xHH`; one in single quotes is used unchanged.
-pub(super) fn split(line: &str) -> Result<Vec<Vec<u8>>, String> {
+pub(crate) fn split(line: &str) -> Result<Vec<Vec<u8>>, String> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();
     while !rest.is_empty() {
         words.push(take(&mut rest)?);
     }
     Ok(words)
+}
+
+/// A word as [`split`] reads it. goldenscript reads it too, if it is ASCII or needs no escapes.
+pub(crate) fn quote(word: &[u8]) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./@".contains(c);
+    let needs_escape = |c: char| c.is_control() || "'\\".contains(c);
+    match str::from_utf8(word) {
+        Ok(text) if text.starts_with(char::is_alphanumeric) && text.chars().all(is_plain) => {
+            text.to_owned()
+        }
+        Ok(text) if !text.contains(needs_escape) => format!("'{text}'"),
+        _ => format!("\"{}\"", word.escape_ascii()).replace("\\'", "'"),
+    }
 }
 
 /// Takes a word and the spaces after it off the front. The word is empty if there is none.
@@ -70,6 +83,12 @@ mod tests {
         let words = split(r#" set  "a b\x00\n\"" 'c "d' "" x:* "#).unwrap();
         let expected: [&[u8]; 5] = [b"set", b"a b\0\n\"", b"c \"d", b"", b"x:*"];
         assert_eq!(words, expected);
+        for word in expected
+            .into_iter()
+            .chain([&b"it's \\' \xff"[..], "ü".as_bytes()])
+        {
+            assert_eq!(split(&quote(word)).unwrap(), [word]);
+        }
         assert!(split("").unwrap().is_empty());
         for line in ["\"a", "'a", "\"a\"b", "\"\\q\"", "\"\\xg0\"", "\"\\x"] {
             assert!(split(line).is_err(), "{line}");

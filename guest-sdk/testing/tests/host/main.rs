@@ -1,6 +1,7 @@
 //! Tests a plugin that misbehaves, in the way that authors test their own plugins. The modules test parts of
 //! the SDK that need a machine.
 
+mod fuzz;
 mod jobs;
 mod migration;
 mod others;

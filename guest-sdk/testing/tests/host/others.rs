@@ -39,7 +39,7 @@ fn the_example_of_calls_works() {
 fn the_example_of_the_outbox_works() {
     assert_example(
         "docs/reference/plugins/outbox.md",
-        "checkout",
+        "charges",
         "an_order_is_charged.script",
     );
 }
@@ -65,7 +65,7 @@ fn a_plugin_that_is_not_found_says_what_to_do() {
 
 #[test]
 fn a_request_ends_once_and_keeps_its_key_when_it_is_retried() {
-    let mut host = Host::new(&fixture("checkout"));
+    let mut host = Host::new(&fixture("charges"));
     host.add_endpoint("payments").unwrap();
     host.call("pay", &["7", "900"]).unwrap();
     let request = host.requests().remove(0);
@@ -96,6 +96,6 @@ fn a_plugin_imports_only_what_it_uses() {
         })
     };
     assert_eq!(imports(&fixture("desk")), [true, false, true]);
-    assert_eq!(imports(&fixture("checkout")), [false, true, true]);
+    assert_eq!(imports(&fixture("charges")), [false, true, true]);
     assert_eq!(imports(&hostd_testing::plugin("ticket")), [false; 3]);
 }

@@ -34,6 +34,10 @@ pub struct ArchiveProgress {
     pub planned_bytes: AtomicU64,
     /// Log entries that were replayed.
     pub replayed: AtomicU64,
+    /// The date that a replay to the newest state has reached, or 0.
+    pub reached_date: AtomicU64,
+    /// Log entries that it still has to replay.
+    pub entries_left: AtomicU64,
 }
 
 /// Where an archive is read.

@@ -9,9 +9,7 @@ use std::{
 
 use hostd_machine::{Called, Catalogue, Replay};
 use hostd_protocol::{
-    Command, DryRun, Entry,
-    migration::{MigrationDryRun, UpgradeOptions},
-    rows::write::Part,
+    Command, Entry, Revision, migration::UpgradeOptions, rows::write::Part, trial::Trial,
 };
 use hostd_replica::types::{LogEntry, position};
 use hostd_schema::Dates;
@@ -21,6 +19,7 @@ use super::{
     inner::involves,
     request_ids::{CallPosition, RequestIds, logged_position},
     run::{Comparison, Run},
+    tally::{Tally, compile, take_over_past},
 };
 use crate::entry::{Content, content};
 
@@ -34,14 +33,12 @@ impl History {
         &self,
         component: &[u8],
         last: usize,
-        mut options: UpgradeOptions,
-    ) -> Result<MigrationDryRun, HistoryError> {
+        options: UpgradeOptions,
+    ) -> Result<Trial, HistoryError> {
         let mut present = self.replay_source.begin(0)?;
         let checkpoint = present.position().map_or(0, |position| position.index);
-        let described = present
-            .describe(component)?
-            .map_err(|rejection| HistoryError::Absent(rejection.message))?;
-        let name = described.name.clone();
+        let version = compile(&present, component)?;
+        let name = version.description().name.clone();
         let mut available = 0;
         let mut calls: VecDeque<Run> = VecDeque::new();
         let mut ids = RequestIds::default();
@@ -68,41 +65,11 @@ impl History {
         })?;
         let plugins = present.catalogue();
         let dates = present.view().schema_dates();
-        let Some((running, layout)) = plugins.version(&name) else {
-            return Err(HistoryError::Absent(format!(
-                "no plugin named '{name}' runs; add it with `hostctl plugin install`"
-            )));
-        };
-        let mut report = DryRun {
-            plugin: name.clone(),
-            present: running,
-            candidate: described.version,
-            same_layout: described.state_version == layout,
-            checkpoint,
-            available,
-            calls: calls.len() as u64,
-            takes_over: String::new(),
-            differing: 0,
-            differences: Vec::new(),
-            fuel_present: calls.iter().map(|run| run.fuel_of(&name)).sum(),
-            fuel_candidate: 0,
-        };
-        // An upgrade takes over the state as it is now.
-        let taken = take_over(&mut present, component, options, &report);
-        let migration = present.report.take();
-        drop(present);
-        let done = |calls| {
-            Ok(MigrationDryRun {
-                report: migration,
-                calls,
-            })
-        };
-        report.takes_over = match taken {
-            Err(refused @ HistoryError::Absent(_)) => return done(Err(refused.into())),
-            taken => taken?,
-        };
-        let Some(first) = calls.front() else {
-            return done(Ok(report));
+        let mut tally = Tally::begin(present, (&version, component), options)?;
+        (tally.report.checkpoint, tally.report.available) = (checkpoint, available);
+        let (Some(first), Some(newest), None) = (calls.front(), calls.back(), &tally.refusal)
+        else {
+            return Ok(tally.finish());
         };
 
         // To repeat the calls, the other version takes over the state as it was before the first of them.
@@ -116,16 +83,14 @@ impl History {
             apply(replay, entry)?;
             Ok(true)
         })?;
-        // What it would have lost then says nothing about the upgrade.
-        options.keep_old_values |= !options.allow_data_loss;
-        options.allow_data_loss = true;
-        candidate.reset_misread_settings(component)?;
-        take_over(&mut candidate, component, options, &report)?;
+        take_over_past(&mut candidate, component, options)?.map_err(|it| tally.refused(&it))?;
         ids.begin_at(start);
         let mut others = self.repeat(&mut candidate, (&name, &plugins), &calls, ids)?;
         others.retain(|at, _| !earlier.contains(at));
-        compare(&mut report, &calls, others, dates);
-        done(Ok(report))
+        compare(&mut tally, &calls, others, dates);
+        let (index, position) = (newest.record.index, newest.record.offset);
+        tally.audit(Revision { index, position }, &candidate.view(), None)?;
+        Ok(tally.finish())
     }
 
     /// Plays the rest of the log on the candidate. Returns its runs of the calls, and later ones that reach the plugin.
@@ -217,25 +182,23 @@ fn runs_of(
     Ok(runs.collect())
 }
 
-/// Adds the differences and the candidate's fuel to the report.
+/// Counts the calls, and keeps the first differences.
 fn compare(
-    report: &mut DryRun,
+    tally: &mut Tally,
     calls: &VecDeque<Run>,
     mut others: BTreeMap<CallPosition, Run>,
     dates: Dates,
 ) {
-    let plugin = &report.plugin;
+    let plugin = tally.report.plugin.clone();
     let comparison = Comparison {
-        ignored: (!report.same_layout).then_some(plugin),
+        ignored: (!tally.report.same_layout).then_some(&plugin),
         dates,
     };
-    report.fuel_candidate = others.values().map(|run| run.fuel_of(plugin)).sum();
     let mut note = |runs: [Option<&Run>; 2]| {
-        if let Some(difference) = comparison.difference(runs) {
-            report.differing += 1;
-            if report.differences.len() < DIFFERENCES_MAX {
-                report.differences.push(difference);
-            }
+        if let Some((difference, _)) = tally.add(comparison, runs)
+            && tally.report.differences.len() < DIFFERENCES_MAX
+        {
+            tally.report.differences.push(difference);
         }
     };
     for run in calls {
@@ -245,17 +208,4 @@ fn compare(
     for run in others.values() {
         note([None, Some(run)]);
     }
-}
-
-/// Lets the other version take over the state of a replay. Returns a text that says what was done.
-fn take_over(
-    replay: &mut Replay,
-    component: &[u8],
-    options: UpgradeOptions,
-    run: &DryRun,
-) -> Result<String, HistoryError> {
-    replay.take_over(component, options)?.map_err(|rejection| {
-        let (name, version, reason) = (&run.plugin, &run.candidate, rejection.message);
-        HistoryError::Absent(format!("{name} {version} cannot take over: {reason}"))
-    })
 }

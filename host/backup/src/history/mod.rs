@@ -13,6 +13,7 @@ mod request_ids;
 mod run;
 mod secrets;
 mod show;
+mod tally;
 mod words;
 mod writes;
 
@@ -31,7 +32,7 @@ use thiserror::Error;
 use crate::{archive::ArchiveError, entry::content};
 
 pub use effects::Compared;
-pub use past::{ArchivedPast, NodePast};
+pub use past::{ArchivedPast, ArchivedTrial, Blame, BlameQuery, Cause, Covered, NodePast};
 
 /// Bytes of entries that are read at once.
 const READ_BYTES: usize = 1 << 20;

@@ -27,7 +27,11 @@ impl Migrations {
                 if told.elapsed() >= PROGRESS_EVERY {
                     *told = Instant::now();
                     let (done, all) = (migration.keys, plugin.keys);
-                    say(&format!("still migrating {name}: {done} of {all} keys"));
+                    say(&if view.awaited_verdicts().any(|it| it.0 == name) {
+                        format!("still migrating {name}: checking its invariants")
+                    } else {
+                        format!("still migrating {name}: {done} of {all} keys")
+                    });
                 }
             } else if self.0.remove(name).is_some() {
                 let version = plugin.description.map(|it| it.version).unwrap_or_default();

@@ -5,6 +5,7 @@
 mod changes;
 mod clock;
 mod copy;
+mod invariants;
 mod migrations;
 mod outline;
 mod print;
@@ -218,12 +219,13 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     warn_of_plugins(&views.latest());
     let mut triggers = Triggers::default();
     triggers.report(&views.latest(), node.address());
-    let mut orders = JoinSet::new();
+    let mut tasks = JoinSet::new();
     if let Some(copy) = &copy {
-        orders.spawn(clock::listen(&config.data, node.replica.clone()).await?);
+        tasks.spawn(clock::listen(&config.data, node.replica.clone()).await?);
         print::about_copy(&data, &copy.password_file());
     }
     print::ready(node.address(), &config.data, !sources.is_empty());
+    tasks.spawn(invariants::report(node.replica.clone(), is_copy));
     loop {
         tokio::select! {
             () = &mut stop => break,
@@ -244,7 +246,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
             }
         }
     }
-    orders.shutdown().await;
+    tasks.shutdown().await;
     node.shutdown().await;
     Ok(())
 }

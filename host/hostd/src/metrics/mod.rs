@@ -3,6 +3,7 @@
 
 mod backup;
 mod calls;
+mod invariants;
 mod outbox;
 mod page;
 mod store;
@@ -22,6 +23,7 @@ use prometheus_client::encoding::{DescriptorEncoder, text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 
+use crate::invariants::regular::RegularAudits;
 pub(crate) use calls::Calls;
 use page::{Page, distribution, seconds};
 
@@ -42,6 +44,7 @@ pub(crate) struct Sources {
     pub(crate) calls: Calls,
     pub(crate) outbox: Outbox,
     pub(crate) live: LiveCounts,
+    pub(crate) audits: RegularAudits,
     /// The budget of `--memory`.
     pub(crate) memory_bytes: usize,
     /// The keys for the tokens of end users, if this node has an issuer.
@@ -84,6 +87,7 @@ impl Collector for Sources {
         let backup = self.replica.backup_status();
         backup::encode(self.status.id, backup.as_ref(), &mut page)?;
         self.plugins(&mut page)?;
+        invariants::encode(&self.audits.last(), &mut page)?;
         outbox::encode(&self.view, &self.outbox, self.replica.date(), &mut page)?;
         self.live_queries(&mut page)?;
         self.jwt_keys(&mut page)?;

@@ -88,6 +88,11 @@ struct AddedOptions {
     #[serde(default, deserialize_with = "values::de::text")]
     backup_backlog: Option<String>,
 
+    /// Check the invariants of all plugins this often, such as 1h, with at most a tenth of one core [default: never]
+    #[arg(long, value_name = "DURATION", env = "HOSTD_AUDIT_EVERY")]
+    #[serde(default, deserialize_with = "values::de::text")]
+    audit_every: Option<String>,
+
     /// Write the names of plugins' functions to /tmp/perf-PID.map, where perf looks for them
     #[arg(long, env = "HOSTD_PERF_MAP", value_parser = values::switch)]
     #[serde(default)]
@@ -106,6 +111,7 @@ impl AddedOptions {
             backup_keep: self.backup_keep.or(file.backup_keep),
             backup_recipient: sources::list(self.backup_recipient, file.backup_recipient),
             backup_backlog: self.backup_backlog.or(file.backup_backlog),
+            audit_every: self.audit_every.or(file.audit_every),
             perf_map: self.perf_map || file.perf_map,
         }
     }
@@ -137,6 +143,12 @@ impl AddedOptions {
             let bytes =
                 values::size(text).map_err(|error| ConfigError::flag("--backup-backlog", error))?;
             config.backup_backlog_bytes = Some(bytes as u64);
+        }
+        if let Some(text) = &self.audit_every {
+            let advice =
+                format!("{text:?} is not a duration of 1s or more; write one such as 10m or 1h");
+            let period = hostd_schema::parse_duration(text.trim()).filter(|it| it.as_secs() > 0);
+            config.audit_every = Some(period.ok_or(ConfigError::flag("--audit-every", advice))?);
         }
         browsers::check_providers(config)
     }

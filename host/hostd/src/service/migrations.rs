@@ -1,8 +1,7 @@
 //! Requests about upgrades that need cluster version 13: options, cancellation, and reports.
 
-use hostd_protocol::migration::{
-    MigrationChange, MigrationDryRun, MigrationRequest, UpgradeOptions,
-};
+use hostd_protocol::migration::{MigrationChange, MigrationRequest, UpgradeOptions};
+use hostd_protocol::trial::Trial;
 use hostd_protocol::{CallError, Command, Reply, Response};
 use tokio::time::Instant;
 
@@ -29,7 +28,24 @@ impl Service {
                 component,
                 last,
                 options,
-            } => Response::MigrationDryRun(Box::new(self.dry_run(component, last, options).await?)),
+            } => {
+                let trial = self.dry_run(component, last, options).await?;
+                Response::MigrationDryRun(Box::new(trial.run))
+            }
+            MigrationRequest::Trial {
+                component,
+                last,
+                options,
+                skip_invariants,
+            } => {
+                let options = options.skipping_invariants(skip_invariants);
+                Response::Trial(Box::new(self.dry_run(component, last, options).await?))
+            }
+            MigrationRequest::AwaitsVerdict { plugin } => {
+                let view = self.current_view().await?;
+                let waits = view.awaited_verdicts().any(|it| it.0 == plugin);
+                Response::Reply(Reply::Integer(waits.into()))
+            }
         })
     }
 
@@ -39,7 +55,9 @@ impl Service {
         change: MigrationChange,
         deadline: Instant,
     ) -> Result<Reply, CallError> {
-        if let MigrationChange::Activate { digest, .. } = &change {
+        if let MigrationChange::Activate { digest, .. }
+        | MigrationChange::ActivateUnchecked { digest, .. } = &change
+        {
             self.prepare(principal, *digest, deadline).await?;
         }
         tracing::info!(principal, ?change, "plugin change asked for");
@@ -55,7 +73,7 @@ impl Service {
         component: Vec<u8>,
         last: u32,
         options: UpgradeOptions,
-    ) -> Result<MigrationDryRun, CallError> {
+    ) -> Result<Trial, CallError> {
         self.replica.compile(&component).await?;
         let run = self
             .replays

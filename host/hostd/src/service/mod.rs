@@ -6,6 +6,7 @@ mod changes;
 mod deduplicate;
 mod feed;
 mod frontend;
+mod invariants;
 mod key_versions;
 mod live;
 mod migrations;
@@ -43,6 +44,7 @@ use crate::certificates;
 use crate::config::{ExtendedConfig, Redirect};
 use crate::end_users::EndUsers;
 use crate::enroll::Issuer;
+use crate::invariants::regular::RegularAudits;
 use crate::memory::Budget;
 use crate::metrics::Calls;
 use crate::visibility::Visibility;
@@ -89,6 +91,9 @@ pub(crate) struct Service {
     next_batch: tokio::sync::watch::Sender<Option<hostd_protocol::rows::write::Step>>,
     /// Held while the rows of tables are counted.
     counting: Arc<tokio::sync::Mutex<()>>,
+    /// Held during a step of a client's audit, so that all of them share one core.
+    auditing: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) regular_audits: RegularAudits,
     live: LiveQueries,
     /// The budget of `--memory`.
     memory_bytes: usize,
@@ -166,6 +171,8 @@ impl Service {
             read_snapshots: read_snapshots::ReadSnapshots::default(),
             next_batch: tokio::sync::watch::Sender::new(None),
             counting: Arc::default(),
+            auditing: Arc::default(),
+            regular_audits: RegularAudits::default(),
             calls: Calls::default(),
             outbox,
             sessions: Arc::default(),

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hostd_gateway::Caller;
-use hostd_machine::{Fault, View};
+use hostd_machine::{Audit, Fault, View};
+use hostd_protocol::invariants::AuditStep;
 use hostd_protocol::operation::Right;
 use hostd_protocol::rows::read::{IDLE_MAX, Open, ReadRequest, ReadResponse};
 use hostd_protocol::{CallError, FailureCode};
@@ -34,8 +35,10 @@ struct Registry {
 }
 
 #[derive(Clone)]
-struct Pinned {
-    view: Arc<View>,
+pub(super) struct Pinned {
+    pub(super) view: Arc<View>,
+    /// The audit that is under way in it, and the request that continues it.
+    pub(super) audit: Arc<parking_lot::Mutex<Option<(AuditStep, Audit)>>>,
     owner: Arc<str>,
     secrets: bool,
     is_past: bool,
@@ -57,7 +60,7 @@ impl ReadSnapshots {
         if registry.open.len() == OPEN_MAX || intervals.len() > INTERVALS_MAX {
             return Err(failure(
                 FailureCode::Overloaded,
-                "this node serves as many SQL queries and exports as it can; wait for one to end, or choose another node with -s",
+                "this node serves as many SQL queries, exports and audits as it can; wait for one to end, or choose another node with -s",
             ));
         }
         registry.last = number;
@@ -94,7 +97,7 @@ impl ReadSnapshots {
         }));
     }
 
-    fn touch(&self, caller: &Caller, number: u64) -> Result<Pinned, CallError> {
+    pub(super) fn touch(&self, caller: &Caller, number: u64) -> Result<Pinned, CallError> {
         let mut registry = self.lock();
         let pinned = registry.open.get_mut(&number);
         let pinned = pinned.filter(|it| it.owner == caller.identity).ok_or_else(|| {
@@ -112,13 +115,7 @@ impl Service {
         caller: &Caller,
         request: ReadRequest,
     ) -> Result<ReadResponse, CallError> {
-        // Only opening has waited for the newest rules.
-        permit(
-            self.views.latest().policy(),
-            &caller.identity,
-            Right::Administer,
-        )?;
-        self.refuse_while_quarantined()?;
+        self.check_snapshot_reader(caller)?;
         let snapshots = &self.read_snapshots;
         match request {
             ReadRequest::Open(open) => self.open_read_snapshot(caller, open).await,
@@ -136,6 +133,16 @@ impl Service {
                 Ok(ReadResponse::Done)
             }
         }
+    }
+
+    /// Checks each use of a read snapshot. Only opening has waited for the newest rules.
+    pub(super) fn check_snapshot_reader(&self, caller: &Caller) -> Result<(), CallError> {
+        permit(
+            self.views.latest().policy(),
+            &caller.identity,
+            Right::Administer,
+        )?;
+        Ok(self.refuse_while_quarantined()?)
     }
 
     async fn open_read_snapshot(
@@ -156,6 +163,7 @@ impl Service {
             .await?;
         let number = self.read_snapshots.add(Pinned {
             view,
+            audit: Arc::default(),
             owner: Arc::clone(&caller.identity),
             secrets: open.secrets,
             is_past: until.is_some(),

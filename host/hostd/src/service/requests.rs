@@ -124,6 +124,7 @@ impl Service {
                     calls: self.calls.clone(),
                     outbox: self.outbox.clone(),
                     live: self.live.counts(),
+                    audits: self.regular_audits.clone(),
                     memory_bytes: self.memory_bytes,
                     jwt: self.end_users.key_status(),
                     credentials: self.credentials.clone(),
@@ -170,10 +171,10 @@ impl Service {
             }
             Request::Backups => Ok(Response::Backups(self.replica.backups().await)),
             Request::DryRun { component, last } => {
-                let run = self
+                let trial = self
                     .dry_run(component, last, UpgradeOptions::default())
                     .await?;
-                Ok(Response::DryRun(Box::new(run.calls?)))
+                Ok(Response::DryRun(Box::new(trial.run.calls?)))
             }
             Request::Migration {
                 request,
@@ -280,6 +281,7 @@ impl Service {
             Request::Feed(query) => Ok(Response::Feed(Box::new(
                 self.feed_page(caller, *query).await?,
             ))),
+            Request::Audit(step) => self.audit_step(caller, *step).await,
             Request::Settings { plugin } => self.plugin_settings(plugin).await,
             Request::ChangeSettings(change) => self.change_settings(principal, change).await,
             Request::ZonesVersion => self.zones_version().await,

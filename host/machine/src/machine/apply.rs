@@ -3,6 +3,7 @@
 //! `apply` → `apply_batch` → `apply_command`. A call of a plugin goes on in `call`; the other commands change the
 //! cluster itself.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::{VERSION_DATES, VERSION_SKIPPED_SESSIONS};
@@ -61,10 +62,16 @@ impl Machine {
                 self.state.system.set_membership(bytes, layers, revision);
             }
             Input::Entry(Entry::Batch(batch)) => {
-                self.apply_batch(position, &batch, &[], &mut applied)?;
+                self.apply_batch(position, &batch, 0..batch.commands.len(), &[], &mut applied)?;
             }
             Input::WithSnapshots(batch, after) => {
-                self.apply_batch(position, batch, after, &mut applied)?;
+                self.apply_batch(
+                    position,
+                    batch,
+                    0..batch.commands.len(),
+                    after,
+                    &mut applied,
+                )?;
             }
             Input::Entry(Entry::Checkpoint { time, previous }) => {
                 self.state.advance(time);
@@ -84,24 +91,27 @@ impl Machine {
         Ok(applied)
     }
 
-    /// Runs the commands of a batch. Takes a mid-batch snapshot after each number of commands in `snapshot_after`.
-    fn apply_batch(
+    /// Runs these commands of a batch. Takes a mid-batch snapshot after each number of commands in `snapshot_after`.
+    pub(super) fn apply_batch(
         &mut self,
         position: Position,
         batch: &Batch,
+        part: Range<usize>,
         mut snapshot_after: &[u32],
         applied: &mut Applied,
     ) -> Result<(), Fault> {
-        self.batch_reply_bytes = 0;
-        self.turns.clear();
-        applied.outcomes.reserve(batch.commands.len());
-        applied.fuel.reserve(batch.commands.len());
-        let mut commands = batch.commands.iter();
+        if part.start == 0 {
+            self.batch_reply_bytes = 0;
+            self.turns.clear();
+        }
+        applied.outcomes.reserve(part.len());
+        applied.fuel.reserve(part.len());
+        let mut offset = part.start as u32;
+        let mut commands = batch.commands[part].iter();
         // The plugins as watchers know them.
         let mut plugins = Arc::clone(&self.state.catalogue);
         // The number of calls left of a transaction that did not begin, and of one that did.
         let (mut calls_to_skip, mut calls_to_run) = (0, 0);
-        let mut offset = 0;
         while let Some(command) = commands.next() {
             if (offset as usize).is_multiple_of(FETCHED_TOGETHER) && commands.len() > 0 {
                 self.fetch_rows(commands.as_slice());
@@ -234,6 +244,7 @@ impl Machine {
             Command::Settings { principal, change } => {
                 self.change_settings(moment, principal, change)
             }
+            Command::MigrationVerdict(verdict) => self.apply_verdict(moment, verdict),
             Command::Work => self.work(moment),
             Command::Policy { principal, change } => {
                 Ok(self.change_policy(moment, principal, change.clone()))

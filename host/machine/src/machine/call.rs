@@ -338,6 +338,7 @@ impl Machine {
             },
             published: Published::default(),
             nesting: makes_calls.then(|| self.begin_nesting() as _),
+            pending: None,
         });
         let mut finished = call(&mut instance, task);
         let callees = finished

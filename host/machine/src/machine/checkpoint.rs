@@ -11,6 +11,7 @@ use hostd_store::{
 
 use super::{Durable, Machine};
 use crate::outbox::endpoints::Pauses;
+use crate::plugins::catalogue::Catalogue;
 use crate::sessions::deliveries::{self, SWEPT_BY_CHECKPOINT};
 use crate::state::State;
 use crate::state::system::{BOOTSTRAP, Bootstrap, ENGINE, PARENT};
@@ -62,6 +63,21 @@ impl Machine {
             let flushed = self.freeze(position)?.run()?;
             self.flushed(flushed);
         }
+        Ok(())
+    }
+
+    /// Forgets the entries since the last checkpoint, which has these plugins. The fuzzer has no time for a restart.
+    #[doc(hidden)]
+    pub fn rewind(&mut self, plugins: &Arc<Catalogue>) -> Result<(), Fault> {
+        let (rows, checkpoint) = self.store.retained.newest();
+        let keeps_memory = (plugins.installed()).any(|it| it.plugin.keeps_memory(u32::MAX));
+        if keeps_memory || !Arc::ptr_eq(plugins, &self.state.catalogue) {
+            self.instances.clear();
+        }
+        // They have the instances for queries.
+        let plugins = (!keeps_memory).then(|| Arc::clone(plugins));
+        self.state = State::load_with(&self.engine, rows, &checkpoint, plugins)?;
+        self.publish();
         Ok(())
     }
 

@@ -12,7 +12,7 @@
 //! entry. `checkpoint` hands the state to the disk and takes it from there. `logs` and `record` keep what calls did.
 //! The commands of a feature are in its folder, such as `outbox::commands`.
 //!
-//! `replay`, `rebuild` and `restore` use a machine that is not the node's own.
+//! `replay`, `stepwise`, `rebuild` and `restore` use a machine that is not the node's own.
 //!
 //! It must not know: consensus, clients, what reads the state.
 
@@ -25,6 +25,7 @@ mod rebuild;
 pub(crate) mod record;
 mod replay;
 mod restore;
+mod stepwise;
 mod transaction;
 pub(crate) mod turns;
 
@@ -38,6 +39,7 @@ pub use rebuild::Rebuild;
 pub use record::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 pub use replay::{Replay, ReplaySource};
 pub use restore::{SnapshotSum, check_snapshot, restore};
+pub use stepwise::AppliedPart;
 pub use turns::turn_is_over;
 
 use crate::plugins::logs::PluginLogs;

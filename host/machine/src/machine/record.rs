@@ -12,6 +12,7 @@ use crate::outbox::{self, RequestRecord};
 use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::sandbox::Traced;
 use crate::time::Moment;
+use crate::view::View;
 
 /// One run of a command, or of a timer's handler.
 #[derive(Clone, Debug, PartialEq)]
@@ -132,6 +133,8 @@ pub(crate) struct Recorder {
     requests: Vec<RequestRecord>,
     /// Its nested calls.
     pub(super) trace: Vec<Traced>,
+    /// The state after each call, if a replay asks for it.
+    pub(super) views: Option<Vec<Arc<View>>>,
 }
 
 impl Recorder {
@@ -150,6 +153,7 @@ impl Machine {
             changes: Vec::new(),
             requests: Vec::new(),
             trace: Vec::new(),
+            views: None,
         });
     }
 
@@ -165,6 +169,9 @@ impl Machine {
         let Some(recorder) = &mut self.recorder else {
             return;
         };
+        if let Some(views) = &mut recorder.views {
+            views.push(Arc::new(View::new(&self.engine, &self.state)));
+        }
         (recorder.sink)(CallRecord {
             index: moment.revision.index,
             offset: moment.revision.position,

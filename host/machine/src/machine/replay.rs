@@ -6,9 +6,7 @@
 use std::sync::Arc;
 
 use hostd_protocol::migration::{MigrationReport, UpgradeOptions};
-use hostd_protocol::{
-    Entry, Limits, PluginDescription, Rejection, RejectionCode, Revision, TimeNs,
-};
+use hostd_protocol::{Entry, Limits, Rejection, RejectionCode, Revision, TimeNs};
 use hostd_store::{Layers, SnapshotReader, Store, Table};
 use parking_lot::Mutex;
 
@@ -33,8 +31,8 @@ pub struct ReplaySource {
 
 /// A copy of the machine.
 pub struct Replay {
-    machine: Machine,
-    calls: Arc<Mutex<Vec<CallRecord>>>,
+    pub(super) machine: Machine,
+    pub(super) calls: Arc<Mutex<Vec<CallRecord>>>,
     /// The report of the migration in [`Replay::take_over`], if that has counted all rows.
     pub report: Option<MigrationReport>,
 }
@@ -167,7 +165,7 @@ impl Replay {
     }
 
     /// Replaces the running version by this component, and runs its migration to the end if it has one. Returns a text
-    /// that says what was done.
+    /// that says what was done. A migration fails as in an upgrade, also for the invariants.
     ///
     /// # Errors
     /// Why the component cannot take over, as an upgrade would say it.
@@ -233,6 +231,11 @@ impl Replay {
             if let Err(rejection) = self.machine.work(&moment)? {
                 return Ok(Err(rejection));
             }
+            while (self.machine.state.migrations.values()).any(|it| it.row.awaits_verdict())
+                && let Some(check) = self.view().check_migration()
+            {
+                drop(self.machine.apply_verdict(&moment, &check.finish()?)?);
+            }
         }
         if steps > 0 {
             self.report = self.view().migration_report(&name)?;
@@ -267,20 +270,10 @@ impl Replay {
         }))
     }
 
-    /// The component's description of itself.
+    /// Compiles a component, or says what is wrong with it.
     ///
-    /// # Errors
-    /// What is wrong with it.
-    pub fn describe(
-        &self,
-        component: &[u8],
-    ) -> Result<Result<PluginDescription, Rejection>, Fault> {
-        let compiled = self.compile(component)?;
-        Ok(compiled.map(|plugin| plugin.description().clone()))
-    }
-
     /// Ignores the checkpoint's cluster version, because the component is to run under the newest.
-    fn compile(&self, component: &[u8]) -> Result<Result<Arc<Plugin>, Rejection>, Fault> {
+    pub fn compile(&self, component: &[u8]) -> Result<Result<Arc<Plugin>, Rejection>, Fault> {
         match self.machine.engine.compile(component) {
             Ok(plugin) => Ok(Ok(plugin)),
             Err(CompileError::Plugin(error)) => Ok(Err(Rejection::new(

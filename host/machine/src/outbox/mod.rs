@@ -8,6 +8,7 @@
 //! | `source`, `flows` | sort the ready requests by what has made them, so that the leader can be fair |
 //! | `endpoints` | settings and pauses |
 //! | `imports` | how a plugin makes a request |
+//! | `pending` | what its invariants see of them |
 //! | `commands`, `reads` | responses and operators' changes; what the leader and operators read |
 //!
 //! Except for `commands`, `reads` and `imports`, it must not know: how a request is sent, what a handler does, and who may change what.
@@ -16,6 +17,7 @@ mod commands;
 pub(crate) mod endpoints;
 pub(crate) mod flows;
 pub(crate) mod imports;
+pub(crate) mod pending;
 mod queue;
 pub(crate) mod reads;
 pub(crate) mod rows;

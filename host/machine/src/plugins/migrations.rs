@@ -8,7 +8,7 @@ use std::sync::Arc;
 use hostd_protocol::TimeNs;
 use hostd_protocol::migration::UpgradeOptions;
 use hostd_schema::{Ledger, Transition, table_prefix};
-use hostd_store::{Key, Layers, Table, Writes, decode_first, decode_with, encode, encode_with};
+use hostd_store::{Key, Layers, Table, Writes, decode_first, decode_with, encode_with};
 use serde::{Deserialize, Serialize};
 
 use super::catalogue::{Installed, compile};
@@ -40,6 +40,18 @@ pub(crate) struct Migration {
     /// `None` if it has begun before cluster version 13. It follows `others` in the row.
     #[serde(skip)]
     pub(crate) accounting: Option<Accounting>,
+    /// `None` if no invariants are checked. It follows `accounting` in the row.
+    #[serde(skip)]
+    pub(crate) gate: Option<Gate>,
+}
+
+/// Where a migration is on its way to the check of the new version's invariants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Gate {
+    /// Rows are left to convert.
+    Ahead,
+    /// It waits for the verdict. Writes of the old version are treated as in its last phase.
+    Reached,
 }
 
 /// What is fixed when a migration begins, so that a row is converted alike whenever that happens.
@@ -106,6 +118,17 @@ pub(crate) struct Others {
 }
 
 impl Migration {
+    pub(crate) fn awaits_verdict(&self) -> bool {
+        self.gate == Some(Gate::Reached)
+    }
+
+    /// Whether no further step converts this key of the old version.
+    #[hostd_planted::site("forget-while-checked")]
+    pub(crate) fn has_passed(&self, database: usize, key: &[u8]) -> bool {
+        let passed = (self.others.database, self.passed.as_deref());
+        self.awaits_verdict() || (database, Some(key)) <= passed
+    }
+
     /// The new key spaces, by database.
     pub(crate) fn spaces(&self) -> impl Iterator<Item = u32> {
         std::iter::once(self.space).chain(self.others.spaces.iter().copied())
@@ -124,16 +147,20 @@ impl Migration {
 
     pub(crate) fn to_row(&self) -> Vec<u8> {
         if let Some(accounting) = &self.accounting {
-            return encode(&(self, &self.others, accounting));
+            return encode_with(&(self, &self.others, accounting), self.gate.as_ref());
         }
         let others = Some(&self.others).filter(|others| !others.spaces.is_empty());
         encode_with(self, others)
     }
 
     pub(crate) fn from_row(row: &[u8]) -> Result<Self, Fault> {
-        let (mut migration, rest): (Self, _) = decode_first(row)?;
+        let (mut migration, mut rest): (Self, _) = decode_first(row)?;
         if !rest.is_empty() {
-            (migration.others, migration.accounting) = decode_with(rest)?;
+            (migration.others, rest) = decode_first(rest)?;
+        }
+        if !rest.is_empty() {
+            let (accounting, gate) = decode_with(rest)?;
+            (migration.accounting, migration.gate) = (Some(accounting), gate);
         }
         Ok(migration)
     }

@@ -4,6 +4,8 @@
 
 pub(crate) mod catalogue;
 pub(crate) mod commands;
+pub(crate) mod gate;
+pub(crate) mod invariants;
 pub(crate) mod logs;
 pub(crate) mod migrations;
 mod reads;

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::{
-    VERSION_DATABASES, VERSION_SCHEMA, VERSION_SETTINGS, VERSION_TABLES, VERSION_TIMESTAMPS,
+    VERSION_DATABASES, VERSION_PENDING, VERSION_SCHEMA, VERSION_SETTINGS, VERSION_TABLES,
+    VERSION_TIMESTAMPS,
 };
 use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::{PluginDescription, codec};
-use hostd_schema::{CommandSpec, Language, Layouts, Schema, Secrets, Settings};
+use hostd_schema::{CommandSpec, Invariant, Language, Layouts, Schema, Secrets, Settings};
 use wasmparser::{Parser, Payload};
 use wasmtime::component::{Component, InstancePre, Lift};
 use wit_component::ComponentEncoder;
@@ -145,8 +146,9 @@ impl Engine {
                 names.truncate(COMMANDS_MAX);
                 Ok(names)
             })?;
-        let secrets: Secrets =
-            self.declared(&code, name, "schema", |text: String| Secrets::new(&text))?;
+        let exported: String = self.declared(&code, name, "schema", Ok)?;
+        let secrets = usable(name, "schema", Secrets::new(&exported));
+        let invariants = usable(name, "schema", Invariant::all_in(&exported));
         let memory = match self.declared(&code, name, reset::RESETS_MEMORY, Ok)? {
             true if instrumented.is_some() => reset::Policy::Reset,
             true => reset::Policy::Replace,
@@ -160,6 +162,7 @@ impl Engine {
         let asks_claims = has("claims");
         let asks_more = asks_claims || has("deadlines");
         let cluster_version_min = match (is_typed || reaches_out || asks_more, is_extended) {
+            _ if has("pending") => VERSION_PENDING,
             _ if has_settings => VERSION_SETTINGS,
             _ if is_application => VERSION_TABLES,
             _ if schema.needs_version_13() => VERSION_TIMESTAMPS,
@@ -194,6 +197,7 @@ impl Engine {
             schema_problem,
             secrets: secrets.with_settings(&settings),
             settings: Arc::new(settings),
+            invariants,
             database_count: database_count.max(1),
             asks_caller,
             asks_claims,
@@ -261,11 +265,16 @@ impl Engine {
     ) -> Result<U, Fault> {
         let declared = ask(self, code, export);
         let declared = sorted(declared)?.map_err(|rejection| rejection.to_string());
-        Ok(declared.and_then(check).unwrap_or_else(|reason| {
-            tracing::warn!(%plugin, export, reason, "an export of the plugin cannot be used, and is ignored");
-            U::default()
-        }))
+        Ok(usable(plugin, export, declared.and_then(check)))
     }
+}
+
+/// A declaration, or none if it cannot be used.
+fn usable<T: Default>(plugin: &str, export: &str, declared: Result<T, String>) -> T {
+    declared.unwrap_or_else(|reason| {
+        tracing::warn!(%plugin, export, reason, "an export of the plugin cannot be used, and is ignored");
+        T::default()
+    })
 }
 
 /// Whether a valid component has the export by which it can ask for resets, and its source lines.

@@ -104,7 +104,7 @@ pub(crate) fn too_large(message: &str) -> Rejection {
 }
 
 /// The rejection of a command that needs more memory than the limit allows.
-pub(super) fn out_of_memory() -> Rejection {
+pub(crate) fn out_of_memory() -> Rejection {
     Rejection::new(
         RejectionCode::MemoryExceeded,
         "the command needs more memory than a plugin may have",

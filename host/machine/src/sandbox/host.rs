@@ -22,6 +22,7 @@ use crate::data::keyspace::databases::Selection;
 use crate::data::keyspace::prefetch;
 use crate::data::tables::Scratch;
 use crate::outbox::Source;
+use crate::outbox::pending::Pending;
 use crate::time::dates::Dates;
 
 /// Fuel of each host call, in addition to its bytes. It corresponds to the call's time, at one unit for each
@@ -122,6 +123,8 @@ pub(crate) struct Task {
     pub(crate) published: Published,
     /// `None` if the command's plugin declares no calls, and while a callee has it.
     pub(crate) nesting: Option<Box<dyn Nest>>,
+    /// Only an invariant has it.
+    pub(crate) pending: Option<Arc<Pending>>,
 }
 
 /// Events that count towards a plugin's limits.

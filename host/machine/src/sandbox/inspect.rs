@@ -23,6 +23,8 @@ pub struct Inspection {
     pub description: Option<PluginDescription>,
     /// Its schema, if nothing is wrong.
     pub schema: Option<Schema>,
+    /// Its invariants, if nothing is wrong.
+    pub invariants: Vec<hostd_schema::Invariant>,
     /// Whether it keeps its memory between calls, if nothing is wrong.
     pub keeps_memory: bool,
     /// See [`Plugin::start_warnings`].
@@ -42,6 +44,7 @@ impl Engine {
                     problems: problem.cloned().into_iter().collect(),
                     schema: problem.is_none().then(|| Schema::clone(plugin.schema())),
                     description: Some(plugin.description().clone()),
+                    invariants: plugin.invariants().to_vec(),
                     keeps_memory: plugin.keeps_memory(u32::MAX),
                     warnings: plugin.start_warnings.clone(),
                 });

@@ -303,6 +303,7 @@ fn task_for(caller: &mut Task, callee: &Callee<'_>, fuel_max: u64) -> Task {
         },
         messages: super::Messages::Dropped,
         nesting: Some(nesting),
+        pending: None,
     }
 }
 

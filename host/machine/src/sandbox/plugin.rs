@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hostd_protocol::PluginDescription;
 use hostd_protocol::cluster_version::VERSION_RESET;
-use hostd_schema::{CommandSpec, Language, Layouts, Schema, Secrets, Settings};
+use hostd_schema::{CommandSpec, Invariant, Language, Layouts, Schema, Secrets, Settings};
 use thiserror::Error;
 use wasmtime::component::InstancePre;
 
@@ -24,6 +24,7 @@ pub struct Plugin {
     pub(super) language: Language,
     pub(crate) secrets: Secrets,
     pub(crate) settings: Arc<Settings>,
+    pub(super) invariants: Vec<Invariant>,
     pub(super) layouts: Arc<Layouts>,
     /// Whether it imports `tables`.
     pub(crate) has_host_tables: bool,
@@ -143,6 +144,11 @@ impl Plugin {
     /// What is wrong with the schema that it exports. Clusters that read schemas refuse it then.
     pub fn schema_problem(&self) -> Option<&PluginError> {
         self.schema_problem.as_ref()
+    }
+
+    /// Its invariants, in their declared order.
+    pub fn invariants(&self) -> &[Invariant] {
+        &self.invariants
     }
 
     /// The language in which advice names its code.

@@ -146,11 +146,21 @@ impl State {
     ///
     /// # Errors
     /// [`Fault::Engine`] if this build may not apply entries to it.
-    #[hostd_planted::site("forget-declared-limits")]
     pub(crate) fn load(
         engine: &Engine,
         rows: Arc<Base>,
         checkpoint: &Checkpoint,
+    ) -> Result<Self, Fault> {
+        Self::load_with(engine, rows, checkpoint, None)
+    }
+
+    /// As [`State::load`]. Reading the plugins takes most of its time, so a caller that has them can give them.
+    #[hostd_planted::site("forget-declared-limits")]
+    pub(crate) fn load_with(
+        engine: &Engine,
+        rows: Arc<Base>,
+        checkpoint: &Checkpoint,
+        plugins: Option<Arc<Catalogue>>,
     ) -> Result<Self, Fault> {
         let layers = Layers::new(rows);
         let system = System::load(&layers)?;
@@ -163,7 +173,10 @@ impl State {
             position: checkpoint.position,
             checkpoint: checkpoint.position.map(|position| position.index),
             sessions: Sessions::load(&layers)?,
-            catalogue: Arc::new(Catalogue::load(engine, &layers, &limits)?),
+            catalogue: match plugins {
+                Some(plugins) => plugins,
+                None => Arc::new(Catalogue::load(engine, &layers, &limits)?),
+            },
             migrations: Arc::new(migrations::load(engine, &layers)?),
             policy: Arc::new(System::policy(&layers)?),
             limits: Arc::new(limits),

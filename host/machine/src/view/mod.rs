@@ -51,7 +51,7 @@ use crate::{Fault, Position};
 
 /// The state after some entry, frozen.
 pub struct View {
-    engine: Arc<Engine>,
+    pub(crate) engine: Arc<Engine>,
     pub(crate) position: Option<Position>,
     /// Log index of the last checkpoint, durable or not.
     pub(crate) checkpoint: Option<u64>,
@@ -349,7 +349,8 @@ impl View {
 
     /// Whether there is work for [`hostd_protocol::Command::Work`].
     pub fn has_work(&self) -> bool {
-        self.dropping || !self.migrations.is_empty() || self.sweeps_timers()
+        let migrates = self.migrations.values().any(|it| !it.row.awaits_verdict());
+        self.dropping || migrates || self.sweeps_timers()
     }
 
     /// The bytes of a component that is kept or uploaded.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use hostd_protocol::{Access, Call, Outcome, Rejection, RejectionCode, Revision, TimeNs};
-use hostd_store::ReadSet;
+use hostd_store::{Layers, ReadSet};
 use serde_bytes::ByteBuf;
 
 use super::View;
@@ -13,7 +13,7 @@ use crate::access::callees::Callees;
 use crate::access::policy::{self, Action};
 use crate::data::keyspace::databases::Selection;
 use crate::outbox::Source;
-use crate::plugins::catalogue::{QUERY_FUEL_TIMES, Target};
+use crate::plugins::catalogue::{Installed, QUERY_FUEL_TIMES, Target};
 use crate::sandbox::{
     CommandTime, Counters, Generator, Instances, Message, Messages, Nesting, Published,
     QueryInstances, ReplyBudget, Task, TimeUse, end_run, is_failure,
@@ -330,7 +330,7 @@ impl View {
         } = run;
         let (blueprint, limits) = (target.installed.blueprint(), &target.installed.limits);
         let makes_calls = !blueprint.plugin.schema().calls.is_empty();
-        let checkpoint = self.checkpoint.filter(|_| self.engine.drops_instances);
+        let checkpoint = self.pool_checkpoint();
         let mut instances =
             makes_calls.then(|| QueryInstances::new(Arc::clone(&self.engine), checkpoint));
         let taken = match (&mut instances, reserved) {
@@ -341,47 +341,19 @@ impl View {
             Ok(instance) => instance,
             Err(rejection) => return Ok(Ran::refused(rejection)),
         };
-        let mut seed = [0; 16];
-        seed[..8].copy_from_slice(&self.time.to_le_bytes());
-        seed[8..].copy_from_slice(&number.to_le_bytes());
         let mut layers = Box::new(self.layers.snapshot());
         layers.reads = is_tracked.then(Box::default);
-        let task = Task {
-            databases: Selection::new(Arc::clone(&target.installed.databases), database, 0),
-            caller: target.installed.plugin.caller(query.principal),
-            claims: target.installed.plugin.claims(query.claims),
-            migrating: false,
-            plugin_name: Arc::clone(&target.installed.name),
-            source: Source::default(),
-            access: Access::Read,
-            revision: Revision::start_of(0),
-            time,
-            generator: Generator::new(&seed, u32::MAX, 0),
-            layers,
-            limits: Arc::clone(limits),
-            fuel_max: match budget {
-                Budget::Short => limits.fuel_per_command.min(Budget::SHORT_FUEL),
-                Budget::Full => target.installed.query_fuel,
-            },
-            // No other node runs this query, so it need not follow the cluster version in force.
-            cluster_version: u32::MAX,
-            reply_budget: ReplyBudget {
-                bytes_max: limits.reply_bytes_max as usize,
-                grows: false,
-            },
-            messages: Messages::Collected,
-            published: Published::default(),
-            nesting: instances.map(|instances| self.nesting(instances) as _),
-        };
+        let installed = &target.installed;
+        let mut task = self.read_task((installed, database), (time, number), layers, instances);
+        task.caller = installed.plugin.caller(query.principal);
+        task.claims = installed.plugin.claims(query.claims);
+        if budget == Budget::Short {
+            task.fuel_max = limits.fuel_per_command.min(Budget::SHORT_FUEL);
+        }
         let command = &target.description().name;
         let counters = &target.usage.queried;
         let sample = counters.begin_sample(self.engine.stopwatch);
-        let mut finished = instance.call(
-            Box::new(task),
-            command,
-            query.arguments,
-            &target.key_patterns,
-        );
+        let mut finished = instance.call(task, command, query.arguments, &target.key_patterns);
         counters.add_run(&finished);
         counters.end_sample(sample);
         if instance.is_reusable() {
@@ -417,6 +389,50 @@ impl View {
             slots_needed: finished
                 .nesting
                 .and_then(|nest| Nesting::of(nest).instances.slots_needed()),
+        })
+    }
+
+    /// The checkpoint under which its reads keep idle instances.
+    pub(crate) fn pool_checkpoint(&self) -> Option<u64> {
+        self.checkpoint.filter(|_| self.engine.drops_instances)
+    }
+
+    /// The task of a read for nobody, with its full fuel. `number` seeds its random numbers.
+    #[inline]
+    pub(crate) fn read_task(
+        &self,
+        (installed, database): (&Installed, u32),
+        (time, number): (CommandTime, u64),
+        layers: Box<Layers>,
+        callees: Option<QueryInstances>,
+    ) -> Box<Task> {
+        let mut seed = [0; 16];
+        seed[..8].copy_from_slice(&self.time.to_le_bytes());
+        seed[8..].copy_from_slice(&number.to_le_bytes());
+        Box::new(Task {
+            databases: Selection::new(Arc::clone(&installed.databases), database, 0),
+            caller: String::new(),
+            claims: String::new(),
+            migrating: false,
+            plugin_name: Arc::clone(&installed.name),
+            source: Source::default(),
+            access: Access::Read,
+            revision: Revision::start_of(0),
+            time,
+            generator: Generator::new(&seed, u32::MAX, 0),
+            layers,
+            limits: Arc::clone(&installed.limits),
+            fuel_max: installed.query_fuel,
+            // No other node runs this query, so it need not follow the cluster version in force.
+            cluster_version: u32::MAX,
+            reply_budget: ReplyBudget {
+                bytes_max: installed.limits.reply_bytes_max as usize,
+                grows: false,
+            },
+            messages: Messages::Collected,
+            published: Published::default(),
+            nesting: callees.map(|instances| self.nesting(instances) as _),
+            pending: None,
         })
     }
 

@@ -70,6 +70,11 @@ const MIGRATIONS: Feature = Feature {
     lack: "cannot check or cancel a migration",
 };
 
+const VERDICTS: Feature = Feature {
+    version: since::VERSION_VERDICTS,
+    lack: "does not check the invariants of a migration",
+};
+
 const BACKUPS: Feature = Feature {
     version: since::VERSION_BACKUP,
     lack: "has no continuous backup",
@@ -117,6 +122,12 @@ const SETTINGS: Feature = Feature {
     lack: "has no settings for plugins",
 };
 
+/// Nodes check the invariants of plugins.
+pub const AUDITS: Feature = Feature {
+    version: since::VERSION_PENDING,
+    lack: "cannot check invariants",
+};
+
 impl Request {
     /// Its declaration.
     pub fn operation(&self) -> Operation {
@@ -155,6 +166,8 @@ impl Request {
             Self::Log { .. } => declare(Administer, Read, "log show"),
             Self::Past(question) => past(question),
             Self::ReadRows(request) => read_rows(request),
+            // As for a scan of a read snapshot, the node checks the owner and the rule `admin` itself.
+            Self::Audit(_) => declare(Enter, ReadOnce, "plugin audit").sent_since(AUDITS),
             Self::WriteRows(request) => write_rows(request),
             Self::Feed(query) => declare(Administer, Read, query.audit()).since(TABLES),
             // The dashboard polls it.
@@ -211,6 +224,10 @@ impl Request {
             Self::Migration { request, .. } => match &**request {
                 MigrationRequest::Change(change) => migration(change),
                 MigrationRequest::DryRun { .. } => dry_run().sent_since(MIGRATIONS),
+                MigrationRequest::Trial { .. } => dry_run().sent_since(VERDICTS),
+                MigrationRequest::AwaitsVerdict { .. } => {
+                    declare(Observe, Read, "migration phase").sent_since(VERDICTS)
+                }
                 MigrationRequest::Report { .. } => {
                     declare(Observe, Read, "migration report").sent_since(MIGRATIONS)
                 }
@@ -276,6 +293,15 @@ impl Command {
                 "",
                 by_node("work", "a step of a migration, or of removing old data"),
             ),
+            // The failure may quote rows, so it is not shown.
+            Self::MigrationVerdict(verdict) => {
+                let result = verdict.failure.as_ref().map_or("hold", |_| "fail");
+                let details = format!(
+                    "the invariants of {} {result} after its migration",
+                    verdict.plugin
+                );
+                ("", by_node("verdict", details).since(VERDICTS))
+            }
             Self::Dates { correction } => {
                 let details = format!("{:+.3} s to the cluster's clock", *correction as f64 / 1e9);
                 ("", by_node("dates", details))
@@ -467,6 +493,14 @@ fn migration(change: &MigrationChange) -> Operation {
             replace,
             options,
         } => activation(digest, *replace, &options.flags()),
+        MigrationChange::ActivateUnchecked {
+            digest,
+            replace,
+            options,
+        } => {
+            let flags = options.skipping_invariants(true).flags();
+            return activation(digest, *replace, &flags).since(VERDICTS);
+        }
         MigrationChange::Cancel { plugin } => {
             declare(Administer, Idempotent, format!("plugin cancel {plugin}"))
                 .shown_as("cancel", plugin.clone())

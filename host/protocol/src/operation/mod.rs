@@ -8,7 +8,9 @@ mod tests;
 
 use std::borrow::Cow;
 
-pub use self::declarations::{CERTIFICATES, EXACT_RULES, JOBS, OUTBOX, PROGRESS, SCHEMAS, TABLES};
+pub use self::declarations::{
+    AUDITS, CERTIFICATES, EXACT_RULES, JOBS, OUTBOX, PROGRESS, SCHEMAS, TABLES,
+};
 use crate::{Failure, FailureCode};
 
 type Text = Cow<'static, str>;

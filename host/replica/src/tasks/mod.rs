@@ -13,3 +13,4 @@ pub(crate) mod round_trips;
 pub(crate) mod slow_disk;
 pub(crate) mod timekeeper;
 mod turns;
+mod verdicts;

@@ -7,6 +7,7 @@ use hostd_protocol::{Command, EngineIdentity, Failure, FailureCode, TimeNs};
 use tokio::time::Instant;
 
 use super::turns::{CHECK_INTERVAL, REST, Turns};
+use super::verdicts::Verdicts;
 use crate::{
     cluster::Cluster, messages::Refusal, proposer::Proposer, reads::ReadPath, state::State,
     status::Status,
@@ -87,8 +88,9 @@ impl Timekeeper {
     /// Drives migrations and the removal of old data, until the replica stops.
     pub(crate) async fn run_work(self: Arc<Self>) {
         let mut turns = Turns::new(&self.cluster);
+        let mut verdicts = Verdicts::default();
         while turns.begin().await {
-            turns.rest(self.work().await).await;
+            turns.rest(self.work(&mut verdicts).await).await;
         }
     }
 
@@ -143,8 +145,12 @@ impl Timekeeper {
     }
 
     /// Logs steps as long as there is work, and returns when to check again.
-    async fn work(&self) -> Result<Duration, Refusal> {
-        while self.state.latest().has_work() {
+    async fn work(&self, verdicts: &mut Verdicts) -> Result<Duration, Refusal> {
+        loop {
+            verdicts.start(&self.cluster, &self.proposer);
+            if !self.state.latest().has_work() {
+                return Ok(CHECK_INTERVAL);
+            }
             let begun = Instant::now();
             let rest = match self.log(&Command::Work).await? {
                 // The work may be waiting for something.
@@ -154,7 +160,6 @@ impl Timekeeper {
             };
             tokio::time::sleep(rest).await;
         }
-        Ok(CHECK_INTERVAL)
     }
 
     /// Runs a command, and returns the bytes that it has changed. It overtakes throttled writes, so it pauses for these

@@ -41,6 +41,7 @@ async fn a_dry_run_says_how_the_present_state_is_taken_over() {
         let run = replays.with_history(move |history| {
             Ok(history
                 .dry_run(&next, 100, UpgradeOptions::default())?
+                .run
                 .calls
                 .unwrap())
         });

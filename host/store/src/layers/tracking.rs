@@ -58,6 +58,11 @@ impl ReadSet {
         }
     }
 
+    /// Whether nothing was read.
+    pub fn is_empty(&self) -> bool {
+        self.ranges.is_empty()
+    }
+
     /// Ends the recording.
     pub fn finish(mut self) -> Self {
         self.shrink(RANGES_MAX);
@@ -121,7 +126,7 @@ pub enum WriteSet {
 
 /// Keys of rows, in no order.
 #[derive(Debug, Default)]
-pub struct WrittenKeys(Vec<Key>);
+pub struct WrittenKeys(pub Vec<Key>);
 
 impl WriteSet {
     /// No keys.

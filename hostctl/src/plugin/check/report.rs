@@ -6,7 +6,7 @@ use std::path::Path;
 use hostd_machine::{Engine, Fault, Plugin, PluginError};
 use hostd_protocol::json::of_command;
 use hostd_protocol::{Limits, PluginDescription};
-use hostd_schema::Schema;
+use hostd_schema::{Invariant, Schema};
 use serde_json::{Value, json};
 
 use super::advice::Problem;
@@ -37,6 +37,7 @@ struct Facts {
     digest: String,
     bytes: u64,
     keeps_memory: bool,
+    invariants: Vec<Invariant>,
 }
 
 impl Report {
@@ -74,6 +75,7 @@ impl Report {
             digest: blake3::hash(&component).to_string(),
             bytes: component.len() as u64,
             keeps_memory: found.keeps_memory,
+            invariants: found.invariants,
         });
         Ok(report)
     }
@@ -210,6 +212,25 @@ impl Facts {
         }
         page.line(&format!("commands       {}", about.commands.len()));
         commands::list_commands(&about.commands, page);
+        self.list_invariants(page);
+    }
+
+    fn list_invariants(&self, page: &mut Page) {
+        let usage = |it: &Invariant| match &it.table {
+            Some(table) => format!("{} (each row of {table})", it.name),
+            None => it.name.clone(),
+        };
+        let Some(width) = self.invariants.iter().map(|it| usage(it).len()).max() else {
+            return;
+        };
+        let width = width.min(40);
+        page.line(&format!("invariants     {}", self.invariants.len()));
+        for invariant in &self.invariants {
+            page.wrapped(
+                &format!("  {:width$}  ", usage(invariant)),
+                &invariant.summary,
+            );
+        }
     }
 
     fn to_json(&self) -> Value {
@@ -220,6 +241,7 @@ impl Facts {
             "summary": about.summary,
             "digest": self.digest,
             "bytes": self.bytes,
+            "invariants": self.invariants,
             "keeps_memory": self.keeps_memory,
             "state_version": about.state_version,
             "reads_state_versions": about.reads_state_versions,

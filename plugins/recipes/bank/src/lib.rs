@@ -49,6 +49,13 @@ impl Bank {
         let account = view.table::<Account>().get(&name);
         Ok(account.ok_or_else(|| no_account(&name))?.balance)
     }
+
+    /// No account is overdrawn.
+    #[invariant]
+    fn solvent(_: &View, account: Account) -> Result<()> {
+        ensure!(account.balance >= 0, "the balance is {}", account.balance);
+        Ok(())
+    }
 }
 
 fn no_account(name: &str) -> Rejection {

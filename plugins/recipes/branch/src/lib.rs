@@ -124,6 +124,30 @@ impl Branch {
     fn unsettled(view: &View) -> u64 {
         view.map::<String, Transfer>(OUTGOING).iter().count() as u64
     }
+
+    /// No account is overdrawn.
+    #[invariant]
+    fn solvent(view: &View) -> Result<()> {
+        for (account, balance) in &view.map::<String, i64>(ACCOUNTS) {
+            ensure!(balance >= 0, "{account} has {balance}");
+        }
+        Ok(())
+    }
+
+    /// Each unsettled transfer has one request or waits to be sent again, and a settled one has no request.
+    #[invariant]
+    fn transfers_go_on(view: &View) -> Result<()> {
+        let outgoing = view.map::<String, Transfer>(OUTGOING);
+        let pending = view.pending(Self::ANSWERED);
+        for id in outgoing.iter().keys() {
+            let count = pending.count(&id) + usize::from(view.timer(&id).due().is_some());
+            ensure!(count == 1, "{id} has {count} requests and timers");
+        }
+        for id in pending.contexts() {
+            ensure!(outgoing.get(&id).is_some(), "{id} is settled, but sent");
+        }
+        Ok(())
+    }
 }
 
 fn add(ctx: &Context, account: &str, amount: i64) -> i64 {

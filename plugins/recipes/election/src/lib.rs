@@ -59,6 +59,19 @@ impl Election {
     fn lapse(ctx: &Context, election: &str) {
         settle(ctx, election, line(ctx, election));
     }
+
+    /// Each candidate has a larger term than those before it, and a timer notices when its time is up.
+    #[invariant]
+    fn lines_move_on(view: &View) -> Result<()> {
+        for (election, line) in &view.map::<String, Line>("lines") {
+            let terms_rise = line.is_sorted_by(|(a, _), (b, _)| a.term < b.term);
+            ensure!(terms_rise, "the terms of {election} do not rise");
+            let next = line.iter().map(|(_, until)| *until).min();
+            let due = view.timer(&election).due();
+            ensure!(due == next, "the timer of {election} is wrong");
+        }
+        Ok(())
+    }
 }
 
 fn line(view: &View, election: &str) -> Line {

@@ -134,4 +134,20 @@ impl Fanout {
         // A step that finds no member ends the job.
         delivery.last.is_some().then_some(delivery)
     }
+
+    /// A delivery has its message, and continues after a member that has got it.
+    #[invariant]
+    fn deliveries_go_on(view: &View) -> Result<()> {
+        let messages = view.map::<i64, Vec<u8>>(MESSAGES);
+        let inboxes = view.map::<(String, i64), ()>(INBOXES);
+        for group in view.jobs(Self::DELIVER) {
+            let status = view.job(Self::DELIVER, &group).status();
+            if let JobStatus::Running(Delivery { message, last, .. }) = status {
+                ensure!(messages.get(&message).is_some(), "{group} has no message");
+                let has_it = last.is_none_or(|last| inboxes.get(&(last, message)).is_some());
+                ensure!(has_it, "a member of {group} was skipped");
+            }
+        }
+        Ok(())
+    }
 }

@@ -36,4 +36,14 @@ impl Limiter {
     fn forget(ctx: &Context, what: &str) {
         ctx.map::<String, Time>(RESTED).remove(what);
     }
+
+    /// Each row is removed, but not before its time.
+    #[invariant]
+    fn rows_expire(view: &View) -> Result<()> {
+        for (what, rested) in &view.map::<String, Time>(RESTED) {
+            let due = view.timer(&what).due();
+            ensure!(due >= Some(rested), "{what} has no timer, or an early one");
+        }
+        Ok(())
+    }
 }

@@ -80,4 +80,15 @@ impl Lock {
         ctx.map::<String, i64>(HOLDERS).remove(name);
         ctx.publish(name, "free");
     }
+
+    /// Each lock ends, and its next holder gets a larger token.
+    #[invariant]
+    fn locks_end(view: &View) -> Result<()> {
+        let newest = view.counter("tokens").get();
+        for (name, token) in &view.map::<String, i64>(HOLDERS) {
+            ensure!(view.timer(&name).due().is_some(), "{name} has no timer");
+            ensure!(token <= newest, "token {token} will be given out again");
+        }
+        Ok(())
+    }
 }

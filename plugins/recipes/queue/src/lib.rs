@@ -96,6 +96,16 @@ impl Queue {
         Ok(())
     }
 
+    /// A job that is taken comes back unless it is finished.
+    #[invariant]
+    fn comes_back(view: &View, job: Job) -> Result<()> {
+        if let Some(receipt) = job.receipt {
+            let due = view.timer(receipt.to_string()).due();
+            ensure!(due.is_some(), "receipt {receipt} has no timer");
+        }
+        Ok(())
+    }
+
     /// Moves some jobs from the two maps of layout 1 into the table. A copy of this recipe does not need it.
     #[migrate]
     fn from_maps(ctx: &Context, _from: u32, _cursor: &[u8]) -> Result<Option<Vec<u8>>> {

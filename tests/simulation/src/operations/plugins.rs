@@ -46,7 +46,7 @@ pub(super) async fn find(client: &Client) -> Result<Option<PluginInfo>, CallErro
 }
 
 /// Uploads a version and activates it.
-pub(super) async fn replace(client: &Client, component: &[u8]) -> Result<Reply, CallError> {
+pub(crate) async fn replace(client: &Client, component: &[u8]) -> Result<Reply, CallError> {
     let digest = client.upload(component, |_| {}).await?;
     client
         .change_plugins(PluginChange::Activate {

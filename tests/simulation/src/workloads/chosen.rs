@@ -9,8 +9,8 @@ use anyhow::Result;
 use clap::ValueEnum;
 
 use super::{
-    Workload, billing, calls, declared_limits, end_users, floods, handovers, live, outbox, resets,
-    runaways, settings, tables, timers, transactions, triggers,
+    Workload, billing, calls, declared_limits, end_users, floods, handovers, invariants, live,
+    outbox, resets, runaways, settings, tables, timers, transactions, triggers,
 };
 use crate::world::{CLIENTS, World};
 
@@ -47,6 +47,8 @@ pub(crate) enum Chosen {
     Runaways,
     /// Checkouts beside billing runs, at an endpoint with a rate limit
     Billing,
+    /// Audits, and migrations that keep or break an invariant
+    Invariants,
 }
 
 impl Chosen {
@@ -87,6 +89,7 @@ impl Chosen {
             Self::Settings => "settings",
             Self::Runaways => "runaways",
             Self::Billing => "billing",
+            Self::Invariants => "invariants",
         }
     }
 
@@ -106,6 +109,7 @@ impl Chosen {
             | Self::Timers
             | Self::Triggers
             | Self::Runaways
+            | Self::Invariants
             | Self::Transactions => Ok(Vec::new()),
         }
     }
@@ -146,6 +150,10 @@ impl Chosen {
                 CLIENTS + 19..=CLIENTS + 21,
             ),
             Self::Billing => (Arc::new(billing::Billing::default()), billing::NUMBERS),
+            Self::Invariants => (
+                Arc::new(invariants::Invariants::new(world)),
+                invariants::OPERATOR..=invariants::OPERATOR + 1,
+            ),
             Self::Live => (Arc::new(live::Live::new(world)), live::WRITERS),
             Self::Handovers => (
                 Arc::new(handovers::Handovers::new(world.net.local.clone())),

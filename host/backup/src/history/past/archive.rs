@@ -8,7 +8,8 @@ use std::{
 use hostd_machine::{Catalogue, ChangedRows, Replay, View};
 use hostd_protocol::{
     Revision, TimeNs,
-    backup::Target,
+    backup::{Point, Target},
+    migration::UpgradeOptions,
     past::{Answer, LogExcerpt, Question, RowHistory, Secrets},
 };
 use hostd_replica::{
@@ -17,6 +18,8 @@ use hostd_replica::{
 };
 
 use super::{
+    blame::{Blame, BlameQuery},
+    dry_run::ArchivedTrial,
     inquiry::{Cache, Inquiry},
     source::{Extent, Result, Source, Touch},
 };
@@ -52,26 +55,32 @@ impl ArchivedPast {
 
     /// The answer, which is never [`Answer::OutOfReach`]. A query sees `identity` as its caller.
     pub fn answer(&mut self, identity: &str, question: &Question) -> Result<Answer> {
-        loop {
-            let problems = self.problems().len();
-            match self.attempt(identity, question) {
-                Ok(Answer::OutOfReach(_)) => {
-                    return Err(self.recovery.reader.unavailable(0).into());
-                }
-                // A damaged object is a gap from now on.
-                Err(HistoryError::Archive(_)) if self.problems().len() > problems => {}
-                Ok(mut answer) => {
-                    if let Answer::History(RowHistory { reach, .. })
-                    | Answer::Log(LogExcerpt { reach, .. }) = &mut answer
-                        && !reach.is_complete
-                    {
-                        reach.notes.extend(self.recovery.reader.parent_advice());
-                    }
-                    return Ok(answer);
-                }
-                error => return error,
+        let mut answer = self.inquire(|it| it.answer(identity, question))?;
+        match &mut answer {
+            Answer::OutOfReach(_) => return Err(self.recovery.reader.unavailable(0).into()),
+            Answer::History(RowHistory { reach, .. }) | Answer::Log(LogExcerpt { reach, .. })
+                if !reach.is_complete =>
+            {
+                reach.notes.extend(self.recovery.reader.parent_advice());
             }
+            _ => {}
         }
+        Ok(answer)
+    }
+
+    /// Replays the calls from a moment on with another version of their plugin.
+    pub fn dry_run(
+        &mut self,
+        component: &[u8],
+        since: Target,
+        options: UpgradeOptions,
+    ) -> Result<ArchivedTrial> {
+        self.inquire(|it| it.dry_run(component, since, options))
+    }
+
+    /// Finds the first command after which an invariant fails.
+    pub fn blame(&mut self, query: &BlameQuery) -> Result<Blame> {
+        self.inquire(|it| it.blame(query))
     }
 
     /// The first revision that the state at a target lacks, and that state. It can be read while `self` is kept.
@@ -86,21 +95,33 @@ impl ArchivedPast {
         state.map_err(|_| self.recovery.reader.unavailable(0).into())
     }
 
-    fn attempt(&mut self, identity: &str, question: &Question) -> Result<Answer> {
+    fn inquire<T>(&mut self, ask: impl Fn(&mut Inquiry<'_>) -> Result<T>) -> Result<T> {
+        loop {
+            let problems = self.problems().len();
+            match self.attempt(&ask) {
+                // A damaged object is a gap from now on.
+                Err(HistoryError::Archive(_)) if self.problems().len() > problems => {}
+                result => return result,
+            }
+        }
+    }
+
+    fn attempt<T>(&mut self, ask: impl Fn(&mut Inquiry<'_>) -> Result<T>) -> Result<T> {
         if self.secrets.is_none() {
             self.secrets = Some(self.newest_secrets()?);
         }
         let secrets = self.secrets.get_or_insert_default();
-        Inquiry::new(&mut self.recovery, secrets, &mut self.cache)?.answer(identity, question)
+        ask(&mut Inquiry::new(
+            &mut self.recovery,
+            secrets,
+            &mut self.cache,
+        )?)
     }
 
     fn newest_secrets(&mut self) -> Result<Secrets> {
         let none = Secrets::new();
         let mut inquiry = Inquiry::new(&mut self.recovery, &none, &mut self.cache)?;
-        let last = inquiry.extent.interval_of(u64::MAX).unwrap_or_default();
-        let mut player = inquiry.play(inquiry.extent.until_gap(last))?;
-        while inquiry.step(&mut player)?.is_some() {}
-        Ok(player.replay.catalogue().secret_names())
+        Ok(inquiry.newest()?.catalogue().secret_names())
     }
 }
 
@@ -173,6 +194,13 @@ impl Source for Recovery {
 
     fn count_replayed(&self) {
         self.reader.source.progress.replayed.fetch_add(1, Relaxed);
+    }
+
+    fn reach(&self, point: Point) {
+        let progress = &self.reader.source.progress;
+        progress.reached_date.store(point.date, Relaxed);
+        let left = self.reader.timeline().end().saturating_sub(point.index);
+        progress.entries_left.store(left, Relaxed);
     }
 
     fn touches(&mut self, interval: Range<u64>, keys: [&[u8]; 2]) -> Result<Option<[Touch; 2]>> {

@@ -132,12 +132,16 @@ impl<'a> Inquiry<'a> {
         }
     }
 
+    pub(super) fn take_notes(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.notes)
+    }
+
     pub(super) fn reach(&mut self, first: Point, until: Revision, is_complete: bool) -> Reach {
         Reach {
             first,
             last: until.previous().index,
             is_complete,
-            notes: std::mem::take(&mut self.notes),
+            notes: self.take_notes(),
         }
     }
 

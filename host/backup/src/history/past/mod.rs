@@ -9,6 +9,8 @@
 //! | `versions` | the versions of a row |
 //! | `effects` | the stored rows that a command has changed, for an undo |
 //! | `answer` | chooses among these, and reads the state of a moment |
+//! | `cursor` | replays command by command, for the next two |
+//! | `dry_run`, `blame` | another version on a long period; the call that broke an invariant |
 //! | `node`, `archive` | the two sources |
 //!
 //! A state is named by its *end*: the index of the first entry that it lacks. An *interval* has the entries from one
@@ -16,6 +18,9 @@
 
 mod answer;
 mod archive;
+mod blame;
+mod cursor;
+mod dry_run;
 mod effects;
 mod filter;
 mod inquiry;
@@ -25,4 +30,10 @@ mod rows;
 mod source;
 mod versions;
 
-pub use self::{archive::ArchivedPast, node::NodePast};
+pub use self::{
+    archive::ArchivedPast,
+    blame::{Blame, BlameQuery, Cause},
+    cursor::Covered,
+    dry_run::ArchivedTrial,
+    node::NodePast,
+};

@@ -3,7 +3,10 @@
 use std::{ops::Range, sync::Arc};
 
 use hostd_machine::{Catalogue, Replay, View};
-use hostd_protocol::{Revision, TimeNs, backup::Target};
+use hostd_protocol::{
+    Revision, TimeNs,
+    backup::{Point, Target},
+};
 use hostd_replica::types::LogEntry;
 
 use crate::history::HistoryError;
@@ -28,6 +31,9 @@ pub(super) trait Source {
 
     /// Reports progress.
     fn count_replayed(&self) {}
+
+    /// Reports how far a replay to the newest state has come.
+    fn reach(&self, _: Point) {}
 
     /// What an interval did to the rows at two stored keys; `None` if only a replay can tell.
     fn touches(&mut self, interval: Range<u64>, keys: [&[u8]; 2]) -> Result<Option<[Touch; 2]>>;

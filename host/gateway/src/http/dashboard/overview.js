@@ -3,7 +3,7 @@
 import { pluginNames } from "./api.js";
 import { chart } from "./chart.js";
 import { code, empty, figure, fill, heading, make, pill, quiet, select, table } from "./dom.js";
-import { count, counted, rounded, seconds, size } from "./format.js";
+import { count, counted, duration, rounded, seconds, size } from "./format.js";
 import { total } from "./metrics.js";
 import { cluster, GAP_MS, isRemoved, onReading, retryMonitor } from "./monitor.js";
 import { notice } from "./panel.js";
@@ -52,13 +52,26 @@ function membersTable(members) {
   }));
 }
 
+/** What the answering node's last regular audit has found, if it has made one. @param {string} plugin */
+function auditLine(plugin) {
+  const samples = (metric) => (cluster.metrics?.get(metric) ?? []).filter(({ labels }) => labels.includes(`plugin="${plugin}"`));
+  const [age] = samples("plugin_audit_age_seconds");
+  if (!age) return undefined;
+  const failed = Object.entries({ broken: "bad", unknown: "warn" }).flatMap(([verdict, style]) =>
+    samples(`invariant_${verdict}`).filter(({ value }) => value > 0).map(({ labels }) => pill(`${/invariant="([^"]*)"/.exec(labels)[1]} is ${verdict}`, style)));
+  // Whole minutes, because a card that changes loses the focus.
+  const when = age.value < 120 ? "just now" : `${duration(Math.floor(age.value / 60) * 60_000)} ago`;
+  return make("div.audit", { title: `hostctl plugin audit ${plugin}` }, ...(failed.length ? failed : [pill("invariants hold", "good")]), quiet(`audited ${when}`));
+}
+
 /** @param {{name: string, version?: string, digest?: string}} plugin */
 function pluginCard({ name, version, digest }) {
   const measured = (metric) => total(cluster.metrics, metric, `plugin="${name}"`);
   return make("a.card.plugin", { href: link(["data", name]) },
     make("div", {}, make("b", {}, name), " ", version && quiet(version)),
     cluster.metrics && quiet(`${counted(measured("plugin_keys"), "key")}, ${size(measured("plugin_state_bytes"))}`),
-    digest && code(digest.slice(0, 16)));
+    digest && code(digest.slice(0, 16)),
+    auditLine(name));
 }
 
 /** Keeps the element's children if they would not change, so that focus and selected text stay. */

@@ -109,13 +109,12 @@ impl<'a> Converter<'a> {
     /// Converts the writes of a command of the old version, as far as the migration has passed their keys.
     fn mirror(mut self, writes: &Writes) -> Result<Writes, Halt> {
         let row = &self.moving.row;
-        let passed = (row.others.database, row.passed.as_deref());
         let maintained = Indexes::of(self.transition.old).prefixes();
         // Added last, because a row can get the key that another row of this command has had.
         let mut added = Vec::new();
         for key in self.affected_by(writes) {
             let own = self.installed.own_key(&key);
-            let Some((database, own)) = own.filter(|(number, own)| (*number, Some(*own)) <= passed)
+            let Some((database, own)) = own.filter(|(number, own)| row.has_passed(*number, own))
             else {
                 continue;
             };

@@ -19,7 +19,7 @@ use crate::machine::commit::Ran;
 use crate::machine::logs::Cause;
 use crate::machine::turns::Work;
 use crate::plugins::catalogue::{Installed, Record};
-use crate::plugins::migrations::{Accounting, Migration, Moving, Others, Phase, row_key};
+use crate::plugins::migrations::{Accounting, Gate, Migration, Moving, Others, Phase, row_key};
 use crate::sandbox::{Finished, Instance, Plugin, Task};
 use crate::state::backoffs::TURN_FUEL;
 use crate::state::system::Dropping;
@@ -44,6 +44,7 @@ impl Machine {
         record: &Record,
         (plugin, phase): (Arc<Plugin>, Phase),
         accounting: Option<Accounting>,
+        checks_invariants: bool,
         principal: String,
     ) -> Result<(), Fault> {
         let spaces = record.spaces().map(|present| match phase {
@@ -67,6 +68,7 @@ impl Machine {
             principal,
             others,
             accounting,
+            gate: checks_invariants.then_some(Gate::Ahead),
         };
         let moving = Moving { row, plugin };
         self.begin_report(moment, record.id, &moving)?;
@@ -92,6 +94,7 @@ impl Machine {
                 &installed.record,
                 (plugin, phase),
                 row.accounting,
+                row.gate.is_some(),
                 row.principal,
             )?;
         }
@@ -136,6 +139,7 @@ impl Machine {
     /// Does a bounded piece of the background work.
     pub(crate) fn work(&mut self, moment: &Moment<'_>) -> Result<Outcome, Fault> {
         let mut ids: Vec<u32> = self.state.migrations.keys().copied().collect();
+        ids.retain(|id| !self.state.migrations[id].row.awaits_verdict());
         if self.cluster_version() >= VERSION_TURNS {
             // The first may use the whole turn, so it must not always be the same.
             let first = usize::from(moment.seed[0]).checked_rem(ids.len());
@@ -160,13 +164,15 @@ impl Machine {
         Ok(Ok(Reply::Ok))
     }
 
+    /// A migration that is going on, and the version that runs.
+    pub(crate) fn migration_of(&self, id: u32) -> Result<(Moving, Arc<Installed>), Fault> {
+        let moving = self.state.migrations.get(&id).cloned();
+        let both = moving.zip(self.state.catalogue.by_id(id).cloned());
+        both.ok_or_else(|| Fault::Corrupt("a migration of no plugin".into()))
+    }
+
     fn migrate_some(&mut self, moment: &Moment<'_>, id: u32) -> Result<(), Fault> {
-        let (Some(moving), Some(installed)) = (
-            self.state.migrations.get(&id).cloned(),
-            self.state.catalogue.by_id(id).cloned(),
-        ) else {
-            return Err(Fault::Corrupt("a migration of no plugin".into()));
-        };
+        let (moving, installed) = self.migration_of(id)?;
         let stepped = match moving.row.phase {
             Phase::Keys | Phase::Copy | Phase::Rewrite => {
                 self.pass_keys(moment, &installed, moving)
@@ -174,6 +180,15 @@ impl Machine {
             Phase::Steps => self.step(moment, &installed, moving),
             Phase::Indexes => self.fill_some(moment, &installed, &moving),
         };
+        self.fail_if_halted(moment, id, stepped)
+    }
+
+    pub(crate) fn fail_if_halted(
+        &mut self,
+        moment: &Moment<'_>,
+        id: u32,
+        stepped: Result<(), Halt>,
+    ) -> Result<(), Fault> {
         match stepped {
             Ok(()) => Ok(()),
             Err(Halt::Failed(reason)) => self.fail_migration(moment, id, reason),
@@ -210,7 +225,7 @@ impl Machine {
             (moving.row.others.database, moving.row.passed) = (database + 1, None);
             self.put_migration(moment, installed.id, moving);
         } else if moving.row.phase != Phase::Copy {
-            return self.finish_migration(moment, installed);
+            return self.reach_gate(moment, installed, moving);
         } else {
             (moving.row.phase, moving.row.others.database) = (Phase::Steps, 0);
             self.put_migration(moment, installed.id, moving);
@@ -240,7 +255,7 @@ impl Machine {
         self.write_new(moment, installed, &moving, writes)?;
         if next.is_none() {
             let Some(database) = self.next_with_keys(installed, &moving) else {
-                return self.finish_migration(moment, installed);
+                return self.reach_gate(moment, installed, moving);
             };
             moving.row.others.database = database;
         }
@@ -303,11 +318,13 @@ impl Machine {
         Ok(())
     }
 
-    /// The state is migrated: the new version takes over. The error says why it cannot.
+    /// The state is migrated: the new version takes over, unless its invariants have a `failure`. The error says why it
+    /// cannot.
     pub(crate) fn finish_migration(
         &mut self,
         moment: &Moment<'_>,
         installed: &Installed,
+        failure: Option<String>,
     ) -> Result<(), Halt> {
         let Some(moving) = self.state.migrations.get(&installed.id).cloned() else {
             return Ok(());
@@ -323,6 +340,10 @@ impl Machine {
             return Err(reason.into());
         }
         self.settle(moment, installed, &moving)?;
+        // Only now, so that the report is complete, and a loss is named before what it breaks.
+        if let Some(reason) = failure {
+            return Err(reason.into());
+        }
         self.take_migration(moment, installed.id)?;
         let mut record = installed.record.clone();
         if is_copied {

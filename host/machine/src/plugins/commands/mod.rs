@@ -10,7 +10,9 @@ mod schemas;
 
 use std::sync::Arc;
 
-use hostd_protocol::cluster_version::{VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_SCHEMA};
+use hostd_protocol::cluster_version::{
+    VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_SCHEMA, VERSION_VERDICTS,
+};
 use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
 use hostd_protocol::{Activated, Limits, Outcome, PluginChange, Rejection, RejectionCode, Reply};
 use hostd_schema::{Language, table_prefix};
@@ -71,12 +73,21 @@ impl Machine {
         principal: String,
         change: MigrationChange,
     ) -> Result<Outcome, Fault> {
+        let skips = matches!(change, MigrationChange::ActivateUnchecked { .. });
         match change {
             MigrationChange::Activate {
                 digest,
                 replace,
                 options,
-            } => self.activate(moment, principal, &digest, replace, options),
+            }
+            | MigrationChange::ActivateUnchecked {
+                digest,
+                replace,
+                options,
+            } => {
+                let options = options.skipping_invariants(skips);
+                self.activate(moment, principal, &digest, replace, options)
+            }
             MigrationChange::Cancel { plugin } => self.cancel(moment, &principal, &plugin),
         }
     }
@@ -233,6 +244,9 @@ impl Machine {
         let digest = plugin.digest();
         if let Some(moving) = self.state.migrations.get(&record.id) {
             if moving.row.to == digest {
+                if options.skip_invariants {
+                    self.skip_gate(moment, record.id)?;
+                }
                 return Ok(Ok(self.activation_reply("migrating", &plugin)));
             }
             let or_cancel = match self.cluster_version() {
@@ -335,11 +349,17 @@ impl Machine {
                 message,
             );
         }
+        // New indexes change no row.
+        let checks_invariants = self.cluster_version() >= VERSION_VERDICTS
+            && phase != Phase::Indexes
+            && !options.skip_invariants
+            && !plugin.invariants().is_empty();
         self.begin_migration(
             moment,
             &record,
             (Arc::clone(&plugin), phase),
             accounting,
+            checks_invariants,
             principal,
         )?;
         self.engine.check_plugins(self.state.running_versions())?;

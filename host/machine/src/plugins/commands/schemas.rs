@@ -127,7 +127,7 @@ impl Machine {
         self.write_new(moment, installed, moving, entries)?;
         if is_end {
             if moving.row.space_of(database + 1).is_none() {
-                return self.finish_migration(moment, installed);
+                return self.finish_migration(moment, installed, None);
             }
             (next.row.others.database, next.row.passed) = (database + 1, None);
         }

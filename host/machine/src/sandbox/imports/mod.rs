@@ -24,6 +24,7 @@ const INTERFACES: &[(&str, Option<Add>)] = &[
     ("hashes", Some(hashes::add)),
     ("log", Some(crate::plugins::logs::imports::add)),
     ("outbox", Some(crate::outbox::imports::add)),
+    ("pending", Some(crate::outbox::pending::imports::add)),
     ("random", Some(random::add)),
     ("settings", Some(crate::data::settings::imports::add)),
     ("state", Some(state::add)),

@@ -20,5 +20,6 @@ mod tables;
 mod time;
 mod turns;
 mod uploads;
+mod verdicts;
 mod versions;
 mod wasi;

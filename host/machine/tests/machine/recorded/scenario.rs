@@ -54,6 +54,7 @@ pub(super) fn record() -> Vec<Step> {
         schedules,
         webhooks,
         settings,
+        verdicts,
         access_rules,
     ] {
         part(&mut log);
@@ -115,6 +116,17 @@ fn tables(log: &mut Recorder) {
     log.remove("orders", false);
     log.install("orders-broken");
     log.activate(b"not a component");
+}
+
+fn verdicts(log: &mut Recorder) {
+    log.install("audited");
+    // The fee of the migration overdraws the account at the first attempt.
+    for call in ["audited.open 1 0", "audited.mint 1 5"] {
+        log.calls(call);
+        log.install("audited-next");
+        log.work();
+    }
+    log.remove("audited", true);
 }
 
 /// It comes last, because the other parts have no rules.
@@ -441,12 +453,12 @@ fn joins_and_removed_fields(log: &mut Recorder) {
 }
 
 fn bad_status(log: &mut Recorder) {
-    log.install("checkout");
+    log.install("charges");
     log.outbox(OutboxChange::SetEndpoint(Endpoint {
-        plugins: ["checkout".to_owned()].into(),
+        plugins: ["charges".to_owned()].into(),
         ..Endpoint::new("payments", vec!["https://example.com".into()])
     }));
-    log.calls("checkout.pay 7 900");
+    log.calls("charges.pay 7 900");
     for status in [401, 402] {
         (1..=6).for_each(|id| log.respond("payments", id, status));
         log.outbox(OutboxChange::Retry(Selection {
@@ -675,8 +687,8 @@ impl Recorder {
     /// Finishes background work. The checkpoint before it has the rows of an unfinished migration.
     fn work(&mut self) {
         self.checkpoint();
-        while self.rig.machine.views().latest().has_work() {
-            self.one(Command::Work);
+        while let Some(command) = self.rig.machine.views().latest().next_work().unwrap() {
+            self.one(command);
         }
         self.checkpoint();
     }

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use hostd_client::read::{KeyRange, Open, Scan};
 use hostd_client::{CallError, Client, PluginChange};
 use hostd_protocol::Revision;
@@ -34,12 +34,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 /// Compiles both versions of the plugin, and gives the nodes their secrets.
 pub(crate) fn prepare(fixtures: &mut Fixtures, plugins: &Path) -> Result<()> {
-    for file in ["beat.wasm", "beat-next.wasm"] {
-        let advice = || format!("{file}; make it with: cargo xtask plugins --all");
-        let component = std::fs::read(plugins.join(file)).with_context(advice)?;
-        fixtures.engine.compile(&component)?;
-        fixtures.beats.push(component.into());
-    }
+    fixtures.beats = fixtures.compile(plugins, &["beat.wasm", "beat-next.wasm"])?;
     fixtures.webhook_secrets = Some(deliveries::write_secrets(&fixtures.directory)?);
     Ok(())
 }

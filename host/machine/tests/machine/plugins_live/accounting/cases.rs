@@ -434,3 +434,25 @@ fn nan_is_a_loss_in_a_migration_as_a_whole_also_under_another_key() {
         );
     }
 }
+
+#[test]
+fn a_migration_as_a_whole_waits_for_its_verdict_from_cluster_version_14_on() {
+    let [mut older, mut app] = [13, 14].map(with_floats);
+    let row = app.encode('a', &json!({"id": 1, "token": 77}));
+    let next = Version {
+        state_version: 2,
+        writes: vec![row.clone()],
+        invariants: vec![json!({"name": "never", "summary": ""})],
+        ..version(2, floats())
+    };
+    older.upgrade(&next, options(false, false)).unwrap();
+    assert_eq!(older.info().state_version, 2);
+    app.upgrade(&next, options(false, false)).unwrap();
+    let waiting = app.0.one(write(row.clone()));
+    assert_eq!(code(&waiting), &RejectionCode::Migrating);
+    let verdict = app.view().next_work().unwrap().unwrap();
+    app.0.one(verdict).unwrap();
+    let reason = app.info().failed.unwrap().reason;
+    assert!(reason.contains("invariant never is broken"), "{reason}");
+    app.0.one(write(row)).unwrap();
+}

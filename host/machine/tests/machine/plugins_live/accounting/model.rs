@@ -249,7 +249,7 @@ impl Model {
                 .collect(),
             conversions: conversions.collect(),
             rules,
-            writes: Vec::new(),
+            ..Version::default()
         };
         println!("{kind}: {new:?}");
         Some(Release {

@@ -28,6 +28,8 @@ pub(crate) struct Version {
     pub(crate) state_version: u32,
     pub(crate) tables: Vec<Value>,
     pub(crate) conversions: Vec<Value>,
+    /// Each of them traps.
+    pub(crate) invariants: Vec<Value>,
     pub(crate) rules: Vec<Rule>,
     /// What a migration as a whole writes.
     pub(crate) writes: Vec<[Vec<u8>; 2]>,
@@ -88,8 +90,8 @@ impl Version {
         let migrates = by_key | u32::from(!self.writes.is_empty());
         let rest = [self.state_version, 0, 0, from, migrates, by_key, command, 1];
         let description = data.words(&[&name, &version, &name, &rest]);
-        let schema =
-            data.bytes(json!({"tables": self.tables, "conversions": self.conversions}).to_string());
+        let schema = json!({"tables": self.tables, "conversions": self.conversions, "invariants": self.invariants});
+        let schema = data.bytes(schema.to_string());
         let schema = data.words(&[&schema]);
         let token = data.words(&[&[1, 0, 0, 0]]);
         let ok = data.words(&[&[0, token, 1]]);

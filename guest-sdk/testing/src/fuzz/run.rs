@@ -1,0 +1,434 @@
+//! Takes steps on a host, and finds what is wrong after each.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use hostd_machine::{CallRecord, Called};
+use hostd_protocol::invariants::Verdict;
+use hostd_protocol::outbox::HttpResponse;
+use hostd_protocol::timers::job_of;
+use hostd_protocol::{Rejection, RejectionCode};
+use hostd_schema::{Dates, Schema};
+use serde_json::Value;
+
+use super::dictionary::Dictionary;
+use super::input::{Name, numbered};
+use super::step::{Act, Call, Caller, Ending, Step};
+use super::world::{CHANGES_MAX, Fields, World, digest, flatten};
+use crate::Request;
+use crate::script::story::{self, Story};
+
+/// A step lets no more time pass than so many rounds of timers need.
+const WAKES_MAX: u64 = 300;
+
+/// The ids that endpoints make up begin here, above those in scripts.
+const FIRST_ID: usize = 100;
+
+/// How often a command or a handler has run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Tally {
+    /// With those that were rejected.
+    pub runs: u64,
+    /// How many of them succeeded.
+    pub succeeded: u64,
+    /// Why it was last rejected, if it has never succeeded.
+    pub rejection: Option<String>,
+}
+
+/// Something that is wrong.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Fault {
+    /// The same for all steps that show it: an invariant, or what has failed and its code.
+    pub(super) name: String,
+    pub(super) message: String,
+    pub(super) shown: Shown,
+}
+
+/// How a script shows a fault.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Shown {
+    Error,
+    Outcome,
+    /// By the line `failed`.
+    Failed,
+}
+
+/// What runs need to know of the author's files.
+#[derive(Clone, Default)]
+pub(super) struct Known {
+    pub(super) dictionary: Rc<Dictionary>,
+    /// The failures that scripts expect, by [`Fault::message`] without its digits.
+    pub(super) accepted: BTreeSet<String>,
+    /// For each kind of request, examples of the ids that its endpoint makes up. A webhook may know them before the response.
+    pub(super) ids: BTreeMap<Name, BTreeMap<Name, String>>,
+}
+
+/// What a step has done.
+#[derive(Default)]
+pub(super) struct Done {
+    pub(super) has_effect: bool,
+    /// How many commands and handlers have run.
+    pub(super) calls: u64,
+    /// What was rejected, and why.
+    pub(super) rejections: Vec<(String, Rejection)>,
+    /// Digests of its behaviour. A step with a new one is worth going on from.
+    pub(super) features: Vec<u64>,
+    pub(super) fault: Option<Fault>,
+}
+
+pub(super) struct Run {
+    pub(super) story: Story,
+    pub(super) known: Known,
+    /// The running version's, in which no field of a row is secret.
+    pub(super) schema: Rc<Schema>,
+    declared: Arc<Schema>,
+    begins_old: bool,
+    pub(super) world: World,
+    /// The steps that were taken, with the values that they had, and whether they had an effect.
+    pub(super) taken: Vec<(Step, bool)>,
+    /// The same as a script, if that is wanted.
+    pub(super) lines: Option<Vec<String>>,
+    pub(super) ready: Vec<Request>,
+    pub(super) caller: Caller,
+    effects: usize,
+    /// Of all runs, for the version under test.
+    pub(super) tallies: BTreeMap<String, Tally>,
+}
+
+impl Run {
+    /// Each run begins in the present state of this story.
+    pub(super) fn new(mut story: Story, known: Known) -> Self {
+        story.host.mark();
+        let declared = story.host.schema();
+        Self {
+            begins_old: story.guard.is_old,
+            story,
+            known,
+            schema: revealed(&declared),
+            declared,
+            world: World::default(),
+            taken: Vec::new(),
+            lines: None,
+            ready: Vec::new(),
+            caller: Caller::default(),
+            effects: 0,
+            tallies: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn is_old(&self) -> bool {
+        self.story.guard.is_old
+    }
+
+    pub(super) fn rewind(&mut self) {
+        self.story.host.rewind();
+        self.story.guard.is_old = self.begins_old;
+        self.follow_version();
+        (self.world, self.caller, self.effects) = Default::default();
+        self.taken.clear();
+        self.ready.clear();
+    }
+
+    fn follow_version(&mut self) {
+        let declared = self.story.host.schema();
+        if !Arc::ptr_eq(&declared, &self.declared) {
+            (self.schema, self.declared) = (revealed(&declared), declared);
+        }
+    }
+
+    /// Takes these steps from the beginning, up to the first fault.
+    pub(super) fn replay(&mut self, steps: &[Step]) -> Option<Fault> {
+        self.rewind();
+        steps.iter().find_map(|step| self.take(step.clone())?.fault)
+    }
+
+    /// `None` if the step is not possible, as when it ends a request that was not sent.
+    pub(super) fn take(&mut self, mut step: Step) -> Option<Done> {
+        let request = match &step.act {
+            Act::End(origin, _) => {
+                let position = self.world.find(origin)?;
+                let is_it = |it: &&Request| self.world.requests.get(&it.id) == Some(&position);
+                Some((self.ready.iter().find(is_it)?.clone(), position))
+            }
+            Act::Upgrade if !self.is_old() => return None,
+            _ => None,
+        };
+        self.world.begin_step(step.id, self.effects);
+        let mut given = self.resolve(&mut step.act);
+        let mut done = Done::default();
+        let answer = self.perform(&mut step.act, request.as_ref().map(|it| &it.0), &mut done);
+        self.write_line(&step.act, request.as_ref().map(|it| &it.0));
+        let records = self.story.host.take_records();
+        done.calls = records.len() as u64;
+        for record in &records {
+            self.observe(record, &mut done);
+        }
+        if let (Act::Call(call), Some(answer)) = (&step.act, answer) {
+            if records.is_empty() {
+                self.count(call.command.to_string(), answer.as_ref().err(), &mut done);
+            }
+            if let Ok(reply) = answer {
+                flatten("reply", &reply, &mut given);
+                given.extend(
+                    call.caller
+                        .iter()
+                        .map(|it| ("caller".into(), it.name.clone())),
+                );
+                if done.has_effect || records.is_empty() && call.caller.is_some() {
+                    self.world.add(&format!("call {}", call.command), given);
+                }
+            }
+        } else {
+            done.has_effect = true;
+            if let Some((_, position)) = request {
+                self.world.update(position, given);
+            }
+        }
+        if done.has_effect {
+            self.effects += 1;
+            self.ready = self.story.host.requests();
+        }
+        if !self.is_old() {
+            done.fault = self.judge(&step.act, &done);
+        }
+        self.taken.push((step, done.has_effect));
+        Some(done)
+    }
+
+    /// Gives the linked values of a step what their fields have in this run, and returns all of its values.
+    fn resolve(&self, act: &mut Act) -> Fields {
+        let mut given = Fields::new();
+        for leaf in act.leaves() {
+            if let Some((origin, field)) = leaf.link.clone()
+                && let Some(position) = self.world.find(&origin)
+                && let (entity, own) = (&self.world.entities[position], leaf.text())
+                && entity.values(&field).all(|it| it != own)
+                && let Some(value) = entity.values(&field).next()
+            {
+                leaf.set(value);
+            }
+            flatten(&leaf.slot, &leaf.value, &mut given);
+        }
+        given
+    }
+
+    /// Returns the answer, if it is a call.
+    fn perform(
+        &mut self,
+        act: &mut Act,
+        request: Option<&Request>,
+        done: &mut Done,
+    ) -> Option<Result<Value, Rejection>> {
+        let host = &mut self.story.host;
+        // The records have the outcomes of handlers.
+        match act {
+            Act::Call(call) => return Some(self.call(call)),
+            Act::End(_, Ending::Unreachable) => drop(host.fail(request?)),
+            Act::End(_, Ending::Timeout) => drop(host.timeout(request?)),
+            Act::End(_, Ending::Response(response)) => {
+                let response = HttpResponse {
+                    status: response.status,
+                    headers: response.headers.clone(),
+                    body: response.body.word().into_bytes().into(),
+                    truncated: false,
+                };
+                drop(host.respond_with(request?, response));
+            }
+            Act::Advance(duration) => *duration = host.advance_within(*duration, Some(WAKES_MAX)).1,
+            Act::Outage(duration) => _ = host.outage(*duration),
+            Act::Retry(endpoint) => drop(story::retry(host, Some(endpoint))),
+            Act::Restart => host.restart(),
+            Act::Line(line) => drop(self.story.host_line(line)),
+            Act::Upgrade => {
+                done.fault = self.story.upgrade().err().map(|reason| Fault {
+                    name: "upgrade".into(),
+                    message: format!("the upgrade fails: {reason}"),
+                    shown: Shown::Error,
+                });
+                self.follow_version();
+            }
+        }
+        None
+    }
+
+    fn call(&mut self, call: &Call) -> Result<Value, Rejection> {
+        let host = &mut self.story.host;
+        if let Some(caller) = call.caller.as_ref().filter(|it| **it != self.caller) {
+            if let Some(claims) = &caller.claims {
+                let claims: Vec<_> = claims.iter().map(|it| (&*it.0, &*it.1)).collect();
+                host.call_as_end_user(&caller.name, &claims);
+            } else {
+                host.call_as(&caller.name);
+            }
+            if let Some(lines) = &mut self.lines {
+                lines.push(caller.line());
+            }
+            self.caller = caller.clone();
+        }
+        if let Some(request) = call.http(&self.schema) {
+            return Ok(serde_json::from_slice(&request.send(host)?.body).unwrap_or_default());
+        }
+        let reply = host.measure(&call.command, &call.arguments()).0?;
+        let command = self.schema.command(&call.command);
+        Ok(command.map_or(Value::Null, |it| {
+            self.schema.reply_json(&it.reply, &reply, Dates::default())
+        }))
+    }
+
+    fn write_line(&mut self, act: &Act, request: Option<&Request>) {
+        let Some(lines) = &mut self.lines else { return };
+        let request = request.map(|request| {
+            let oldest = self.ready.iter().find(|it| it.endpoint == request.endpoint);
+            (
+                &*request.endpoint,
+                (oldest != Some(request)).then_some(request.id),
+            )
+        });
+        lines.push(act.line(&self.schema, request.unwrap_or_default()));
+    }
+
+    fn observe(&mut self, record: &CallRecord, done: &mut Done) {
+        let has_nested = record
+            .nested
+            .iter()
+            .any(|it| it.took_effect && !it.writes.is_empty());
+        done.has_effect |= has_nested || !record.writes.is_empty() || !record.requests.is_empty();
+        let mut sent = BTreeSet::new();
+        for request in record.requests.iter().take(CHANGES_MAX) {
+            let position = self.world.send(&self.schema, request);
+            let ids = self.known.ids.get(self.world.entities[position].kind());
+            let number = FIRST_ID + self.world.requests.len();
+            let ids = ids
+                .into_iter()
+                .flatten()
+                .map(|(slot, it)| (slot.clone(), numbered(it, number)));
+            self.world.update(position, ids.collect());
+            sent.insert(&request.handler);
+        }
+        let name = match &record.called {
+            _ if record.plugin.as_deref() != Some(&self.schema.name) => return,
+            Called::Command { name, .. } | Called::Schedule { name, .. } => name.clone(),
+            Called::Handler { name, .. } => format!("response {name}"),
+            Called::Timer(id) => job_of(id).map_or("timer".into(), |(kind, _)| {
+                format!("job {}", String::from_utf8_lossy(kind))
+            }),
+            Called::Rows { .. } => return,
+        };
+        let rejection = record.outcome.as_ref().err();
+        let path = digest((&name, self.is_old(), rejection.map(code), sent));
+        // Fuel tells paths apart, but it also varies a little with the values.
+        let fuel = (record.fuel.max(1) as f64).log(1.15) as u32;
+        done.features
+            .push(digest((path, fuel, record.writes.len().min(8))));
+        let waiting = self
+            .ready
+            .iter()
+            .filter_map(|it| self.world.requests.get(&it.id));
+        let waiting = waiting.map(|it| self.world.entities[*it].kind());
+        let waiting = digest(
+            waiting
+                .filter(|it| it.starts_with("response"))
+                .collect::<BTreeSet<_>>(),
+        );
+        for change in record.writes.iter().take(CHANGES_MAX) {
+            let written = self
+                .world
+                .write((&self.schema, &self.known.dictionary), change, path);
+            if let Some([transition, succession, crowd]) = written {
+                done.features.extend([
+                    transition,
+                    succession,
+                    crowd,
+                    digest((transition, waiting)),
+                ]);
+            }
+        }
+        self.count(name, rejection, done);
+    }
+
+    fn count(&mut self, name: String, rejection: Option<&Rejection>, done: &mut Done) {
+        done.rejections
+            .extend(rejection.map(|it| (name.clone(), it.clone())));
+        if self.is_old() {
+            return;
+        }
+        let tally = self.tallies.entry(name).or_default();
+        tally.runs += 1;
+        tally.succeeded += u64::from(rejection.is_none());
+        let rejection = rejection.filter(|_| tally.succeeded == 0);
+        tally.rejection = rejection.map(|it| format!("{}: {}", code(it), it.message));
+    }
+
+    fn judge(&self, act: &Act, done: &Done) -> Option<Fault> {
+        let failures = done.rejections.iter().filter(|it| is_fault(act, &it.1));
+        let mut faults = failures.map(|(name, rejection)| Fault {
+            name: format!("{name} {}", code(rejection)),
+            message: failure(name, rejection),
+            shown: match act {
+                Act::Advance(_) | Act::Outage(_) => Shown::Failed,
+                _ => Shown::Outcome,
+            },
+        });
+        let fault = faults.find(|it| !self.known.accepted.contains(&without_digits(&it.message)));
+        if fault.is_some() || !done.has_effect {
+            return fault;
+        }
+        let mut all = self.story.host.invariants().into_iter();
+        all.find(|it| it.verdict() != Verdict::Holds)
+            .map(|checked| Fault {
+                message: checked.to_string(),
+                name: checked.name,
+                shown: Shown::Error,
+            })
+    }
+}
+
+fn revealed(schema: &Schema) -> Rc<Schema> {
+    let Schema { tables, types, .. } = schema.revealing();
+    Rc::new(Schema {
+        tables,
+        types,
+        ..schema.clone()
+    })
+}
+
+/// Whether a plugin must not answer this step with this rejection.
+fn is_fault(act: &Act, rejection: &Rejection) -> bool {
+    use RejectionCode::{FuelExhausted, MemoryExceeded, ReadOnly, Trapped};
+    let is_crash = matches!(
+        rejection.code,
+        Trapped | FuelExhausted | MemoryExceeded | ReadOnly
+    );
+    let is_about_rows = matches!(code(rejection), "not_found" | "duplicate");
+    match act {
+        _ if story::missing_endpoint(&rejection.message).is_some() => false,
+        Act::Call(_) => is_crash,
+        Act::Advance(_) | Act::Outage(_) => true,
+        // A handler rightly fails if it cannot tell what the endpoint has done. And a guess may be nothing that it ever sends.
+        Act::End(_, Ending::Response(response)) => !response.is_guess || is_about_rows,
+        Act::End(..) => is_crash || is_about_rows,
+        _ => false,
+    }
+}
+
+fn code(rejection: &Rejection) -> &str {
+    match &rejection.code {
+        RejectionCode::Rejected(own) => own,
+        other => other.as_str(),
+    }
+}
+
+pub(super) fn failure(name: &str, rejection: &Rejection) -> String {
+    format!(
+        "{name} fails with {}: {}",
+        code(rejection),
+        rejection.message
+    )
+}
+
+/// A message without its ids and amounts.
+pub(super) fn without_digits(message: &str) -> String {
+    message.replace(char::is_numeric, "")
+}

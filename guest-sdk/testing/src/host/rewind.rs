@@ -1,0 +1,71 @@
+//! Lets the fuzzer return to one state hundreds of times in a second.
+
+use std::sync::Arc;
+
+use hostd_machine::{CallRecord, Catalogue};
+use hostd_protocol::{Batch, Entry, TimeNs};
+
+use super::{Host, IN_MEMORY, open, tick};
+use crate::disk::Disk;
+
+/// The host as it was at its last checkpoint.
+pub(super) struct Mark {
+    index: u64,
+    clock: TimeNs,
+    plugins: Arc<Catalogue>,
+    /// The disk of that time, if a restart has written a later checkpoint.
+    disk: Option<Disk>,
+    /// What has run since [`Host::take_records`].
+    pub(super) records: Vec<CallRecord>,
+}
+
+impl Host {
+    /// Marks the present state, and writes no more checkpoints.
+    pub(crate) fn mark(&mut self) {
+        self.mark = Some(Mark {
+            index: self.index,
+            clock: self.clock,
+            plugins: self.view().shared_catalogue(),
+            disk: None,
+            records: Vec::new(),
+        });
+    }
+
+    /// Returns to the marked state.
+    pub(crate) fn rewind(&mut self) {
+        let mark = self.mark.as_mut().expect("a state is marked");
+        (self.index, self.clock) = (mark.index, mark.clock);
+        mark.records.clear();
+        if let Some(disk) = mark.disk.take() {
+            (self.machine, self.disk) = (None, disk);
+            self.machine = Some(open(&self.engine, &self.disk, &self.records));
+        } else {
+            let plugins = Arc::clone(&mark.plugins);
+            self.machine_mut().rewind(&plugins).expect(IN_MEMORY);
+        }
+        self.events.clear();
+        self.call_as("test");
+    }
+
+    pub(crate) fn take_records(&mut self) -> Vec<CallRecord> {
+        let mark = self.mark.as_mut().expect("a state is marked");
+        std::mem::take(&mut mark.records)
+    }
+
+    /// Takes an entry and a nanosecond, as a checkpoint does. So a script gets the same times and random numbers.
+    pub(super) fn skip_checkpoint(&mut self) {
+        self.entry(Entry::Batch(Batch {
+            time: self.clock,
+            seed: [0; 16],
+            commands: vec![tick()],
+        }));
+        self.machine().publish();
+    }
+
+    pub(super) fn save_before_restart(&mut self) {
+        if let Some(mark) = &mut self.mark {
+            mark.disk.get_or_insert_with(|| self.disk.copy());
+            self.machine_mut().save().expect(IN_MEMORY);
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! What every dry run does, on a node or from an archive: it tries the upgrade on the newest state, and counts the replayed
+//! calls. It must not know how they are replayed.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Write as _,
+    sync::Arc,
+};
+
+use hostd_machine::{CallRecord, Called, Invariant, Plugin, Replay, View};
+use hostd_protocol::{
+    Access, Difference, DryRun, Failure, Rejection, Revision,
+    invariants::Verdict,
+    migration::{MigrationDryRun, MigrationReport, UpgradeOptions},
+    timers::job_of,
+    trial::{CallGroup, Trial, TriedInvariant},
+};
+
+use super::{
+    HistoryError, inner,
+    run::{Comparison, Run},
+};
+
+/// A dry run that is under way.
+pub(super) struct Tally {
+    pub(super) report: DryRun,
+    /// Why the new version cannot take over.
+    pub(super) refusal: Option<Failure>,
+    pub(super) invariants: Vec<TriedInvariant>,
+    migration: Option<MigrationReport>,
+    groups: BTreeMap<String, CallGroup>,
+    never_replayed: BTreeSet<String>,
+}
+
+impl Tally {
+    /// Lets the candidate take over the newest state, as an upgrade would, and checks its invariants there.
+    pub(super) fn begin(
+        mut newest: Replay,
+        (candidate, component): (&Plugin, &[u8]),
+        options: UpgradeOptions,
+    ) -> Result<Self, HistoryError> {
+        let (described, before) = (candidate.description(), newest.view());
+        let name = &described.name;
+        let Some((present, layout)) = before.catalogue().version(name) else {
+            return Err(HistoryError::Absent(format!(
+                "no plugin named '{name}' runs; add it with `hostctl plugin install`"
+            )));
+        };
+        let taken = newest.take_over(component, options)?;
+        let mut tally = Self {
+            report: DryRun {
+                plugin: name.clone(),
+                present,
+                candidate: described.version.clone(),
+                same_layout: described.state_version == layout,
+                checkpoint: 0,
+                available: 0,
+                calls: 0,
+                takes_over: taken.clone().unwrap_or_default(),
+                differing: 0,
+                differences: Vec::new(),
+                fuel_present: 0,
+                fuel_candidate: 0,
+            },
+            refusal: None,
+            invariants: Vec::new(),
+            migration: newest.report.take(),
+            groups: BTreeMap::new(),
+            never_replayed: entry_points(candidate),
+        };
+        if let Err(mut rejection) = taken {
+            for Invariant { name: own, .. } in candidate.invariants() {
+                if rejection.message.contains(&format!("invariant {own} is"))
+                    && is_broken(&before, name, own)?
+                {
+                    let _ = write!(
+                        rejection.message,
+                        ". {own} is broken already before the upgrade"
+                    );
+                }
+            }
+            tally.refusal = Some(tally.refused(&rejection).into());
+        } else if !options.skip_invariants {
+            for checked in newest.view().audit(name)?.finish()? {
+                let was_broken = checked.verdict() == Verdict::Broken
+                    && (newest.shares_rows(&before, name)
+                        || is_broken(&before, name, &checked.name)?);
+                tally.invariants.push(TriedInvariant {
+                    checked,
+                    was_broken,
+                    replayed: None,
+                });
+            }
+        }
+        Ok(tally)
+    }
+
+    pub(super) fn refused(&self, rejection: &Rejection) -> HistoryError {
+        let (name, version) = (&self.report.plugin, &self.report.candidate);
+        let reason = &rejection.message;
+        HistoryError::Absent(format!("{name} {version} cannot take over: {reason}"))
+    }
+
+    /// Counts a call as both versions ran it. Returns its difference, and how many of its group differ by now.
+    pub(super) fn add(
+        &mut self,
+        comparison: Comparison<'_>,
+        runs: [Option<&Run>; 2],
+    ) -> Option<(Difference, u64)> {
+        let (report, record) = (&mut self.report, &runs[0].or(runs[1])?.record);
+        let plugin = report.plugin.as_str();
+        let [present, candidate] = runs.map(|run| run.map_or(0, |run| run.fuel_of(plugin)));
+        report.calls += u64::from(runs[0].is_some());
+        report.fuel_present += present;
+        report.fuel_candidate += candidate;
+        let name = name_of(record, plugin);
+        // A call that the host has refused says nothing about the code.
+        if let Some(run) = runs[1].filter(|_| candidate > 0) {
+            self.never_replayed.remove(&name);
+            for call in &run.record.nested {
+                if inner::callee(call) == plugin {
+                    self.never_replayed.remove(&call.command);
+                }
+            }
+        }
+        let group = self.groups.entry(name).or_default();
+        group.calls += 1;
+        let difference = comparison.difference(runs)?;
+        let revision = Revision {
+            index: record.index,
+            position: record.offset,
+        };
+        report.differing += 1;
+        group.differing += 1;
+        group.first = group.first.into_iter().chain([revision]).min();
+        Some((difference, group.differing))
+    }
+
+    /// Checks the invariants on what the candidate has written up to a call. Those that are broken in
+    /// the state of the `present` version do not count.
+    pub(super) fn audit(
+        &mut self,
+        last: Revision,
+        candidate: &Arc<View>,
+        present: Option<&Arc<View>>,
+    ) -> Result<(), HistoryError> {
+        let plugin = &self.report.plugin;
+        for tried in &mut self.invariants {
+            let audit = candidate.audit(plugin);
+            // The log may have replaced or removed the candidate.
+            if tried.replayed.is_none()
+                && tried.checked.verdict() == Verdict::Holds
+                && let Ok(audit) = audit.and_then(|it| it.only(&tried.checked.name))
+                && let Some(checked) = audit.finish()?.pop()
+                && checked.verdict() != Verdict::Holds
+                && !present.map_or(Ok(false), |it| is_broken(it, plugin, &checked.name))?
+            {
+                tried.replayed = Some((last, checked));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn finish(self) -> Trial {
+        let named = |(name, group)| CallGroup { name, ..group };
+        Trial {
+            run: MigrationDryRun {
+                report: self.migration,
+                calls: self.refusal.map_or(Ok(self.report), Err),
+            },
+            groups: self.groups.into_iter().map(named).collect(),
+            never_replayed: self.never_replayed.into_iter().collect(),
+            invariants: self.invariants,
+        }
+    }
+}
+
+/// Compiles a version that is to be tried.
+pub(super) fn compile(replay: &Replay, component: &[u8]) -> Result<Arc<Plugin>, HistoryError> {
+    let compiled = replay.compile(component)?;
+    compiled.map_err(|rejection| HistoryError::Absent(rejection.message))
+}
+
+/// Lets a version take over a state of the past. What it would have lost or broken then says nothing about the upgrade.
+pub(super) fn take_over_past(
+    replay: &mut Replay,
+    component: &[u8],
+    mut options: UpgradeOptions,
+) -> Result<Result<String, Rejection>, HistoryError> {
+    options.keep_old_values |= !options.allow_data_loss;
+    options.allow_data_loss = true;
+    options.skip_invariants = true;
+    replay.reset_misread_settings(component)?;
+    Ok(replay.take_over(component, options)?)
+}
+
+/// Whether the version that runs in a view has an invariant of this name, which is broken.
+fn is_broken(view: &Arc<View>, plugin: &str, invariant: &str) -> Result<bool, HistoryError> {
+    let Ok(audit) = view.audit(plugin).and_then(|it| it.only(invariant)) else {
+        return Ok(false);
+    };
+    Ok(audit.finish()?.iter().any(|it| it.broken > 0))
+}
+
+/// All that the log can run of a version, named as by [`name_of`].
+fn entry_points(plugin: &Plugin) -> BTreeSet<String> {
+    let (schema, commands) = (plugin.schema(), plugin.description().commands.iter());
+    let writes = commands.filter(|it| it.access == Access::Write);
+    let mut names: BTreeSet<_> = writes.map(|it| it.name.clone()).collect();
+    names.extend((schema.handlers.iter()).map(|it| format!("response {}", it.name)));
+    names.extend(schema.jobs.iter().map(|it| format!("job {}", it.name)));
+    names.extend(schema.timer.as_ref().map(|_| "timer".into()));
+    names
+}
+
+/// The [name of a call's group](CallGroup::name).
+fn name_of(record: &CallRecord, plugin: &str) -> String {
+    let name = match &record.called {
+        Called::Command { name, .. } | Called::Schedule { name, .. } => {
+            let own = name.split_once('.').map_or(name.as_str(), |it| it.1);
+            own.to_ascii_lowercase()
+        }
+        Called::Handler { name, .. } => format!("response {name}"),
+        Called::Timer(id) => match job_of(id) {
+            Some((job, _)) => format!("job {}", String::from_utf8_lossy(job)),
+            None => "timer".into(),
+        },
+        Called::Rows { verb, .. } => format!("table {verb}"),
+    };
+    match record.plugin.as_deref() {
+        Some(caller) if caller != plugin => format!("{caller}.{name}"),
+        _ => name,
+    }
+}

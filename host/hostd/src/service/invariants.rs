@@ -1,0 +1,40 @@
+//! The steps of `hostctl plugin audit`. An audit is kept in a read snapshot, whose limits bound its memory. It works only
+//! while a request waits for it, so it ends when its client goes away.
+
+use std::sync::Arc;
+
+use hostd_gateway::Caller;
+use hostd_protocol::invariants::AuditStep;
+use hostd_protocol::{CallError, Response};
+
+use super::Service;
+use super::query::{off_thread, query_fault};
+use crate::invariants::advance;
+
+impl Service {
+    pub(super) async fn audit_step(
+        &self,
+        caller: &Caller,
+        step: AuditStep,
+    ) -> Result<Response, CallError> {
+        // Not a turn of the long queries, for which the application's own reads wait.
+        let turn = Arc::clone(&self.auditing).lock_owned().await;
+        self.check_snapshot_reader(caller)?;
+        let pinned = self.read_snapshots.touch(caller, step.snapshot)?;
+        off_thread(move || {
+            let _turn = turn;
+            // It is not put back after a fault, which leaves a step half counted.
+            let begun = pinned.audit.lock().take().filter(|it| it.0 == step);
+            let mut audit = match (begun, &step.invariant) {
+                (Some((_, audit)), _) => audit,
+                (None, Some(name)) => pinned.view.audit(&step.plugin)?.only(name)?,
+                (None, None) => pinned.view.audit(&step.plugin)?,
+            };
+            let is_done = advance(&mut audit).map_err(query_fault)?;
+            let checked = audit.checked().to_vec();
+            *pinned.audit.lock() = Some((step, audit));
+            Ok(Response::Audit { checked, is_done })
+        })
+        .await
+    }
+}

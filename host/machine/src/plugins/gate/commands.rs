@@ -1,0 +1,58 @@
+//! Lets a migration wait for the verdict on its result, and ends it with that verdict.
+
+use hostd_protocol::migration::MigrationVerdict;
+use hostd_protocol::{Outcome, Reply};
+
+use crate::Fault;
+use crate::machine::Machine;
+use crate::plugins::catalogue::Installed;
+use crate::plugins::commands::convert::Halt;
+use crate::plugins::migrations::{Gate, Moving};
+use crate::time::Moment;
+
+impl Machine {
+    /// All rows are converted: the new version takes over, unless its invariants must be checked first.
+    pub(crate) fn reach_gate(
+        &mut self,
+        moment: &Moment<'_>,
+        installed: &Installed,
+        mut moving: Moving,
+    ) -> Result<(), Halt> {
+        if moving.row.gate.is_none() {
+            return self.finish_migration(moment, installed, None);
+        }
+        moving.row.gate = Some(Gate::Reached);
+        self.put_migration(moment, installed.id, moving);
+        Ok(())
+    }
+
+    /// Ends the migration that a verdict is about. Replies nil if that one does not wait any more.
+    #[hostd_planted::site("ignore-verdict")]
+    pub(crate) fn apply_verdict(
+        &mut self,
+        moment: &Moment<'_>,
+        verdict: &MigrationVerdict,
+    ) -> Result<Outcome, Fault> {
+        let installed = self.state.catalogue.get(&verdict.plugin).filter(|it| {
+            let moving = self.state.migrations.get(&it.id);
+            moving.is_some_and(|it| it.row.awaits_verdict() && it.row.since == verdict.since)
+        });
+        let Some(installed) = installed.cloned() else {
+            return Ok(Ok(Reply::Nil));
+        };
+        let finished = self.finish_migration(moment, &installed, verdict.failure.clone());
+        self.fail_if_halted(moment, installed.id, finished)?;
+        Ok(Ok(Reply::Ok))
+    }
+
+    /// Lets a migration that has begun take over without a verdict.
+    pub(crate) fn skip_gate(&mut self, moment: &Moment<'_>, id: u32) -> Result<(), Fault> {
+        let (mut moving, installed) = self.migration_of(id)?;
+        if moving.row.gate.take() == Some(Gate::Reached) {
+            let finished = self.finish_migration(moment, &installed, None);
+            return self.fail_if_halted(moment, id, finished);
+        }
+        self.put_migration(moment, id, moving);
+        Ok(())
+    }
+}

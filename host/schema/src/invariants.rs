@@ -1,0 +1,41 @@
+//! The invariants that a plugin declares. They are not part of [`Schema`](crate::Schema): no client can call them.
+
+use serde::{Deserialize, Serialize};
+
+use crate::SCHEMA_BYTES_MAX;
+
+/// A named read that fails with a message if the state is wrong.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Invariant {
+    /// Its name.
+    pub name: String,
+    /// What it states; may be empty.
+    #[serde(default)]
+    pub summary: String,
+    /// The table of which it checks each row, if it has that form.
+    pub table: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Document {
+    invariants: Vec<Invariant>,
+}
+
+impl Invariant {
+    /// Those in a plugin's export `schema`, which is empty if it has none.
+    pub fn all_in(exported: &str) -> Result<Vec<Self>, String> {
+        if exported.is_empty() || exported.len() > SCHEMA_BYTES_MAX {
+            return Ok(Vec::new());
+        }
+        let Document { invariants } = serde_json::from_str(exported)
+            .map_err(|error| format!("the invariants are malformed: {error}"))?;
+        Ok(invariants)
+    }
+
+    /// What the plugin gets in place of a command's name. No command can have this name.
+    pub fn command(&self) -> String {
+        format!("invariant:{}", self.name)
+    }
+}

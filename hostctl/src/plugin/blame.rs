@@ -1,0 +1,222 @@
+//! `hostctl plugin blame`: names the first call after which an invariant has failed.
+
+use std::path::PathBuf;
+
+use hostd_backup::{BlameQuery, Cause};
+use hostd_protocol::Logged;
+use hostd_protocol::backup::Target;
+use hostd_protocol::invariants::{Checked, Verdict};
+use hostd_protocol::json::of_logged_command;
+use hostd_protocol::past::{LoggedCommand, RowChange};
+use serde_json::json;
+
+use super::coverage::{covered_json, covered_words};
+use crate::args::{Format, Global};
+use crate::exit::Exit;
+use crate::output::{self, Page};
+use crate::past;
+use crate::past::log::{call_words, caller, row_words};
+
+/// Rows of one call that the text lists.
+const SHOWN_ROWS: usize = 20;
+
+#[derive(Debug, clap::Args)]
+#[command(mut_arg("archive", |it| it.help(past::ONLY_ARCHIVE)))]
+#[command(after_help = "\
+Examples:
+  hostctl plugin blame shop paid-once --since 7d
+  hostctl plugin blame shop paid-once --with shop.wasm    an invariant that was written later
+
+hostctl replays the cluster's archive (hostd --backup-to) on this machine. It is for admins. Exit codes: 0 the invariant \
+has always held; 4 it has failed, or a part of the period could not be checked.")]
+pub(crate) struct Blame {
+    /// Name of the plugin
+    name: String,
+    /// The invariant, as `hostctl plugin audit` names it
+    invariant: String,
+    /// Take the invariant from this component [default: the version that ran at each moment]
+    #[arg(long, value_name = "FILE")]
+    with: Option<PathBuf>,
+    /// Begin so long ago (7d), at a time, or with a revision [default: the archive's oldest moment]
+    #[arg(long, value_name = "TIME|REVISION", value_parser = past::since_or_age)]
+    since: Option<Target>,
+    /// Check a costly invariant after every call too, to find a failure that soon healed
+    #[arg(long)]
+    exhaustive: bool,
+    #[command(flatten)]
+    source: past::Source,
+}
+
+pub(super) async fn run(global: &Global, options: Blame) -> Result<(), Exit> {
+    let (plugin, invariant) = (&options.name, &options.invariant);
+    let query = BlameQuery {
+        plugin: plugin.clone(),
+        invariant: invariant.clone(),
+        with: options
+            .with
+            .as_deref()
+            .map(super::dry_run::read)
+            .transpose()?,
+        since: options.since,
+        is_exhaustive: options.exhaustive,
+    };
+    let found = past::with(global, options.source, async |past| {
+        Ok(past.blame(query).await?)
+    })
+    .await?;
+    let again = options.since.map(|_| {
+        let with = options.with.as_deref().map(super::new::quoted);
+        let with = with.map_or_else(String::new, |file| format!(" --with {file}"));
+        format!("hostctl plugin blame {plugin} {invariant}{with}")
+    });
+    conclude(global.output, [plugin, invariant], &found, again)
+}
+
+/// Prints the result, and decides the exit code. `again` is the command that searches a longer period, if there is one.
+fn conclude(
+    format: Format,
+    [plugin, invariant]: [&str; 2],
+    found: &hostd_backup::Blame,
+    again: Option<String>,
+) -> Result<(), Exit> {
+    let (covered, mut page) = (&found.covered, Page::default());
+    if covered.ends.is_some() {
+        page.line(&format!("searched {}", covered_words(covered)));
+    }
+    for note in &covered.notes {
+        page.wrapped("note: ", note);
+    }
+    let newest = found.newest.as_ref().map(Checked::verdict);
+    let mut object = json!({"plugin": plugin, "invariant": invariant, "covered": covered_json(covered), "newest": newest});
+    let mut next = Vec::new();
+    let (result, ending) = match &found.failure {
+        None if covered.has_holes || covered.ends.is_none() || newest > Some(Verdict::Holds) => {
+            let message = "no failure was found, but not all of the period could be checked";
+            ("incomplete", Err(Exit::Incomplete(message.into())))
+        }
+        None => {
+            page.line(&format!(
+                "invariant {invariant} has not failed in this period"
+            ));
+            ("holds", Ok(()))
+        }
+        Some((checked, cause)) => {
+            page.line(&checked.to_string());
+            object["failure"] = json!(checked);
+            let result = match cause {
+                Cause::Before(revision) => {
+                    page.line(&format!(
+                        "it was so already before revision {revision}, and what led there was not searched"
+                    ));
+                    object["before"] = revision.to_string().into();
+                    next.push(again.unwrap_or_else(|| format!("hostctl plugin audit {plugin}")));
+                    "broken_before"
+                }
+                Cause::Declared(revision) => {
+                    page.line(&format!(
+                        "it was so already at revision {revision}, where it could first be checked"
+                    ));
+                    object["before"] = revision.next().to_string().into();
+                    next.push(format!(
+                        "hostctl plugin blame {plugin} {invariant} --with FILE"
+                    ));
+                    "broken_before"
+                }
+                Cause::Commands(commands) => {
+                    add_commands(&mut page, commands);
+                    let json = |it| of_logged_command(it, humantime::format_rfc3339_micros);
+                    object["calls"] = commands.iter().map(json).collect();
+                    next = next_commands(plugin, checked, commands, newest);
+                    "broken"
+                }
+            };
+            if newest == Some(Verdict::Holds) {
+                page.line(
+                    "it holds again at the archive's end; a later --since finds later failures",
+                );
+            }
+            if checked.verdict() == Verdict::Unknown {
+                let message = "the search ends where the invariant cannot run to its end; try a cheaper one with --with";
+                ("unknown", Err(Exit::Incomplete(message.into())))
+            } else {
+                (
+                    result,
+                    Err(Exit::Broken(format!(
+                        "next, run `{}`",
+                        next.join("`, then `")
+                    ))),
+                )
+            }
+        }
+    };
+    (object["result"], object["next"]) = (result.into(), next.into());
+    let printed = match format {
+        Format::Json => output::json(&object),
+        Format::Text => page.print(),
+    };
+    ending.and(printed.map_err(Exit::from))
+}
+
+fn add_commands(page: &mut Page, commands: &[LoggedCommand]) {
+    page.line(match commands {
+        [_] => "first after this call:",
+        _ => "first after these calls, which took effect together:",
+    });
+    page.line("");
+    for command in commands {
+        let (line, rows) = (
+            &command.lines[0],
+            command.rows.as_deref().unwrap_or_default(),
+        );
+        let time = line.time.map_or_else(|| "-".into(), output::date);
+        let who = caller(&line.logged).unwrap_or("the cluster");
+        page.line(&format!("{}-{}  {time}  by {who}", line.index, line.offset));
+        page.wrapped("  ", &call_words(&line.logged));
+        for row in rows.iter().take(SHOWN_ROWS) {
+            page.line(&format!("    {}", row_words(row)));
+        }
+        match rows.len() {
+            0 if is_upgrade(command) => page.line("    another version took over, with its rows and its invariants"),
+            0 => page.line("    it changed no row; an invariant can also depend on time, timers, requests and settings"),
+            1..=SHOWN_ROWS => {}
+            all => page.line(&format!("    and {} more", all - SHOWN_ROWS)),
+        }
+    }
+    page.line("");
+}
+
+fn is_upgrade(command: &LoggedCommand) -> bool {
+    matches!(&command.lines[0].logged, Logged::Own { what, .. } if ["activate", "work", "verdict"].contains(&what.as_str()))
+}
+
+/// The commands that show more, and the one that repairs.
+fn next_commands(
+    plugin: &str,
+    checked: &Checked,
+    commands: &[LoggedCommand],
+    newest: Option<Verdict>,
+) -> Vec<String> {
+    let line = &commands[0].lines[0];
+    let revision = format!("{}-{}", line.index, line.offset);
+    let failed = checked.failures.first().and_then(|it| it.key.as_ref());
+    let is_failed = |row: &RowChange| {
+        Some(&row.table) == checked.table.as_ref() && Some(&row.key.join("/")) == failed
+    };
+    let rows = commands.iter().flat_map(|it| it.rows.iter().flatten());
+    let rows = rows.filter(|it| !it.table.is_empty());
+    let Some(row) = rows.min_by_key(|it| !is_failed(it)) else {
+        return vec![match &checked.table {
+            Some(table) if is_upgrade(&commands[0]) => {
+                format!("hostctl data {plugin} {table} --before {revision}")
+            }
+            _ => format!("hostctl log show --plugin {plugin} --until {revision}"),
+        }];
+    };
+    let words = [&row.plugin, &row.table].into_iter().chain(&row.key);
+    let words = shlex::try_join(words.map(String::as_str)).unwrap_or_default();
+    let mut next = vec![format!("hostctl history {words}")];
+    if checked.verdict() == Verdict::Broken && newest != Some(Verdict::Holds) {
+        next.push(format!("hostctl table undo {revision} --dry-run"));
+    }
+    next
+}

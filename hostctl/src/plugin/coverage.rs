@@ -1,0 +1,93 @@
+//! What a replay has covered, as text and JSON: its period, its commands, and the invariants of a dry run.
+
+use hostd_backup::Covered;
+use hostd_protocol::backup::Point;
+use hostd_protocol::invariants::Verdict;
+use hostd_protocol::trial::{CallGroup, Trial, TriedInvariant};
+use serde_json::{Value, json};
+
+use crate::output::{self, Page, Table};
+
+/// Such as `from revision 7 (…) to revision 90 (…)`.
+pub(super) fn covered_words(covered: &Covered) -> String {
+    let words = |point: Point| format!("revision {} ({})", point.index, output::date(point.date));
+    match covered.ends {
+        Some([first, last]) => format!("from {} to {}", words(first), words(last)),
+        None => "in this period".into(),
+    }
+}
+
+pub(super) fn covered_json(covered: &Covered) -> Value {
+    let point = |point: Point| json!({"index": point.index, "time": output::date(point.date)});
+    let [first, last] = covered.ends.map(|it| it.map(point)).unwrap_or_default();
+    json!({"first": first, "last": last, "has_holes": covered.has_holes, "notes": covered.notes})
+}
+
+pub(super) fn add_groups(page: &mut Page, groups: &[CallGroup]) {
+    let row = |it: &CallGroup| {
+        let first = it.first.map_or_else(|| "-".into(), |it| it.to_string());
+        vec![
+            it.name.clone(),
+            it.calls.to_string(),
+            it.differing.to_string(),
+            first,
+        ]
+    };
+    let rows = groups.iter().map(row).collect();
+    page.line("");
+    page.whole_table(&Table::new(
+        &["COMMAND", "CALLS", "DIFFERENT", "FIRST"],
+        rows,
+    ));
+    page.line("");
+}
+
+pub(super) fn add_never_replayed(page: &mut Page, trial: &Trial) {
+    let mut names = trial.never_replayed.clone();
+    names.push("reads (they are not logged)".into());
+    page.wrapped("never replayed: ", &names.join(", "));
+}
+
+pub(super) fn add_invariants(page: &mut Page, trial: &Trial) {
+    for tried in &trial.invariants {
+        let checked = &tried.checked;
+        if tried.was_broken {
+            page.line(&format!("already before the upgrade, {checked}"));
+        } else if checked.verdict() != Verdict::Holds {
+            page.line(&format!("after the upgrade, {checked}"));
+        } else if tried.replayed.is_none() {
+            page.line(&checked.to_string());
+        }
+        if let Some((revision, checked)) = &tried.replayed {
+            page.line(&format!(
+                "after the new version has replayed {revision}, {checked}"
+            ));
+        }
+    }
+}
+
+/// The worst result of an invariant.
+pub(super) fn verdict(tried: &TriedInvariant) -> Verdict {
+    let replayed = tried.replayed.iter().map(|it| it.1.verdict());
+    replayed.fold(tried.checked.verdict(), Verdict::max)
+}
+
+pub(super) fn add_json(object: &mut Value, trial: &Trial) {
+    let group = |it: &CallGroup| {
+        let first = it.first.map(|it| it.to_string());
+        json!({"name": it.name, "calls": it.calls, "differing": it.differing, "first": first})
+    };
+    let invariant = |it: &TriedInvariant| {
+        let mut object = json!(it.checked);
+        object["verdict"] = json!(verdict(it));
+        object["was_broken"] = it.was_broken.into();
+        if let Some((revision, checked)) = &it.replayed {
+            object["replayed"] =
+                json!({"revision": revision.to_string(), "failures": checked.failures});
+        }
+        object
+    };
+    object["groups"] = trial.groups.iter().map(group).collect();
+    object["never_replayed"] = json!(trial.never_replayed);
+    object["invariants"] = trial.invariants.iter().map(invariant).collect();
+}

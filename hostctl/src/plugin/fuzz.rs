@@ -1,0 +1,297 @@
+//! `hostctl plugin fuzz`: searches for a sequence of events after which a plugin is wrong, and saves it as a script.
+
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant, SystemTime};
+
+use hostd_testing::fuzz::{Finding, Options, Report, fuzz};
+use serde_json::{Value, json};
+
+use super::package;
+use crate::args::{Format, Global};
+use crate::exit::{Exit, stop};
+use crate::output::progress::Progress;
+use crate::output::{self, Page, Table, counted};
+
+const SECONDS: u64 = 60;
+
+/// The run of `hostctl plugin test`. It counts steps, so that it is the same on every machine.
+pub(super) const SHORT_SEED: u64 = 1;
+const SHORT_STEPS: u64 = 2_000;
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  hostctl plugin fuzz
+  hostctl plugin fuzz ~/shop --seconds 600
+  hostctl plugin fuzz --seed 7 --steps 100000    the same run on every machine
+  hostctl plugin fuzz --from ../shop-v1          also upgrade from this version
+
+It tries calls by several users, routes, webhooks, responses, passing time and restarts in many orders, without a cluster. \
+It finds broken invariants, traps, exhausted fuel and failing handlers. The scripts in tests/scripts show it what webhooks \
+and responses look like. It stops at the first finding, shrinks it, and saves it there.
+
+Exit codes: 0 nothing was found; 4 something was.
+
+The JSON is {\"ok\", \"seed\", \"runs\", \"steps\", \"seconds\", \"invariants\", \"commands\": [{\"name\", \"runs\", \
+\"succeeded\", \"rejection\"}], \"finding\": {\"message\", \"lines\", \"file\", \"reproduced\"}}.")]
+pub(crate) struct Fuzz {
+    /// Directory of the plugin
+    #[arg(value_name = "DIR", default_value = ".")]
+    directory: PathBuf,
+
+    /// How long to search [default: 60, unless --steps is given]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    seconds: Option<u64>,
+
+    /// Stop after about so many steps
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    steps: Option<u64>,
+
+    /// The same seed gives the same run [default: a new one]
+    #[arg(long, value_name = "S")]
+    seed: Option<u64>,
+
+    /// Begin with this older version, a directory or a built file, and upgrade from it
+    #[arg(long, value_name = "OLD")]
+    from: Option<PathBuf>,
+
+    /// Fuzz this component instead of building the plugin
+    #[arg(long, value_name = "FILE")]
+    component: Option<PathBuf>,
+}
+
+/// A search that has ended.
+pub(super) struct Searched {
+    pub(super) report: Report,
+    seed: u64,
+    took: Duration,
+    invariants: usize,
+}
+
+static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
+
+pub(super) fn run(global: &Global, arguments: Fuzz) -> Result<(), Exit> {
+    let directory = &arguments.directory;
+    if !directory.is_dir() {
+        return Err(Exit::Usage(format!(
+            "{} is no directory; name the plugin's directory, and a built file with --component",
+            directory.display()
+        )));
+    }
+    let mut options = Options::default();
+    options.directory.clone_from(directory);
+    options.from = arguments
+        .from
+        .map(|old| seen_from(directory, &old))
+        .transpose()?;
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    options.seed = arguments.seed.unwrap_or(now.subsec_micros().into());
+    let tested = package::for_tests(global, directory, arguments.component.as_deref())?;
+    // After Ctrl-C it still reports what it has covered.
+    std::thread::spawn(|| {
+        crate::run_here::<()>(async {
+            stop::stopped()?.await;
+            IS_INTERRUPTED.store(true, Ordering::Relaxed);
+            stop::stopped()?.await;
+            std::process::exit(130)
+        })
+    });
+    let seconds = arguments
+        .seconds
+        .or(arguments.steps.is_none().then_some(SECONDS));
+    let searched = search(&tested, &options, seconds, arguments.steps)?;
+    let finding = searched.report.finding.as_ref();
+    let saved = finding.map(|finding| save(directory, finding));
+    match global.output {
+        Format::Json => {
+            output::json(&searched.to_json(saved.as_ref().and_then(|it| it.as_deref().ok())))?;
+        }
+        Format::Text => searched.page().print()?,
+    }
+    match saved {
+        None if IS_INTERRUPTED.load(Ordering::Relaxed) => {
+            Err(Exit::Failed("the search was interrupted".into()))
+        }
+        None => Ok(()),
+        Some(Ok(file)) => Err(Exit::Broken(format!(
+            "saved as {}; correct the plugin, then record the right outcomes with `hostctl plugin test {} --bless`",
+            file.display(),
+            directory.display()
+        ))),
+        Some(Err(error)) => Err(Exit::Broken(format!(
+            "the script cannot be saved in {}/tests/scripts: {error}; copy its lines from above",
+            directory.display()
+        ))),
+    }
+}
+
+/// The run that `hostctl plugin test` includes.
+pub(super) fn short(tested: &package::Tested, directory: &Path) -> Result<Searched, Exit> {
+    let mut options = Options::default();
+    (options.directory, options.seed) = (directory.to_owned(), SHORT_SEED);
+    search(tested, &options, None, Some(SHORT_STEPS))
+}
+
+fn search(
+    tested: &package::Tested,
+    options: &Options,
+    seconds: Option<u64>,
+    steps: Option<u64>,
+) -> Result<Searched, Exit> {
+    let (seed, shown) = (options.seed, Progress::start("reading the scripts"));
+    let mut started = None;
+    let report = fuzz(&tested.component, options, &mut |progress| {
+        let took = started.get_or_insert_with(Instant::now).elapsed();
+        let (done, states) = (progress.steps, progress.behaviours);
+        shown.set(&format!(
+            "fuzzing with seed {seed}: {done} steps, {states} different paths"
+        ));
+        // A plugin may offer nothing to do, and then no run has a step.
+        steps.is_none_or(|steps| progress.steps.max(progress.runs) < steps)
+            && seconds.is_none_or(|seconds| took.as_secs() < seconds)
+            && !IS_INTERRUPTED.load(Ordering::Relaxed)
+    });
+    Ok(Searched {
+        report: report.map_err(Exit::Failed)?,
+        seed,
+        took: started.map(|it| it.elapsed()).unwrap_or_default(),
+        invariants: tested.plugin.invariants().len(),
+    })
+}
+
+/// A path as a script in the plugin's directory names it.
+fn seen_from(directory: &Path, old: &Path) -> Result<String, Exit> {
+    let whole = old.canonicalize().map_err(|error| {
+        let old = old.display();
+        Exit::Usage(format!(
+            "--from {old}: {error}; name the directory or the built file of the older version"
+        ))
+    })?;
+    let directory = directory.canonicalize()?;
+    let mut above = directory.ancestors().enumerate();
+    let (levels, rest) = above
+        .find_map(|(levels, it)| Some((levels, whole.strip_prefix(it).ok()?)))
+        .unwrap_or((0, &whole));
+    let start = if levels == 0 {
+        "./".into()
+    } else {
+        "../".repeat(levels)
+    };
+    Ok(format!("{start}{}", rest.display()))
+}
+
+/// Replaces no file, and adds none if one has these lines already.
+fn save(directory: &Path, finding: &Finding) -> io::Result<PathBuf> {
+    let scripts = directory.join("tests/scripts");
+    let scripts = scripts.strip_prefix(".").unwrap_or(&scripts);
+    std::fs::create_dir_all(scripts)?;
+    let mut file = scripts.join(format!("fuzz_{}.script", finding.name));
+    for number in 2.. {
+        match std::fs::read(&file) {
+            Ok(script) if script == finding.script.as_bytes() => return Ok(file),
+            Ok(_) => file = scripts.join(format!("fuzz_{}_{number}.script", finding.name)),
+            Err(_) => break,
+        }
+    }
+    std::fs::File::create_new(&file)?.write_all(finding.script.as_bytes())?;
+    Ok(file)
+}
+
+impl Searched {
+    fn page(&self) -> Page {
+        let (mut page, progress) = (Page::default(), self.report.progress);
+        let (steps, seconds, seed) = (
+            counted(progress.steps, "step"),
+            self.took.as_secs_f64(),
+            self.seed,
+        );
+        if self.report.finding.is_some() {
+            self.add_finding(&mut page);
+            page.line(&format!(
+                "found after {steps} in {seconds:.1} s, with seed {seed}"
+            ));
+            return page;
+        }
+        let tallies = self.report.tallies.iter();
+        let rows = tallies
+            .map(|(name, it)| vec![name.clone(), it.runs.to_string(), it.succeeded.to_string()]);
+        page.table(&Table::new(
+            &["COMMAND OR HANDLER", "RUNS", "SUCCEEDED"],
+            rows.collect(),
+        ));
+        page.line("");
+        let rate = progress.steps as f64 / seconds;
+        page.line(&format!(
+            "nothing found in {steps} ({rate:.0} a second), with seed {seed}"
+        ));
+        if self.invariants == 0 {
+            page.line("the plugin has no invariants, so only traps, exhausted fuel and failing handlers could be found");
+        } else {
+            let invariants = counted(self.invariants as u64, "invariant");
+            page.line(&format!("{invariants} held after each change"));
+        }
+        self.add_gaps(&mut page);
+        page
+    }
+
+    pub(super) fn add_finding(&self, page: &mut Page) {
+        let Some(finding) = &self.report.finding else {
+            return;
+        };
+        page.lines(&finding.message);
+        page.line("");
+        for line in &finding.lines {
+            page.line(&format!("  {line}"));
+        }
+        page.line("");
+        if !finding.is_reproduced {
+            page.line("these lines did not fail again as a script; does the plugin keep something in its memory?");
+        }
+    }
+
+    fn add_gaps(&self, page: &mut Page) {
+        let gaps: Vec<_> = self
+            .report
+            .tallies
+            .iter()
+            .filter(|it| it.1.succeeded == 0)
+            .collect();
+        if gaps.is_empty() {
+            return page.line("every command and handler has succeeded");
+        }
+        page.line("these never succeeded; write a script in which they do, and the fuzzer goes on from it:");
+        for (name, tally) in gaps {
+            page.line(&format!(
+                "  {name} ({})",
+                tally.rejection.as_deref().unwrap_or("it never ran")
+            ));
+        }
+    }
+
+    pub(super) fn to_json(&self, file: Option<&Path>) -> Value {
+        let Report {
+            progress,
+            tallies,
+            finding,
+            ..
+        } = &self.report;
+        let commands = tallies.iter().map(|(name, it)| {
+            json!({"name": name, "runs": it.runs, "succeeded": it.succeeded, "rejection": it.rejection})
+        });
+        let file = file.map(Path::to_string_lossy);
+        json!({
+            "ok": finding.is_none(),
+            "seed": self.seed,
+            "runs": progress.runs,
+            "steps": progress.steps,
+            "seconds": self.took.as_secs_f64(),
+            "invariants": self.invariants,
+            "commands": commands.collect::<Vec<_>>(),
+            "finding": finding.as_ref().map(|it| {
+                json!({"message": it.message, "lines": it.lines, "file": file, "reproduced": it.is_reproduced})
+            }),
+        })
+    }
+}

@@ -1,0 +1,101 @@
+//! hostctl replays the archive: to try a new version, and to find the call that broke an invariant.
+
+use anyhow::Result;
+use cluster_tests::Cluster;
+use serde_json::{Value, json};
+
+use super::{place, says, start, text};
+use crate::live_plugins::fixture;
+use crate::support::{Resp, story_with};
+
+/// The JSON of a command that ends with this exit code.
+fn run(cluster: &Cluster, exit: i32, words: &str) -> Result<Value> {
+    let words = ["-o", "json"].into_iter().chain(words.split(' '));
+    let ran = cluster.hostctl().timeout("1m").run(words)?;
+    assert_eq!(ran.code, Some(exit), "{ran:?}");
+    Ok(serde_json::from_str(&ran.stdout)?)
+}
+
+/// Sends calls together, so that they can share a log entry.
+fn pipeline(cluster: &Cluster, calls: &[&str]) -> Result<()> {
+    let mut node = Resp::to(cluster, 1)?;
+    node.send(calls.join("\r\n") + "\r\n")?;
+    node.answers(calls.len()).map(drop)
+}
+
+#[test]
+fn one_wrong_id_in_a_dry_run_does_not_spread() {
+    story_with(&["orders"], 0, |cluster| {
+        start(cluster, 1, &["--backup-to", &place(cluster, "archive")])?;
+        pipeline(cluster, &["place a 1", "place vip 2", "place b 3", "pay 2"])?;
+        cluster.make_checkpoint()?;
+        pipeline(cluster, &["place vip 4", "place vip 5", "pay 5", "note hi"])?;
+        let file = fixture("orders-sloppy")?;
+        let upgrade = format!("plugin upgrade {} --dry-run", file.display());
+
+        let found = run(cluster, 4, &format!("{upgrade} --since 7d"))?;
+        let first = &run(cluster, 0, "log show --command place")?[1]["revision"];
+        assert_eq!(
+            found["groups"],
+            json!([
+                {"name": "note", "calls": 1, "differing": 0, "first": null},
+                {"name": "pay", "calls": 2, "differing": 0, "first": null},
+                {"name": "place", "calls": 5, "differing": 3, "first": first},
+            ])
+        );
+        let never = json!(["place-all", "place-many", "remove-order", "set-email"]);
+        assert_eq!(found["never_replayed"], never);
+        let failure = json!({"verdict": "broken", "key": "3", "message": "it is free"});
+        assert_eq!(
+            found["invariants"][0]["replayed"],
+            json!({"revision": first, "failures": [failure]})
+        );
+        assert!(!found["differences"].to_string().contains("card"));
+
+        let on_node = run(cluster, 4, &upgrade)?;
+        assert_eq!(on_node["never_replayed"], never);
+        assert_eq!(on_node["invariants"][0]["verdict"], "broken");
+        Ok(())
+    });
+}
+
+#[test]
+fn blame_names_the_first_call_also_if_the_invariant_has_healed() {
+    story_with(&["audited"], 0, |cluster| {
+        start(cluster, 1, &["--backup-to", &place(cluster, "archive")])?;
+        // Nobody sees the state inside a transaction.
+        pipeline(
+            cluster,
+            &["open-many 1 50", "MULTI", "mint 1 5", "mint 2 -5", "EXEC"],
+        )?;
+        cluster.make_checkpoint()?;
+        pipeline(
+            cluster,
+            &["transfer 7 8 60", "transfer 7 9 41", "transfer 8 7 1"],
+        )?;
+        let blame =
+            |exit, words: &str| run(cluster, exit, &format!("plugin blame audited {words}"));
+        assert_eq!(blame(0, "balanced")?["result"], "holds");
+
+        let transfers = run(cluster, 0, "log show --command transfer")?;
+        let found = blame(4, "solvent")?;
+        assert_eq!(found["calls"][0]["revision"], transfers[1]["revision"]);
+        assert_eq!(
+            found["calls"][0]["rows"][0]["fields"],
+            json!([{"name": "balance", "old": "40", "new": "-1"}])
+        );
+        assert_eq!(found["next"], json!(["hostctl history audited accounts 7"]));
+        let late = format!("solvent --since {}", text(&transfers[2]["revision"]));
+        assert_eq!(blame(4, &late)?["result"], "broken_before");
+
+        let put = run(cluster, 0, "table put audited accounts 3 balance=1")?;
+        let undo = format!("hostctl table undo {} --dry-run", text(&put["revision"]));
+        assert_eq!(blame(4, "balanced")?["next"][1], undo);
+
+        let wrong = cluster
+            .hostctl()
+            .run(["plugin", "blame", "audited", "rich"])?;
+        says(&wrong.stderr, &["no invariant 'rich'", "solvent"]);
+        Ok(())
+    });
+}

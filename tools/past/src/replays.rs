@@ -1,0 +1,76 @@
+//! Long replays, which only an archive serves: dry runs, and the search for the call that broke an invariant.
+
+use std::time::Duration;
+
+use hostd_backup::{ArchivedPast, ArchivedTrial, Blame, BlameQuery, HistoryError};
+use hostd_client::{Client, UpgradeOptions};
+use hostd_data::DataError;
+use hostd_protocol::backup::{MemberBackup, Target};
+use hostd_protocol::past::Question;
+use tokio::time::{sleep, timeout};
+
+use crate::Past;
+use crate::archive::Archive;
+
+/// How long the upload of the newest calls is waited for.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Past {
+    /// Replays the calls from a moment on with another version of their plugin.
+    pub async fn dry_run(
+        &mut self,
+        component: Vec<u8>,
+        since: Target,
+        options: UpgradeOptions,
+    ) -> Result<ArchivedTrial, DataError> {
+        self.replay(move |past| past.dry_run(&component, since, options))
+            .await
+    }
+
+    /// Finds the first command after which an invariant fails.
+    pub async fn blame(&mut self, query: BlameQuery) -> Result<Blame, DataError> {
+        self.replay(move |past| past.blame(&query)).await
+    }
+
+    async fn replay<T: Send + 'static>(
+        &mut self,
+        ask: impl FnOnce(&mut ArchivedPast) -> Result<T, HistoryError> + Send + 'static,
+    ) -> Result<T, DataError> {
+        if let Some(client) = self.client.clone() {
+            let applied = client.node_status().await?.applied;
+            let _progress = self.observer.start("the newest calls are being archived");
+            match timeout(UPLOAD_TIMEOUT, wait_archived(&client, applied)).await {
+                Ok(done) => done?,
+                Err(_) => self.note([format!(
+                    "warning: the archive lacks the newest calls, up to revision {applied}; see `hostctl backup status`"
+                )]),
+            }
+        }
+        let archive = Archive::find(self, &Question::Moment(Target::Latest)).await?;
+        let (answer, problems) = archive.run(ask).await?;
+        self.note(problems.iter().map(|it| format!("warning: {it}")));
+        Ok(answer)
+    }
+}
+
+/// Waits until an archive has this entry.
+async fn wait_archived(client: &Client, index: u64) -> Result<(), DataError> {
+    loop {
+        let members = client.backup_status().await?;
+        if members.iter().all(|it| it.1 == MemberBackup::Off) {
+            return Err(DataError::Failed(
+                "this needs an archive, and the cluster keeps none. Start hostd with --backup-to DIR, or name one with \
+                 --archive; `hostctl history` and `hostctl log show` also read the nodes' recent calls"
+                    .into(),
+            ));
+        }
+        let mut ends = members.iter().filter_map(|(_, member)| match member {
+            MemberBackup::On(status) => status.coverage.as_ref()?.restorable.last(),
+            _ => None,
+        });
+        if ends.any(|it| it.last.index >= index) {
+            return Ok(());
+        }
+        sleep(Duration::from_millis(200)).await;
+    }
+}
