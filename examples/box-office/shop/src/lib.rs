@@ -167,4 +167,34 @@ impl Shop {
         ctx.endpoint("crm").post("/sales").json(&sale).send();
         Ok(())
     }
+
+    /// No seat is held forever.
+    #[invariant]
+    fn holds_end(view: &View, order: Order) -> Result<()> {
+        let expires = view.job(Self::EXPIRE, &order.id).is_running();
+        ensure!(order.status != Status::Held || expires, "it never expires");
+        Ok(())
+    }
+
+    /// Each order that is being paid has one charge under way, and there are no other charges.
+    #[invariant]
+    fn charged_once(view: &View) -> Result<()> {
+        let orders = view.table::<Order>().all();
+        let paying = orders.filter(|order| order.status == Status::Paying);
+        let paying: Vec<u64> = paying.map(|order| order.id).collect();
+        let mut charged = view.pending(Self::CHARGED).contexts();
+        charged.sort_unstable();
+        ensure!(
+            paying == charged,
+            "paying: {paying:?}, charged: {charged:?}"
+        );
+        Ok(())
+    }
+
+    /// Paid orders have a ticket, and no others do.
+    #[invariant]
+    fn ticketed(_view: &View, order: Order) -> Result<()> {
+        ensure!(order.ticket.is_some() == (order.status == Status::Paid));
+        Ok(())
+    }
 }

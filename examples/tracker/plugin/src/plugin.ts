@@ -1,4 +1,4 @@
-import { HttpResponse, type Infer, job, plugin, read, Rejection, t, table, TimeZone, type View, write } from "@hostd/sdk";
+import { HttpResponse, type Infer, invariant, job, plugin, read, Rejection, t, table, TimeZone, type View, write } from "@hostd/sdk";
 
 const PAGE_SIZE = 10;
 const LIST_LENGTH_MAX = 100;
@@ -192,8 +192,40 @@ const digest = write({
   run: (ctx, { due }) => ctx.job(summarize, zone.toLocal(due).date.addDays(-1)).start(""),
 });
 
+const staffed = invariant({
+  help: "A team has members, each of them once.",
+  each: teams,
+  run(_view, { members }) {
+    if (members.length === 0) throw new Error("it has no members");
+    if (new Set(members).size < members.length) throw new Error("it has a member twice");
+  },
+});
+
+const byMembers = invariant({
+  help: "Only members of its team open an issue, and only they or commits close it.",
+  each: issues,
+  run(view, { team, author, open, closedBy }) {
+    const members = view.table(teams).get(team)?.members ?? [];
+    if (!members.includes(author)) throw new Error(`${author} has opened it, and is not in ${team}`);
+    if (open !== (closedBy === undefined)) throw new Error(`open is ${open}, and closedBy is ${closedBy}`);
+    if (closedBy && !closedBy.startsWith("commit ") && !members.includes(closedBy)) {
+      throw new Error(`${closedBy} has closed it, and is not in ${team}`);
+    }
+  },
+});
+
+const attached = invariant({
+  help: "Every attachment can be downloaded.",
+  each: issues,
+  run(view, { attachments }) {
+    const lost = attachments.find(({ id }) => !view.table(files).has(id));
+    if (lost) throw new Error(`the file of ${lost.name} is missing`);
+  },
+});
+
 export default plugin({
   tables: [teams, issues, files],
   jobs: [summarize],
   commands: { myTeams, createTeam, addMember, listIssues, createIssue, setOpen, upload, download, pushed, digest },
+  invariants: { staffed, byMembers, attached },
 });
