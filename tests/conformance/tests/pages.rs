@@ -46,7 +46,7 @@ const TOOLS: [(&str, Tool); 3] = [
 /// Ports on the pages. The first is the default of hostd and hostctl.
 const PORTS: [&str; 6] = ["11001", "11002", "11003", "11004", "11005", "11009"];
 
-/// The chapters of the guide. Those after the third have no plugin code, so only one language follows them.
+/// The chapters that build the shop. Those after the third have no plugin code, so only one language follows them.
 const GUIDE: [&str; 6] = [
     "docs/guide/1-first-steps.md",
     "docs/guide/2-plugin.md",
@@ -159,7 +159,8 @@ fn guide_in_go() -> Result<()> {
 
 #[test]
 fn guide_in_rust() -> Result<()> {
-    follow_all("guide-rust", &GUIDE[..3], "Rust")
+    let pages = [&GUIDE[..3], &["docs/guide/7-process.md"]].concat();
+    follow_all("guide-rust", &pages, "Rust")
 }
 
 #[test]
