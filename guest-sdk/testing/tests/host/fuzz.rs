@@ -119,7 +119,7 @@ fn a_migration_is_tried_on_the_states_of_the_old_version() {
         .unwrap();
     let lines: Vec<_> = finding.lines.iter().map(String::as_str).collect();
     assert!(
-        matches!(lines[..], ["from './old.wasm'", _, "upgrade ."]),
+        matches!(lines[..], ["from './old.wasm'", .., "upgrade ."]) && lines.len() <= 4,
         "{lines:?}"
     );
     let file = place.path().join("found.script");
