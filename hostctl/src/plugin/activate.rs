@@ -263,6 +263,10 @@ async fn check_install(client: &Client, digest: [u8; 32]) -> Result<Option<Compa
 
 /// Waits for the end of a migration.
 async fn follow(client: &Client, activation: &Activated, digest: [u8; 32]) -> Result<(), Exit> {
+    let awaits = client.migration_awaits_verdict(&activation.plugin).await;
+    if awaits.is_err_and(|error| error.code() == "unsupported") {
+        output::note("this cluster is too old to check invariants on a migration's result");
+    }
     let progress = Progress::start("migrating");
     let to = hex(&digest);
     loop {

@@ -124,7 +124,7 @@ pub(super) fn run(global: &Global, arguments: Test) -> Result<(), Exit> {
         ),
         _ if violating > 0 => (
             violating,
-            "do not keep an invariant; correct the plugin, or show an intended failure with the line `invariants`",
+            "do not keep an invariant; correct the plugin. If the failure is intended, show it with the line `invariants`, and add --no-fuzz",
         ),
         broken => (broken, "cannot be run; correct them as their errors say"),
     };

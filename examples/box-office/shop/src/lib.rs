@@ -176,18 +176,12 @@ impl Shop {
         Ok(())
     }
 
-    /// Each order that is being paid has one charge under way, and there are no other charges.
+    /// Each order that is being paid has one charge under way, and no other order has any.
     #[invariant]
-    fn charged_once(view: &View) -> Result<()> {
-        let orders = view.table::<Order>().all();
-        let paying = orders.filter(|order| order.status == Status::Paying);
-        let paying: Vec<u64> = paying.map(|order| order.id).collect();
-        let mut charged = view.pending(Self::CHARGED).contexts();
-        charged.sort_unstable();
-        ensure!(
-            paying == charged,
-            "paying: {paying:?}, charged: {charged:?}"
-        );
+    fn charged_once(view: &View, order: Order) -> Result<()> {
+        let charges = view.pending(Self::CHARGED).count(&order.id);
+        let expected = usize::from(order.status == Status::Paying);
+        ensure!(charges == expected, "it has {charges} charges");
         Ok(())
     }
 

@@ -93,6 +93,8 @@ pub(super) struct Run {
     pub(super) ready: Vec<Request>,
     pub(super) caller: Caller,
     effects: usize,
+    /// How many commands and handlers the steps have run.
+    pub(super) calls: usize,
     /// Of all runs, for the version under test.
     pub(super) tallies: BTreeMap<String, Tally>,
 }
@@ -114,6 +116,7 @@ impl Run {
             ready: Vec::new(),
             caller: Caller::default(),
             effects: 0,
+            calls: 0,
             tallies: BTreeMap::new(),
         }
     }
@@ -126,7 +129,7 @@ impl Run {
         self.story.host.rewind();
         self.story.guard.is_old = self.begins_old;
         self.follow_version();
-        (self.world, self.caller, self.effects) = Default::default();
+        (self.world, self.caller, self.effects, self.calls) = Default::default();
         self.taken.clear();
         self.ready.clear();
     }
@@ -161,6 +164,7 @@ impl Run {
         let answer = self.perform(&mut step.act, request.as_ref().map(|it| &it.0), &mut done);
         self.write_line(&step.act, request.as_ref().map(|it| &it.0));
         let records = self.story.host.take_records();
+        self.calls += records.len();
         done.calls = records.len() as u64;
         for record in &records {
             self.observe(record, &mut done);
@@ -379,7 +383,10 @@ impl Run {
         all.find(|it| it.verdict() != Verdict::Holds)
             .map(|checked| Fault {
                 message: checked.to_string(),
-                name: checked.name,
+                name: match checked.verdict() {
+                    Verdict::Unknown => format!("{} unknown", checked.name),
+                    _ => checked.name,
+                },
                 shown: Shown::Error,
             })
     }

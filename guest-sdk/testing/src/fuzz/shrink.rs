@@ -58,14 +58,16 @@ pub(super) fn shrink(run: &mut Run, fault: &Fault) -> Vec<Step> {
 impl Shrinker<'_> {
     /// Keeps these steps if they show the same fault.
     fn attempt(&mut self, steps: &[Step]) -> bool {
-        let Some(budget) = self.budget.checked_sub(steps.len() + 1) else {
+        if self.budget == 0 {
             return false;
-        };
-        self.budget = budget;
+        }
         let shows = self
             .run
             .replay(steps)
             .is_some_and(|it| it.name == self.fault.name);
+        // One wait can fire hundreds of timers.
+        let cost = self.run.calls.max(steps.len()) + 1;
+        self.budget = self.budget.saturating_sub(cost);
         if shows {
             self.steps = self.run.taken.iter().map(|it| it.0.clone()).collect();
         }

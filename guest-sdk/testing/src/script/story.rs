@@ -111,7 +111,11 @@ impl Story {
 
     /// Upgrades to the version under test.
     pub(crate) fn upgrade(&mut self) -> Result<(), String> {
-        self.host.upgrade(&self.component)?;
+        self.upgrade_to(&Arc::clone(&self.component))
+    }
+
+    fn upgrade_to(&mut self, component: &[u8]) -> Result<(), String> {
+        self.host.upgrade(component)?;
         self.guard.is_old = false;
         Ok(())
     }
@@ -146,7 +150,7 @@ impl Story {
             "upgrade" => {
                 match arguments.next_pos().ok_or("to what? `upgrade ../next`")? {
                     "." => self.upgrade()?,
-                    named => host.upgrade(&lookup::find(named, &self.base)?)?,
+                    named => self.upgrade_to(&lookup::find(named, &self.base)?)?,
                 }
                 String::new()
             }
