@@ -25,7 +25,7 @@ const SHOWN_ROWS: usize = 20;
 #[command(after_help = "\
 Examples:
   hostctl plugin blame shop paid-once --since 7d
-  hostctl plugin blame shop paid-once --with shop.wasm    an invariant that was written later
+  hostctl plugin blame shop paid-once --with shop.wasm    a later invariant
 
 hostctl replays the cluster's archive (hostd --backup-to) on this machine. It is for admins. Exit codes: 0 the invariant \
 has always held; 4 it has failed, or a part of the period could not be checked.")]
@@ -63,7 +63,18 @@ pub(super) async fn run(global: &Global, options: Blame) -> Result<(), Exit> {
     let found = past::with(global, options.source, async |past| {
         Ok(past.blame(query).await?)
     })
-    .await?;
+    .await
+    .map_err(|exit| match exit {
+        Exit::Call(error)
+            if options.with.is_none() && error.to_string().contains("has no invariant") =>
+        {
+            let message = hostd_data::error_message(&error);
+            Exit::Usage(format!(
+                "{message}. For one that is not deployed, add --with FILE"
+            ))
+        }
+        exit => exit,
+    })?;
     let again = options.since.map(|_| {
         let with = options.with.as_deref().map(super::new::quoted);
         let with = with.map_or_else(String::new, |file| format!(" --with {file}"));

@@ -32,7 +32,7 @@ It tries calls by several users, routes, webhooks, responses, passing time and r
 It finds broken invariants, traps, exhausted fuel and failing handlers. The scripts in tests/scripts show it what webhooks \
 and responses look like. It stops at the first finding, shrinks it, and saves it there.
 
-Exit codes: 0 nothing was found; 4 something was.
+Exit codes: 0 nothing was found; 4 something was; 1 it was interrupted, or could not run.
 
 The JSON is {\"ok\", \"seed\", \"runs\", \"steps\", \"seconds\", \"invariants\", \"commands\": [{\"name\", \"runs\", \
 \"succeeded\", \"rejection\"}], \"finding\": {\"message\", \"lines\", \"file\", \"reproduced\"}}.")]
@@ -246,6 +246,9 @@ impl Searched {
             page.line(&format!("  {line}"));
         }
         page.line("");
+        if finding.lines.last().is_some_and(|it| it == "upgrade .") {
+            page.line("the old version has written these data, so the new one needs a migration that handles them");
+        }
         if !finding.is_reproduced {
             page.line("these lines did not fail again as a script; does the plugin keep something in its memory?");
         }
@@ -282,7 +285,7 @@ impl Searched {
         });
         let file = file.map(Path::to_string_lossy);
         json!({
-            "ok": finding.is_none(),
+            "ok": finding.is_none() && !IS_INTERRUPTED.load(Ordering::Relaxed),
             "seed": self.seed,
             "runs": progress.runs,
             "steps": progress.steps,

@@ -155,7 +155,8 @@ impl Run {
                 let is_it = |it: &&Request| self.world.requests.get(&it.id) == Some(&position);
                 Some((self.ready.iter().find(is_it)?.clone(), position))
             }
-            Act::Upgrade if !self.is_old() => return None,
+            // What the old version has broken by its own invariants is no fault of the upgrade.
+            Act::Upgrade if !self.is_old() || self.failed_invariant().is_some() => return None,
             _ => None,
         };
         self.world.begin_step(step.id, self.effects);
@@ -379,6 +380,10 @@ impl Run {
         if fault.is_some() || !done.has_effect {
             return fault;
         }
+        self.failed_invariant()
+    }
+
+    fn failed_invariant(&self) -> Option<Fault> {
         let mut all = self.story.host.invariants().into_iter();
         all.find(|it| it.verdict() != Verdict::Holds)
             .map(|checked| Fault {
