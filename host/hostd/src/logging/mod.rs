@@ -18,9 +18,9 @@ use crate::options::{LogFormat, LogLevel};
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The filter for libraries at the usual levels. These parts of openraft only say that Raft has stopped, also when that is
-/// intended. The node reports the reason itself.
-const LIBRARY_ERRORS: &str =
-    "error,openraft::core=off,openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
+/// intended, or that a change of the members was refused, also when it only has to wait. The node reports the reason itself.
+const LIBRARY_ERRORS: &str = "error,openraft::core=off,openraft::raft::raft_inner=off,openraft::raft::stream_append=off,\
+                              openraft::raft::api::management=off";
 
 /// Every line that this process writes to standard error goes through here. `None` where no thread could be started.
 static STANDARD_ERROR: OnceLock<Option<Lines>> = OnceLock::new();
@@ -110,5 +110,21 @@ pub fn last_words(text: &str) {
 pub fn flush() {
     if let Some(lines) = standard_error() {
         lines.flush(LAST_LINES_TIMEOUT);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::{Level, enabled};
+
+    use super::*;
+
+    #[test]
+    fn a_change_of_the_members_that_has_to_wait_is_no_error() {
+        let subscriber = tracing_subscriber::fmt().with_env_filter(LIBRARY_ERRORS);
+        tracing::subscriber::with_default(subscriber.finish(), || {
+            assert!(!enabled!(target: "openraft::raft::api::management", Level::ERROR));
+            assert!(enabled!(target: "openraft::storage", Level::ERROR));
+        });
     }
 }
