@@ -248,7 +248,12 @@ impl Run {
             Act::Line(line) => drop(self.story.host_line(line)),
             Act::Upgrade => {
                 done.fault = self.story.upgrade().err().map(|reason| Fault {
-                    name: "upgrade".into(),
+                    // Shrinking must not trade a broken invariant for another reason.
+                    name: if reason.contains(" invariant ") {
+                        "migrated data".into()
+                    } else {
+                        "upgrade".into()
+                    },
                     message: format!("the upgrade fails: {reason}"),
                     shown: Shown::Error,
                 });
