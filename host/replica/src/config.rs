@@ -244,6 +244,7 @@ impl Timing {
     }
 
     /// openraft's settings.
+    #[hostd_planted::site("late-majority-ends-copy")]
     pub(crate) fn raft_config(&self) -> Result<openraft::Config, ConfigError> {
         let ms = |duration: Duration| duration.as_millis() as u64;
         openraft::Config {
@@ -257,9 +258,9 @@ impl Timing {
             enable_pre_vote: Some(true),
             // A restarted leader would stand at once, without a pre-vote and although elections are off.
             enable_leader_restore: Some(false),
-            // A leader that lost its majority falls silent for a while, so that those who can
-            // still reach each other may elect another.
-            quorum_loss_probe_interval: Some(2 * ms(self.election_max) + ms(self.heartbeat)),
+            // It would drop the snapshots under way whenever the majority answers late. A leader that has lost its
+            // majority steps down in `membership::majority`.
+            quorum_loss_probe_interval: None,
             // The replica starts snapshots itself, after each durable checkpoint.
             snapshot_policy: SnapshotPolicy::Never,
             // The replica also decides how much of the log is kept.

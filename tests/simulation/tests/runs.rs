@@ -145,7 +145,11 @@ fn a_broken_copy_resumes_and_its_planted_bugs_are_found() {
     let outcome = one(&flags);
     assert_eq!(outcome["violation"], Value::Null);
     assert!(outcome["counts"]["snapshots resumed"].as_u64() > Some(0));
-    for bug in ["purge-during-copy", "copy-starts-again"] {
+    for bug in [
+        "purge-during-copy",
+        "copy-starts-again",
+        "late-majority-ends-copy",
+    ] {
         let outcome = one(&[&flags[..], &["--plant", bug]].concat());
         assert_eq!(outcome["check"], "one copy", "{bug}");
     }

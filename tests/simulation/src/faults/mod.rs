@@ -8,7 +8,7 @@ mod disk;
 mod flip;
 pub(crate) mod network;
 pub(crate) mod partition;
-mod pause;
+pub(crate) mod pause;
 mod store;
 
 pub(crate) use disk::{GarbledBlocks, SlowCheckpoints, fill_almost};

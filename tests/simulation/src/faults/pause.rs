@@ -5,7 +5,7 @@ use crate::chance::Chance;
 use crate::node::Pause;
 use crate::world::World;
 
-fn pause(world: &mut World, id: u64, for_ms: u64) {
+pub(crate) fn pause(world: &mut World, id: u64, for_ms: u64) {
     stand_still(world, id, Pause::Process, for_ms);
 }
 
