@@ -18,7 +18,7 @@ use crate::{compat, demo, run, sim};
 /// `cargo xtask test`. It needs only Rust. Most of its time goes into the build.
 pub(super) const SHORT: &[&Step] = &[&FMT, &BOUNDARIES, &UNIT, &STORIES, &EXCHANGES, &DEMO, &SEED];
 
-/// `cargo xtask test --long`. The aim for both suites together is 40 minutes on two cores.
+/// `cargo xtask test --long`. The aim for both suites together is 45 minutes on two cores.
 ///
 /// Steps of one lane run in this order. Clippy and rustdoc keep cargo's lock, so they run while the stories need none:
 /// as early as possible, but after a short step in which the stories get their turn. The lint is last, because what it
