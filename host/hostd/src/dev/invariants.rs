@@ -21,7 +21,8 @@ pub(super) async fn report(replica: Replica, is_copy: bool) -> Infallible {
         for plugin in plugins {
             let view = views.latest();
             let revision = view.position().map_or(0, |it| it.index);
-            let checked = invariants::check(view, &plugin, &WriterMode::Thread, 0).await;
+            let checked =
+                invariants::check(view, &plugin, replica.now(), &WriterMode::Thread, 0).await;
             for changed in
                 invariants::changed(&before.remove(&plugin).unwrap_or_default(), &checked)
             {

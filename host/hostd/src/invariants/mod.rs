@@ -8,11 +8,19 @@ use std::time::Duration;
 
 use hostd_machine::{Audit, Fault, View};
 use hostd_protocol::invariants::{Checked, Failure, Verdict};
+use hostd_protocol::{Rejection, TimeNs};
 use hostd_replica::WriterMode;
 use tokio::time::{Instant, sleep};
 
 /// How long an audit works before it can be paused or ended.
 const SLICE: Duration = Duration::from_millis(200);
+
+/// Begins an audit at the present time, which an idle cluster has not logged. It stays before the next timer, whose work the
+/// view lacks.
+pub(crate) fn begin(view: &Arc<View>, plugin: &str, now: TimeNs) -> Result<Audit, Rejection> {
+    let timer = view.next_timer().unwrap_or(TimeNs::MAX);
+    Ok(view.audit(plugin)?.at(now.min(timer.saturating_sub(1))))
+}
 
 /// Blocks for one slice, or for one step if that is longer. Returns whether the audit is done.
 pub(crate) fn advance(audit: &mut Audit) -> Result<bool, Fault> {
@@ -38,10 +46,11 @@ pub(crate) fn plugins(view: &View) -> Vec<String> {
 pub(crate) async fn check(
     view: Arc<View>,
     plugin: &str,
+    now: TimeNs,
     mode: &WriterMode,
     pause_factor: u32,
 ) -> Vec<Checked> {
-    let Ok(mut audit) = view.audit(plugin) else {
+    let Ok(mut audit) = begin(&view, plugin, now) else {
         return Vec::new();
     };
     // Freeing an old view takes a while, so the last slice does it.

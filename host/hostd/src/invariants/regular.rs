@@ -50,7 +50,7 @@ impl RegularAudits {
             for plugin in plugins {
                 let (view, begun) = (views.latest(), Instant::now());
                 let revision = view.position().map_or(0, |it| it.index);
-                let checked = super::check(view, &plugin, &mode, PAUSE_FACTOR).await;
+                let checked = super::check(view, &plugin, replica.now(), &mode, PAUSE_FACTOR).await;
                 let before = self.0.lock().get(&plugin).map(|it| it.checked.clone());
                 for changed in super::changed(&before.unwrap_or_default(), &checked) {
                     log(&plugin, changed, revision);

@@ -9,7 +9,7 @@ use hostd_protocol::{CallError, Response};
 
 use super::Service;
 use super::query::{off_thread, query_fault};
-use crate::invariants::advance;
+use crate::invariants::{advance, begin};
 
 impl Service {
     pub(super) async fn audit_step(
@@ -27,8 +27,8 @@ impl Service {
             let begun = pinned.audit.lock().take().filter(|it| it.0 == step);
             let mut audit = match (begun, &step.invariant) {
                 (Some((_, audit)), _) => audit,
-                (None, Some(name)) => pinned.view.audit(&step.plugin)?.only(name)?,
-                (None, None) => pinned.view.audit(&step.plugin)?,
+                (None, Some(name)) => begin(&pinned.view, &step.plugin, pinned.time)?.only(name)?,
+                (None, None) => begin(&pinned.view, &step.plugin, pinned.time)?,
             };
             let is_done = advance(&mut audit).map_err(query_fault)?;
             let checked = audit.checked().to_vec();

@@ -11,7 +11,7 @@ use hostd_machine::{Audit, Fault, View};
 use hostd_protocol::invariants::AuditStep;
 use hostd_protocol::operation::Right;
 use hostd_protocol::rows::read::{IDLE_MAX, Open, ReadRequest, ReadResponse};
-use hostd_protocol::{CallError, FailureCode};
+use hostd_protocol::{CallError, FailureCode, TimeNs};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::query::{off_thread, too_many_long_queries};
@@ -37,6 +37,8 @@ struct Registry {
 #[derive(Clone)]
 pub(super) struct Pinned {
     pub(super) view: Arc<View>,
+    /// The time at which the view was the current one.
+    pub(super) time: TimeNs,
     /// The audit that is under way in it, and the request that continues it.
     pub(super) audit: Arc<parking_lot::Mutex<Option<(AuditStep, Audit)>>>,
     owner: Arc<str>,
@@ -157,12 +159,14 @@ impl Service {
                 Err(oldest) => return Ok(ReadResponse::OutOfReach(oldest)),
             },
         };
+        let time = until.map_or_else(|| self.replica.now(), |_| view.time());
         let described = Arc::clone(&view);
         let contents = self
             .read_in_turn(caller, move || described.contents(until))
             .await?;
         let number = self.read_snapshots.add(Pinned {
             view,
+            time,
             audit: Arc::default(),
             owner: Arc::clone(&caller.identity),
             secrets: open.secrets,
