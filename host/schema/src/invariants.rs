@@ -1,5 +1,8 @@
 //! The invariants that a plugin declares. They are not part of [`Schema`](crate::Schema): no client can call them.
 
+use std::collections::BTreeSet;
+
+use hostd_protocol::text::shortened;
 use serde::{Deserialize, Serialize};
 
 use crate::SCHEMA_BYTES_MAX;
@@ -31,6 +34,17 @@ impl Invariant {
         }
         let Document { invariants } = serde_json::from_str(exported)
             .map_err(|error| format!("the invariants are malformed: {error}"))?;
+        let mut names = BTreeSet::new();
+        for Self { name, .. } in &invariants {
+            let shown = shortened(name, 64);
+            if name.is_empty() || name.contains(char::is_control) {
+                return Err("an invariant needs a name without control characters".into());
+            }
+            // Commands take `_` for `-`.
+            if !names.insert(name.replace('_', "-")) {
+                return Err(format!("two invariants have the name {shown}; rename one"));
+            }
+        }
         Ok(invariants)
     }
 

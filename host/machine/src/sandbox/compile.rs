@@ -148,7 +148,7 @@ impl Engine {
             })?;
         let exported: String = self.declared(&code, name, "schema", Ok)?;
         let secrets = usable(name, "schema", Secrets::new(&exported));
-        let invariants = usable(name, "schema", Invariant::all_in(&exported));
+        let invariants = Invariant::all_in(&exported).map_err(PluginError::Schema);
         let memory = match self.declared(&code, name, reset::RESETS_MEMORY, Ok)? {
             true if instrumented.is_some() => reset::Policy::Reset,
             true => reset::Policy::Replace,

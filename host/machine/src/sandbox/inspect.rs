@@ -39,7 +39,7 @@ impl Engine {
     pub fn inspect(&self, component: &[u8]) -> Result<Inspection, Fault> {
         let first = match self.compile(component) {
             Ok(plugin) => {
-                let problem = plugin.schema_problem();
+                let problem = plugin.schema_problem().or(plugin.invariants.as_ref().err());
                 return Ok(Inspection {
                     problems: problem.cloned().into_iter().collect(),
                     schema: problem.is_none().then(|| Schema::clone(plugin.schema())),

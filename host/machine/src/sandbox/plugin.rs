@@ -24,7 +24,8 @@ pub struct Plugin {
     pub(super) language: Language,
     pub(crate) secrets: Secrets,
     pub(crate) settings: Arc<Settings>,
-    pub(super) invariants: Vec<Invariant>,
+    /// Older cluster versions ignore them, so a plugin with wrong ones still compiles.
+    pub(crate) invariants: Result<Vec<Invariant>, PluginError>,
     pub(super) layouts: Arc<Layouts>,
     /// Whether it imports `tables`.
     pub(crate) has_host_tables: bool,
@@ -148,7 +149,7 @@ impl Plugin {
 
     /// Its invariants, in their declared order.
     pub fn invariants(&self) -> &[Invariant] {
-        &self.invariants
+        self.invariants.as_deref().unwrap_or_default()
     }
 
     /// The language in which advice names its code.

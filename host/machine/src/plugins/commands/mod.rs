@@ -226,6 +226,11 @@ impl Machine {
         {
             return refuse(RejectionCode::InvalidArgument, problem.kind().into());
         }
+        if let Err(problem) = &plugin.invariants
+            && self.cluster_version() >= VERSION_VERDICTS
+        {
+            return refuse(RejectionCode::InvalidArgument, problem.kind().into());
+        }
         if let Some(problem) = self.lacks_zones(&plugin)? {
             return refuse(RejectionCode::InvalidArgument, problem);
         }

@@ -456,3 +456,21 @@ fn a_migration_as_a_whole_waits_for_its_verdict_from_cluster_version_14_on() {
     assert!(reason.contains("invariant never is broken"), "{reason}");
     app.0.one(write(row)).unwrap();
 }
+
+#[test]
+fn wrong_declarations_of_invariants_are_refused_from_cluster_version_14_on() {
+    for invariants in [
+        vec![json!("solvent")],
+        vec![json!({"name": ""})],
+        vec![json!({"name": "paid-once"}), json!({"name": "paid_once"})],
+    ] {
+        let next = Version {
+            invariants,
+            ..version(2, floats())
+        };
+        let [older, newer] =
+            [13, 14].map(|it| with_floats(it).upgrade(&next, options(false, false)));
+        older.unwrap();
+        assert!(newer.unwrap_err().contains("schema"));
+    }
+}
