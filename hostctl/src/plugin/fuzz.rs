@@ -35,7 +35,7 @@ and responses look like. It stops at the first finding, shrinks it, and saves it
 Exit codes: 0 nothing was found; 4 something was; 1 it was interrupted, or could not run.
 
 The JSON is {\"ok\", \"seed\", \"runs\", \"steps\", \"seconds\", \"invariants\", \"commands\": [{\"name\", \"runs\", \
-\"succeeded\", \"rejection\"}], \"finding\": {\"message\", \"lines\", \"file\", \"reproduced\"}}.")]
+\"succeeded\", \"expected_failures\", \"rejection\"}], \"finding\": {\"message\", \"lines\", \"file\", \"reproduced\"}}.")]
 pub(crate) struct Fuzz {
     /// Directory of the plugin
     #[arg(value_name = "DIR", default_value = ".")]
@@ -232,6 +232,14 @@ impl Searched {
             let invariants = counted(self.invariants as u64, "invariant");
             page.line(&format!("{invariants} held after each change"));
         }
+        for (name, tally) in &self.report.tallies {
+            if tally.expected_failures > 0 {
+                let times = counted(tally.expected_failures, "time");
+                page.line(&format!(
+                    "{name} failed {times} in a way that a script expects; that can hide other causes"
+                ));
+            }
+        }
         self.add_gaps(&mut page);
         page
     }
@@ -281,7 +289,8 @@ impl Searched {
             ..
         } = &self.report;
         let commands = tallies.iter().map(|(name, it)| {
-            json!({"name": name, "runs": it.runs, "succeeded": it.succeeded, "rejection": it.rejection})
+            json!({"name": name, "runs": it.runs, "succeeded": it.succeeded,
+                "expected_failures": it.expected_failures, "rejection": it.rejection})
         });
         let file = file.map(Path::to_string_lossy);
         json!({

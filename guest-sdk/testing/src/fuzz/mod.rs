@@ -29,6 +29,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use hostd_machine::Called;
 use hostd_schema::Schema;
 use tracing::subscriber::{NoSubscriber, with_default};
 
@@ -138,15 +139,8 @@ fn progress(search: &Search) -> Progress {
 
 /// The names of the commands and handlers.
 fn entry_points(schema: &Schema) -> impl Iterator<Item = String> {
-    (schema.commands.iter().map(|it| it.name.clone()))
-        .chain(
-            schema
-                .handlers
-                .iter()
-                .map(|it| format!("response {}", it.name)),
-        )
-        .chain(schema.jobs.iter().map(|it| format!("job {}", it.name)))
-        .chain(schema.timer.iter().map(|_| "timer".to_owned()))
+    let commands = schema.commands.iter().map(|it| it.name.clone());
+    commands.chain(Called::handler_labels(schema))
 }
 
 /// Learns from the scripts of each version, and gives the stage the setup of all of them.

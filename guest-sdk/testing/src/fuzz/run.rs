@@ -7,7 +7,6 @@ use std::sync::Arc;
 use hostd_machine::{CallRecord, Called};
 use hostd_protocol::invariants::Verdict;
 use hostd_protocol::outbox::HttpResponse;
-use hostd_protocol::timers::job_of;
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::{Dates, Schema};
 use serde_json::Value;
@@ -33,6 +32,8 @@ pub struct Tally {
     pub runs: u64,
     /// How many of them succeeded.
     pub succeeded: u64,
+    /// Failures that would be findings, if no script expected one with the same message.
+    pub expected_failures: u64,
     /// Why it was last rejected, if it has never succeeded.
     pub rejection: Option<String>,
 }
@@ -319,12 +320,8 @@ impl Run {
         }
         let name = match &record.called {
             _ if record.plugin.as_deref() != Some(&self.schema.name) => return,
-            Called::Command { name, .. } | Called::Schedule { name, .. } => name.clone(),
-            Called::Handler { name, .. } => format!("response {name}"),
-            Called::Timer(id) => job_of(id).map_or("timer".into(), |(kind, _)| {
-                format!("job {}", String::from_utf8_lossy(kind))
-            }),
             Called::Rows { .. } => return,
+            called => called.label(),
         };
         let rejection = record.outcome.as_ref().err();
         let path = digest((&name, self.is_old(), rejection.map(code), sent));
@@ -371,21 +368,24 @@ impl Run {
         tally.rejection = rejection.map(|it| format!("{}: {}", code(it), it.message));
     }
 
-    fn judge(&self, act: &Act, done: &Done) -> Option<Fault> {
-        let failures = done.rejections.iter().filter(|it| is_fault(act, &it.1));
-        let mut faults = failures.map(|(name, rejection)| Fault {
-            name: format!("{name} {}", code(rejection)),
-            message: failure(name, rejection),
-            shown: match act {
-                Act::Advance(_) | Act::Outage(_) => Shown::Failed,
-                _ => Shown::Outcome,
-            },
-        });
-        let fault = faults.find(|it| !self.known.accepted.contains(&without_digits(&it.message)));
-        if fault.is_some() || !done.has_effect {
-            return fault;
+    fn judge(&mut self, act: &Act, done: &Done) -> Option<Fault> {
+        for (name, rejection) in done.rejections.iter().filter(|it| is_fault(act, &it.1)) {
+            let message = failure(name, rejection);
+            if self.known.accepted.contains(&without_digits(&message)) {
+                let tally = self.tallies.entry(name.clone()).or_default();
+                tally.expected_failures += 1;
+                continue;
+            }
+            return Some(Fault {
+                name: format!("{name} {}", code(rejection)),
+                message,
+                shown: match act {
+                    Act::Advance(_) | Act::Outage(_) => Shown::Failed,
+                    _ => Shown::Outcome,
+                },
+            });
         }
-        self.failed_invariant()
+        done.has_effect.then(|| self.failed_invariant())?
     }
 
     fn failed_invariant(&self) -> Option<Fault> {

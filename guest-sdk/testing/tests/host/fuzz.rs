@@ -65,7 +65,7 @@ fn each_mistake_is_found_and_shrunk_to_a_script_that_fails() {
         ("repeated-event", "invariant charged-once is broken", 8),
         ("other-event", "invariant moves-on is broken", 5),
         ("stale-timer", "timer fails with not_found", 7),
-        ("stranger", "invariant charged-once is broken", 8),
+        ("other-rider", "invariant charged-once is broken", 8),
         ("division", "share fails with trapped", 2),
     ] {
         let report = fuzz_rental(&format!("settings mistake={mistake}"), 1, 30_000);
@@ -103,7 +103,11 @@ fn a_correct_plugin_has_no_finding_and_a_seed_repeats_its_run() {
 fn a_failure_that_a_script_expects_is_no_finding() {
     let expected = script("rental", "settings mistake=division\n> share 0\n---\n").unwrap();
     assert!(expected.now.contains("trapped"));
-    assert_eq!(fuzz_rental(&expected.now, 1, 1_000).finding, None);
+    let report = fuzz_rental(&expected.now, 1, 1_000);
+    assert_eq!(report.finding, None);
+    let share = &report.tallies["share"];
+    assert!(share.expected_failures > 0);
+    assert_eq!(share.expected_failures, share.runs - share.succeeded);
 }
 
 #[test]

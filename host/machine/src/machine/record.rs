@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use hostd_protocol::outbox::RequestId;
+use hostd_protocol::timers::job_of;
 use hostd_protocol::{Outcome, TimeNs, database};
+use hostd_schema::Schema;
 use hostd_store::{Table, Writes};
 use serde_bytes::ByteBuf;
 
@@ -101,6 +103,33 @@ pub enum Called {
         /// What it changes, without values.
         subject: String,
     },
+}
+
+impl Called {
+    /// The name under which reports count it: `pay`, `response charged`, `job ship` or `timer`.
+    pub fn label(&self) -> String {
+        match self {
+            Self::Command { name, .. } | Self::Schedule { name, .. } => {
+                let own = name.split_once('.').map_or(name.as_str(), |it| it.1);
+                own.to_ascii_lowercase()
+            }
+            Self::Handler { name, .. } => format!("response {name}"),
+            Self::Timer(id) => match job_of(id) {
+                Some((job, _)) => format!("job {}", String::from_utf8_lossy(job)),
+                None => "timer".into(),
+            },
+            Self::Rows { verb, .. } => format!("table {verb}"),
+        }
+    }
+
+    /// The [labels](Self::label) of a plugin's handlers of responses, jobs and timers.
+    pub fn handler_labels(schema: &Schema) -> impl Iterator<Item = String> {
+        let responses = schema.handlers.iter();
+        let responses = responses.map(|it| format!("response {}", it.name));
+        let jobs = schema.jobs.iter().map(|it| format!("job {}", it.name));
+        let timer = schema.timer.iter().map(|_| "timer".to_owned());
+        responses.chain(jobs).chain(timer)
+    }
 }
 
 /// A change that a call made.
