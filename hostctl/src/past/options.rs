@@ -13,7 +13,7 @@ pub(crate) const ONLY_ARCHIVE: &str =
     "Replay this archive, DIR or S3 URL, and need no cluster [default: the cluster's archive]";
 
 /// Where the past is read.
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 #[group(skip)]
 pub(crate) struct Source {
     /// Read only this archive, DIR or S3 URL, and need no cluster [default: a node, then its archive]

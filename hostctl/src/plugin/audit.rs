@@ -6,6 +6,7 @@ use hostd_client::Client;
 use hostd_client::invariants::{AuditReport, Checked, Verdict};
 use serde_json::{Value, json};
 
+use super::blame;
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output::progress::Progress;
@@ -55,7 +56,8 @@ pub(super) async fn run(global: &Global, client: &Client, audit: Audit) -> Resul
             "it is unknown whether {name} holds; remove the cause, and run `hostctl plugin audit {plugin} {name}`"
         ))),
         Verdict::Broken => Err(Exit::Broken(format!(
-            "to find the call that broke {name}, run `hostctl plugin blame {plugin} {name}`"
+            "to find the call that broke {name}, run `{}`",
+            blame::command([plugin, name], blame::broken_row(worst), None)
         ))),
     }
 }

@@ -1,6 +1,6 @@
 //! `hostctl plugin blame`: names the first call after which an invariant has failed.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use hostd_backup::{BlameQuery, Cause};
 use hostd_protocol::Logged;
@@ -25,6 +25,7 @@ const SHOWN_ROWS: usize = 20;
 #[command(after_help = "\
 Examples:
   hostctl plugin blame shop paid-once --since 7d
+  hostctl plugin blame shop paid-once --row 42
   hostctl plugin blame shop paid-once --with shop.wasm    a later invariant
 
 hostctl replays the cluster's archive (hostd --backup-to) on this machine. It is for admins. Exit codes: 0 the invariant \
@@ -34,6 +35,9 @@ pub(crate) struct Blame {
     name: String,
     /// The invariant, as `hostctl plugin audit` names it
     invariant: String,
+    /// Check only the row with this key, as an audit shows it
+    #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
+    row: Option<String>,
     /// Take the invariant from this component [default: the version that ran at each moment]
     #[arg(long, value_name = "FILE")]
     with: Option<PathBuf>,
@@ -52,6 +56,7 @@ pub(super) async fn run(global: &Global, options: Blame) -> Result<(), Exit> {
     let query = BlameQuery {
         plugin: plugin.clone(),
         invariant: invariant.clone(),
+        row: options.row.clone(),
         with: options
             .with
             .as_deref()
@@ -60,7 +65,7 @@ pub(super) async fn run(global: &Global, options: Blame) -> Result<(), Exit> {
         since: options.since,
         is_exhaustive: options.exhaustive,
     };
-    let found = past::with(global, options.source, async |past| {
+    let found = past::with(global, options.source.clone(), async |past| {
         Ok(past.blame(query).await?)
     })
     .await
@@ -75,21 +80,45 @@ pub(super) async fn run(global: &Global, options: Blame) -> Result<(), Exit> {
         }
         exit => exit,
     })?;
-    let again = options.since.map(|_| {
-        let with = options.with.as_deref().map(super::new::quoted);
-        let with = with.map_or_else(String::new, |file| format!(" --with {file}"));
-        format!("hostctl plugin blame {plugin} {invariant}{with}")
-    });
-    conclude(global.output, [plugin, invariant], &found, again)
+    conclude(global.output, &options, &found)
 }
 
-/// Prints the result, and decides the exit code. `again` is the command that searches a longer period, if there is one.
-fn conclude(
-    format: Format,
+/// The command that searches all of the archive.
+pub(super) fn command(
     [plugin, invariant]: [&str; 2],
-    found: &hostd_backup::Blame,
-    again: Option<String>,
-) -> Result<(), Exit> {
+    row: Option<&str>,
+    with: Option<&Path>,
+) -> String {
+    let with = with.map(Path::to_string_lossy);
+    let mut words = vec!["hostctl", "plugin", "blame", plugin, invariant];
+    words.extend(with.iter().flat_map(|file| ["--with", file]));
+    words.extend(row.into_iter().flat_map(|key| ["--row", key]));
+    shlex::try_join(words).unwrap_or_default()
+}
+
+/// The key of a row for which an invariant is broken.
+pub(super) fn broken_row(checked: &Checked) -> Option<&str> {
+    let mut failures = checked.failures.iter();
+    failures
+        .find(|it| it.verdict == Verdict::Broken)?
+        .key
+        .as_deref()
+}
+
+/// A row that is broken now, if the one that broke first is not.
+fn other_row<'a>(first: &Checked, now: &'a Checked) -> Option<&'a str> {
+    let are_all_listed = now.broken + now.unknown == now.failures.len() as u64;
+    let has_healed = now
+        .failures
+        .iter()
+        .all(|it| it.key.as_deref() != broken_row(first));
+    broken_row(now).filter(|_| are_all_listed && has_healed)
+}
+
+/// Prints the result, and decides the exit code.
+fn conclude(format: Format, options: &Blame, found: &hostd_backup::Blame) -> Result<(), Exit> {
+    let (plugin, invariant) = (options.name.as_str(), options.invariant.as_str());
+    let again = |row| command([plugin, invariant], row, options.with.as_deref());
     let (covered, mut page) = (&found.covered, Page::default());
     if covered.ends.is_some() {
         page.line(&format!("searched {}", covered_words(covered)));
@@ -106,8 +135,9 @@ fn conclude(
             ("incomplete", Err(Exit::Incomplete(message.into())))
         }
         None => {
+            let row = options.row.as_ref().map_or("", |_| " for this row");
             page.line(&format!(
-                "invariant {invariant} has not failed in this period"
+                "invariant {invariant} has not failed{row} in this period"
             ));
             ("holds", Ok(()))
         }
@@ -120,7 +150,10 @@ fn conclude(
                         "it was so already before revision {revision}, and what led there was not searched"
                     ));
                     object["before"] = revision.to_string().into();
-                    next.push(again.unwrap_or_else(|| format!("hostctl plugin audit {plugin}")));
+                    next.push(match options.since {
+                        Some(_) => again(options.row.as_deref()),
+                        None => format!("hostctl plugin audit {plugin}"),
+                    });
                     "broken_before"
                 }
                 Cause::Declared(revision) => {
@@ -145,6 +178,11 @@ fn conclude(
                 page.line(
                     "it holds again at the archive's end; a later --since finds later failures",
                 );
+            } else if let Some(row) = found.newest.as_ref().and_then(|it| other_row(checked, it)) {
+                page.line(&format!(
+                    "that row is right again at the archive's end, but {row} is not"
+                ));
+                next = vec![again(Some(row))];
             }
             if checked.verdict() == Verdict::Unknown {
                 let message = "the search ends where the invariant cannot run to its end; try a cheaper one with --with";
@@ -223,8 +261,16 @@ fn next_commands(
             _ => format!("hostctl log show --plugin {plugin} --until {revision}"),
         }];
     };
-    let words = [&row.plugin, &row.table].into_iter().chain(&row.key);
-    let words = shlex::try_join(words.map(String::as_str)).unwrap_or_default();
+    let words = match (&checked.table, failed) {
+        // A slash can separate the fields of a key, or be part of one.
+        (Some(table), Some(key)) if !key.contains('/') => vec![plugin, table, key],
+        _ => [&row.plugin, &row.table]
+            .into_iter()
+            .chain(&row.key)
+            .map(String::as_str)
+            .collect(),
+    };
+    let words = shlex::try_join(words).unwrap_or_default();
     let mut next = vec![format!("hostctl history {words}")];
     if checked.verdict() == Verdict::Broken && newest != Some(Verdict::Holds) {
         next.push(format!("hostctl table undo {revision} --dry-run"));

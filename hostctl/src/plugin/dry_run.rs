@@ -232,7 +232,11 @@ fn page(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Page {
     }
     let shown = run.differences.len() as u64;
     if shown < run.differing {
-        page.line(&format!("and {} more", run.differing - shown));
+        let hint = findings.covered.map_or(
+            "",
+            |_| "; it shows the first of each command, so a later --since shows others",
+        );
+        page.line(&format!("and {} more{hint}", run.differing - shown));
     }
     if let Some(trial) = findings.trial {
         if run.differing > 0 || findings.covered.is_some() {

@@ -1,4 +1,4 @@
-//! The invariants of a plugin are checked on request, regularly, and in `hostd dev`.
+//! The invariants of a plugin are checked on request, regularly, in `hostd dev`, and by the fuzzer.
 
 use anyhow::{Result, ensure};
 use cluster_tests::{Artifacts, Hostctl, WAIT_TIMEOUT, free_address, wait_for};
@@ -47,7 +47,10 @@ fn audits_find_a_broken_row_and_never_pass_what_they_cannot_check() {
         ]);
         ensure!(found == json!(["broken", 1101, 1, "2000"]), "{report}");
         let advice = broken.refused(4, "broken")?;
-        ensure!(advice.contains("plugin blame audited solvent"), "{advice}");
+        ensure!(
+            advice.contains("plugin blame audited solvent --row 2000"),
+            "{advice}"
+        );
         audit("audited balanced")?.ok()?;
         measured("broken", "solvent", 1)?;
         ensure!(cluster.tails(100).contains("an invariant is broken"));
@@ -66,6 +69,11 @@ fn audits_find_a_broken_row_and_never_pass_what_they_cannot_check() {
         measured("broken", "solvent", 0)?;
         audit("ticket")?.refused(1, "failed")?;
         audit("audited nothing")?.refused(4, "not_found")?;
+
+        audit("audited timely")?.ok()?;
+        hostctl.call(&["lend"])?;
+        measured("broken", "timely", 1)?;
+        audit("audited timely")?.refused(4, "broken")?;
 
         hostctl.ok(["pki", "issue", "ada"])?;
         hostctl.ok(["policy", "allow", "admin", "admin"])?;
@@ -100,5 +108,40 @@ fn an_author_sees_when_an_invariant_breaks_and_holds_again() -> Result<()> {
     hostctl.call(&["transfer", "2", "1", "1"])?;
     let line = terminal.wait_for("audited: invariant")?;
     ensure!(line.contains("solvent holds again"), "{line}");
+    Ok(())
+}
+
+#[test]
+fn the_fuzzer_saves_a_finding_once_as_a_script_that_fails() -> Result<()> {
+    let (artifacts, place) = (Artifacts::locate()?, tempfile::tempdir()?);
+    let hostctl = Hostctl::new(
+        &artifacts.hostctl,
+        vec![free_address()?.to_string()],
+        &place.path().join("pki"),
+    );
+    let run = |verb: &str, plugin: &str, more: &[&str]| {
+        let file = artifacts.plugin(plugin)?;
+        let (directory, file) = (place.path().to_string_lossy(), file.to_string_lossy());
+        let words = [
+            "-o",
+            "json",
+            "plugin",
+            verb,
+            &directory,
+            "--component",
+            &file,
+        ];
+        let ran = hostctl.run([&words, more].concat())?;
+        anyhow::Ok((ran.code, serde_json::from_str::<Value>(&ran.stdout)?))
+    };
+    let fuzz = |plugin| run("fuzz", plugin, &["--seed", "1", "--steps", "1000"]);
+    let (code, clean) = fuzz("ticket")?;
+    assert_eq!((code, &clean["ok"]), (Some(0), &json!(true)));
+
+    let [(code, found), (_, again)] = [fuzz("audited-next")?, fuzz("audited-next")?];
+    assert_eq!((code, &found["finding"]), (Some(4), &again["finding"]));
+    let (code, tested) = run("test", "audited-next", &[])?;
+    assert_eq!(code, Some(1), "{found} {tested}");
+    assert_eq!(tested["scripts"].as_array().map(Vec::len), Some(1));
     Ok(())
 }

@@ -354,9 +354,9 @@ fn endless_timers_hold_up_nobody_and_the_planted_bugs_are_found() {
 }
 
 #[test]
-fn audits_and_verdicts_withstand_faults_and_the_planted_bug_is_found() {
+fn audits_and_verdicts_withstand_faults_and_the_planted_bugs_are_found() {
     let run = ["--seed", "2", "--load", "invariants"];
-    let run = [&run[..], &["--only", "kill,transfer"]].concat();
+    let run = [&run[..], &["--only", "kill,transfer,store-outage"]].concat();
     let outcome = one(&run);
     assert_eq!(outcome["violation"], Value::Null);
     for what in [
@@ -364,11 +364,20 @@ fn audits_and_verdicts_withstand_faults_and_the_planted_bug_is_found() {
         "verdicts awaited after a write",
         "migrations stopped by invariants",
         "migrations with invariants that hold",
+        "calls blamed",
+        "calls replayed with a migration",
     ] {
         assert!(outcome["counts"][what].as_u64() > Some(1), "few {what}");
     }
-    let outcome = one(&[&run[..], &["--plant", "ignore-verdict"]].concat());
-    assert_eq!(outcome["check"], "invariants");
+    for (bug, check) in [
+        ("ignore-verdict", "invariants"),
+        ("audit-skips-row", "invariants"),
+        ("blame-misses-rows", "replays"),
+        ("shadow-keeps-writes", "replays"),
+    ] {
+        let outcome = one(&[&run[..], &["--plant", bug]].concat());
+        assert_eq!(outcome["check"], check, "{bug}");
+    }
 }
 
 /// Blocked clients and large scripts of kv, while nodes are killed and leaders change.

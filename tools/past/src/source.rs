@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use hostd_archive::{Access, Identities, Location, ReadError};
 use hostd_backup::{ArchiveError, ArchiveReader, ArchiveSource, Recovery};
 use hostd_data::{DataError, Observer, Progress};
-use hostd_machine::Engine;
+use hostd_machine::{Engine, Scratch};
 use hostd_protocol::TimeNs;
 use hostd_protocol::backup::Target;
 use hostd_protocol::text::show_size as size;
@@ -40,22 +40,27 @@ pub fn open(
 /// The state has decrypted rows. Its file loses its name while it is still empty, so no row stays however hostctl ends.
 pub fn recovery(reader: ArchiveReader, scratch: Option<PathBuf>) -> Result<Recovery, DataError> {
     let parent = scratch.unwrap_or_else(std::env::temp_dir);
-    let private = tempfile::Builder::new()
-        .permissions(Permissions::from_mode(0o700))
-        .tempdir_in(&parent);
-    let state =
-        private.and_then(|it| open_database(&it.path().join(STATE_FILE), false, GROWTH_BYTES));
-    let state = state.map_err(|error| {
+    let directory = parent.clone();
+    let create = move || {
+        let private = tempfile::Builder::new()
+            .permissions(Permissions::from_mode(0o700))
+            .tempdir_in(&directory)?;
+        let file = open_database(&private.path().join(STATE_FILE), false, GROWTH_BYTES)?;
+        // On a full disk it fails, where a node would wait.
+        Ok(file.optional_while(Arc::new(true.into())))
+    };
+    let state = create().map_err(|error: std::io::Error| {
         DataError::Usage(format!(
             "cannot write to {}: {}; name another directory with --scratch",
             parent.display(),
             error.kind()
         ))
     })?;
-    // On a full disk it fails, where a node would wait.
-    let state = state.optional_while(Arc::new(true.into()));
     let engine = Engine::new().map_err(|fault| error(&fault.into(), None))?;
-    Recovery::new(reader, &engine.with_user_cache(), state).map_err(|why| error(&why, None))
+    let recovery = Recovery::new(reader, &engine.with_user_cache(), state);
+    let mut recovery = recovery.map_err(|why| error(&why, None))?;
+    recovery.scratch = Scratch::new(create);
+    Ok(recovery)
 }
 
 /// An error of an archive, with a last line that says what to run instead.
@@ -79,6 +84,9 @@ pub fn error(error: &ArchiveError, advice: Option<String>) -> DataError {
 pub fn progress(step: &str, source: &ArchiveSource, observer: &dyn Observer) -> Box<dyn Progress> {
     let (step, counters) = (step.to_owned(), Arc::clone(&source.progress));
     observer.poll(Box::new(move || {
+        if let Some(activity) = *counters.activity.lock() {
+            return activity.into();
+        }
         if let reached @ 1.. = counters.reached_date.load(Relaxed) {
             let date = SystemTime::UNIX_EPOCH + Duration::from_nanos(reached);
             let (date, left) = (

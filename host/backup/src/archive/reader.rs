@@ -38,6 +38,8 @@ pub struct ArchiveProgress {
     pub reached_date: AtomicU64,
     /// Log entries that it still has to replay.
     pub entries_left: AtomicU64,
+    /// Long work that the replay waits for.
+    pub activity: parking_lot::Mutex<Option<&'static str>>,
 }
 
 /// Where an archive is read.

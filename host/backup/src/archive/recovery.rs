@@ -3,7 +3,7 @@
 use std::{io, sync::atomic::Ordering::Relaxed};
 
 use hostd_archive::{ReadError, RowSet};
-use hostd_machine::{Engine, InstallError, Machine, Position, Rebuild};
+use hostd_machine::{Engine, InstallError, Machine, Position, Rebuild, Scratch};
 use hostd_protocol::Revision;
 use hostd_replica::{inspect::Head, types::position};
 use redb::StorageBackend;
@@ -16,6 +16,8 @@ pub struct Recovery {
     /// The archive.
     pub reader: ArchiveReader,
     pub(crate) rows: Rebuild,
+    /// Where a dry run keeps the state of a version that migrates; in memory by default.
+    pub scratch: Scratch,
 }
 
 impl Recovery {
@@ -26,7 +28,11 @@ impl Recovery {
         state: impl StorageBackend,
     ) -> Result<Self, ArchiveError> {
         let rows = Rebuild::new(engine, state)?;
-        Ok(Self { reader, rows })
+        Ok(Self {
+            reader,
+            rows,
+            scratch: Scratch::in_memory(),
+        })
     }
 
     /// Brings the rows to the newest checkpoint from which the entry at `index` can be reached.

@@ -12,7 +12,6 @@ use hostd_protocol::{
     Access, Difference, DryRun, Failure, Rejection, Revision,
     invariants::Verdict,
     migration::{MigrationDryRun, MigrationReport, UpgradeOptions},
-    timers::job_of,
     trial::{CallGroup, Trial, TriedInvariant},
 };
 
@@ -136,6 +135,12 @@ impl Tally {
         Some((difference, group.differing))
     }
 
+    /// How many calls of this one's group are counted.
+    pub(super) fn calls_like(&self, run: &Run) -> Option<u64> {
+        let name = name_of(&run.record, &self.report.plugin);
+        Some(self.groups.get(&name)?.calls)
+    }
+
     /// Checks the invariants on what the candidate has written up to a call. Those that are broken in
     /// the state of the `present` version do not count.
     pub(super) fn audit(
@@ -206,27 +211,13 @@ fn is_broken(view: &Arc<View>, plugin: &str, invariant: &str) -> Result<bool, Hi
 fn entry_points(plugin: &Plugin) -> BTreeSet<String> {
     let (schema, commands) = (plugin.schema(), plugin.description().commands.iter());
     let writes = commands.filter(|it| it.access == Access::Write);
-    let mut names: BTreeSet<_> = writes.map(|it| it.name.clone()).collect();
-    names.extend((schema.handlers.iter()).map(|it| format!("response {}", it.name)));
-    names.extend(schema.jobs.iter().map(|it| format!("job {}", it.name)));
-    names.extend(schema.timer.as_ref().map(|_| "timer".into()));
-    names
+    let writes = writes.map(|it| it.name.clone());
+    writes.chain(Called::handler_labels(schema)).collect()
 }
 
 /// The [name of a call's group](CallGroup::name).
 fn name_of(record: &CallRecord, plugin: &str) -> String {
-    let name = match &record.called {
-        Called::Command { name, .. } | Called::Schedule { name, .. } => {
-            let own = name.split_once('.').map_or(name.as_str(), |it| it.1);
-            own.to_ascii_lowercase()
-        }
-        Called::Handler { name, .. } => format!("response {name}"),
-        Called::Timer(id) => match job_of(id) {
-            Some((job, _)) => format!("job {}", String::from_utf8_lossy(job)),
-            None => "timer".into(),
-        },
-        Called::Rows { verb, .. } => format!("table {verb}"),
-    };
+    let name = record.called.label();
     match record.plugin.as_deref() {
         Some(caller) if caller != plugin => format!("{caller}.{name}"),
         _ => name,

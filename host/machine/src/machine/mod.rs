@@ -25,6 +25,7 @@ mod rebuild;
 pub(crate) mod record;
 mod replay;
 mod restore;
+mod spill;
 mod stepwise;
 mod transaction;
 pub(crate) mod turns;
@@ -39,6 +40,7 @@ pub use rebuild::Rebuild;
 pub use record::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 pub use replay::{Replay, ReplaySource};
 pub use restore::{SnapshotSum, check_snapshot, restore};
+pub use spill::Scratch;
 pub use stepwise::AppliedPart;
 pub use turns::turn_is_over;
 

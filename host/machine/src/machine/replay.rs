@@ -1,5 +1,5 @@
 //! Replays logged entries on a copy of the machine, for dry runs and `hostctl log show`. The copy begins at one of the last
-//! checkpoints. Nothing that it does reaches the disk.
+//! checkpoints. Nothing that it does changes that machine's state.
 //!
 //! It must not know: where the entries come from.
 
@@ -10,6 +10,8 @@ use hostd_protocol::{Entry, Limits, Rejection, RejectionCode, Revision, TimeNs};
 use hostd_store::{Layers, SnapshotReader, Store, Table};
 use parking_lot::Mutex;
 
+use super::spill::Spill;
+use super::stepwise::Conversion;
 use super::{Applied, CallRecord, Input, Machine};
 use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::sandbox::{CompileError, Engine, Plugin};
@@ -21,6 +23,9 @@ use crate::{Fault, Position};
 
 /// Steps after which a migration in a replay is given up.
 const STEPS_MAX: u32 = 100_000;
+
+/// A migration spills its rows after so many bytes.
+const SPILL_BYTES: u64 = 16 << 20;
 
 /// Where replays begin. Cloning is cheap.
 #[derive(Clone)]
@@ -35,6 +40,11 @@ pub struct Replay {
     pub(super) calls: Arc<Mutex<Vec<CallRecord>>>,
     /// The report of the migration in [`Replay::take_over`], if that has counted all rows.
     pub report: Option<MigrationReport>,
+    pub(super) spill: Spill,
+    /// How that migration has converted rows, if it did so one by one.
+    pub(super) conversion: Option<Conversion>,
+    /// Whether [`Replay::take_over`] has migrated or filled an index.
+    has_migrated: bool,
 }
 
 impl Machine {
@@ -123,6 +133,9 @@ impl ReplaySource {
             machine,
             calls,
             report: None,
+            spill: Spill::Never,
+            conversion: None,
+            has_migrated: false,
         })
     }
 }
@@ -206,18 +219,17 @@ impl Replay {
         if let Err(rejection) = outcome {
             return Ok(Err(rejection));
         }
-        let mut steps = 0;
-        let id = self
-            .machine
-            .state
-            .catalogue
-            .record(&name)
-            .map(|record| record.id);
-        let migrations = Arc::make_mut(&mut self.machine.state.migrations);
+        let (mut steps, mut bytes) = (0, 0);
+        let state = &mut self.machine.state;
+        let id = state.catalogue.record(&name).map(|record| record.id);
+        self.conversion = id.and_then(|id| Conversion::of(state, id));
+        let migrations = Arc::make_mut(&mut state.migrations);
         if let Some(accounting) = id.and_then(|id| migrations.get_mut(&id)?.row.accounting.as_mut())
         {
             accounting.takes_samples = true;
         }
+        // Each step stands for a log entry, and so has a turn of its own.
+        let turns = std::mem::take(&mut self.machine.turns);
         while id.is_some_and(|id| self.machine.state.migrations.contains_key(&id)) {
             if steps == STEPS_MAX {
                 return Ok(Err(failed(format!(
@@ -225,9 +237,13 @@ impl Replay {
                 ))));
             }
             steps += 1;
-            // Nothing is written to disk here, so nothing waits for a checkpoint.
-            self.machine.state.layers.unfreeze();
-            self.machine.state.layers.freeze();
+            bytes += self.machine.overlay_bytes();
+            if bytes >= SPILL_BYTES {
+                bytes = 0;
+                self.spill()?;
+            }
+            self.make_room();
+            self.machine.turns.clear();
             if let Err(rejection) = self.machine.work(&moment)? {
                 return Ok(Err(rejection));
             }
@@ -237,7 +253,9 @@ impl Replay {
                 drop(self.machine.apply_verdict(&moment, &check.finish()?)?);
             }
         }
+        self.machine.turns = turns;
         if steps > 0 {
+            self.has_migrated = true;
             self.report = self.view().migration_report(&name)?;
         }
         let record = self.machine.state.catalogue.record(&name);
@@ -249,10 +267,11 @@ impl Replay {
             .as_ref()
             .zip(record)
             .is_some_and(|(before, now)| before.record.space == now.space);
+        let unit = if steps == 1 { "step" } else { "steps" };
         Ok(Ok(match steps {
             0 => "takes over at once".into(),
             steps if keeps_space => {
-                format!("takes over after its new indexes are filled in {steps} steps")
+                format!("takes over after its new indexes are filled in {steps} {unit}")
             }
             steps => {
                 let schema_version = plugin.description().state_version;
@@ -265,9 +284,14 @@ impl Replay {
                 } else {
                     "a migration that cannot be undone,"
                 };
-                format!("takes over after {way} in {steps} steps")
+                format!("takes over after {way} in {steps} {unit}")
             }
         }))
+    }
+
+    /// Whether [`Self::take_over`] has passed over the rows, for a migration or a new index.
+    pub fn has_migrated(&self) -> bool {
+        self.has_migrated
     }
 
     /// Compiles a component, or says what is wrong with it.

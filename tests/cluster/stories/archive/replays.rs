@@ -55,6 +55,24 @@ fn one_wrong_id_in_a_dry_run_does_not_spread() {
         let on_node = run(cluster, 4, &upgrade)?;
         assert_eq!(on_node["never_replayed"], never);
         assert_eq!(on_node["invariants"][0]["verdict"], "broken");
+
+        // On its own rows, this version would fail to place the order after one of `vip`, and to pay that of `vip`.
+        pipeline(cluster, &["place-many 20000", "remove-order 3"])?;
+        cluster.make_checkpoint()?;
+        pipeline(cluster, &["pay 3", "pay 4", "pay 20005", "place c 6"])?;
+        let file = fixture("orders-migrated")?;
+        let upgrade = format!(
+            "plugin upgrade {} --dry-run --allow-breaking",
+            file.display()
+        );
+        for (since, calls) in [("7d", 14), (&*text(first), 13)] {
+            let found = run(cluster, 0, &format!("{upgrade} --since {since}"))?;
+            assert_eq!(
+                [&found["calls"], &found["differing"]],
+                [calls, 0],
+                "{found}"
+            );
+        }
         Ok(())
     });
 }
@@ -91,6 +109,23 @@ fn blame_names_the_first_call_also_if_the_invariant_has_healed() {
         let put = run(cluster, 0, "table put audited accounts 3 balance=1")?;
         let undo = format!("hostctl table undo {} --dry-run", text(&put["revision"]));
         assert_eq!(blame(4, "balanced")?["next"][1], undo);
+
+        pipeline(cluster, &["transfer 20 21 101"])?;
+        assert_eq!(
+            blame(4, "solvent")?["next"],
+            json!(["hostctl plugin blame audited solvent --row 20"])
+        );
+        assert_eq!(
+            blame(4, "solvent --row 20")?["next"][0],
+            "hostctl history audited accounts 20"
+        );
+        assert_eq!(blame(0, "solvent --row 21")?["result"], "holds");
+        assert_eq!(blame(4, "solvent --row 99")?["result"], "incomplete");
+        let unfit = format!(
+            "solvent --row 21 --with {}",
+            fixture("audited-next")?.display()
+        );
+        assert_eq!(blame(4, &unfit)?["result"], "incomplete");
 
         let wrong = cluster
             .hostctl()

@@ -2,12 +2,13 @@
 //!
 //! `uploads` watches nodes and store during the run. At its end, `moments` restores from the archive, `reference` compares
 //! that with what the nodes have applied, and `successor` runs a restored cluster on the same store, where `accidents` happen
-//! to it.
+//! to it. `replays` runs blame and a dry run on the archive.
 
 mod accidents;
 mod moments;
 mod overtaken;
 mod reference;
+mod replays;
 mod successor;
 mod uploads;
 
@@ -69,6 +70,7 @@ pub(crate) fn judge(world: &mut World) -> Result<(), Violation> {
         return Ok(());
     }
     restored.map_err(failed("restored states"))?;
+    replays::check(world, &objects).map_err(failed("replays"))?;
     let mut successor =
         successor::Successor::begin(world, backup.store).map_err(failed("timelines"))?;
     for accident in backup.accidents {

@@ -20,7 +20,10 @@ use crate::world::{CLIENTS, World};
 /// The operator. The client after it only reads, because a round can take longer than clients may go without an answer.
 pub(super) const OPERATOR: u64 = CLIENTS + 93;
 
-const PLUGIN: &str = "audited";
+pub(crate) const PLUGIN: &str = "audited";
+
+/// The balance with which an overdrawn account is opened.
+pub(crate) const DEBT: i64 = -50;
 
 /// Enough rows that an audit and a migration take two steps. They are costly, so only some rounds have them.
 const MANY_ROWS: u64 = 1_010;
@@ -111,7 +114,7 @@ impl Invariants {
         insist(|| plugins::replace(&user.client, &self.versions[0])).await?;
         self.write(user, &format!("open-many 2 {}", last - 1))
             .await?;
-        let (balance, amount) = if has_debt { (-50, 150) } else { (50, 50) };
+        let (balance, amount) = if has_debt { (DEBT, 150) } else { (50, 50) };
         self.write(user, &format!("open 1 {balance}")).await?;
         let transfers = async {
             for (from, to) in [(last, 1), (1, last), (last, 1)] {

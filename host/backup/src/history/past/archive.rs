@@ -185,7 +185,8 @@ impl Source for Recovery {
         if self.rows.end() != end {
             return Err(self.reader.unavailable(end).into());
         }
-        Ok(self.rows.replay_source()?.begin(end)?)
+        let replay = self.rows.replay_source()?.begin(end)?;
+        Ok(replay.with_scratch(self.scratch.clone()))
     }
 
     fn is_reproduced(&mut self) -> Result<bool> {
@@ -201,6 +202,11 @@ impl Source for Recovery {
         progress.reached_date.store(point.date, Relaxed);
         let left = self.reader.timeline().end().saturating_sub(point.index);
         progress.entries_left.store(left, Relaxed);
+        *progress.activity.lock() = None;
+    }
+
+    fn announce(&self, activity: &'static str) {
+        *self.reader.source.progress.activity.lock() = Some(activity);
     }
 
     fn touches(&mut self, interval: Range<u64>, keys: [&[u8]; 2]) -> Result<Option<[Touch; 2]>> {

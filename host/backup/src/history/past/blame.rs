@@ -5,7 +5,7 @@
 
 use std::{ops::Range, sync::Arc};
 
-use hostd_machine::{Applied, Called, Monitor, Plugin, View};
+use hostd_machine::{Applied, Audit, Called, Monitor, Plugin, View};
 use hostd_protocol::{
     Revision,
     backup::Target,
@@ -34,12 +34,22 @@ pub struct BlameQuery {
     pub plugin: String,
     /// The invariant's name.
     pub invariant: String,
+    /// The key of the only row to check, as a failure shows it.
+    pub row: Option<String>,
     /// The component that has the invariant; `None` for the version that ran at each moment.
     pub with: Option<Vec<u8>>,
     /// `None` for the oldest moment.
     pub since: Option<Target>,
     /// Checks after every command, whatever that costs.
     pub is_exhaustive: bool,
+}
+
+impl BlameQuery {
+    fn monitor(&self, audit: Audit) -> Result<Monitor> {
+        let mut monitor = audit.only(&self.invariant)?.monitors().swap_remove(0);
+        monitor.only_row.clone_from(&self.row);
+        Ok(monitor)
+    }
 }
 
 /// What the search has found.
@@ -72,6 +82,8 @@ struct Search<'a, 'b> {
     waiting: Vec<(Revision, Arc<View>)>,
     waiting_bytes: usize,
     credit: i64,
+    /// How often the invariant has run.
+    runs: u64,
     covered: Covered,
 }
 
@@ -94,11 +106,17 @@ impl Inquiry<'_> {
             }
             (Some(with), _) => Some(view.audit_with(&query.plugin, Arc::clone(with))?),
         };
-        let newest = match audit {
-            Some(audit) => audit.only(&query.invariant)?.finish()?.pop(),
-            None => None,
-        };
+        self.source.announce("checking the newest state");
+        let monitor = audit.map(|it| query.monitor(it)).transpose()?;
+        let newest = monitor
+            .map(|mut it| it.check(&view))
+            .transpose()?
+            .map(|it| it.0);
         drop((replay, view));
+        if query.row.is_some() && newest.as_ref().is_some_and(|it| it.table.is_none()) {
+            let problem = "this invariant does not check single rows; leave out --row";
+            return Err(HistoryError::Absent(problem.into()));
+        }
         let mut search = Search {
             inquiry: self,
             query,
@@ -107,6 +125,7 @@ impl Inquiry<'_> {
             waiting: Vec::new(),
             waiting_bytes: 0,
             credit: CREDIT_FUEL,
+            runs: 0,
             covered,
         };
         let (mut failure, mut end) = (None, 0);
@@ -118,6 +137,12 @@ impl Inquiry<'_> {
             if failure.is_some() {
                 break;
             }
+        }
+        if let (Some(row), 0) = (&query.row, search.runs) {
+            search.covered.has_holes = true;
+            search.inquiry.note(&format!(
+                "no row with the key {row} was checked; name it as `hostctl plugin audit` does, without its table"
+            ));
         }
         let mut covered = search.covered;
         covered.notes = self.take_notes();
@@ -179,7 +204,7 @@ impl Search<'_, '_> {
 
     /// Chooses the version whose invariant runs from this state on, and checks all of it. Returns a failure.
     fn restart(&mut self, view: &Arc<View>) -> Result<Option<Checked>> {
-        let (plugin, invariant) = (&self.query.plugin, &self.query.invariant);
+        let plugin = &self.query.plugin;
         self.monitor = None;
         let Some(running) = view.catalogue().plugin(plugin) else {
             return Ok(None);
@@ -190,24 +215,25 @@ impl Search<'_, '_> {
             Some(with) => hidden.audit_with(plugin, Arc::clone(with))?,
             None => hidden.audit(plugin)?,
         };
-        self.monitor = audit
-            .only(invariant)
-            .ok()
-            .and_then(|it| it.monitors().pop());
+        self.monitor = self.query.monitor(audit).ok();
         let version = &running.description().version;
         if self.with.is_some() && with.is_none() {
             let instead = self
                 .monitor
                 .as_ref()
-                .map_or("nothing", |_| "its own invariant");
+                .map_or("nothing", |_| "the deployed invariant");
+            self.covered.has_holes = true;
             self.inquiry.note(&format!(
-                "the file has another state version or more indexes than {plugin} {version}, so {instead} was checked while that ran"
+                "the file has another state version or more indexes than {plugin} {version}, so {instead} was checked in its place"
             ));
         } else if self.monitor.is_none() {
             self.inquiry.note(&format!(
                 "{plugin} {version} has no such invariant; to check the time when it ran, add --with FILE"
             ));
         }
+        self.inquiry
+            .source
+            .announce("checking all rows of a state of the past");
         let failure = self.check(view)?;
         if let (None, Some(monitor)) = (&failure, &mut self.monitor) {
             monitor.settle();
@@ -219,6 +245,7 @@ impl Search<'_, '_> {
     fn check(&mut self, view: &Arc<View>) -> Result<Option<Checked>> {
         let checked = self.monitor.as_mut().map(|it| it.check(view)).transpose()?;
         Ok(checked.and_then(|(checked, fuel)| {
+            self.runs += checked.runs;
             // One large check, such as the first, must not delay the cheap ones after it for long.
             self.credit = self.credit.max(0).saturating_sub_unsigned(fuel);
             (checked.verdict() != Verdict::Holds).then_some(checked)

@@ -2,7 +2,9 @@
 //! version, and then gets the real rows, so that no difference spreads. Where an earlier version ran than today, today's has
 //! a shadow too: what is deployed already is no difference.
 //!
-//! A version that migrates cannot take the real rows. It migrates each checkpoint, and keeps its own rows until the next.
+//! A shadow usually begins anew at each checkpoint. One that needs a migration or a new index goes on, in a temporary
+//! database. A migration as a whole cannot convert single rows, so its shadow keeps its own, and after a difference it begins
+//! anew at the next checkpoint.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -20,7 +22,7 @@ use hostd_schema::Report;
 use super::{
     cursor::{Covered, Cursor, Unit},
     inquiry::Inquiry,
-    source::Result,
+    source::{Entries, Result},
 };
 use crate::history::{
     HistoryError,
@@ -30,7 +32,7 @@ use crate::history::{
     tally::{Tally, compile, take_over_past},
 };
 
-/// Differing calls of one command after which the invariants of the whole state are checked. Each check can read all rows.
+/// Differing calls of one command, or any calls after a migration, after which the invariants of the whole state are checked. Each check can read all rows.
 const WHOLE_CHECKS_MAX: u64 = 100;
 
 /// The result of a dry run from an archive.
@@ -52,6 +54,8 @@ struct Shadowing<'a, 'b> {
     options: UpgradeOptions,
     plugin: &'a str,
     tally: Tally,
+    /// The last call that the shadows have run.
+    last: Revision,
 }
 
 enum Shadows {
@@ -91,6 +95,8 @@ impl Inquiry<'_> {
             report: view.check_upgrade(&candidate)?,
         };
         drop(view);
+        self.source
+            .announce("trying the upgrade on the newest state");
         let mut shadowing = Shadowing {
             tally: Tally::begin(newest, (&candidate, component), options)?,
             inquiry: self,
@@ -98,11 +104,10 @@ impl Inquiry<'_> {
             running,
             options,
             plugin,
+            last: first,
         };
         if shadowing.tally.refusal.is_none() {
-            for interval in &intervals {
-                shadowing.replay(interval, first, &mut covered)?;
-            }
+            shadowing.replay_all(&intervals, first, &mut covered)?;
         }
         let mut tally = shadowing.tally;
         tally.report.checkpoint = intervals.first().map_or(0, |it| it.start.saturating_sub(1));
@@ -117,15 +122,52 @@ impl Inquiry<'_> {
 }
 
 impl Shadowing<'_, '_> {
-    fn replay(
+    fn replay_all(
         &mut self,
-        interval: &Range<u64>,
+        intervals: &[Range<u64>],
         first: Revision,
         covered: &mut Covered,
     ) -> Result<()> {
-        let mut real = self.inquiry.cursor(interval, first)?;
-        let (mut shadows, mut last) = (Shadows::Unneeded, first);
-        while let Some(mut unit) = self.inquiry.advance(&mut real)? {
+        let mut shadows = Shadows::Unneeded;
+        for (number, interval) in intervals.iter().enumerate() {
+            let mut real = self.inquiry.cursor(interval, first)?;
+            let differing = self.tally.report.differing;
+            shadows = self.replay(interval, &mut real, shadows, covered)?;
+            let (view, are_equal) = (
+                real.player.replay.view(),
+                self.tally.report.differing == differing,
+            );
+            let follows = |it: &Cursor| it.player.replay.follows_rows(&view, self.plugin);
+            if let Shadows::Running(cursors) = &mut shadows
+                && let Some(next) = intervals.get(number + 1)
+                && next.start == interval.end
+                && cursors.iter().any(|it| it.player.replay.has_migrated())
+                && (are_equal || cursors.iter().all(follows))
+            {
+                for cursor in cursors {
+                    // This applies the entries after the last command.
+                    if self.inquiry.advance(cursor)?.is_some() {
+                        return Err(HistoryError::Moved);
+                    }
+                    cursor.player.replay.spill()?;
+                    cursor.player.entries = Entries::new(next.clone());
+                }
+            } else {
+                shadows = Shadows::Unneeded;
+            }
+        }
+        Ok(())
+    }
+
+    /// Replays the rest of an interval, and returns the shadows at its end.
+    fn replay(
+        &mut self,
+        interval: &Range<u64>,
+        real: &mut Cursor,
+        mut shadows: Shadows,
+        covered: &mut Covered,
+    ) -> Result<Shadows> {
+        while let Some(mut unit) = self.inquiry.advance(real)? {
             covered.extend(unit.point);
             self.inquiry.source.reach(unit.point);
             let runs = calls_of(&mut unit);
@@ -141,24 +183,31 @@ impl Shadowing<'_, '_> {
                 }
                 // An upgrade of the past must not replace the version of a shadow.
                 Shadows::Running(cursors) if calls > 0 || !unit.applied.is_switch => {
-                    last = if calls > 0 { unit.revision } else { last };
+                    if calls > 0 {
+                        self.last = unit.revision;
+                    }
                     let view = real.player.replay.view();
                     if let Some(next) = self.repeat(cursors, (&unit, runs), &view)? {
+                        self.end(&shadows, real)?;
                         shadows = next;
                     }
                 }
                 _ => {}
             }
             if unit.applied.is_switch {
-                self.end(&shadows, last, &real)?;
+                self.end(&shadows, real)?;
                 shadows = Shadows::Unneeded;
             }
         }
-        self.end(&shadows, last, &real)
+        self.end(&shadows, real)?;
+        Ok(shadows)
     }
 
     /// Lets the versions take over the state before a command.
     fn fork(&mut self, interval: &Range<u64>, unit: &Unit) -> Result<Shadows> {
+        self.inquiry
+            .source
+            .announce("upgrading a state of the past");
         let ran = unit.plugins.plugin(self.plugin).map(Plugin::digest);
         let is_todays = ran == Some(self.running.digest());
         let (mut cursors, components) = (Vec::new(), self.components);
@@ -174,10 +223,10 @@ impl Shadowing<'_, '_> {
             if let Err(reason) = taken {
                 return Ok(self.refuse(&reason));
             }
-            if !replay.shares_rows(&real, self.plugin) {
+            if replay.has_migrated() && !replay.follows_rows(&real, self.plugin) {
                 self.inquiry.note(
-                    "a version that migrates cannot run on the archived rows: it has migrated each checkpoint, and kept its \
-                     own rows until the next one. So one difference can cause others until then",
+                    "a version that migrates as a whole cannot take single archived rows, so one difference can cause \
+                     others until the next checkpoint",
                 );
             }
             cursors.push(cursor);
@@ -206,13 +255,22 @@ impl Shadowing<'_, '_> {
             let mut suspect = None;
             if number < count {
                 present = runs;
-            } else if let Some(rank) = self.compare(&present, &runs)
-                && replay.shares_rows(view, self.plugin)
-            {
-                suspect = Some((rank, replay.view()));
+            } else {
+                let mut rank = self.compare(&present, &runs);
+                // Rows of different state versions are not compared, so any call may have written wrong ones.
+                if rank.is_none() && !self.tally.report.same_layout {
+                    rank = runs.iter().filter_map(|it| self.tally.calls_like(it)).min();
+                }
+                if replay.follows_rows(view, self.plugin) && !self.tally.invariants.is_empty() {
+                    suspect = rank.map(|rank| (rank, replay.view()));
+                }
             }
             let written = [&real.applied.written, &unit.applied.written];
-            if real.applied.is_switch || unit.applied.is_switch {
+            // Any version takes over an empty state without a migration. It needs one as soon as there are rows.
+            let must_migrate = !replay.has_migrated()
+                && !replay.follows_rows(view, self.plugin)
+                && (view.plugins().iter()).any(|it| it.name == self.plugin && it.keys > 0);
+            if real.applied.is_switch || unit.applied.is_switch || must_migrate {
                 next = Some(Shadows::Unneeded);
             } else if let Err(reason) = replay.follow(view, self.plugin, written)? {
                 next = Some(self.refuse(&reason));
@@ -238,6 +296,9 @@ impl Shadowing<'_, '_> {
         let mut pairs: Vec<_> = present.iter().map(|run| [Some(run), twin(run)]).collect();
         pairs.extend(others.into_values().flatten().map(|run| [None, Some(run)]));
         pairs.retain(|runs| (runs.iter().flatten()).any(|it| involves(&it.record, self.plugin)));
+        // A node that was busy says nothing about either version.
+        let was_busy = |run: &Run| matches!(&run.record.outcome, Err(it) if it.code.is_for_now());
+        pairs.retain(|runs| !runs[0].is_some_and(was_busy));
         let ranks = pairs.into_iter().filter_map(|runs| {
             let (difference, rank) = self.tally.add(comparison, runs)?;
             (self.tally.report.differences).extend((rank == 1).then_some(difference));
@@ -266,7 +327,7 @@ impl Shadowing<'_, '_> {
                 }
             } else if rank > WHOLE_CHECKS_MAX {
                 self.inquiry.note(&format!(
-                    "invariants without a table were checked only after the first {WHOLE_CHECKS_MAX} differing calls of each command"
+                    "invariants without a table were checked only after the first {WHOLE_CHECKS_MAX} calls of each command that may have written other rows"
                 ));
                 continue;
             }
@@ -280,15 +341,15 @@ impl Shadowing<'_, '_> {
     }
 
     /// Checks the invariants on the rows of a new version that has kept its own.
-    fn end(&mut self, shadows: &Shadows, last: Revision, real: &Cursor) -> Result<()> {
+    fn end(&mut self, shadows: &Shadows, real: &Cursor) -> Result<()> {
         if let Shadows::Running(cursors) = shadows
             && let Some((Cursor { player, .. }, todays)) = cursors.split_last()
             && let real = real.player.replay.view()
-            && !player.replay.shares_rows(&real, self.plugin)
+            && !player.replay.follows_rows(&real, self.plugin)
         {
             let present = todays.first().map_or(real, |it| it.player.replay.view());
             self.tally
-                .audit(last, &player.replay.view(), Some(&present))?;
+                .audit(self.last, &player.replay.view(), Some(&present))?;
         }
         Ok(())
     }

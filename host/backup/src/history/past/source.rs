@@ -35,6 +35,9 @@ pub(super) trait Source {
     /// Reports how far a replay to the newest state has come.
     fn reach(&self, _: Point) {}
 
+    /// Reports long work that comes before the next command.
+    fn announce(&self, _activity: &'static str) {}
+
     /// What an interval did to the rows at two stored keys; `None` if only a replay can tell.
     fn touches(&mut self, interval: Range<u64>, keys: [&[u8]; 2]) -> Result<Option<[Touch; 2]>>;
 

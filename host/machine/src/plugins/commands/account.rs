@@ -185,9 +185,19 @@ impl Machine {
         {
             return Err(reason.into());
         }
+        self.convert_sequences(moment, installed, moving, &ledger.report)
+    }
+
+    /// Writes the sequences of all new key spaces.
+    pub(crate) fn convert_sequences(
+        &mut self,
+        moment: &Moment<'_>,
+        installed: &Installed,
+        moving: &Moving,
+        report: &MigrationReport,
+    ) -> Result<(), Halt> {
         for (old, new) in installed.databases.iter().zip(moving.row.spaces()) {
-            let writes =
-                self.sequences(moment, installed, moving, &ledger.report, [old.space, new])?;
+            let writes = self.sequences(moment, installed, moving, report, [old.space, new])?;
             self.write_new(moment, installed, moving, writes)?;
         }
         Ok(())

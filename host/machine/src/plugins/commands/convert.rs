@@ -52,6 +52,8 @@ pub(crate) struct Converter<'a> {
     fuel: u64,
     /// The changes of the new key spaces.
     writes: Writes,
+    /// Whether it serves a dry run over days. That converts a row at different times, and the writes of many calls at once.
+    pub(crate) is_shadow: bool,
 }
 
 impl<'a> Converter<'a> {
@@ -69,6 +71,7 @@ impl<'a> Converter<'a> {
             installed,
             moving,
             fuel: 0,
+            is_shadow: false,
             writes: Writes::new(),
         })
     }
@@ -107,7 +110,7 @@ impl<'a> Converter<'a> {
     }
 
     /// Converts the writes of a command of the old version, as far as the migration has passed their keys.
-    fn mirror(mut self, writes: &Writes) -> Result<Writes, Halt> {
+    pub(crate) fn mirror(mut self, writes: &Writes) -> Result<Writes, Halt> {
         let row = &self.moving.row;
         let maintained = Indexes::of(self.transition.old).prefixes();
         // Added last, because a row can get the key that another row of this command has had.
@@ -137,7 +140,7 @@ impl<'a> Converter<'a> {
                         && self
                             .layers()
                             .get(&key)?
-                            .is_none_or(|made| made.value != value)
+                            .is_none_or(|made| made.value != value && !self.is_shadow)
                     {
                         return Err(self.not_repeatable(own));
                     }
@@ -153,7 +156,7 @@ impl<'a> Converter<'a> {
                     }
                 }
             }
-            if self.fuel > self.installed.limits.fuel_per_command {
+            if self.fuel > self.installed.limits.fuel_per_command && !self.is_shadow {
                 let reason = "a command wrote more than can be translated with it";
                 return Err(format!("fuel_exhausted: {reason}").into());
             }

@@ -172,17 +172,8 @@ impl Audit {
         self
     }
 
-    /// Records what the invariants read, for [`Audit::dependencies`].
-    #[must_use]
-    pub fn tracked(mut self) -> Self {
-        if let Some(layers) = &mut self.layers {
-            layers.reads = Some(Box::default());
-        }
-        self
-    }
-
     /// Takes what the verdicts depend on. The rows that an invariant is given one by one are not part of that.
-    pub fn dependencies(&mut self) -> Dependencies {
+    fn dependencies(&mut self) -> Dependencies {
         let reads = self.layers.as_mut().and_then(|it| it.reads.take());
         Dependencies {
             reads: reads.map(|it| it.into_inner().finish()).unwrap_or_default(),
@@ -242,6 +233,7 @@ impl Audit {
     }
 
     /// Checks the next rows of a table. Returns the primary key of the first that is left.
+    #[hostd_planted::site("audit-skips-row")]
     fn check_rows(
         &mut self,
         instance: &mut Option<Box<Instance>>,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hostd_machine::View;
+use hostd_machine::{Scratch, View};
 use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
 use hostd_protocol::{Command, PluginInfo, Reply, codec};
 
@@ -120,4 +120,23 @@ fn a_dry_run_has_the_verdict_of_the_upgrade() {
         let taken = replay.take_over(&next(), options).unwrap();
         assert_eq!(taken.err().map(|it| it.message).as_deref(), failure);
     }
+}
+
+#[test]
+fn a_dry_run_migrates_more_rows_than_one_turn_allows_and_keeps_them_when_it_spills() {
+    let mut cluster = bank(1);
+    for first in (3..12_000).step_by(3_000) {
+        cluster.call(&format!("open-many {first} 3000")).unwrap();
+    }
+    cluster.checkpoint();
+    let replay = cluster.rig.machine.replay_source().begin(u64::MAX).unwrap();
+    let mut replay = replay.with_scratch(Scratch::in_memory());
+    let taken = replay.take_over(&next(), UpgradeOptions::default());
+    assert!(taken.unwrap().unwrap().ends_with("in 13 steps"));
+    replay.spill().unwrap();
+    assert_eq!(replay.view().overlay_bytes(), 0);
+    let checked = replay.view().audit("audited").unwrap().finish().unwrap();
+    assert_eq!((checked[0].runs, checked[0].broken), (12_002, 0));
+    cluster.rig = cluster.rig.restart();
+    assert_eq!(balance(&cluster, 12_002), 100);
 }

@@ -31,6 +31,8 @@ pub struct Monitor {
     /// The runs that may have another result than at the last [`Self::settle`]; `None` for all.
     stale: Option<BTreeSet<Key>>,
     readers: Readers,
+    /// Checks only the row with this key, as a failure shows it.
+    pub only_row: Option<String>,
 }
 
 /// The runs that depend on more than their own row. What they read earlier stays, which only costs needless runs.
@@ -91,6 +93,7 @@ impl Audit {
             invariant,
             stale: None,
             readers: Readers::default(),
+            only_row: None,
         };
         self.invariants.into_iter().map(monitor).collect()
     }
@@ -103,6 +106,7 @@ impl Monitor {
     }
 
     /// Notes the writes and the time of a command. Returns whether any run is stale.
+    #[hostd_planted::site("blame-misses-rows")]
     pub fn note(&mut self, written: &WriteSet, time: TimeNs) -> bool {
         let (Some(mut stale), WriteSet::Keys(keys)) = (self.stale.take(), written) else {
             return true;
@@ -150,6 +154,9 @@ impl Monitor {
                 let layout = layout.filter(|it| !super::has_secret_key(installed, it))?;
                 Some(layout.key_text(&key[layout.prefix().len()..]))
             };
+            if self.only_row.is_some() && key() != self.only_row {
+                return Ok(());
+            }
             let row = row.map(ByteBuf::from);
             cost += RUN_FUEL + audit.run(&mut instance, &command, row.as_slice(), key)?;
             self.readers.add(run, &audit.dependencies());

@@ -1,0 +1,83 @@
+//! Lets a replay spill its rows to a temporary database, so that a migration of any size needs bounded memory.
+//!
+//! It must not know: where that database is.
+
+use std::io;
+use std::sync::Arc;
+
+use hostd_store::{FlushJob, Format, Store, StoreOptions};
+use redb::StorageBackend;
+
+use super::Replay;
+use crate::Fault;
+
+/// Makes empty temporary databases. Cloning is cheap.
+#[derive(Clone)]
+pub struct Scratch(Arc<dyn Fn() -> Result<Store, Fault> + Send + Sync>);
+
+impl Scratch {
+    /// `create` makes an empty file that is deleted when it is dropped.
+    pub fn new<B: StorageBackend>(
+        create: impl Fn() -> io::Result<B> + Send + Sync + 'static,
+    ) -> Self {
+        Self(Arc::new(move || {
+            Store::open(create().map_err(failed)?, StoreOptions::default()).map_err(failed)
+        }))
+    }
+
+    /// Databases without files.
+    pub fn in_memory() -> Self {
+        Self(Arc::new(|| Ok(Store::in_memory())))
+    }
+}
+
+/// Where the changes of a replay go.
+pub(super) enum Spill {
+    Never,
+    Allowed(Scratch),
+    Begun(Store),
+}
+
+impl Replay {
+    /// Allows [`Self::spill`], which a large migration then calls by itself.
+    #[must_use]
+    pub fn with_scratch(mut self, scratch: Scratch) -> Self {
+        self.spill = Spill::Allowed(scratch);
+        self
+    }
+
+    /// Moves the changes out of memory, if that is allowed. The first call copies the checkpoint at which the replay has
+    /// begun, and releases it.
+    pub fn spill(&mut self) -> Result<(), Fault> {
+        if let Spill::Allowed(scratch) = &self.spill {
+            let store = scratch.0()?;
+            if let Some(rows) = self.machine.snapshot()? {
+                let position = rows.position();
+                let chunks = rows.map(|chunk| chunk.map_err(io::Error::other));
+                let copied = store.install(position, chunks, |_| Ok(Format::Runs), |_, _| Ok(()));
+                copied.map_err(failed)?;
+            }
+            self.spill = Spill::Begun(store);
+        }
+        if let (Spill::Begun(store), Some(position)) = (&self.spill, self.position()) {
+            let layers = &mut self.machine.state.layers;
+            layers.unfreeze();
+            let flushed = FlushJob::new(store, layers, position, Format::Runs, None).run()?;
+            (layers.base, layers.frozen) = (flushed.base, None);
+            store.retained.forget_before(u64::MAX);
+            // The last view has the changes too.
+            self.machine.publish();
+        }
+        Ok(())
+    }
+
+    /// Lets the changes so far not count towards the limit that waits for a checkpoint.
+    pub(super) fn make_room(&mut self) {
+        self.machine.state.layers.unfreeze();
+        self.machine.state.layers.freeze();
+    }
+}
+
+fn failed(error: impl std::fmt::Display) -> Fault {
+    Fault::Storage(format!("a temporary copy of the state: {error}"))
+}
