@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use hostd_machine::{Called, Catalogue, Replay};
+use hostd_machine::{Called, Catalogue, Replay, TurnEnds};
 use hostd_protocol::{
     Command, Entry, Revision, migration::UpgradeOptions, rows::write::Part, trial::Trial,
 };
@@ -44,6 +44,7 @@ impl History {
         let mut ids = RequestIds::default();
         // The runs before the first call, in its entry. Those of timers do not come in the order of their positions.
         let mut earlier: BTreeSet<CallPosition> = BTreeSet::new();
+        let mut turn_ends = BTreeMap::new();
         self.play(&mut present, self.last, |entry, replay| {
             for run in runs_of(replay, entry, &content(entry)?)? {
                 ids.note_logged(&run.record);
@@ -61,6 +62,8 @@ impl History {
                     earlier.insert(logged_position(&record));
                 }
             }
+            let ends = Some(replay.turn_ends()).filter(|it| *it != TurnEnds::default());
+            turn_ends.extend(ends.map(|ends| (entry.log_id.index(), ends)));
             Ok(true)
         })?;
         let plugins = present.catalogue();
@@ -85,7 +88,7 @@ impl History {
         })?;
         take_over_past(&mut candidate, component, options)?.map_err(|it| tally.refused(&it))?;
         ids.begin_at(start);
-        let mut others = self.repeat(&mut candidate, (&name, &plugins), &calls, ids)?;
+        let mut others = self.repeat(&mut candidate, (&name, &plugins), &calls, ids, turn_ends)?;
         others.retain(|at, _| !earlier.contains(at));
         compare(&mut tally, &calls, others, dates);
         let (index, position) = (newest.record.index, newest.record.offset);
@@ -100,6 +103,7 @@ impl History {
         (plugin, running): (&str, &Catalogue),
         calls: &VecDeque<Run>,
         mut ids: RequestIds,
+        mut turn_ends: BTreeMap<u64, TurnEnds>,
     ) -> Result<BTreeMap<CallPosition, Run>, HistoryError> {
         let wanted: BTreeSet<_> = calls
             .iter()
@@ -109,6 +113,7 @@ impl History {
         let first = calls.front().map(|run| logged_position(&run.record));
         let mut others = BTreeMap::new();
         self.play(candidate, self.last, |entry, replay| {
+            replay.end_turns_at(turn_ends.remove(&entry.log_id.index()).unwrap_or_default());
             let mut content = content(entry)?;
             if let Content::Entry(entry) = &mut content {
                 ids.translate(entry);

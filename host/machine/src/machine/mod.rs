@@ -42,7 +42,7 @@ pub use replay::{Replay, ReplaySource};
 pub use restore::{SnapshotSum, check_snapshot, restore};
 pub use spill::Scratch;
 pub use stepwise::AppliedPart;
-pub use turns::turn_is_over;
+pub use turns::{TurnEnds, turn_is_over};
 
 use crate::plugins::logs::PluginLogs;
 use crate::sandbox::{Engine, Event, LogInstances};
@@ -113,6 +113,8 @@ pub struct Machine {
     /// Fuel that the remaining calls of the running transaction can use together.
     transaction_fuel: Option<u64>,
     turns: turns::Turns,
+    /// Only a dry run sets them.
+    turn_ends: Option<TurnEnds>,
     durable: Durable,
     /// Members at the checkpoint that is being written.
     frozen_membership: Option<Vec<u8>>,
@@ -192,6 +194,7 @@ impl Machine {
             batch_reply_bytes: 0,
             transaction_fuel: None,
             turns: turns::Turns::new(),
+            turn_ends: None,
             frozen_membership: None,
             recorder: None,
             logs: None,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use hostd_protocol::{Batch, Revision};
 use hostd_store::{Key, Layers, Row, Table, WriteSet, Writes};
 
-use super::{Applied, CallRecord, Machine, Replay};
+use super::{Applied, CallRecord, Machine, Replay, TurnEnds};
 use crate::data::tables::indexes::Indexes;
 use crate::plugins::catalogue::Installed;
 use crate::plugins::commands::convert::{Converter, Halt};
@@ -51,6 +51,8 @@ pub struct AppliedPart {
     pub written: WriteSet,
     /// Whether they changed the plugins or their databases, or began or ended a migration.
     pub is_switch: bool,
+    /// See [`Replay::end_turns_at`].
+    pub turn_ends: TurnEnds,
 }
 
 /// A migration that goes on after its version has taken over. The old key spaces keep the real rows, and the new ones get
@@ -135,11 +137,13 @@ impl Replay {
         *machine.state.layers.written.get_mut() = WriteSet::empty();
         machine.apply_batch(position, batch, commands, &[], &mut applied)?;
         let views = machine.recorder.as_mut().and_then(|it| it.views.as_mut());
+        let records = std::mem::take(&mut *self.calls.lock());
         Ok(AppliedPart {
-            records: std::mem::take(&mut *self.calls.lock()),
+            records,
             views: views.map(std::mem::take).unwrap_or_default(),
             written: std::mem::take(machine.state.layers.written.get_mut()),
             is_switch: !applied.switches.is_empty() || machine.state.migrations.len() != migrations,
+            turn_ends: self.turn_ends(),
         })
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hostd_protocol::cluster_version::VERSION_TURNS;
 use hostd_protocol::{Outcome, Rejection, RejectionCode};
 
-use super::Machine;
+use super::{Machine, Replay};
 use crate::state::backoffs::{Kind, TURN_FUEL};
 use crate::time::Moment;
 
@@ -20,8 +20,36 @@ pub(crate) enum Work {
     Handlers(u32),
 }
 
-/// The fuel that background work has used in the entry that is being applied.
-pub(super) type Turns = BTreeMap<Work, u64>;
+/// What background work has used in the entry that is being applied.
+pub(super) type Turns = BTreeMap<Work, Turn>;
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct Turn {
+    fuel: u64,
+    steps: u64,
+}
+
+/// After how many steps the turns of an entry have run out of fuel.
+#[derive(Clone, Default, PartialEq)]
+pub struct TurnEnds(BTreeMap<Work, u64>);
+
+impl Replay {
+    /// Those of the last entry, as far as it is applied.
+    pub fn turn_ends(&self) -> TurnEnds {
+        let ended = self
+            .machine
+            .turns
+            .iter()
+            .filter(|it| it.1.fuel >= TURN_FUEL);
+        TurnEnds(ended.map(|(work, turn)| (*work, turn.steps)).collect())
+    }
+
+    /// Ends the next turns where another replay has. Otherwise a version that uses more or less fuel would run other timers
+    /// and handlers, which a dry run would report as differences.
+    pub fn end_turns_at(&mut self, ends: TurnEnds) {
+        self.machine.turn_ends = Some(ends);
+    }
+}
 
 /// The refusal of a response whose entry has no fuel left for its handler. The next entry can take it.
 pub fn turn_is_over() -> Rejection {
@@ -33,12 +61,18 @@ impl Machine {
     /// Whether another step of this work may begin in this entry.
     #[hostd_planted::site("endless-turn")]
     pub(crate) fn has_turn(&self, work: Work) -> bool {
-        self.cluster_version() < VERSION_TURNS
-            || self.turns.get(&work).is_none_or(|used| *used < TURN_FUEL)
+        let used = self.turns.get(&work).copied().unwrap_or_default();
+        match &self.turn_ends {
+            _ if self.cluster_version() < VERSION_TURNS => true,
+            Some(ends) => ends.0.get(&work).is_none_or(|steps| used.steps < *steps),
+            None => used.fuel < TURN_FUEL,
+        }
     }
 
     pub(crate) fn charge_turn(&mut self, work: Work, fuel: u64) {
-        *self.turns.entry(work).or_default() += fuel;
+        let turn = self.turns.entry(work).or_default();
+        turn.fuel += fuel;
+        turn.steps += 1;
     }
 
     /// Counts a step of a plugin that has used this fuel, for its turn and for its backoff.

@@ -3,12 +3,13 @@
 
 use std::cell::Cell;
 
-use crate::common::{Disk, Log, code, component, engine, hostile};
+use crate::common::{Disk, Log, code, component, engine, hostile, integer};
 use hostd_machine::{
     Budget, CallRecord, Called, Input, Machine, Position, Query, QueryTime, Replay, Subject,
+    TurnEnds,
 };
 use hostd_protocol::migration::UpgradeOptions;
-use hostd_protocol::{Outcome, RejectionCode, Reply};
+use hostd_protocol::{Command, Outcome, RejectionCode, Reply};
 use tracing::{Event, Metadata, Subscriber, span};
 
 fn tally() -> Vec<u8> {
@@ -298,4 +299,26 @@ fn a_command_that_runs_again_logs_no_messages() {
         assert_eq!(code(&stopped.unwrap()), &RejectionCode::FuelExhausted);
         assert_eq!(MESSAGES.get(), logged);
     }
+}
+
+#[test]
+fn a_replay_can_end_its_turns_where_one_with_other_costs_has() {
+    let wake = |kind: &str, ends: Option<TurnEnds>| {
+        let mut log = Log::bootstrapped(vec![hostile()]);
+        for id in 0..2 {
+            log.calls(2_000_000, &[&format!("timer {kind}-{id} 0")]);
+        }
+        let (machine, _) = machine(&Disk::default(), &log);
+        log.batch(9_000_000, vec![Command::Wake]);
+        let mut replay = machine.replay_source().begin(0).unwrap();
+        if let Some(ends) = ends {
+            replay.end_turns_at(ends);
+        }
+        let (outcomes, _) = play(&mut replay, &log, log.0.len());
+        (integer(outcomes.last().unwrap()), replay.turn_ends())
+    };
+    let [cheap, costly] = ["early", "forever"].map(|kind| wake(kind, None));
+    assert_eq!([cheap.0, costly.0], [2, 1]);
+    assert_eq!(wake("early", Some(costly.1)).0, 1);
+    assert_eq!(wake("forever", Some(cheap.1)).0, 2);
 }

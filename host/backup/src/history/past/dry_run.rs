@@ -250,6 +250,8 @@ impl Shadowing<'_, '_> {
     ) -> Result<Option<Shadows>> {
         let (count, mut next) = (cursors.len(), None);
         for (number, cursor) in (1..).zip(cursors) {
+            let turn_ends = real.applied.turn_ends.clone();
+            cursor.player.replay.end_turns_at(turn_ends);
             let mut unit = self.inquiry.advance(cursor)?.ok_or(HistoryError::Moved)?;
             let (runs, replay) = (calls_of(&mut unit), &mut cursor.player.replay);
             let mut suspect = None;
