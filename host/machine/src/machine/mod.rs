@@ -25,6 +25,7 @@ mod rebuild;
 pub(crate) mod record;
 mod replay;
 mod restore;
+mod shadow;
 mod spill;
 mod stepwise;
 mod transaction;

@@ -10,8 +10,8 @@ use hostd_protocol::{Entry, Limits, Rejection, RejectionCode, Revision, TimeNs};
 use hostd_store::{Layers, SnapshotReader, Store, Table};
 use parking_lot::Mutex;
 
-use super::spill::Spill;
-use super::stepwise::Conversion;
+use super::shadow::Conversion;
+use super::spill::{Scratch, Spill};
 use super::{Applied, CallRecord, Input, Machine};
 use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::sandbox::{CompileError, Engine, Plugin};
@@ -40,7 +40,7 @@ pub struct Replay {
     pub(super) calls: Arc<Mutex<Vec<CallRecord>>>,
     /// The report of the migration in [`Replay::take_over`], if that has counted all rows.
     pub report: Option<MigrationReport>,
-    pub(super) spill: Spill,
+    spill: Spill,
     /// How that migration has converted rows, if it did so one by one.
     pub(super) conversion: Option<Conversion>,
     /// Whether [`Replay::take_over`] has migrated or filled an index.
@@ -287,6 +287,25 @@ impl Replay {
                 format!("takes over after {way} in {steps} {unit}")
             }
         }))
+    }
+
+    /// Allows [`Self::spill`], which a large migration then calls by itself.
+    #[must_use]
+    pub fn with_scratch(mut self, scratch: Scratch) -> Self {
+        self.spill = Spill::Allowed(scratch);
+        self
+    }
+
+    /// Moves the changes out of memory, if that is allowed. The first call copies the checkpoint at which the replay has
+    /// begun, and releases it.
+    pub fn spill(&mut self) -> Result<(), Fault> {
+        self.spill.run(&mut self.machine)
+    }
+
+    /// Lets the changes so far not count towards the limit that waits for a checkpoint.
+    pub(super) fn make_room(&mut self) {
+        self.machine.state.layers.unfreeze();
+        self.machine.state.layers.freeze();
     }
 
     /// Whether [`Self::take_over`] has passed over the rows, for a migration or a new index.

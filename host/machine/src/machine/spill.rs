@@ -8,7 +8,7 @@ use std::sync::Arc;
 use hostd_store::{FlushJob, Format, Store, StoreOptions};
 use redb::StorageBackend;
 
-use super::Replay;
+use super::Machine;
 use crate::Fault;
 
 /// Makes empty temporary databases. Cloning is cheap.
@@ -38,43 +38,29 @@ pub(super) enum Spill {
     Begun(Store),
 }
 
-impl Replay {
-    /// Allows [`Self::spill`], which a large migration then calls by itself.
-    #[must_use]
-    pub fn with_scratch(mut self, scratch: Scratch) -> Self {
-        self.spill = Spill::Allowed(scratch);
-        self
-    }
-
-    /// Moves the changes out of memory, if that is allowed. The first call copies the checkpoint at which the replay has
-    /// begun, and releases it.
-    pub fn spill(&mut self) -> Result<(), Fault> {
-        if let Spill::Allowed(scratch) = &self.spill {
+impl Spill {
+    /// Moves a machine's changes to the database, if that is allowed.
+    pub(super) fn run(&mut self, machine: &mut Machine) -> Result<(), Fault> {
+        if let Self::Allowed(scratch) = &*self {
             let store = scratch.0()?;
-            if let Some(rows) = self.machine.snapshot()? {
+            if let Some(rows) = machine.snapshot()? {
                 let position = rows.position();
                 let chunks = rows.map(|chunk| chunk.map_err(io::Error::other));
                 let copied = store.install(position, chunks, |_| Ok(Format::Runs), |_, _| Ok(()));
                 copied.map_err(failed)?;
             }
-            self.spill = Spill::Begun(store);
+            *self = Self::Begun(store);
         }
-        if let (Spill::Begun(store), Some(position)) = (&self.spill, self.position()) {
-            let layers = &mut self.machine.state.layers;
+        if let (Self::Begun(store), Some(position)) = (&*self, machine.position()) {
+            let layers = &mut machine.state.layers;
             layers.unfreeze();
             let flushed = FlushJob::new(store, layers, position, Format::Runs, None).run()?;
             (layers.base, layers.frozen) = (flushed.base, None);
             store.retained.forget_before(u64::MAX);
             // The last view has the changes too.
-            self.machine.publish();
+            machine.publish();
         }
         Ok(())
-    }
-
-    /// Lets the changes so far not count towards the limit that waits for a checkpoint.
-    pub(super) fn make_room(&mut self) {
-        self.machine.state.layers.unfreeze();
-        self.machine.state.layers.freeze();
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hostd_protocol::cluster_version::VERSION_TURNS;
 use hostd_protocol::{Outcome, Rejection, RejectionCode};
 
-use super::{Machine, Replay};
+use super::Machine;
 use crate::state::backoffs::{Kind, TURN_FUEL};
 use crate::time::Moment;
 
@@ -33,21 +33,10 @@ pub(super) struct Turn {
 #[derive(Clone, Default, PartialEq)]
 pub struct TurnEnds(BTreeMap<Work, u64>);
 
-impl Replay {
-    /// Those of the last entry, as far as it is applied.
-    pub fn turn_ends(&self) -> TurnEnds {
-        let ended = self
-            .machine
-            .turns
-            .iter()
-            .filter(|it| it.1.fuel >= TURN_FUEL);
-        TurnEnds(ended.map(|(work, turn)| (*work, turn.steps)).collect())
-    }
-
-    /// Ends the next turns where another replay has. Otherwise a version that uses more or less fuel would run other timers
-    /// and handlers, which a dry run would report as differences.
-    pub fn end_turns_at(&mut self, ends: TurnEnds) {
-        self.machine.turn_ends = Some(ends);
+impl TurnEnds {
+    pub(super) fn of(turns: &Turns) -> Self {
+        let ended = turns.iter().filter(|it| it.1.fuel >= TURN_FUEL);
+        Self(ended.map(|(work, turn)| (*work, turn.steps)).collect())
     }
 }
 
