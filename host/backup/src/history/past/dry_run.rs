@@ -32,7 +32,7 @@ use crate::history::{
     tally::{Tally, compile, take_over_past},
 };
 
-/// Differing calls of one command, or any calls after a migration, after which the invariants of the whole state are checked. Each check can read all rows.
+/// Invariants of the whole state are checked after at most so many calls of one command. Each check can read all rows.
 const WHOLE_CHECKS_MAX: u64 = 100;
 
 /// The result of a dry run from an archive.
