@@ -44,11 +44,11 @@ type parser struct {
 	goType reflect.Type
 }
 
-func newParser(goType reflect.Type, place string) parser {
-	if parsesItself(goType) {
+func newParser(goType reflect.Type, options codec.Options, place string) parser {
+	if parsesItself(goType) && !options.Has("scale") {
 		return parser{goType: goType}
 	}
-	value := codec.Stored(goType, place)
+	value := codec.Of(goType, place).InField(options, place).Stored(place)
 	if value.Kind == codec.Option || value.Kind == codec.Unit {
 		codec.Mistake(place, "%v cannot be an argument here", goType)
 	}
@@ -57,8 +57,9 @@ func newParser(goType reflect.Type, place string) parser {
 
 func parsesItself(goType reflect.Type) bool {
 	_, ok := reflect.New(goType).Interface().(encoding.TextUnmarshaler)
-	// These have the method too. But time.Time is refused with advice, and the SDK's types are types of the schema.
-	return ok && goType.PkgPath() != "time" && goType != reflect.TypeFor[Timestamp]() && goType != reflect.TypeFor[Date]()
+	// These have the method too. But time.Time is refused with advice, and the others are types of the schema.
+	return ok && goType.PkgPath() != "time" && goType != reflect.TypeFor[Timestamp]() && goType != reflect.TypeFor[Date]() &&
+		!codec.IsUUID(goType) && !codec.IsNamedDecimal(goType)
 }
 
 func (p parser) isCompound() bool { return p.value != nil && !p.value.IsScalar() }
@@ -82,7 +83,7 @@ func (c *command) declareArguments(arguments reflect.Type) {
 	}
 	if c.blocks {
 		place := "argument WAIT of " + c.name
-		wait := newParser(reflect.TypeFor[time.Duration](), place)
+		wait := newParser(reflect.TypeFor[time.Duration](), nil, place)
 		c.declare(argument{Field: codec.Field{Name: "duration"}, parser: wait, kind: keyword, keyword: "WAIT", isForHost: true}, place)
 	}
 }
@@ -113,7 +114,7 @@ func newArgument(f codec.Field, goType reflect.Type, place string) argument {
 	case goType.Kind() == reflect.Slice && goType.Elem().Kind() != reflect.Uint8 && !f.Options.Has("json") && !parsesItself(goType):
 		a.kind, a.slice, a.Offset, goType = repeated, &repetition{f.Offset, goType}, 0, goType.Elem()
 	}
-	a.parser = newParser(goType, place)
+	a.parser = newParser(goType, f.Options, place)
 	return a
 }
 
@@ -124,8 +125,8 @@ func (c *command) declareAlternating(f codec.Field, goType reflect.Type, place s
 	slice := &repetition{f.Offset, goType}
 	for i := range goType.Elem().NumField() {
 		field := goType.Elem().Field(i)
-		if f, ok := readArgument(field, place, "key", "secret", "name="); ok {
-			c.declare(argument{Field: f, parser: newParser(field.Type, place), kind: repeated, slice: slice}, place)
+		if f, ok := readArgument(field, place, "key", "secret", "name=", "scale="); ok {
+			c.declare(argument{Field: f, parser: newParser(field.Type, f.Options, place), kind: repeated, slice: slice}, place)
 			slice = nil
 		}
 	}

@@ -46,7 +46,7 @@ func alternatingArguments(slice reflect.StructField, place string) (all []namedA
 	}
 	item := slice.Type.Elem()
 	for i := range item.NumField() {
-		if f, ok := readArgument(item.Field(i), place, "key", "secret", "name="); ok {
+		if f, ok := readArgument(item.Field(i), place, "key", "secret", "name=", "scale="); ok {
 			write := arrayWriter(item.Size(), f.Offset, newWriter(item.Field(i).Type, place))
 			all = append(all, namedArgument{f.Name, slice.Offset, false, write})
 		}

@@ -81,6 +81,8 @@ func decodeScalar(token host.Token, t *codec.Type, p unsafe.Pointer) bool {
 		return false
 	case t.Kind == codec.Float:
 		return t.SetFloatToInteger(p, number)
+	case t.Kind == codec.Decimal:
+		return parseOther(t, strconv.AppendInt(nil, number, 10), p) == ""
 	case t.Kind == codec.Bool:
 		*(*bool)(p) = number == 1
 		return token.Payload <= 1
@@ -96,6 +98,8 @@ func decodeBlob(token host.Token, t *codec.Type, p unsafe.Pointer) bool {
 	case t.Kind == codec.Text && token.Kind == host.Text:
 		*(*string)(p) = codec.String(content)
 		return true
+	case t.Kind == codec.UUID && len(content) == 16 && token.Kind == host.Bytes:
+		return t.Decode(content, p)
 	case t.Kind == codec.Time:
 		// A time in a reply is on the cluster's clock, and one in an argument is a date.
 		bits, isNegative, ok := parseInteger(content)
@@ -113,6 +117,10 @@ func (d *replyDecoder) decodeCompound(token host.Token, t *codec.Type, p unsafe.
 	count := int(token.Payload)
 	switch t.Kind {
 	case codec.List:
+		// Generated calls declare a map as a slice of pairs, unless its keys are text or integers.
+		if token.Kind == host.Map && t.Elem.Kind == codec.Tuple && len(t.Elem.Fields) == 2 {
+			return d.decodePairs(count, t, p)
+		}
 		return token.Kind == host.Array && d.decodeList(count, t, p)
 	case codec.Tuple:
 		fits := token.Kind == host.Array && count == len(t.Fields)
@@ -139,6 +147,16 @@ func (d *replyDecoder) decodeList(count int, t *codec.Type, p unsafe.Pointer) bo
 	items := codec.MakeSlice(t.Go, p, count)
 	for i := range count {
 		if !d.decode(t.Elem, unsafe.Add(items, uintptr(i)*t.Elem.Size)) {
+			return false
+		}
+	}
+	return true
+}
+
+func (d *replyDecoder) decodePairs(count int, t *codec.Type, p unsafe.Pointer) bool {
+	pairs := codec.MakeSlice(t.Go, p, count)
+	for i := range 2 * count {
+		if f := &t.Elem.Fields[i%2]; !d.decode(f.Type, f.In(unsafe.Add(pairs, uintptr(i/2)*t.Elem.Size))) {
 			return false
 		}
 	}
@@ -176,7 +194,7 @@ func (d *replyDecoder) decodeRecord(count int, t *codec.Type, p unsafe.Pointer) 
 		}
 	}
 	for i := range t.Fields {
-		if f := &t.Fields[i]; !found[i] && f.Type.Kind != codec.Option {
+		if f := &t.Fields[i]; !found[i] && f.Type.Kind != codec.Option && !f.SetDefault(p) {
 			d.problem = "lacks the field `" + f.Name + "` of " + t.Go.String()
 			return false
 		}

@@ -19,6 +19,7 @@ import (
 //	flag=NX     a bool that is given as `NX`, after the other arguments
 //	alternate   a slice of structs whose fields alternate: `key value [key value ...]`
 //	json        a slice that is one argument, a JSON array
+//	scale=2     a decimal.Decimal with so many digits after the point
 //	name=id     its name; by default the field's, in lowercase with dashes
 //
 // Structs and maps are given as JSON. A type that implements [encoding.TextUnmarshaler] parses its argument itself.
@@ -97,6 +98,7 @@ func newCommand(name string, writes bool, arguments, reply reflect.Type, options
 		codec.Mistake(place, "another command has this name")
 	}
 	c := &command{name: name, writes: writes, reply: codec.Of(reply, "the reply of "+name)}
+	c.reply.RequireScales("the reply of " + name)
 	for _, option := range options {
 		option(c)
 	}

@@ -39,7 +39,7 @@ func TestMistakesAreExplained(t *testing.T) {
 	type jsonKey struct {
 		Tree tree `hostd:"key"`
 	}
-	for want, declare := range map[string]func(){
+	checkMistakes(t, map[string]func(){
 		"keyed[chan int].Value: chan int is not supported": func() { NewTable[int, keyed[chan int]]("t") },
 		"use hostd.Timestamp":                              func() { NewTable[int, keyed[time.Time]]("t") },
 		"which only replies can have":                      func() { NewTable[int, keyed[[]any]]("t") },
@@ -79,7 +79,12 @@ func TestMistakesAreExplained(t *testing.T) {
 		"only invariants see pending requests":             func() { Endpoint("e").Pending(nil) },
 		"another handler has this name":                    func() { NewHandler[int]("h"); NewHandler[None]("h") },
 		"Plugin.Migrates: list the schema versions":        func() { MigrateCounter("c", nil); checkMigrations() },
-	} {
+	})
+}
+
+// checkMistakes expects each function to panic with its text.
+func checkMistakes(t *testing.T, mistakes map[string]func()) {
+	for want, declare := range mistakes {
 		t.Run(want, func(t *testing.T) {
 			resetDeclarations(t)
 			defer func() {

@@ -6,6 +6,7 @@ import (
 
 	"hostd.local/sdk/internal/codec"
 	"hostd.local/sdk/internal/host"
+	"hostd.local/sdk/source"
 )
 
 // The exports of wit/world.wit by which hostd learns what a plugin is. The records are those of wit/types.wit.
@@ -63,6 +64,9 @@ func exportSchema() unsafe.Pointer {
 	host.RequireTyped()
 	if declared.requireTriggers != nil {
 		declared.requireTriggers()
+	}
+	if source.RequireRelations != nil {
+		source.RequireRelations()
 	}
 	return record{}.text(schema()).export()
 }

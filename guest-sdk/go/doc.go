@@ -19,6 +19,14 @@
 //
 // Keep data in a [Table], a [Counter] or plain keys. Variables lose their values after each call.
 //
+// A uuid.UUID of github.com/google/uuid and a decimal.Decimal of github.com/shopspring/decimal are types of the schema. A
+// decimal has at most 28 digits, and its field's tag says how many follow the point. To store or reply with more is a panic, so
+// round first. Where there is no tag, as for a whole reply or a setting, declare a type:
+//
+//	type Money struct {
+//		decimal.Decimal `hostd:"scale=2"`
+//	}
+//
 // [NewWriteCall] and [NewReadCall] declare calls of other plugins, and an [Endpoint] makes HTTP requests.
 //
 // A mistake in a declaration is a panic during initialization. `hostctl plugin check` and `go run .` show it with its

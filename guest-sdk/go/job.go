@@ -52,8 +52,8 @@ const (
 // says whether the job is done. Each step is atomic and has the fuel of a command; other commands run between the steps.
 // If a step starts or cancels its own job, as with [Job.StartAfter] for a periodic one, that replaces its state and done.
 //
-// K is [None], a string, bytes, an integer, a bool, a [Timestamp], a [Date], a [Time] or a [Tuple] of those. S is any type
-// that can be stored, with maps only inside structs. The name and both types are part of the stored data.
+// K is [None], a string, bytes, an integer, a decimal, a UUID, a bool, a [Timestamp], a [Date], a [Time] or a [Tuple] of those.
+// S is any type that can be stored, with maps only inside structs. The name and both types are part of the stored data.
 func NewJob[K, S any](name string, step func(ctx *Context, key K, state *S) (done bool, err error)) *Job[K, S] {
 	j := new(Job[K, S])
 	j.job.declare(name, reflect.TypeFor[K](), reflect.TypeFor[S]())

@@ -160,6 +160,12 @@ func unreadable(what string, old *codec.Type) error {
 
 func migratesByKey() bool { return len(declared.conversions) > 0 || declared.migrateKeys != nil }
 
+// convertsOnlyListed says whether the schema names all that the migration changes. It has no conversions of counters.
+func convertsOnlyListed() bool {
+	return migratesByKey() && declared.migrateKeys == nil &&
+		!slices.ContainsFunc(declared.conversions, func(c *conversion) bool { return c.old == nil })
+}
+
 func (c *conversion) hasSequence(key []byte) bool {
 	return c.kind == "table" && len(key) > 0 && key[0] == tagSequence && bytes.Equal(key[1:], c.prefix[1:])
 }

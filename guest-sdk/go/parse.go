@@ -20,6 +20,12 @@ type words = []byte
 // absent stands in the place of an optional argument that is left out, so that a later one can be given.
 const absent = "\xffhostd:absent\xff"
 
+func init() {
+	codec.ParseArgument = func(t *codec.Type, text string, p unsafe.Pointer) string {
+		return (&parser{value: t}).parse([]byte(text), p)
+	}
+}
+
 // parse reads a call's arguments into the zero struct at p.
 func (c *command) parse(input words, p unsafe.Pointer) error {
 	for i := range c.positional {
@@ -190,6 +196,13 @@ func parseOther(t *codec.Type, word []byte, p unsafe.Pointer) (wanted string) {
 	case codec.Date:
 		(*Date)(p).value, ok = calendar.ParseDate(text)
 		wanted = wantedDate
+	case codec.Decimal:
+		if t.LacksScale() {
+			return (&parser{goType: t.Go}).unmarshal(word, p)
+		}
+		return t.ParseDecimal(text, p)
+	case codec.UUID:
+		ok, wanted = codec.ParseUUID(text, p), "a UUID, such as 123e4567-e89b-12d3-a456-426614174000"
 	case codec.Enum:
 		if variant := t.Field(text); variant != nil {
 			*(*string)(p) = variant.Name

@@ -132,3 +132,13 @@ type Enum interface {
 	// Variants returns all values.
 	Variants() []string
 }
+
+// OrderedEnum is an [Enum] that keys and indexes sort in the order of its Variants, and not by name. Go's operators still
+// compare the names.
+//
+//	func (Status) Ordered() {}
+type OrderedEnum interface {
+	Enum
+	// Ordered is never called.
+	Ordered()
+}

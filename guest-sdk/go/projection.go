@@ -2,6 +2,7 @@ package hostd
 
 import (
 	"reflect"
+	"slices"
 
 	"hostd.local/sdk/internal/codec"
 )
@@ -23,17 +24,21 @@ func Select[P, K, R any](from *Table[K, R]) *Projection[P, K, R] {
 
 func (t *table) project(part reflect.Type) shape {
 	place := "hostd.Select of the table " + t.name
-	s := shape{table: t, row: codec.Stored(part, place)}
+	// A copy, because its fields get the table's defaults.
+	row := *codec.Stored(part, place)
+	row.Fields = slices.Clone(row.Fields)
+	s := shape{table: t, row: &row}
 	if s.row.Kind != codec.Record || len(s.row.Fields) == 0 {
 		codec.Mistake(place, "%v must be a struct with some fields of %v", part, t.row.Go)
 	}
-	for _, f := range s.row.Fields {
-		if stored := t.row.Field(f.Name); stored == nil || stored.Type.Go != f.Type.Go {
-			codec.Mistake(place, "%v has no field %q of the type %v", t.row.Go, f.Name, f.Type.Go)
+	for i, f := range s.row.Fields {
+		stored := t.row.Field(f.Name)
+		if stored == nil || stored.Type.Go != f.Type.Go || !stored.Type.IsLike(f.Type) {
+			codec.Mistake(place, "%v has no field %q of the type %v", t.row.Go, f.Name, f.Type)
 		} else if stored.Options.Has("secret") && !f.Options.Has("secret") {
 			codec.Mistake(place, "the field %s is secret in the table; give it the tag `hostd:\"secret\"`", f.GoName)
 		}
-		s.tags = f.AppendTag(s.tags)
+		s.tags, row.Fields[i].Default = f.AppendTag(s.tags), stored.Default
 	}
 	return s
 }

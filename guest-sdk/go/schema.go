@@ -30,10 +30,15 @@ func schema() string {
 	})
 	conversions := conversionsSchema(types)
 	settings := codec.Array(declared.settings, func(s *setting) string { return s.schema(types) })
+	if types.NeedsRelations != nil && source.RequireRelations == nil {
+		codec.Mistake(types.NeedsRelations.String(),
+			"the build finds defaults and ordered enums only in local modules; declare the type in the plugin's module")
+	}
 	return codec.Object("commands", commands, "tables", tables, "topics", topics, "jobs", jobs, "timer", timer,
 		"secret_calls", codec.If(len(declared.secretCalls) > 0, codec.Array(declared.secretCalls, codec.Quote)), "limits", limitsSchema(),
 		"settings", codec.If(len(declared.settings) > 0, settings),
 		"invariants", codec.If(len(declared.invariants) > 0, codec.Array(declared.invariants, (*invariant).schema)),
+		"converts_only_listed", codec.If(convertsOnlyListed(), "true"),
 		"calls", codec.Array(declared.calls, codec.Quote), "handlers", handlers, "conversions", conversions, "types", types.Named())
 }
 
@@ -69,14 +74,18 @@ func (r parser) schema(types *codec.Types, ifUnchecked string) string {
 	return types.Describe(r.value)
 }
 
+func fieldNames(fields []codec.Field) string {
+	return codec.Array(fields, func(f codec.Field) string { return codec.Quote(f.Name) })
+}
+
 func (t *table) schema(types *codec.Types) string {
-	name := func(f codec.Field) string { return codec.Quote(f.Name) }
 	indexes := codec.Array(t.indexes, func(i *index) string {
-		return codec.Object("name", codec.Quote(i.name), "fields", codec.Array(i.fields, name),
-			"unique", strconv.FormatBool(i.isUnique))
+		return codec.Object("name", codec.Quote(i.name), "fields", fieldNames(i.fields),
+			"unique", strconv.FormatBool(i.isUnique), "totals", i.totals.schema())
 	})
-	return codec.Object("name", codec.Quote(t.name), "row", types.Describe(t.row), "key", codec.Array(t.key, name),
-		"indexes", indexes, "watchable", strconv.FormatBool(t.isWatchable))
+	return codec.Object("name", codec.Quote(t.name), "row", types.Describe(t.row), "key", fieldNames(t.key),
+		"indexes", indexes, "watchable", strconv.FormatBool(t.isWatchable),
+		"references", codec.If(len(t.references) > 0, codec.Array(t.references, reference.schema)))
 }
 
 func conversionsSchema(types *codec.Types) string {

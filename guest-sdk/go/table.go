@@ -22,6 +22,7 @@ type table struct {
 	// key has the fields of the primary key in a row, and lookup has them in a K.
 	key, lookup []codec.Field
 	indexes     []*index
+	references  []reference
 	isWatchable bool
 }
 
@@ -45,10 +46,14 @@ func Watchable() TableOption {
 //
 // The tag `hostd:"…"` of a field has these options, with commas between them:
 //
-//	key      it is part of the primary key
-//	secret   watches, `hostctl data`, dry runs and logs leave it out; replies do not
-//	name=id  its name in stored data and for callers; by default the field's, in snake case
-//	-        it is not stored
+//	key        it is part of the primary key
+//	secret     watches, `hostctl data`, dry runs and logs leave it out; replies do not
+//	name=id    its name in stored data and for callers; by default the field's, in snake case
+//	scale=2    the number of digits after the point, which a decimal.Decimal needs
+//	default=5  what it is in stored rows and JSON that lack it, written as an argument; `default` alone is the zero value
+//	-          it is not stored
+//
+// A value with a comma goes in single quotes, inside which a quote is doubled.
 //
 // K is the type of the key field. For a key of several fields, it is a struct with the same fields in the same order.
 func NewTable[K, R any](name string, options ...TableOption) *Table[K, R] {
@@ -75,20 +80,27 @@ func (t *table) declare(name string, key, row reflect.Type) {
 		if !f.Type.IsScalar() || f.Type.Kind == codec.Float || f.Options.Has("secret") {
 			codec.Mistake(place, "the key field %s cannot be a pointer, a float, a compound value or secret", f.GoName)
 		}
+		if f.Default != nil {
+			codec.Mistake(place, "the key field %s cannot have a default", f.GoName)
+		}
 		t.key = append(t.key, f)
 	}
 	if len(t.key) == 0 {
 		codec.Mistake(place, "a row is a struct with at least one field that has the tag `hostd:\"key\"`, and %v has none", row)
 	}
-	t.declareLookup(codec.Stored(key, place), place)
+	t.declareLookup(codec.Of(key, place), place)
 	declared.tables = append(declared.tables, t)
 }
 
 func (t *table) declareLookup(key *codec.Type, place string) {
-	if t.lookup = key.Fields; key.IsScalar() {
+	if t.lookup = slices.Clone(key.Fields); key.IsScalar() {
 		t.lookup = []codec.Field{{Type: key, GoName: t.key[0].GoName}}
 	}
 	if slices.EqualFunc(t.key, t.lookup, func(a, b codec.Field) bool { return a.Type.Go == b.Type.Go && a.GoName == b.GoName }) {
+		// The row declares the scales.
+		for i := range t.lookup {
+			t.lookup[i].Type = t.key[i].Type
+		}
 		return
 	}
 	wanted := t.key[0].Type.Go.String()
@@ -113,6 +125,7 @@ type index struct {
 	name     string
 	fields   []codec.Field
 	isUnique bool
+	totals   *totals
 	// number is 1 for the first index of its table.
 	number uint32
 }
@@ -164,15 +177,21 @@ func isList(f codec.Field) bool {
 }
 
 func (t *table) indexField(name, place string) codec.Field {
+	f := t.field(name, place)
+	if item, _ := f.Type.Indexed(); !item.IsScalar() {
+		codec.Mistake(place, "the field %s is a %v; an index takes scalars, slices of scalars, and pointers to those", name, f.Type.Go)
+	}
+	return f
+}
+
+// field returns the field with this name in Go.
+func (t *table) field(name, place string) codec.Field {
+	if i := slices.IndexFunc(t.row.Fields, func(f codec.Field) bool { return f.GoName == name }); i >= 0 {
+		return t.row.Fields[i]
+	}
 	var known []string
 	for _, f := range t.row.Fields {
-		if f.GoName != name {
-			known = append(known, f.GoName)
-		} else if item, _ := f.Type.Indexed(); item.IsScalar() {
-			return f
-		} else {
-			codec.Mistake(place, "the field %s is a %v; an index takes scalars, slices of scalars, and pointers to those", name, f.Type.Go)
-		}
+		known = append(known, f.GoName)
 	}
 	codec.Mistake(place, "%s has no field %q; it has %s", t.row.Go.Name(), name, strings.Join(known, ", "))
 	return codec.Field{}

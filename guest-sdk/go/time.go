@@ -153,7 +153,7 @@ type timerHandler struct {
 // The id is parsed as an argument is, usually as a string or as []byte. For several kinds of timers, use [NewJob].
 func OnTimer[ID any](handle func(ctx *Context, id ID) error) {
 	declare("hostd.OnTimer")
-	id := newParser(reflect.TypeFor[ID](), "the id of hostd.OnTimer")
+	id := newParser(reflect.TypeFor[ID](), nil, "the id of hostd.OnTimer")
 	if declared.timer != nil || id.isCompound() {
 		codec.Mistake("hostd.OnTimer", "a plugin has one such function, whose id is a string, bytes or a number")
 	}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"reflect"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 	"unsafe"
@@ -18,6 +19,11 @@ import (
 type status string
 
 func (status) Variants() []string { return []string{"open", "paid", "sold_out"} }
+
+type tier string
+
+func (tier) Variants() []string { return []string{"bronze", "silver", "gold"} }
+func (tier) Ordered()           {}
 
 type payment struct {
 	OneOf
@@ -70,7 +76,7 @@ var vectorTypes = []any{
 	None{}, false, uint8(0), int8(0), uint16(0), int16(0), uint32(0), int32(0), uint64(0), int64(0), float32(0), 0.0,
 	"", []byte{}, [4]byte{}, Time(0), time.Second, new(uint32), new(int64), new(string), []uint32{}, []string{}, []*int32{},
 	triple{}, map[string]int64{}, map[uint32]string{}, map[bool]string{}, status(""), payment{}, order{}, seat{}, tree{},
-	Timestamp{}, Date{},
+	Timestamp{}, Date{}, money{}, UUID{}, tier(""),
 }
 
 type vectors struct {
@@ -78,6 +84,10 @@ type vectors struct {
 	Values []struct {
 		Type, JSON any
 		Hex        string
+	}
+	Arguments []struct {
+		Type             any
+		Given, Canonical string
 	}
 	Tables []struct {
 		Table    map[string]any
@@ -139,6 +149,10 @@ func fromJSON(plan *codec.Type, in any, p unsafe.Pointer) {
 		*(*Timestamp)(p) = must(ParseTimestamp(text))
 	case codec.Date:
 		*(*Date)(p) = must(ParseDate(text))
+	case codec.Decimal:
+		*(*Decimal)(p) = decimalOf(text)
+	case codec.UUID:
+		*(*UUID)(p) = UUID(must(hex.DecodeString(strings.ReplaceAll(text, "-", ""))))
 	case codec.Duration:
 		out.SetInt(int64(must(time.ParseDuration(text))))
 	case codec.Text, codec.Enum:
@@ -221,6 +235,18 @@ func TestValuesAreEncodedAndDecodedAsInTheVectors(t *testing.T) {
 		isNaN := plan.Kind == codec.Float && math.IsNaN(decoded.Elem().Float()) && vector.JSON == "NaN"
 		if !isValid || !isNaN && !reflect.DeepEqual(decoded.Interface(), value.Interface()) {
 			t.Errorf("%s is decoded as %v, want %v", vector.Hex, decoded.Elem(), vector.JSON)
+		}
+	}
+}
+
+func TestArgumentsAreReadAsInTheVectors(t *testing.T) {
+	for _, vector := range readVectors(t).Arguments {
+		plan, got := planFor(t, vector.Type), ""
+		if value := plan.New(); codec.ParseArgument(plan, vector.Given, value) == "" {
+			got = string(plan.AppendReply(nil, value)[0].Content())
+		}
+		if got != vector.Canonical {
+			t.Errorf("%q is %q, want %q", vector.Given, got, vector.Canonical)
 		}
 	}
 }

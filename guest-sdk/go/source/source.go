@@ -3,6 +3,8 @@
 // `hostctl plugin build` adds a file to the build that fills the variables. Plugins do not import this package.
 package source
 
+import "hostd.local/sdk/internal/host"
+
 // Command is what the source says about a command.
 type Command struct {
 	// Name is the command's name, or "invariant:" and an invariant's.
@@ -26,3 +28,10 @@ var Commands []Command
 
 // Fields has the fields that have a comment.
 var Fields []Field
+
+// RequireRelations is nil until [UseRelations] sets it.
+var RequireRelations func()
+
+// UseRelations keeps the import wit/relations.wit, which the linker otherwise drops. References and totals call it. The added
+// file does so for defaults and ordered enums, which are declared without a call.
+func UseRelations() { RequireRelations = func() { host.RequireRelations() } }

@@ -95,9 +95,9 @@ func (t *Type) SetFloatToInteger(p unsafe.Pointer, number int64) bool {
 	return t.SetFloat(p, float64(number)) && t.float(p) < 1<<63 && int64(t.float(p)) == number
 }
 
-// content returns a Text, Enum, Bytes or FixedBytes without a copy.
+// content returns a Text, Enum, Bytes, FixedBytes or UUID without a copy.
 func (t *Type) content(p unsafe.Pointer) string {
-	if t.Kind == FixedBytes {
+	if t.Kind == FixedBytes || t.Kind == UUID {
 		return unsafe.String((*byte)(p), t.Size)
 	}
 	// A slice begins as a string does.

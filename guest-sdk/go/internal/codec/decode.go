@@ -34,7 +34,7 @@ func (t *Type) Decode(in []byte, p unsafe.Pointer) bool {
 }
 
 func (t *Type) decodeRecord(in []byte, p unsafe.Pointer) bool {
-	required := 0
+	whole, required := in, 0
 	for i := 0; len(in) > 0; i++ {
 		if len(in) < 4 {
 			return false
@@ -63,7 +63,7 @@ func (t *Type) decodeRecord(in []byte, p unsafe.Pointer) bool {
 			return false
 		}
 	}
-	return required == t.required
+	return required == t.required || required < t.required && t.setDefaults(whole, p)
 }
 
 func (t *Type) decodeOther(in []byte, p unsafe.Pointer) bool {
@@ -75,10 +75,12 @@ func (t *Type) decodeOther(in []byte, p unsafe.Pointer) bool {
 		return len(in) == 8 && t.SetFloat(p, math.Float64frombits(binary.LittleEndian.Uint64(in)))
 	case Timestamp, Date:
 		return len(in) <= 9 && t.setSinceEpoch(p, readInt128(in))
+	case Decimal:
+		return len(in) <= 12 && t.setUnits(p, readInt128(in))
 	case Bytes:
 		*(*[]byte)(p) = in[:len(in):len(in)]
 		return true
-	case FixedBytes:
+	case FixedBytes, UUID:
 		return copy(unsafe.Slice((*byte)(p), t.Size), in) == len(in) && len(in) == int(t.Size)
 	case Option:
 		return len(in) == 0 || in[0] == 1 && t.Elem.Decode(in[1:], t.Elem.NewIn(p))
@@ -129,7 +131,7 @@ func (t *Type) decodeVariant(in []byte, p unsafe.Pointer) bool {
 	if len(in) < 3 {
 		return false
 	}
-	switch f := t.withTag(uint32(in[0]) | uint32(in[1])<<8 | uint32(in[2])<<16); {
+	switch f := t.withTag(readTag(in)); {
 	case f == nil:
 		return false
 	case t.Kind == Enum:
@@ -141,6 +143,8 @@ func (t *Type) decodeVariant(in []byte, p unsafe.Pointer) bool {
 	}
 	return len(in) == 3
 }
+
+func readTag(in []byte) uint32 { return uint32(in[0]) | uint32(in[1])<<8 | uint32(in[2])<<16 }
 
 // decodeChild takes a value with its length off the input.
 func (t *Type) decodeChild(in *[]byte, p unsafe.Pointer) bool {

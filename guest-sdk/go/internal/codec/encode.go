@@ -44,7 +44,9 @@ func (t *Type) appendOther(out []byte, p unsafe.Pointer) []byte {
 		return binary.LittleEndian.AppendUint64(out, floatBits(t.float(p)))
 	case Timestamp, Date:
 		return t.sinceEpoch(p).appendValue(out)
-	case Bytes, FixedBytes:
+	case Decimal:
+		return t.units(p).appendValue(out)
+	case Bytes, FixedBytes, UUID:
 		return append(out, t.content(p)...)
 	case Option:
 		if value := pointerAt(p); value != nil {

@@ -16,14 +16,17 @@ type Field struct {
 	// Type is nil for a variant of an Enum.
 	Type    *Type
 	Options Options
+	// Default is the value encoding of what a record without the field has, or nil.
+	Default []byte
 	tag     uint32
 }
 
 // Options has the options of a struct tag `hostd:"key,name=id"`, each with its value.
 type Options map[string]string
 
-// AllOptions is what a field can have. A record ignores the options of arguments, so that a struct can be both.
-var AllOptions = []string{"key", "secret", "name=", "keyword=", "flag=", "alternate", "json"}
+// AllOptions is what a field can have. A record ignores the options of arguments, and an argument its default, so
+// that a struct can be both.
+var AllOptions = []string{"key", "secret", "name=", "scale=", "default", "default=", "keyword=", "flag=", "alternate", "json"}
 
 // Has says whether the tag has an option.
 func (o Options) Has(option string) bool {
@@ -52,24 +55,39 @@ func ReadField(field reflect.StructField, place string, allowed ...string) (Fiel
 	case tag == "":
 		return f, true
 	}
-	f.Options = Options{}
-	for _, option := range strings.Split(tag, ",") {
-		name, value, hasValue := strings.Cut(option, "=")
-		if !slices.Contains(allowed, option[:len(option)-len(value)]) || hasValue && value == "" {
-			Mistake(place, "the tag has the option %q; here it can have: %s", option, strings.Join(allowed, " "))
-		}
-		f.Options[name] = value
-	}
+	f.Options = readOptions(tag, place, allowed...)
 	if name, ok := f.Options["name"]; ok {
 		f.Name = name
 	}
 	return f, true
 }
 
+func readOptions(tag, place string, allowed ...string) Options {
+	options := Options{}
+	for parts := strings.Split(tag, ","); len(parts) > 0; parts = parts[1:] {
+		option := parts[0]
+		name, value, hasValue := strings.Cut(option, "=")
+		if !slices.Contains(allowed, option[:len(option)-len(value)]) || hasValue && value == "" {
+			Mistake(place, "the tag has the option %q; here it can have: %s", option, strings.Join(allowed, " "))
+		}
+		if strings.HasPrefix(value, "'") {
+			for ; strings.Count(value, "'")%2 == 1 && len(parts) > 1; parts = parts[1:] {
+				value += "," + parts[1]
+			}
+			if strings.Count(value, "'")%2 == 1 || !strings.HasSuffix(value, "'") {
+				Mistake(place, "the value of %s must end with its closing quote; write '' for a quote inside it", name)
+			}
+			value = strings.ReplaceAll(value[1:len(value)-1], "''", "'")
+		}
+		options[name] = value
+	}
+	return options
+}
+
 func (t *Type) addFields() {
 	first, allowed := 0, AllOptions
 	if t.Kind != Record {
-		first, allowed = 1, []string{"name="}
+		first, allowed = 1, []string{"name=", "scale="}
 	}
 	for i := first; i < t.Go.NumField(); i++ {
 		field := t.Go.Field(i)
@@ -78,7 +96,10 @@ func (t *Type) addFields() {
 		if !ok {
 			continue
 		}
-		f.Type = Of(field.Type, place).inField(place)
+		f.Type = Of(field.Type, place).InField(f.Options, place)
+		if text, ok := f.Options["default"]; ok {
+			f.Default = f.Type.encodeDefault(text, place)
+		}
 		if t.Kind == OneOf && f.Type.Kind != Option && f.Type.Kind != Bool {
 			Mistake(place, "a variant is a pointer to its value, or a bool if it has none")
 		}
@@ -89,16 +110,21 @@ func (t *Type) addFields() {
 	}
 }
 
-// inField gives a field with durations a plan of its own that knows the field's name. So encoding need not track where it is.
-func (t *Type) inField(place string) *Type {
-	own := *t
-	switch {
-	case t.Kind == Duration:
-		own.field = place
-	case t.Elem != nil && t.Elem.Kind == Duration:
-		own.Elem = t.Elem.inField(place)
-	default:
+// InField gives a field with durations or decimals a plan of its own, which knows the field's name and scale. So encoding need
+// not track where it is.
+func (t *Type) InField(options Options, place string) *Type {
+	item := t.innermost()
+	if options.Has("scale") && !item.LacksScale() {
+		Mistake(place, "the option scale is only for a decimal.Decimal of %s, and this is a %v", DecimalPackage, t)
+	}
+	if item.Kind != Duration && item.Kind != Decimal {
 		return t
+	}
+	own := *t
+	if own.field = place; t != item {
+		own.Elem = t.Elem.InField(options, place)
+	} else if options.Has("scale") {
+		own.scale = options.scale(place)
 	}
 	return &own
 }

@@ -47,7 +47,7 @@ func (t *Type) allFields(holds func(*Type) bool) bool {
 
 // signBit is flipped in keys, so that negative numbers sort first.
 func (t *Type) signBit() byte {
-	if t.Kind == Int || t.Kind == Timestamp || t.Kind == Date {
+	if t.Kind == Int || t.Kind == Timestamp || t.Kind == Date || t.Kind == Decimal {
 		return 0x80
 	}
 	return 0
@@ -60,14 +60,14 @@ func (t *Type) AppendJobKey(out []byte, p unsafe.Pointer) []byte {
 		return append(appendEscaped(out, ValidText(t.content(p))), 0, 0)
 	case Bytes:
 		return append(appendEscaped(out, t.content(p)), 0, 0)
-	case Bool, FixedBytes:
+	case Bool, FixedBytes, UUID:
 		return append(out, t.memory(p)...)
 	case Int, Uint, Time:
 		number, _ := t.integer(p)
 		start := len(out)
 		out = binary.BigEndian.AppendUint64(out, number<<(64-8*t.Size))[:start+int(t.Size)]
 		out[start] ^= t.signBit()
-	case Timestamp, Date:
+	case Timestamp, Date, Decimal:
 		start := len(out)
 		out = t.appendPacked(out, p)
 		slices.Reverse(out[start:])
@@ -91,7 +91,7 @@ func (t *Type) CutJobKey(in []byte, p unsafe.Pointer) (rest []byte, ok bool) {
 		return rest[1:], t.Decode(content, p)
 	case Tuple:
 		return t.cutFields(in, p, (*Type).CutJobKey)
-	case Int, Uint, Time, Timestamp, Date:
+	case Int, Uint, Time, Timestamp, Date, Decimal:
 		if len(in) < int(t.Size) {
 			return nil, false
 		}
@@ -128,6 +128,9 @@ func (t *Type) appendPacked(out []byte, p unsafe.Pointer) []byte {
 	case Timestamp, Date:
 		// Their sizes in memory are those of an i128 and an i32, as which they are packed.
 		return t.sinceEpoch(p).appendLittleEndian(out, int(t.Size))
+	case Decimal:
+		// It too has the size of an i128 in memory.
+		return t.units(p).appendLittleEndian(out, int(t.Size))
 	case Duration:
 		nanoseconds, _ := t.integer(p)
 		return binary.LittleEndian.AppendUint64(out, nanoseconds)
@@ -173,6 +176,9 @@ func (t *Type) cutPacked(in []byte, p unsafe.Pointer) (rest []byte, ok bool) {
 	}
 	if t.Kind == Timestamp || t.Kind == Date {
 		return in[t.Size:], t.setSinceEpoch(p, readInt128(in[:t.Size]))
+	}
+	if t.Kind == Decimal {
+		return in[t.Size:], t.setUnits(p, readInt128(in[:t.Size]))
 	}
 	if t.Kind == Duration {
 		return in[8:], t.SetInteger(p, binary.LittleEndian.Uint64(in), false)

@@ -36,6 +36,10 @@ func (t *Type) appendOtherReply(out []host.Token, p unsafe.Pointer) []host.Token
 		return appendText(out, DurationText(time.Duration(nanoseconds)))
 	case Timestamp, Date:
 		return appendText(out, t.calendarText(p))
+	case Decimal:
+		return appendText(out, t.decimalText(p))
+	case UUID:
+		return appendText(out, uuidText(p))
 	case Text:
 		return appendText(out, ValidText(t.content(p)))
 	case Bytes, FixedBytes:

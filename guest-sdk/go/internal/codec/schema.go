@@ -54,6 +54,8 @@ func If(condition bool, json string) string {
 type Types struct {
 	// Summary returns the comment of a field, by the Go names of its struct and itself.
 	Summary func(record, field string) string
+	// NeedsRelations is a described type that has ranks or a default, or nil.
+	NeedsRelations *Type
 
 	named       []*Type
 	names       []string
@@ -94,7 +96,7 @@ func (s *Types) Named() string {
 
 var scalarNames = [...]string{
 	Unit: "unit", Bool: "bool", Int: "i", Uint: "u", Float: "f", Time: "time", Duration: "duration",
-	Timestamp: "timestamp", Date: "date", Text: "text", Bytes: "bytes", Any: "any",
+	Timestamp: "timestamp", Date: "date", UUID: "uuid", Text: "text", Bytes: "bytes", Any: "any",
 }
 
 func (s *Types) define(t *Type) string {
@@ -103,6 +105,8 @@ func (s *Types) define(t *Type) string {
 		return Quote(scalarNames[t.Kind] + strconv.Itoa(8*int(t.Size)))
 	case FixedBytes:
 		return Object("fixed_bytes", strconv.Itoa(int(t.Size)))
+	case Decimal:
+		return Object("decimal", strconv.Itoa(t.scale))
 	case Option:
 		return Object("option", s.Describe(t.Elem))
 	case List:
@@ -115,11 +119,20 @@ func (s *Types) define(t *Type) string {
 		return Object("record", Array(t.Fields, func(f Field) string {
 			record, _, _ := strings.Cut(t.Go.Name(), "[")
 			summary := s.Summary(record, f.GoName)
-			return Object("name", Quote(f.Name), "type", s.Describe(f.Type),
+			byDefault := ""
+			if f.Default != nil {
+				byDefault, s.NeedsRelations = Quote(fmt.Sprintf("%x", f.Default)), t
+			}
+			return Object("name", Quote(f.Name), "type", s.Describe(f.Type), "default", byDefault,
 				"secret", If(f.Options.Has("secret"), "true"), "summary", If(summary != "", Quote(summary)))
 		}))
 	case Enum, OneOf:
 		return Object("enum", Array(t.Fields, func(f Field) string {
+			if t.isOrdered {
+				s.NeedsRelations = t
+				rank := slices.IndexFunc(t.Fields, func(other Field) bool { return other.tag == f.tag })
+				return Object("name", Quote(f.Name), "rank", strconv.Itoa(rank))
+			}
 			if f.Type == nil || f.Type.Kind == Bool {
 				return Object("name", Quote(f.Name))
 			}

@@ -7,6 +7,7 @@ package codec
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 	"unsafe"
@@ -25,10 +26,12 @@ const (
 	Duration
 	Timestamp
 	Date
+	Decimal
 	Float
 	Text
 	Bytes
 	FixedBytes
+	UUID
 	Enum
 	Option
 	List
@@ -52,8 +55,12 @@ type Type struct {
 	Fields []Field
 	// required is the number of a Record's fields that are not optional.
 	required int
-	// field names the struct field that has this Duration, for the message if it is negative.
+	// field names the struct field that has this Duration or Decimal, for the message if its value cannot be stored.
 	field string
+	// scale is the number of a Decimal's digits after the point, or noScale.
+	scale int
+	// isOrdered marks an Enum that sorts as its variants are declared.
+	isOrdered bool
 }
 
 // sdk is the import path of the package whose types have a special meaning. It imports this one.
@@ -64,6 +71,9 @@ const httpResponse = "HttpResponse"
 
 // variants is the method that makes a string type an enum.
 type variants interface{ Variants() []string }
+
+// ordered is the method that makes an enum sort in its declared order.
+type ordered interface{ Ordered() }
 
 var known = map[reflect.Type]*Type{}
 
@@ -83,10 +93,15 @@ func Of(goType reflect.Type, place string) *Type {
 		}
 	case Map:
 		t.Key, t.Elem = Of(goType.Key(), place), Of(goType.Elem(), place)
-		if !t.Key.IsScalar() {
+		if t.Key.Kind == Decimal {
+			Mistake(place, "Go compares the keys of %v by address, so equal decimals would differ; use a slice of pairs", goType)
+		} else if !t.Key.IsScalar() {
 			Mistake(place, "the keys of %v must be numbers, strings, booleans, timestamps, dates or byte arrays", goType)
 		}
+	case Decimal:
+		t.planDecimal(place)
 	case Enum:
+		_, t.isOrdered = reflect.New(goType).Interface().(ordered)
 		for _, name := range reflect.New(goType).Interface().(variants).Variants() {
 			t.add(Field{Name: name}, goType.String())
 		}
@@ -97,25 +112,56 @@ func Of(goType reflect.Type, place string) *Type {
 }
 
 // Stored is [Of] for a type whose values have an encoding, which `any` has not.
-func Stored(goType reflect.Type, place string) *Type {
-	t := Of(goType, place)
-	if t.hasAny(map[*Type]bool{}) {
-		Mistake(place, "%v has an interface type, which only replies can have; use a struct with hostd.OneOf", goType)
+func Stored(goType reflect.Type, place string) *Type { return Of(goType, place).Stored(place) }
+
+// Stored refuses a type whose values have no encoding.
+func (t *Type) Stored(place string) *Type {
+	if t.find(func(part *Type) bool { return part.Kind == Any }) != nil {
+		Mistake(place, "%v has an interface type, which only replies can have; use a struct with hostd.OneOf", t.Go)
+	}
+	return t.RequireScales(place)
+}
+
+// find returns the type itself or a part of it for which the function holds, or nil.
+func (t *Type) find(holds func(*Type) bool) *Type {
+	all := append(make([]*Type, 0, 16), t)
+	add := func(part *Type) {
+		if part != nil && !slices.Contains(all, part) {
+			all = append(all, part)
+		}
+	}
+	for i := 0; i < len(all); i++ {
+		if holds(all[i]) {
+			return all[i]
+		}
+		add(all[i].Elem)
+		for j := range all[i].Fields {
+			add(all[i].Fields[j].Type)
+		}
+	}
+	return nil
+}
+
+// innermost returns the type without the pointers, slices and maps around it.
+func (t *Type) innermost() *Type {
+	// A slice can contain itself. hostd takes no value that is nested deeper.
+	for depth := 0; t.Elem != nil && depth < 32; depth++ {
+		t = t.Elem
 	}
 	return t
 }
 
-func (t *Type) hasAny(seen map[*Type]bool) bool {
-	if t == nil || t.IsScalar() || seen[t] {
-		return false
+// IsLike says whether two types have the same kind, size and scale.
+func (t *Type) IsLike(other *Type) bool {
+	return t.Kind == other.Kind && t.Size == other.Size && t.innermost().scale == other.innermost().scale
+}
+
+// String names the type in a message.
+func (t *Type) String() string {
+	if item := t.innermost(); item.Kind == Decimal && !item.LacksScale() {
+		return fmt.Sprintf("%v with scale=%d", t.Go, item.scale)
 	}
-	seen[t] = true
-	for i := range t.Fields {
-		if t.Fields[i].Type.hasAny(seen) {
-			return true
-		}
-	}
-	return t.Kind == Any || t.Elem.hasAny(seen)
+	return t.Go.String()
 }
 
 func kindOf(t reflect.Type, place string) Kind {
@@ -137,6 +183,8 @@ func kindOf(t reflect.Type, place string) Kind {
 	case reflect.String:
 		if _, ok := reflect.New(t).Interface().(variants); ok {
 			return Enum
+		} else if _, ok := reflect.New(t).Interface().(ordered); ok {
+			Mistake(place, "%v has the method Ordered, so it needs `Variants() []string` too", t)
 		}
 		return Text
 	case reflect.Pointer:
@@ -149,7 +197,9 @@ func kindOf(t reflect.Type, place string) Kind {
 		}
 		return List
 	case reflect.Array:
-		if t.Elem().Kind() == reflect.Uint8 {
+		if IsUUID(t) {
+			return UUID
+		} else if t.Elem().Kind() == reflect.Uint8 {
 			return FixedBytes
 		}
 		Mistake(place, "%v is not supported; use a slice", t)
@@ -174,6 +224,12 @@ func kindOfStruct(t reflect.Type, place string) Kind {
 		return Date
 	case t.NumField() == 0:
 		return Unit
+	case isLibraryDecimal(t) || IsNamedDecimal(t):
+		return Decimal
+	case t.Name() == "NullDecimal" && t.PkgPath() == DecimalPackage:
+		Mistake(place, "%v is not supported; use *decimal.Decimal", t)
+	case isMisdeclaredDecimal(t):
+		Mistake(place, "declare it as: type %s struct{ decimal.Decimal `hostd:\"scale=2\"` }", t.Name())
 	case t.Field(0).Anonymous && isSDK(t.Field(0).Type, "Tuple"):
 		return Tuple
 	case t.Field(0).Anonymous && isSDK(t.Field(0).Type, "OneOf"):

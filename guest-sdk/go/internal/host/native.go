@@ -31,6 +31,7 @@ func Hold()                        {}
 func Unhold()                      {}
 func Log(_ uint32, message string) { println(message) }
 func RequireTriggers()             {}
+func RequireRelations()            {}
 func Settle()                      {}
 
 func Call(string, []Token) ([]Token, *Rejection) { panic(absent) }
@@ -56,6 +57,7 @@ func NextID(uint32) uint64                             { panic(absent) }
 func Query(_ *Selection, _, _ []byte, _ uint32) []byte { panic(absent) }
 func Page(*Selection, []byte, string, uint32) []byte   { panic(absent) }
 func Count(*Selection, uint32) uint32                  { panic(absent) }
+func Sum(*Selection, []byte) []byte                    { panic(absent) }
 func IsCursor(string) bool                             { panic(absent) }
 func KeyText(uint32, []byte) []byte                    { panic(absent) }
 

@@ -24,6 +24,9 @@ func main() {
 		}
 	}
 	generate(os.Stdout, module.commands(), module.fields)
+	if module.usesRelations {
+		fmt.Print("\nfunc init() { _hostd.UseRelations() }\n")
+	}
 }
 
 // generate uses package-level variables, so that the data are static and cost an instance nothing when it starts. Its names

@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/token"
 	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +22,7 @@ type module struct {
 	declarations  map[string][]declaration
 	registrations []registration
 	fields        []source.Field
+	usesRelations bool
 }
 
 // scope is what a file's names mean.
@@ -77,6 +79,7 @@ func (m *module) add(files *token.FileSet, directory string, file *ast.File) {
 		above[files.Position(comment.End()).Line+1] = comment
 	}
 	for node := range ast.Preorder(file) {
+		m.usesRelations = m.usesRelations || needsRelations(node)
 		call, name := s.sdkCall(node)
 		if r, ok := registrars[name]; ok && len(call.Args) > r.function {
 			m.registrations = append(m.registrations, registration{s, r, call, above[files.Position(call.Pos()).Line]})
@@ -84,6 +87,20 @@ func (m *module) add(files *token.FileSet, directory string, file *ast.File) {
 			m.addFields(spec)
 		}
 	}
+}
+
+// needsRelations finds the method of an ordered enum, and a field with a default.
+func needsRelations(node ast.Node) bool {
+	switch node := node.(type) {
+	case *ast.FuncDecl:
+		return node.Recv != nil && node.Name.Name == "Ordered" && node.Type.Params.NumFields()+node.Type.Results.NumFields() == 0
+	case *ast.Field:
+		if node.Tag != nil {
+			tag, _ := strconv.Unquote(node.Tag.Value)
+			return strings.Contains(","+reflect.StructTag(tag).Get("hostd"), ",default")
+		}
+	}
+	return false
 }
 
 func (m *module) addDeclaration(s *scope, node ast.Decl) {

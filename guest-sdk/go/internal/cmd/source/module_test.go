@@ -63,3 +63,20 @@ func TestCommentsAndReachableCodesAreFound(t *testing.T) {
 		t.Errorf("%q", m.fields)
 	}
 }
+
+func TestOnlyDefaultsAndOrderedEnumsNeedRelations(t *testing.T) {
+	for code, want := range map[string]bool{
+		"func (T) Ordered() {}":                                          true,
+		"func (T) Ordered() bool":                                        false,
+		"var v struct{ A int `hostd:\"secret,default=1\"` }":             true,
+		"type T struct{ A int `hostd:\"default\"` }":                     true,
+		"type T struct{ A int `hostd:\"name=default\" x:\",default\"` }": false,
+	} {
+		files := token.NewFileSet()
+		file, err := parser.ParseFile(files, "main.go", "package main\n"+code, 0)
+		var m module
+		if m.add(files, ".", file); err != nil || m.usesRelations != want {
+			t.Error(code, err)
+		}
+	}
+}
