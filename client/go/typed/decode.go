@@ -2,6 +2,7 @@ package typed
 
 import (
 	"bytes"
+	"encoding"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -79,6 +80,9 @@ func decode(parsed any, target reflect.Value) *mismatch {
 	case *time.Duration:
 		*known, err = time.ParseDuration(text)
 		return unless(err == nil, target)
+	case encoding.TextUnmarshaler:
+		// A decimal or a UUID.
+		return unless(isText && known.UnmarshalText([]byte(text)) == nil, target)
 	}
 	kind := target.Kind()
 	if parsed == nil && (kind == reflect.Pointer || kind == reflect.Slice || kind == reflect.Map) {

@@ -2,6 +2,7 @@ package typed
 
 import (
 	"cmp"
+	"encoding"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -34,6 +35,12 @@ func encode(value reflect.Value, depth int) (any, error) {
 			return fmt.Sprintf("%ds", known/time.Second), nil
 		}
 		return fmt.Sprintf("%ds%dns", known/time.Second, known%time.Second), nil
+	case encoding.TextMarshaler:
+		// A decimal or a UUID. Only generated code that has them imports their packages.
+		if value.Kind() != reflect.Pointer {
+			text, err := known.MarshalText()
+			return string(text), err
+		}
 	}
 	switch value.Kind() {
 	case reflect.String:

@@ -10,11 +10,14 @@ use super::text::{self, Escape, MARKER, emit};
 const KEYWORDS: &str = "break case chan const continue default defer else fallthrough for func go goto if import interface \
     map package range return select struct switch type var";
 /// What the body of a method uses, and a parameter would hide.
-const LOCALS: &str = "args bool byte c call ctx err float32 float64 hostd int8 int16 int32 int64 nil options string time \
-    typed uint8 uint16 uint32 uint64";
+const LOCALS: &str = "args bool byte c call ctx decimal err float32 float64 hostd int8 int16 int32 int64 nil options string \
+    time typed uint8 uint16 uint32 uint64 uuid";
 const GLOBALS: &str = "Client New Tuple1 Tuple2 Tuple3 Tuple4 Tuple5 Tuple6 Tuple7 Tuple8 Tuple9 Tuple10 Tuple11 Tuple12";
 /// `go vet` demands a standard signature of these.
 const METHODS: &str = "GobDecode GobEncode MarshalJSON ReadByte ReadRune UnmarshalJSON UnreadByte UnreadRune WriteByte";
+
+pub(super) const DECIMAL: &str = "github.com/shopspring/decimal";
+pub(super) const UUID: &str = "github.com/google/uuid";
 
 struct Go<'a> {
     model: &'a Model,
@@ -78,17 +81,20 @@ pub(super) fn source(model: &Model) -> String {
     );
     comment(&mut out, "", &help);
     emit!(out, "package {package}\n\nimport (");
-    for import in &go.imports {
-        emit!(out, "\t\"{import}\"");
-    }
-    if !go.imports.is_empty() {
-        emit!(out);
-    }
+    out += &import_groups(&go.imports);
     emit!(
         out,
         "\thostd \"hostd.local/client\"\n\t\"hostd.local/client/typed\"\n)"
     );
     out + &body
+}
+
+/// The imports of the standard library, and then the others. An empty line follows each group.
+pub(super) fn import_groups(imports: &BTreeSet<&str>) -> String {
+    let lines = imports.iter().map(|path| format!("\t\"{path}\"\n"));
+    let (others, standard): (String, String) = lines.partition(|line| line.contains('.'));
+    let groups = [standard, others].into_iter().filter(|it| !it.is_empty());
+    groups.map(|group| group + "\n").collect()
 }
 
 impl Go<'_> {
@@ -378,9 +384,12 @@ func (v {ty}) IsKnown() bool {{
     }
 
     fn ty(&mut self, ty: &Type) -> String {
-        if matches!(ty, Type::Time | Type::Timestamp | Type::Duration) {
-            self.imports.insert("time");
-        }
+        self.imports.extend(match ty {
+            Type::Time | Type::Timestamp | Type::Duration => Some("time"),
+            Type::Decimal(_) => Some(DECIMAL),
+            Type::Uuid => Some(UUID),
+            _ => None,
+        });
         match ty {
             Type::Any => "hostd.Reply".into(),
             Type::Unit => "struct{}".into(),
@@ -392,6 +401,8 @@ func (v {ty}) IsKnown() bool {{
             Type::Bytes => "[]byte".into(),
             Type::FixedBytes(length) => format!("[{length}]byte"),
             Type::Time | Type::Timestamp => "time.Time".into(),
+            Type::Decimal(_) => "decimal.Decimal".into(),
+            Type::Uuid => "uuid.UUID".into(),
             Type::Date => "typed.Date".into(),
             Type::Duration => "time.Duration".into(),
             Type::Option(content) => format!("*{}", self.ty(content)),

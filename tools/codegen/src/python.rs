@@ -336,6 +336,15 @@ impl Python<'_> {
         format!("{module}.{name}")
     }
 
+    /// A type of a module whose name members can have too. A field `uuid` keeps its name, and the module gets an alias.
+    fn aliased(&mut self, module: &'static str, import_as: &'static str, name: &str) -> String {
+        if !self.members.contains(module) {
+            return self.imported(module, name);
+        }
+        self.imports.insert(import_as);
+        format!("_{module}.{name}")
+    }
+
     fn ty(&mut self, ty: &Type) -> String {
         match ty {
             Type::Any => self.imported("typing", "Any"),
@@ -347,6 +356,8 @@ impl Python<'_> {
             Type::Bytes | Type::FixedBytes(_) => self.builtin("bytes"),
             Type::Word => format!("{} | {}", self.builtin("str"), self.builtin("bytes")),
             Type::Time | Type::Timestamp => self.imported("datetime", "datetime"),
+            Type::Decimal(_) => self.aliased("decimal", "decimal as _decimal", "Decimal"),
+            Type::Uuid => self.aliased("uuid", "uuid as _uuid", "UUID"),
             Type::Date => self.imported("datetime", "date"),
             Type::Duration => self.imported("datetime", "timedelta"),
             Type::Option(content) if **content == Type::Unit => "None".into(),

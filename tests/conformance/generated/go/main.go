@@ -14,6 +14,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
+	"github.com/shopspring/decimal"
+
 	hostd "hostd.local/client"
 	"hostd.local/client/typed"
 
@@ -41,6 +44,7 @@ func main() {
 	defer client.Close()
 	values(ctx, zoo.New(client))
 	dates(ctx, zoo.New(client))
+	decimals(ctx, zoo.New(client))
 	arguments(ctx, zoo.New(client))
 	writes(ctx, zoo.New(client))
 	liveQueries(ctx, zoo.New(client))
@@ -98,6 +102,24 @@ func dates(ctx context.Context, z *zoo.Client) {
 	equal(strings.Contains(err.Error(), "must be a date"), true)
 	_, err = z.Visit(ctx, typed.DateOf(booked), booked.AddDate(8000, 0, 0), booked)
 	equal(strings.Contains(err.Error(), "must be a timestamp"), true)
+}
+
+func decimals(ctx context.Context, z *zoo.Client) {
+	id := uuid.MustParse("123e4567-e89b-12d3-a456-426614174000")
+	rates := []zoo.Tuple2[uuid.UUID, decimal.Decimal]{{V0: id, V1: decimal.New(1, -28)}}
+	for _, price := range []decimal.Decimal{{}, decimal.New(1, 3), decimal.RequireFromString("-99999999999999999999999999.99")} {
+		ticket := zoo.Ticket{ID: id, Price: price, Rates: rates}
+		sell := func() { equal(z.Sell(ctx, ticket), nil) }
+		for event, err := range z.WatchTickets(ctx, typed.WatchOptions{OnBegin: sell}) {
+			if must(event, err).Type == hostd.EventPut {
+				equal(fmt.Sprint(event.Row), fmt.Sprint(ticket))
+				equal(must(z.Ticket(ctx, event.Key.ID, event.Key.Price)), &event.Row)
+				break
+			}
+		}
+	}
+	_, err := z.Ticket(ctx, id, decimal.New(1, -3))
+	equal(strings.Contains(err.Error(), "price"), true)
 }
 
 func arguments(ctx context.Context, z *zoo.Client) {

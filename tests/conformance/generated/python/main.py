@@ -6,7 +6,9 @@ import math
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal, localcontext
 from typing import Any
+from uuid import UUID
 
 import awkward_client as awkward
 import hostd
@@ -92,6 +94,24 @@ def dates(z: zoo.ZooClient) -> None:
         z.visit(booked, booked, booked)
 
 
+def decimals(z: zoo.ZooClient) -> None:
+    key = UUID("123e4567-e89b-12d3-a456-426614174000")
+    # The program's precision must not round what is sent or received.
+    with z.watch_tickets() as events, localcontext(prec=3):
+        for text in ["-0E-200", "1E+3", "0.1000", "-99999999999999999999999999.99"]:
+            ticket = zoo.Ticket(id=key, price=Decimal(text), rates=[(key, Decimal("1E-28"))])
+            z.sell(ticket)
+            event = next(events)
+            assert isinstance(event, typed.Row)
+            assert z.ticket(event.key.id, event.key.price) == event.row == ticket
+    for text in ["0.001", "NaN", "1E+999999999"]:
+        with raises(hostd.Error, "price"):
+            z.ticket(key, Decimal(text))
+    inexact: Any = 0.1
+    with raises(TypeError, "not a float"):
+        z.ticket(key, inexact)
+
+
 def arguments(z: zoo.ZooClient) -> None:
     assert z.describe("a", options={"stale": True}) == "[97] None None None false"
     assert z.describe(b"\xff", second="b", time=timedelta(seconds=1), loud=True) == '[255] None Some("b") Some(1s) true'
@@ -164,6 +184,7 @@ async def main() -> None:
     with hostd.Client(timeout=60) as client:
         values(zoo.ZooClient(client))
         dates(zoo.ZooClient(client))
+        decimals(zoo.ZooClient(client))
         arguments(zoo.ZooClient(client))
         async with hostd.AsyncClient(timeout=60) as async_client:
             await writes(zoo.ZooClient(client), zoo.AsyncZooClient(async_client))

@@ -1,9 +1,9 @@
 //! Calls in Go: a package with a declaration for each command. Each one adds its command to the schema's `calls`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{help, target};
-use crate::go::{package, quote};
+use crate::go::{DECIMAL, UUID, import_groups, package, quote};
 use crate::gofmt::comment;
 use crate::model::{Argument, Command, Definition, Model, Shape, Type};
 use crate::names::{Case, Name, Scope};
@@ -13,9 +13,12 @@ const GLOBALS: &str =
     "Tuple1 Tuple2 Tuple3 Tuple4 Tuple5 Tuple6 Tuple7 Tuple8 Tuple9 Tuple10 Tuple11 Tuple12";
 
 struct Go {
+    scope: Scope,
     types: Vec<String>,
     /// Go refuses an import that is not used.
-    uses_time: bool,
+    imports: BTreeSet<&'static str>,
+    /// The name of the type for each scale that is used.
+    decimals: BTreeMap<u8, String>,
     /// The lengths of the tuples that are used.
     tuples: BTreeSet<usize>,
 }
@@ -24,16 +27,18 @@ pub(crate) fn source(model: &Model) -> String {
     let mut scope = Scope::new(&[GLOBALS]);
     let mut go = Go {
         types: scope.take_all(Case::GoPascal, model.type_names()),
-        uses_time: false,
+        scope,
+        imports: BTreeSet::new(),
+        decimals: BTreeMap::new(),
         tuples: BTreeSet::new(),
     };
-    let names = scope.take_all(Case::GoPascal, model.command_names());
+    let names = go.scope.take_all(Case::GoPascal, model.command_names());
     let structs = model.commands.iter().zip(&names).map(|(command, name)| {
         (!command.arguments.is_empty()).then(|| Name::join(name, "arguments"))
     });
-    let structs = scope.take_some(Case::GoPascal, structs);
+    let structs = go.scope.take_some(Case::GoPascal, structs);
     let constants = model.variant_names(&go.types, |shape| matches!(shape, Shape::Names(_)));
-    let constants = scope.take_groups(Case::GoPascal, constants);
+    let constants = go.scope.take_groups(Case::GoPascal, constants);
     let mut body = String::new();
     for ((command, name), arguments) in model.commands.iter().zip(&names).zip(&structs) {
         go.command(&mut body, model, command, name, arguments.as_deref());
@@ -49,10 +54,15 @@ pub(crate) fn source(model: &Model) -> String {
         emit!(body);
         structure(&mut body, &name, &fields.collect::<Vec<_>>());
     }
-    let time = if go.uses_time { "\t\"time\"\n\n" } else { "" };
+    for (scale, name) in &go.decimals {
+        emit!(body, "\n// {name} is a decimal with the scale {scale}.");
+        let field = format!("\tdecimal.Decimal `hostd:\"scale={scale}\"`\n");
+        structure(&mut body, name, &[field]);
+    }
+    let imports = import_groups(&go.imports);
     let package = package(model);
     format!(
-        "// {MARKER}\n\npackage {package}\n\nimport (\n{time}\thostd \"hostd.local/sdk\"\n)\n{body}"
+        "// {MARKER}\n\npackage {package}\n\nimport (\n{imports}\thostd \"hostd.local/sdk\"\n)\n{body}"
     )
 }
 
@@ -147,8 +157,18 @@ impl Go {
             Type::Time => "hostd.Time".into(),
             Type::Timestamp => "hostd.Timestamp".into(),
             Type::Date => "hostd.Date".into(),
+            Type::Decimal(scale) => {
+                self.imports.insert(DECIMAL);
+                let name = format!("decimal{scale}");
+                let take = || self.scope.take_only(Case::GoPascal, &name);
+                self.decimals.entry(*scale).or_insert_with(take).clone()
+            }
+            Type::Uuid => {
+                self.imports.insert(UUID);
+                "uuid.UUID".into()
+            }
             Type::Duration => {
-                self.uses_time = true;
+                self.imports.insert("time");
                 "time.Duration".into()
             }
             Type::Option(content) => format!("*{}", self.ty(content)),
@@ -167,6 +187,11 @@ impl Go {
 fn field(help: &str, identifier: &str, ty: &str, name: &str, secret: bool) -> String {
     let mut out = String::new();
     comment(&mut out, "\t", help);
+    let name = if name.contains([',', '\'']) {
+        format!("'{}'", name.replace('\'', "''"))
+    } else {
+        name.into()
+    };
     let tag = format!("name={name}{}", if secret { ",secret" } else { "" });
     emit!(out, "\t{identifier} {ty} `hostd:{}`", quote(&tag));
     out

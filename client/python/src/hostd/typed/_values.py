@@ -8,11 +8,14 @@ import dataclasses
 import enum
 import functools
 import math
+import re
 import types
 import typing
 from collections.abc import Callable, Mapping, Sequence
 from datetime import date, datetime, timedelta
+from decimal import Decimal
 from typing import Any, ClassVar
+from uuid import UUID
 
 from .._errors import Error
 from .._request import decode_reply
@@ -40,6 +43,15 @@ def encode(value: object, annotation: Any = Any) -> Any:
     """
     choices = _choices(annotation)
     match value:
+        case float() if choices == [Decimal]:
+            raise TypeError('the plugin takes an exact number here, not a float; write it as Decimal("12.30")')
+        case int() if choices == [Decimal]:
+            return str(value)
+        case Decimal():
+            # The node takes no exponent. It also refuses NaN, and numbers that are too long to be written out here.
+            return "0" if value.is_zero() else f"{value:f}" if abs(value.adjusted()) < 100 else str(value)
+        case UUID():
+            return str(value)
         case float() if not math.isfinite(value):
             return "NaN" if math.isnan(value) else "Infinity" if value > 0 else "-Infinity"
         case str() if choices == [bytes]:
@@ -148,6 +160,13 @@ def _variant(choices: Sequence[type[Variant]], json: Any, path: str) -> Variant:
     raise _mismatch(path, f"has the unknown variant {name!r}")
 
 
+def _parse_decimal(text: str) -> Decimal:
+    """`Decimal` alone takes NaN, and returns it for any text if the program's context has no traps."""
+    if not re.fullmatch(r"-?[0-9]+(\.[0-9]+)?", text):
+        raise ValueError
+    return Decimal(text)
+
+
 # For each scalar, the types that it has in JSON and its conversion.
 _SCALARS: dict[type, tuple[tuple[type, ...], Callable[[Any], object]]] = {
     bool: ((bool,), bool),
@@ -155,6 +174,8 @@ _SCALARS: dict[type, tuple[tuple[type, ...], Callable[[Any], object]]] = {
     float: ((int, float, str), float),
     str: ((str,), str),
     bytes: ((str,), functools.partial(base64.b64decode, validate=True)),
+    Decimal: ((str,), _parse_decimal),
+    UUID: ((str,), UUID),
     datetime: ((str,), parse_time),
     date: ((str,), date.fromisoformat),
     timedelta: ((str,), parse_duration),
