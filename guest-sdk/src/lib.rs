@@ -34,6 +34,8 @@
 //! |---|---|
 //! | `key: Key`, `#[key] name: String` | a key, for access rules |
 //! | `amount: i64`, `u64`, `u8`, `f64` and so on | a number |
+//! | `price: Decimal<2>` | an exact [`Decimal`], such as `12.30` |
+//! | `id: Uuid`, with the feature `uuid` | a UUID |
 //! | `paid: bool` | `true` or `false` |
 //! | `text: String`, `&str` | text in UTF-8 |
 //! | `value: Vec<u8>`, `&[u8]` | any bytes |
@@ -163,6 +165,7 @@ pub mod calls;
 mod clock;
 mod context;
 mod databases;
+pub mod decimal;
 mod describe;
 mod dispatch;
 mod events;
@@ -184,7 +187,10 @@ mod shared_buffer;
 pub mod state;
 mod system_time;
 pub mod table;
+mod textual;
 mod timer;
+#[cfg(feature = "uuid")]
+mod uuids;
 mod value;
 mod watched;
 
@@ -194,6 +200,7 @@ pub use calendar::{Date, LocalTime, Timestamp, Weekday, Zone};
 pub use clock::Time;
 pub use context::{Context, View};
 pub use databases::Databases;
+pub use decimal::{Decimal, Rounding};
 pub use events::{Topic, TopicKind};
 pub use from_reply::FromReply;
 pub use hostd_sdk_macros::Record;
@@ -208,11 +215,16 @@ pub use redis::{Blocking, ReplyShape};
 pub use rejection::{Refusal, Rejection};
 pub use replies::{IntoReply, Map as ReplyMap, Reply, ReplyBuffer};
 pub use routes::HttpResponse;
+/// [`Decimal`] converts from and to its decimals.
+#[cfg(feature = "rust_decimal")]
+pub use rust_decimal;
 /// For `serde_json::json!` and `serde_json::Value` in requests and responses.
 #[cfg(feature = "serde")]
 pub use serde_json;
 pub use settings::Setting;
 pub use timer::Timer;
+#[cfg(feature = "uuid")]
+pub use uuid::{Uuid, uuid};
 pub use value::Value;
 pub use watched::{Pieces, Tail, Watched};
 
@@ -220,7 +232,7 @@ pub use watched::{Pieces, Tail, Watched};
 pub type Result<T, E = Rejection> = core::result::Result<T, E>;
 
 /// The names that nearly every plugin uses.
-// Not `Date`, `Timestamp`, `Zone` and `HttpResponse`: they would be ambiguous in a plugin that imports its own with `*`.
+// Not `Date`, `Decimal`, `HttpResponse` and the like: they would be ambiguous in a plugin that imports its own with `*`.
 pub mod prelude {
     pub use crate::outbox::{Response, Undelivered};
     pub use crate::{

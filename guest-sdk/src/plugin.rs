@@ -42,6 +42,8 @@ pub trait Plugin {
     const SETTINGS: &'static [SettingInfo] = &[];
     /// The invariants of each block. Empty if no block has any.
     const INVARIANTS: &'static [&'static [InvariantInfo]] = &[];
+    /// Whether [`Self::migrate_key`] changes only the tables and jobs that the schema's conversions name.
+    const CONVERTS_ONLY_LISTED: bool = false;
 
     /// Whether it does without the reset of its memory after each call.
     const KEEPS_MEMORY: bool = false;
@@ -127,7 +129,14 @@ impl<P: Plugin> Guest for P {
             core::hint::black_box::<fn(&str) -> Vec<u8>>(settings::get);
             import_typed();
         }
-        crate::schema::document(&P::INFO, P::SETTINGS, P::INVARIANTS, P::ERRORS, &mut types)
+        crate::schema::document(
+            &P::INFO,
+            P::SETTINGS,
+            P::INVARIANTS,
+            P::CONVERTS_ONLY_LISTED,
+            P::ERRORS,
+            &mut types,
+        )
     }
 
     fn watched() -> Vec<WatchedPart> {

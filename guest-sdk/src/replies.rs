@@ -71,6 +71,7 @@ impl Reply {
 /// | `f32`, `f64` | a double |
 /// | `String`, `&str` | text |
 /// | `Vec<u8>`, `&[u8]`, [`Key`] | bytes |
+/// | [`Decimal`](crate::Decimal), `Uuid` | text, such as `12.30` |
 /// | [`Timestamp`](crate::Timestamp), [`Date`](crate::Date) | text, such as `2025-01-31T12:00:00Z` and `2025-01-31` |
 /// | [`Time`] | its nanoseconds since the Unix epoch |
 /// | [`Duration`] | text, such as `1h30m` |

@@ -81,7 +81,7 @@ fn write_orders(file: &Path, rows: u64) -> Result<()> {
 }
 
 async fn hostd(binaries: &Binaries, dir: &Path, file: &str) -> Result<(Figures, String)> {
-    let hostd = Hostd::start(&binaries.with_only("sales")?, dir, 1).await?;
+    let hostd = Hostd::start(&binaries.with_only("sales-bench")?, dir, 1).await?;
     let (address, pids) = hostd.leader_first().await?;
     let mut figures = Figures::new("hostd");
     let mut measure = async |name: &str, words: &[&str]| {

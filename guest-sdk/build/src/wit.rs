@@ -3,7 +3,7 @@
 use wit_parser::{Resolve, SourceMap, WorldId, WorldKey};
 
 /// Each file's name and its text.
-pub const FILES: [(&str, &str); 21] = [
+pub const FILES: [(&str, &str); 22] = [
     ("caller.wit", include_str!("../../../wit/caller.wit")),
     ("calls.wit", include_str!("../../../wit/calls.wit")),
     ("claims.wit", include_str!("../../../wit/claims.wit")),
@@ -16,6 +16,7 @@ pub const FILES: [(&str, &str); 21] = [
     ("outbox.wit", include_str!("../../../wit/outbox.wit")),
     ("pending.wit", include_str!("../../../wit/pending.wit")),
     ("random.wit", include_str!("../../../wit/random.wit")),
+    ("relations.wit", include_str!("../../../wit/relations.wit")),
     ("settings.wit", include_str!("../../../wit/settings.wit")),
     ("state.wit", include_str!("../../../wit/state.wit")),
     ("tables.wit", include_str!("../../../wit/tables.wit")),

@@ -292,7 +292,11 @@ pub(crate) fn migrate_key(methods: &Methods) -> Option<TokenStream> {
         None => quote!(MigratedKey::into_outcome((key, value))),
     };
     let branches = methods.conversions.iter().map(|one| one.branch(owner));
+    let only_listed = methods.migrate_key.is_none()
+        && (methods.conversions.iter()).all(|one| one.info(owner).is_some());
     Some(quote! {
+        const CONVERTS_ONLY_LISTED: bool = #only_listed;
+
         #[allow(unused_variables, reason = "there may be only one old version")]
         fn migrate_key(
             from_version: u32,

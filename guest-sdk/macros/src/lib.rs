@@ -429,10 +429,18 @@ pub fn from_reply(item: TokenStream) -> TokenStream {
 /// | `#[index(unique(name = a))]` | No two rows have the same values, unless one of the values is `None`. |
 /// | `#[secret]` | Watches, `hostctl data`, dry runs and logs leave the field out. A command that returns the record does not. |
 /// | `#[rename("…")]` | The name of the field or variant in stored data, arguments and replies. |
+/// | `#[default_value(5)]` | What a required field has where stored data or JSON lacks it. It must be the same in every call. |
+/// | `#[ordered]` | Keys and indexes sort this enum without values in its declared order, and not by name. |
+/// | `#[references(Customer)]` | At the end of each command, the field is `None` or the primary key of a row of that table. For several fields, put `#[references(Seat, fields = (a, b))]` on the struct. |
+/// | `#[references(Order, on_delete = cascade)]` | Deleting that row deletes this one. `absent` sets the optional fields to `None`. The default is `refuse`. |
+/// | `#[totals(name, sums = (a, b), depth = 1)]` | The index keeps counts, and any `sums`, for the values of its first `depth` fields; by default of all. |
+///
+/// The last five need cluster version 14.
 ///
 /// Fields have the types that `hostd_sdk::Value` lists, and the first paragraph of their doc comments is in the schema.
 /// They are stored by name, and variants by their names in snake case. So it needs no migration to reorder them, to add
-/// a variant or an optional field, or to widen an integer. For other changes see [`macro@migrate_key`].
+/// a variant or a field that is optional or has a default, or to widen an integer.
+/// For other changes see [`macro@migrate_key`].
 ///
 /// As an argument, an enum without values is its name, and a newtype such as `struct Id(u64)` is what it holds. These
 /// two can also be fields of keys and indexes. Any other record is one argument with JSON.
@@ -452,7 +460,20 @@ pub fn from_reply(item: TokenStream) -> TokenStream {
 /// #[index(by_tags = tags)] // a tuple has no order
 /// struct Post { #[key] id: u64, tags: Vec<(String, u8)> }
 /// ```
-#[proc_macro_derive(Record, attributes(table, index, key, secret, rename))]
+#[proc_macro_derive(
+    Record,
+    attributes(
+        table,
+        index,
+        key,
+        secret,
+        rename,
+        default_value,
+        ordered,
+        references,
+        totals
+    )
+)]
 pub fn record(item: TokenStream) -> TokenStream {
     finish(record::derive(item.into()))
 }

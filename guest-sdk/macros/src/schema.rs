@@ -119,3 +119,14 @@ pub(crate) fn snake_case(ident: &Ident) -> String {
     }
     name
 }
+
+/// The default of a setting or a field. A string literal is converted, so that it can stand for a `String`.
+pub(crate) fn default_value(default: &syn::Expr) -> TokenStream {
+    match default {
+        syn::Expr::Lit(syn::ExprLit {
+            lit: syn::Lit::Str(text),
+            ..
+        }) => quote::quote_spanned!(text.span() => ::core::convert::From::from(#text)),
+        other => quote!(#other),
+    }
+}

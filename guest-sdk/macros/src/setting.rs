@@ -5,9 +5,10 @@ use quote::{format_ident, quote, quote_spanned};
 use syn::ext::IdentExt as _;
 use syn::parse::{Parse, ParseStream};
 use syn::spanned::Spanned as _;
-use syn::{Attribute, Error, Expr, ExprLit, Ident, Lit, Meta, Result, Token, Type};
+use syn::{Attribute, Error, Expr, Ident, Meta, Result, Token, Type};
 
 use crate::help;
+use crate::schema::default_value;
 
 /// `fee: u32 = 250`, after its doc comment and `#[secret]`.
 pub(crate) struct Setting {
@@ -68,13 +69,7 @@ pub(crate) fn describe(settings: &[Setting]) -> Option<TokenStream> {
     let described = settings.iter().map(|setting| {
         let (name, ty) = (setting.name.unraw().to_string(), &setting.ty);
         let (summary, is_secret) = (&setting.summary, setting.is_secret);
-        let default = match &setting.default {
-            Expr::Lit(ExprLit {
-                lit: Lit::Str(text),
-                ..
-            }) => quote_spanned!(text.span() => ::core::convert::From::from(#text)),
-            other => quote!(#other),
-        };
+        let default = default_value(&setting.default);
         let value = quote_spanned!(ty.span() => <#ty as ::hostd_sdk::Value>);
         quote! {
             ::hostd_sdk::schema::SettingInfo {

@@ -6,14 +6,11 @@ use core::str::FromStr;
 
 use super::{Date, Timestamp};
 use crate::schema::{Type, Types};
-use crate::state::{EncodeKey, EncodeValue, StateKey, StateValue};
+use crate::table::KeyField;
 use crate::table::key::write_wide;
-use crate::table::{KeyField, ListItem, PrimaryKeyField};
+use crate::textual::textual;
 use crate::value::{decode_wide, encode_wide};
-use crate::{
-    Argument, ArgumentType, FromReply, IntoReply, Rejection, Reply, ReplyBuffer, Result, Value,
-    plugin::import_typed,
-};
+use crate::{IntoReply, Rejection, ReplyBuffer, Result, Value, plugin::import_typed};
 
 macro_rules! encodings {
     ($type:ident, $number:ty, $to_number:ident, $from_number:ident, $expected:literal) => {
@@ -50,70 +47,7 @@ macro_rules! encodings {
             }
         }
 
-        impl PrimaryKeyField for $type {}
-        impl ListItem for $type {}
-
-        impl EncodeKey for $type {
-            fn encode_key(&self, out: &mut Vec<u8>) {
-                self.$to_number().encode_key(out);
-            }
-        }
-
-        impl StateKey for $type {
-            fn decode_key(input: &mut &[u8]) -> Option<Self> {
-                Self::$from_number(<$number>::decode_key(input)?)
-            }
-
-            fn key_type(types: &mut Types) -> Type {
-                Self::value_type(types)
-            }
-        }
-
-        impl EncodeValue for $type {
-            fn encode_value(&self, out: &mut Vec<u8>) {
-                self.$to_number().encode_value(out);
-            }
-        }
-
-        impl StateValue for $type {
-            fn decode_value(input: &mut &[u8]) -> Option<Self> {
-                Self::$from_number(<$number>::decode_value(input)?)
-            }
-
-            fn stored_type(types: &mut Types) -> Type {
-                Self::value_type(types)
-            }
-        }
-
-        impl Argument for $type {
-            const TYPE: ArgumentType = ArgumentType::Text;
-
-            fn parse(bytes: Vec<u8>) -> Result<Self, &'static str> {
-                Self::from_text(&bytes).ok_or($expected)
-            }
-
-            fn argument_type(types: &mut Types) -> Option<Type> {
-                Some(Self::value_type(types))
-            }
-        }
-
-        impl IntoReply for $type {
-            fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
-                self.to_string().into_reply(out)
-            }
-
-            fn reply_type(types: &mut Types) -> Type {
-                Self::value_type(types)
-            }
-        }
-
-        impl FromReply for $type {
-            fn from_reply(reply: Reply) -> Result<Self> {
-                let text = reply.as_text().map(str::as_bytes);
-                let value = text.and_then(Self::from_text);
-                value.ok_or_else(|| reply.mismatch($expected))
-            }
-        }
+        textual!([] $type, $number, Self::$to_number, Self::$from_number, Self::from_text, $expected);
 
         /// The error is `invalid_argument`.
         impl FromStr for $type {

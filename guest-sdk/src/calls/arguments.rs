@@ -4,14 +4,14 @@ use core::fmt;
 use core::time::Duration;
 
 use crate::replies::ReplyBuffer;
-use crate::{Date, IntoReply, Key, Result, Time, Timestamp, Value};
+use crate::{IntoReply, Key, Result, Time, Value};
 
 /// The arguments of [`View::call`](crate::View::call).
 ///
 /// | write | for |
 /// |---|---|
 /// | `()` | no arguments |
-/// | `"greeting"`, `7`, `key` | one argument that is text, bytes, a number, a `bool`, a timestamp, a date, a time or a duration |
+/// | `"greeting"`, `7`, `key` | one argument that is text, bytes, a number, a `bool`, a UUID, a timestamp, a date, a time or a duration |
 /// | `(order,)` | one argument of any type |
 /// | `("greeting", value, "EX", 60)` | up to 12 arguments, in the order in which a client types them |
 /// | [`Positional`] | a number of arguments that is known only at run time |
@@ -58,7 +58,7 @@ macro_rules! single {
 
 single!(bool, i8, i16, i32, i64, u16, u32, u64, usize, f32, f64);
 single!(&str, String, &String, &[u8], Vec<u8>, &Vec<u8>, Key, &Key);
-single!(Time, Duration, Timestamp, Date);
+single!(Time, Duration);
 
 /// Implements the trait for the tuple of these types, and for all shorter ones.
 macro_rules! tuples {

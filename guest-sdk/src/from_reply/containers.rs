@@ -65,6 +65,11 @@ impl Fields {
             .map_err(|error| within(error, format_args!("field `{name}`")))
     }
 
+    /// Reads a field that has a default.
+    pub fn take_or<T: FromReply>(&mut self, name: &str, default: fn() -> T) -> Result<T> {
+        Ok(self.take::<Option<T>>(name)?.unwrap_or_else(default))
+    }
+
     fn remove(&mut self, name: &str) -> Reply {
         let is_it = |(key, _): &(Reply, Reply)| key.as_text() == Some(name);
         let place = self.0.iter().position(is_it);

@@ -21,6 +21,7 @@ use crate::{Rejection, Reply, Result};
 /// | `f32`, `f64` | a number, also as text or bytes |
 /// | `bool` | 1 or 0 |
 /// | `String`, `Vec<u8>`, `[u8; N]`, [`Key`](crate::Key) | text or bytes; for a `String` they must be UTF-8 |
+/// | [`Decimal`](crate::Decimal), `Uuid` | text, such as `12.30` |
 /// | [`Timestamp`](crate::Timestamp), [`Date`](crate::Date) | text, such as `2025-01-31T12:00:00Z` and `2025-01-31` |
 /// | `Duration` | text, such as `1h30m` |
 /// | `Option` | nil, or what is inside |

@@ -1,6 +1,6 @@
 //! Writes the schema that a plugin exports. It leaves out what `describe` says.
 
-use super::json::Json;
+use super::json::{Json, hex};
 use super::{JobInfo, SettingInfo, Type, Types, stored};
 use crate::Watched;
 use crate::arguments::{ArgumentType, Errors};
@@ -19,6 +19,7 @@ pub(crate) fn document(
     plugin: &PluginInfo,
     settings: &[SettingInfo],
     invariants: &[&[InvariantInfo]],
+    converts_only_listed: bool,
     errors: Errors,
     types: &mut Types,
 ) -> String {
@@ -70,6 +71,9 @@ pub(crate) fn document(
     }
     if !plugin.migrates.is_empty() {
         conversions(&mut json, types, plugin);
+    }
+    if converts_only_listed {
+        json.key("converts_only_listed").raw("true");
     }
     if plugin.watched.iter().any(|part| part.pieces.is_some()) {
         json.key("pieces").array(plugin.watched, pieces);
@@ -143,23 +147,27 @@ fn argument(json: &mut Json, types: &mut Types, info: &ArgumentInfo, errors: Err
 
 fn table(json: &mut Json, types: &mut Types, table: &TableInfo) {
     json.named(table.name).key("row").ty(&(table.row)(types));
+    let relations = core::mem::take(&mut types.table);
+    if !relations.references.is_empty() {
+        json.key("references")
+            .array(&relations.references, |json, reference| {
+                json.raw(reference);
+            });
+    }
     json.key("key").texts(table.key);
     json.key("indexes").array(table.indexes, |json, index| {
         json.named(index.name).key("fields").texts(index.fields);
+        if let Some((_, totals)) = relations.totals.iter().find(|one| one.0 == index.name) {
+            json.key("totals").raw(totals);
+        }
         json.flag("unique", index.unique).append("}");
     });
     json.flag("watchable", table.watchable).append("}");
 }
 
 fn setting(json: &mut Json, types: &mut Types, info: &SettingInfo) {
-    let digits = (info.default)()
-        .into_iter()
-        .flat_map(|byte| [byte >> 4, byte & 15]);
-    let hex: String = digits
-        .filter_map(|digit| char::from_digit(digit.into(), 16))
-        .collect();
     json.named(info.name).key("type").ty(&(info.ty)(types));
-    json.key("default").text(&hex);
+    json.key("default").text(&hex(&(info.default)()));
     json.key("summary").text(info.summary);
     json.flag("secret", info.secret).append("}");
 }

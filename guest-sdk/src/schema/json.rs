@@ -92,6 +92,8 @@ impl Json {
         let tag = tag(ty);
         match ty {
             Type::FixedBytes(length) => self.tagged(tag).number(*length),
+            Type::Decimal(scale) => self.tagged(tag).number((*scale).into()),
+            Type::WithDefault(inner, default) => return self.ty(inner).key(tag).text(default),
             Type::Option(inner) | Type::List(inner) => self.tagged(tag).ty(inner),
             Type::Tuple(parts) => self.tagged(tag).array(parts, |json, part| {
                 json.ty(part);
@@ -102,6 +104,16 @@ impl Json {
             }
             Type::Enum(variants) | Type::PackedEnum(variants) => {
                 self.tagged(tag).array(variants, Self::variant)
+            }
+            Type::OrderedEnum(variants) => {
+                self.tagged(tag).raw("[");
+                for (variant, rank) in variants.iter().zip(0..) {
+                    self.named(variant.name)
+                        .key("rank")
+                        .number(rank)
+                        .append("}");
+                }
+                self.append("]")
             }
             Type::Ref(name) => self.tagged(tag).text(name),
             _ => return self.text(tag),
@@ -131,6 +143,13 @@ impl Json {
     }
 }
 
+pub(super) fn hex(bytes: &[u8]) -> String {
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    digits
+        .filter_map(|digit| char::from_digit(digit.into(), 16))
+        .collect()
+}
+
 fn tag(ty: &Type) -> &'static str {
     match ty {
         Type::Any => "any",
@@ -154,13 +173,16 @@ fn tag(ty: &Type) -> &'static str {
         Type::Duration => "duration",
         Type::Timestamp => "timestamp",
         Type::Date => "date",
+        Type::Decimal(..) => "decimal",
+        Type::Uuid => "uuid",
         Type::FixedBytes(..) => "fixed_bytes",
         Type::Option(..) => "option",
         Type::List(..) => "list",
         Type::Tuple(..) => "tuple",
         Type::Map(..) => "map",
         Type::Record(..) => "record",
-        Type::Enum(..) => "enum",
+        Type::Enum(..) | Type::OrderedEnum(..) => "enum",
+        Type::WithDefault(..) => "default",
         Type::PackedRecord(..) => "packed_record",
         Type::PackedEnum(..) => "packed_enum",
         Type::Ref(..) => "ref",

@@ -6,6 +6,8 @@
 mod document;
 mod info;
 mod json;
+#[doc(hidden)]
+pub mod relations;
 mod stored;
 mod types;
 

@@ -54,6 +54,16 @@ pub enum Type {
     PackedEnum(Vec<Variant>),
     /// A type with a name: see [`Types::named`].
     Ref(String),
+    /// An exact number of at most 28 digits, of which so many follow the point.
+    Decimal(u8),
+    /// 16 bytes.
+    Uuid,
+    /// An enum without values that sorts in its declared order.
+    #[doc(hidden)]
+    OrderedEnum(Vec<Variant>),
+    /// Only as the type of a [`Field`]: its type, and its encoded default in hexadecimal.
+    #[doc(hidden)]
+    WithDefault(Box<Type>, String),
 }
 
 /// A field of a record.
@@ -94,6 +104,16 @@ pub struct Variant {
 #[derive(Debug, Default)]
 pub struct Types {
     pub(crate) named: Vec<Named>,
+    pub(super) table: Relations,
+}
+
+/// What a table declares beyond its `TableInfo`, as JSON. That type is released and cannot get fields, so its function
+/// `row` leaves these in the [`Types`].
+#[derive(Debug, Default)]
+pub(super) struct Relations {
+    pub(super) references: Vec<String>,
+    /// Each with the name of its index.
+    pub(super) totals: Vec<(&'static str, String)>,
 }
 
 #[derive(Debug)]

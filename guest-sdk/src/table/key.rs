@@ -5,8 +5,8 @@ use core::time::Duration;
 
 use crate::bytes::{append, is_plain};
 use crate::clock::stored_nanos;
-use crate::schema::{Type, Types};
-use crate::value::decode_wide;
+use crate::schema::{Type, Types, Variant};
+use crate::value::decode_long;
 use crate::value::parts::fnv;
 use crate::{Key, Time, Value};
 
@@ -15,22 +15,23 @@ const BYTES: u8 = 0x01;
 const TEXT: u8 = 0x02;
 /// Other integers add their number of bytes to this code, or subtract it if they are negative.
 const ZERO: u8 = 0x14;
-/// An integer of this many bytes has its length after the code, in one's complement if it is negative.
+/// An integer of this many bytes or more has its length after the code, in one's complement if it is negative.
 const LONG: u8 = 9;
 const FLOAT: u8 = 0x21;
 const FALSE: u8 = 0x26;
 const TRUE: u8 = 0x27;
+const UUID: u8 = 0x30;
 
-/// A type that a field of an index can have: `bool`, numbers, text, bytes, timestamps, dates, [`Time`], `Duration`,
+/// A type that a field of an index can have: `bool`, numbers, text, bytes, UUIDs, timestamps, dates, [`Time`], `Duration`,
 /// enums without values, and newtypes and `Option`s of these.
 ///
-/// Text sorts by its bytes, an enum by the names of its variants, and `None` first.
+/// Text sorts by its bytes, an enum by the names of its variants unless it is `#[ordered]`, and `None` first.
 ///
 /// hostd makes a row's keys of its stored values. A hand-written implementation must write what the stored type would, or
 /// writes and look-ups panic. To sort in another way, such as without letter case, index a second field.
 #[diagnostic::on_unimplemented(
     message = "rows cannot be sorted by `{Self}`",
-    note = "keys and indexes take bool, numbers, text, bytes, timestamps, dates, times, durations, enums without values, and newtypes of these"
+    note = "keys and indexes take bool, numbers, text, bytes, UUIDs, timestamps, dates, times, durations, enums without values, and newtypes of these"
 )]
 pub trait KeyField: Value {
     /// Whether the SDK has implemented it, so that it needs no check.
@@ -49,7 +50,7 @@ pub trait KeyField: Value {
 /// A type that a field with `#[key]` can have: a [`KeyField`] that is not optional and not a float.
 #[diagnostic::on_unimplemented(
     message = "a field with #[key] cannot be `{Self}`",
-    note = "primary keys take bool, integers, text, bytes, timestamps, dates, times, durations, enums without values, and newtypes of these"
+    note = "primary keys take bool, integers, decimals, text, bytes, UUIDs, timestamps, dates, times, durations, enums without values, and newtypes of these"
 )]
 pub trait PrimaryKeyField: KeyField {}
 
@@ -63,7 +64,7 @@ pub struct ListOf<T>(PhantomData<T>);
 /// A [`KeyField`], or a `Vec` or an optional `Vec` of them.
 #[diagnostic::on_unimplemented(
     message = "rows cannot be sorted by `{Self}`",
-    note = "indexes take bool, numbers, text, bytes, timestamps, dates, times, durations, enums without values, newtypes of these, and one `Vec` of these"
+    note = "indexes take bool, numbers, text, bytes, UUIDs, timestamps, dates, times, durations, enums without values, newtypes of these, and one `Vec` of these"
 )]
 pub trait IndexField {
     /// What a query gives for this field.
@@ -134,6 +135,7 @@ pub(super) fn write_checked<T: KeyField>(value: &T, out: &mut Vec<u8>) {
 
 /// Appends the key that the host makes of a stored value.
 fn write_stored(types: &Types, ty: &Type, value: &[u8], out: &mut Vec<u8>) -> Option<()> {
+    let is_it = |variant: &Variant| fnv(variant.name.as_bytes()).to_le_bytes()[..3] == *value;
     match ty {
         Type::Ref(name) => {
             let named = types.named.iter().find(|named| named.name == *name)?;
@@ -141,22 +143,25 @@ fn write_stored(types: &Types, ty: &Type, value: &[u8], out: &mut Vec<u8>) -> Op
         }
         Type::Option(_) if value.is_empty() => out.push(NONE),
         Type::Option(inner) => write_stored(types, inner, &value[1..], out)?,
-        Type::Enum(variants) => {
-            let mut names = variants.iter().map(|variant| variant.name);
-            let is_it = |name: &&str| fnv(name.as_bytes()).to_le_bytes()[..3] == *value;
-            write_text(names.find(is_it)?, out);
-        }
+        Type::Enum(variants) => write_text(variants.iter().find(|one| is_it(one))?.name, out),
+        Type::OrderedEnum(variants) => (variants.iter().position(is_it)? as u64).write_key(out),
+        Type::Uuid => write_uuid(value, out),
         Type::Bool => bool::decode(value)?.write_key(out),
         Type::F32 | Type::F64 => f64::decode(value)?.write_key(out),
         Type::Text => write_escaped(TEXT, value, out),
         Type::Bytes | Type::FixedBytes(_) => write_bytes(value, out),
-        _ => write_wide(decode_wide(value)?, out),
+        _ => write_wide(decode_long(value)?, out),
     }
     Some(())
 }
 
 pub(super) fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     write_escaped(BYTES, bytes, out);
+}
+
+pub(crate) fn write_uuid(bytes: &[u8], out: &mut Vec<u8>) {
+    out.push(UUID);
+    out.extend_from_slice(bytes);
 }
 
 /// Appends text, or the name of a variant.
@@ -193,19 +198,20 @@ fn write_integer(is_negative: bool, magnitude: u64, out: &mut Vec<u8>) {
     out.truncate(out.len() - unused as usize);
 }
 
-/// Appends an integer whose magnitude has at most 72 bits.
+/// Appends an integer of any size.
 pub(crate) fn write_wide(number: i128, out: &mut Vec<u8>) {
     let magnitude = number.unsigned_abs();
     if let Ok(magnitude) = u64::try_from(magnitude) {
         return write_integer(number < 0, magnitude, out);
     }
+    let length = 16 - (magnitude.leading_zeros() / 8) as u8;
     let (head, bits) = if number < 0 {
-        ([ZERO - LONG, !LONG], !magnitude)
+        ([ZERO - LONG, !length], !magnitude)
     } else {
-        ([ZERO + LONG, LONG], magnitude)
+        ([ZERO + LONG, length], magnitude)
     };
     out.extend_from_slice(&head);
-    out.extend_from_slice(&bits.to_be_bytes()[usize::from(16 - LONG)..]);
+    out.extend_from_slice(&bits.to_be_bytes()[usize::from(16 - length)..]);
 }
 
 macro_rules! primary {

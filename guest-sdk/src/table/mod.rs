@@ -89,6 +89,7 @@ mod lookup;
 mod page;
 mod query;
 mod select;
+mod sum;
 #[cfg(test)]
 mod vectors;
 
@@ -101,6 +102,7 @@ pub use lookup::{Bounds, Fields, HasList, Lookup};
 pub use page::{Cursor, Page};
 pub use query::Query;
 pub use select::{Column, Projection};
+pub use sum::Summable;
 
 use crate::bindings::hostd::plugin::tables::{self, WriteMode};
 use crate::schema::{Type, Types};
@@ -129,6 +131,10 @@ pub trait Row: Value {
     /// The hash of the table's name.
     #[doc(hidden)]
     const __ID: u32;
+
+    /// Appends the fields that have defaults, with these as their values.
+    #[doc(hidden)]
+    const __DEFAULTS: Option<fn(&mut Vec<u8>)> = None;
 
     /// Checks the fields of its key and indexes that have a hand-written [`KeyField`].
     #[doc(hidden)]
@@ -375,7 +381,17 @@ fn encode_row<R: Row>(row: &R) -> Buffer {
 }
 
 pub(crate) fn decode_row<R: Row, S: Projection>(key: Option<&[u8]>, row: &[u8]) -> S::Output {
-    S::__decode_selected(row).unwrap_or_else(|| unreadable(R::__ID, R::TABLE.name, key))
+    // A selected column does not know its default. Of two fields with one tag, the last counts.
+    let with_defaults = || {
+        let write_defaults = R::__DEFAULTS?;
+        let mut fields = Vec::new();
+        write_defaults(&mut fields);
+        fields.extend_from_slice(row);
+        S::__decode_selected(&fields)
+    };
+    S::__decode_selected(row).unwrap_or_else(|| {
+        with_defaults().unwrap_or_else(|| unreadable(R::__ID, R::TABLE.name, key))
+    })
 }
 
 #[cold]

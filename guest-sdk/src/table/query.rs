@@ -5,8 +5,10 @@ use core::marker::PhantomData;
 use core::ops::Bound;
 
 use super::buffer::{self, Buffer, Packed};
-use super::{Bounds, Cursor, Fields, HasList, Lookup, Page, Projection, Row, decode_row};
-use crate::bindings::hostd::plugin::tables;
+use super::sum::{Summable, encoded_sum};
+use super::{Bounds, Column, Cursor, Fields, HasList, Lookup, Page, Projection, Row, decode_row};
+use crate::bindings::hostd::plugin::{relations, tables};
+use crate::{Rejection, Result, Value as _};
 
 /// Without a limit the caller may want only one row, so batches begin small and double.
 const FIRST_BATCH: u32 = 4;
@@ -21,7 +23,7 @@ const LARGEST_BATCH: u32 = 64;
 /// along the order comes again. To avoid that, collect the rows first.
 ///
 /// # Panics
-/// If it is narrowed, reversed, limited or paged after it has returned a row.
+/// If it is narrowed, reversed, limited, summed or paged after it has returned a row.
 #[must_use = "a query reads nothing until it is iterated"]
 pub struct Query<R, F = (), S = R> {
     walk: Walk,
@@ -175,6 +177,25 @@ impl<R: Row, F, S: Projection> Query<R, F, S> {
     pub fn limit(mut self, limit: u32) -> Self {
         self.walk.limit = Some(self.walk.limit.map_or(limit, |earlier| earlier.min(limit)));
         Self::over(self.walk)
+    }
+
+    /// The sum of a field, as in `sum_of(|order| order.total)`. `None` counts as zero. It needs cluster version 14.
+    ///
+    /// It is one look-up if the index's `#[totals]` have the answer and there is no [limit](Query::limit). Otherwise the
+    /// rows are read. Fails with the code `overflow` if the sum does not fit [its type](Summable::Sum).
+    // The name `sum` would hide that of `Iterator`.
+    pub fn sum_of<T: Summable, const TAG: u32>(
+        self,
+        field: fn(R::__Columns) -> Column<T, TAG>,
+    ) -> Result<T::Sum> {
+        let values = self.select(field);
+        let (walk, tag) = (&values.walk, &TAG.to_le_bytes()[..3]);
+        let sum = match walk.limit {
+            None => relations::sum(R::__ID, walk.index, &walk.conditions, tag),
+            Some(_) => encoded_sum(values),
+        };
+        T::Sum::decode_field(Some(&sum))
+            .ok_or_else(|| Rejection::new("overflow", "the sum is too large for its type"))
     }
 
     /// At most `limit` rows: the first ones, or those `after` the page that gave the cursor. If clients choose `limit`,

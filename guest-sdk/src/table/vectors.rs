@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 
 use super::{KeyField, Lookup, Row};
 use crate::prelude::*;
-use crate::{Argument, Date, Timestamp, Value};
+use crate::{Argument, Date, Decimal, Timestamp, Value};
 
 #[derive(Debug, PartialEq, Record)]
 enum Status {
@@ -164,16 +164,17 @@ fn scalars_match_the_vectors() {
 }
 
 /// Reads the values of a type from the text of its vectors.
-fn by_text<T: KeyField + Argument + Debug>(ty: &str, count: usize) {
+fn by_text<T: KeyField + Argument + Debug>(ty: impl Into<Json>, count: usize) {
+    let ty = ty.into();
     let parse = |vector: &Json| {
         let text = vector["json"].as_str().unwrap();
         T::parse(text.into()).unwrap()
     };
-    let all: Vec<T> = vectors("values", "/type", &ty.into(), count)
+    let all: Vec<T> = vectors("values", "/type", &ty, count)
         .iter()
         .map(parse)
         .collect();
-    values(ty, &all);
+    values(ty.clone(), &all);
     keys(ty, &all);
 }
 
@@ -181,10 +182,56 @@ fn by_text<T: KeyField + Argument + Debug>(ty: &str, count: usize) {
 fn timestamps_and_dates_match_the_vectors() {
     by_text::<Timestamp>("timestamp", 10);
     by_text::<Date>("date", 5);
-    for vector in vectors("arguments", "/type", &"timestamp".into(), 17) {
-        let parsed = vector["given"].as_str().unwrap().parse::<Timestamp>();
+    arguments::<Timestamp>("timestamp", 17);
+}
+
+#[test]
+fn decimals_match_the_vectors() {
+    by_text::<Decimal<2>>(json!({"decimal": 2}), 8);
+    arguments::<Decimal<2>>(json!({"decimal": 2}), 12);
+}
+
+#[cfg(feature = "uuid")]
+#[test]
+fn uuids_match_the_vectors() {
+    by_text::<crate::Uuid>("uuid", 1);
+    arguments::<crate::Uuid>("uuid", 3);
+}
+
+#[test]
+fn an_ordered_enum_matches_the_vectors() {
+    #[derive(Debug, Record)]
+    #[ordered]
+    enum Tier {
+        Bronze,
+        Silver,
+        Gold,
+    }
+
+    values(json!({"ref": "Tier"}), &[Tier::Gold]);
+    keys(json!({"ref": "Tier"}), &[Tier::Bronze, Tier::Gold]);
+}
+
+#[test]
+fn a_selected_field_that_is_missing_has_its_default() {
+    #[derive(Record)]
+    struct Item {
+        #[key]
+        id: u8,
+        #[default_value(7)]
+        value: u8,
+    }
+
+    let selected = super::decode_row::<Item, super::Column<u8, 0x5e_d3ca>>;
+    assert_eq!(selected(None, &[]), 7);
+    assert_eq!(selected(None, &Item { id: 1, value: 0 }.to_bytes()), 0);
+}
+
+fn arguments<T: Argument + ToString>(ty: impl Into<Json>, count: usize) {
+    for vector in vectors("arguments", "/type", &ty.into(), count) {
+        let parsed = T::parse(vector["given"].as_str().unwrap().into());
         assert_eq!(
-            json!(parsed.ok().map(|at| at.to_string())),
+            json!(parsed.ok().map(|value| value.to_string())),
             vector["canonical"],
             "{vector}"
         );

@@ -6,7 +6,7 @@ mod containers;
 pub(crate) mod parts;
 mod scalars;
 
-pub(crate) use scalars::{decode_wide, encode_wide};
+pub(crate) use scalars::{decode_long, decode_wide, encode_long, encode_wide};
 
 use crate::replies::ReplyBuffer;
 use crate::schema::{Type, Types};
@@ -20,12 +20,14 @@ use crate::{FromReply, Result};
 /// | `String` | text |
 /// | `Vec<u8>`, [`Key`](crate::Key), `[u8; N]` | bytes |
 /// | [`Timestamp`](crate::Timestamp), [`Date`](crate::Date) | timestamp, date |
+/// | [`Decimal`](crate::Decimal); `Uuid`, with the feature `uuid` | decimal, uuid |
 /// | [`Time`](crate::Time), `Duration` | time, duration; up to 2⁶⁴ − 1 nanoseconds. Encoding a longer duration panics |
 /// | `Option`, `Vec`, tuples of 2 to 6, `BTreeMap` | option, list, tuple, map |
 /// | `Box<T>` | as `T` |
 #[diagnostic::on_unimplemented(
     message = "a record cannot hold `{Self}`",
-    note = "use #[derive(Record)] on your own types; integers have at most 64 bits, and `usize` is not one of them"
+    note = "use #[derive(Record)] on your own types; integers have at most 64 bits, and `usize` is not one of them",
+    note = "a decimal is a `hostd_sdk::Decimal<SCALE>`, and `Uuid` needs the feature `uuid` of hostd-sdk"
 )]
 pub trait Value: FromReply {
     /// Its type in the schema.

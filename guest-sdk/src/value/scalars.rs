@@ -140,6 +140,24 @@ pub(crate) fn decode_wide(bytes: &[u8]) -> Option<i128> {
     }
 }
 
+/// Appends an integer of any size.
+pub(crate) fn encode_long(number: i128, out: &mut Vec<u8>) {
+    if let Ok(number) = i64::try_from(number) {
+        return encode_signed(number, out);
+    }
+    let sign_bits = (number ^ (number >> 127)).leading_zeros() as usize;
+    out.extend_from_slice(&number.to_le_bytes()[..16 - (sign_bits - 1) / 8]);
+}
+
+pub(crate) fn decode_long(bytes: &[u8]) -> Option<i128> {
+    match bytes.split_first_chunk() {
+        Some((low, high @ [_, ..])) => {
+            Some(i128::from(decode_signed(high)?) << 64 | i128::from(u64::from_le_bytes(*low)))
+        }
+        _ => decode_signed(bytes).map(i128::from),
+    }
+}
+
 impl Value for () {
     fn value_type(_: &mut Types) -> Type {
         Type::Unit

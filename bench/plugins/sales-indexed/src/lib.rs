@@ -2,7 +2,7 @@
 
 #![forbid(unsafe_code)]
 
-#[path = "../../sales/src/orders.rs"]
+#[path = "../../sales-bench/src/orders.rs"]
 mod orders;
 
 use hostd_sdk::prelude::*;

@@ -37,7 +37,7 @@ pub(crate) async fn run(
     rows: Rows,
 ) -> Result<Figures> {
     let indexed = std::fs::read(binaries.plugin("sales-indexed")?)?;
-    let hostd = Hostd::start(&binaries.with_only("sales")?, dir, 1).await?;
+    let hostd = Hostd::start(&binaries.with_only("sales-bench")?, dir, 1).await?;
     let (address, pids) = hostd.leader_first().await?;
     say(&format!(
         "hostd runs as {pids:?} on {address}, in {}",

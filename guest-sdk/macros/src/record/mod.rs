@@ -1,5 +1,6 @@
 //! Implements `#[derive(Record)]`.
 
+mod relations;
 mod shape;
 mod table;
 mod variants;
@@ -68,8 +69,11 @@ fn register_secrets(input: &DeriveInput) -> Option<TokenStream> {
 }
 
 fn struct_parts(input: &DeriveInput, fields: &Fields) -> Result<Parts> {
-    refuse_others(&input.attrs, &["table", "index"])?;
-    let shape = Shape::parse(fields, &["key", "secret", "rename"])?;
+    refuse_others(&input.attrs, &table::ATTRIBUTES)?;
+    let shape = Shape::parse(
+        fields,
+        &["key", "secret", "rename", "default_value", "references"],
+    )?;
     let (pattern, encode, reply) = (shape.pattern(&quote!(Self)), shape.encode(), shape.reply());
     let mut parts = Parts {
         is_named: true,
@@ -137,6 +141,14 @@ fn make_transparent(input: &DeriveInput, inner: &Type, parts: &mut Parts) {
         implement(input, quote!(table::KeyField), Some(inner), key),
         implement(input, quote!(table::PrimaryKeyField), Some(inner), quote!()),
         implement(input, quote!(table::ListItem), None, quote!()),
+        implement(
+            input,
+            quote!(table::Summable),
+            Some(inner),
+            quote!(
+                type Sum = Self;
+            ),
+        ),
     ]);
 }
 
@@ -290,12 +302,16 @@ fn compound_argument(input: &DeriveInput) -> TokenStream {
 
 /// Refuses this macro's attributes, except the `allowed` ones. The compiler accepts each of them anywhere in the item.
 fn refuse_others(attributes: &[Attribute], allowed: &[&str]) -> Result<()> {
-    const PLACES: [(&str, &str); 5] = [
+    const PLACES: [(&str, &str); 9] = [
         ("table", "a struct"),
         ("index", "a struct"),
         ("key", "a named field of a struct"),
         ("secret", "a named field"),
         ("rename", "a named field or a variant"),
+        ("default_value", "a named field"),
+        ("ordered", "an enum"),
+        ("references", "a table or one of its fields"),
+        ("totals", "a struct"),
     ];
     for (name, place) in PLACES.iter().filter(|(name, _)| !allowed.contains(name)) {
         if let Some(attribute) = attributes.iter().find(|one| one.path().is_ident(name)) {
@@ -340,6 +356,20 @@ mod tests {
             ("enum A { B { #[key] a: u8 } }", "a named field of a struct"),
             ("enum A { AB, Ab }", "same tag"),
             ("enum A {}", "needs a variant"),
+            ("#[ordered] enum A { B(u8) }", "cannot have values"),
+            ("#[ordered] struct A {}", "belongs on an enum"),
+            ("struct A { #[default_value] a: u8 }", "expected a value"),
+            ("struct A { #[default_value(1)] a: Option<u8> }", "`None`"),
+            ("struct A { #[default_value(T)] a: Time }", "`Timestamp`"),
+            (
+                "struct A { #[default_value(1.5)] a: Decimal<2> }",
+                "decimal!(1.5)",
+            ),
+            (
+                "struct A { #[key] #[default_value(1)] a: u8 }",
+                "have a default",
+            ),
+            ("struct A { #[references(B)] a: u8 }", "needs a primary key"),
         ] {
             assert_refused(item, advice);
         }
@@ -356,6 +386,15 @@ mod tests {
             ("index(x = (b, b))", "`b` already"),
             ("index(x = a, unique(x = b))", "two indexes have this name"),
             ("index(x = b, y = (b))", "`x` has the same entries"),
+            ("references(B)", "`fields = (a, b)`"),
+            ("references(\"b\")", "the other table's struct"),
+            ("references(B, fields = c)", "no field `c`"),
+            ("references(B, fields = b, on_delete = null)", "`cascade`"),
+            ("references(B, fields = b, on_delete = absent)", "`Option`"),
+            ("totals(x)", "no index `x`"),
+            ("index(x = b)] #[totals(x, depth = 2)", "at most 1"),
+            ("index(x = b)] #[totals(x, sum = b)", "`sums = "),
+            ("index(x = b)] #[totals(x)] #[totals(x)", "totals already"),
         ] {
             let item = format!("#[{attribute}] struct A {{ #[key] a: u8, b: u8 }}");
             assert_refused(&item, advice);

@@ -3,11 +3,17 @@
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote, quote_spanned};
 use syn::ext::IdentExt as _;
+use syn::meta::ParseNestedMeta;
+use syn::punctuated::Punctuated;
 use syn::spanned::Spanned as _;
-use syn::{Attribute, Error, Fields, Ident, LitStr, Member, Result, Type};
+use syn::{
+    Attribute, Error, Expr, Fields, Ident, LitStr, Member, Result, Token, Type, parenthesized,
+    token,
+};
 
-use super::{fnv, refuse_others};
+use super::{fnv, last_name, refuse_others};
 use crate::help;
+use crate::schema::default_value;
 
 /// The name under which a field or a variant is stored.
 pub(super) struct Name {
@@ -19,9 +25,7 @@ pub(super) struct Name {
 impl Name {
     /// `usual`, unless there is a `#[rename]`.
     pub(super) fn new(ident: &Ident, usual: String, attributes: &[Attribute]) -> Result<Self> {
-        let mut renames = attributes
-            .iter()
-            .filter(|one| one.path().is_ident("rename"));
+        let mut renames = named(attributes, "rename");
         let text = renames.next().map_or(Ok(usual), renamed)?;
         if let Some(second) = renames.next() {
             return Err(Error::new_spanned(second, "#[rename] is given twice"));
@@ -67,6 +71,9 @@ pub(super) struct Field {
     summary: String,
     pub(super) is_key: bool,
     pub(super) is_secret: bool,
+    /// An expression of its type.
+    pub(super) default: Option<TokenStream>,
+    pub(super) references: Vec<Attribute>,
 }
 
 impl Field {
@@ -89,6 +96,8 @@ impl Field {
             summary: help::from_docs(attributes).summary,
             is_key: has_marker(attributes, "key")?,
             is_secret: has_marker(attributes, "secret")?,
+            default: parse_default(field)?,
+            references: named(attributes, "references").cloned().collect(),
         })
     }
 
@@ -107,7 +116,67 @@ impl Field {
     }
 }
 
-fn has_marker(attributes: &[Attribute], name: &str) -> Result<bool> {
+/// Reads `= field` or `= (field, …)`.
+pub(super) fn field_list(meta: &ParseNestedMeta) -> Result<Vec<Ident>> {
+    let input = meta.value()?;
+    if !input.peek(token::Paren) {
+        return Ok(vec![input.parse()?]);
+    }
+    let content;
+    parenthesized!(content in input);
+    let idents = Punctuated::<Ident, Token![,]>::parse_terminated(&content)?;
+    Ok(idents.into_iter().collect())
+}
+
+/// The fields that an attribute lists.
+pub(super) fn find_fields<'all>(all: &'all [Field], idents: &[Ident]) -> Result<Vec<&'all Field>> {
+    let mut fields = Vec::new();
+    for (place, wanted) in idents.iter().enumerate() {
+        let member = Member::Named(wanted.clone());
+        let problem = match all.iter().find(|field| field.member == member) {
+            None => format!("this struct has no field `{wanted}`"),
+            Some(_) if idents[..place].contains(wanted) => {
+                format!("the list has the field `{wanted}` already")
+            }
+            Some(field) => {
+                fields.push(field);
+                continue;
+            }
+        };
+        return Err(Error::new(wanted.span(), problem));
+    }
+    Ok(fields)
+}
+
+/// The attributes with this name.
+pub(super) fn named<'all>(
+    all: &'all [Attribute],
+    name: &str,
+) -> impl Iterator<Item = &'all Attribute> {
+    all.iter().filter(move |one| one.path().is_ident(name))
+}
+
+fn parse_default(field: &syn::Field) -> Result<Option<TokenStream>> {
+    let mut attributes = named(&field.attrs, "default_value");
+    let Some(attribute) = attributes.next() else {
+        return Ok(None);
+    };
+    let problem = match (attribute.parse_args(), last_name(&field.ty).as_deref()) {
+        _ if attributes.next().is_some() => "#[default_value] is given twice",
+        (Err(_), _) => "expected a value of the field's type: #[default_value(5)]",
+        (_, Some("Option")) => {
+            "an optional field is `None` where it is missing; only a required one has a default"
+        }
+        (_, Some("Time")) => "a `Time` cannot have a default: use a `Timestamp` or an `Option`",
+        (Ok(Expr::Lit(number)), Some("Decimal")) => {
+            &format!("write `hostd_sdk::decimal!({})`", quote!(#number))
+        }
+        (Ok(value), _) => return Ok(Some(default_value(&value))),
+    };
+    Err(Error::new_spanned(attribute, problem))
+}
+
+pub(super) fn has_marker(attributes: &[Attribute], name: &str) -> Result<bool> {
     let Some(marker) = attributes.iter().find(|one| one.path().is_ident(name)) else {
         return Ok(false);
     };
@@ -162,7 +231,13 @@ impl Shape {
 
     /// An expression for the `Type`, given `types`.
     pub(super) fn describe(&self) -> TokenStream {
-        let types = self.each(|_, value, _| quote!(#value::value_type(types)));
+        let types = self.each(|Field { ty, default, .. }, value, _| {
+            if default.is_some() {
+                quote!(::hostd_sdk::schema::relations::with_default::<#ty>(types, &{ #default }))
+            } else {
+                quote!(#value::value_type(types))
+            }
+        });
         match self.kind {
             Kind::Transparent => quote!(#(#types)*),
             Kind::Tuple => quote!(::hostd_sdk::schema::Type::Tuple(::std::vec![#(#types),*])),
@@ -198,7 +273,10 @@ impl Shape {
     /// An expression that reads an `Option<Self>` from `bytes`.
     pub(super) fn decode(&self, path: &TokenStream) -> TokenStream {
         let members = self.fields.iter().map(|field| &field.member);
-        let values = self.each(|_, value, binding| match self.kind {
+        let values = self.each(|Field { default, .. }, value, binding| match self.kind {
+            Kind::Record if default.is_some() => {
+                quote!(if #binding.is_some() { #value::decode_field(#binding)? } else { #default })
+            }
             Kind::Record => quote!(#value::decode_field(#binding)?),
             Kind::Transparent => quote!(#value::decode(bytes)?),
             Kind::Tuple => quote!(::hostd_sdk::__private::read_child(&mut bytes)?),
@@ -242,8 +320,9 @@ impl Shape {
             }
         };
         let values = self.each(|field, _, binding| {
-            let name = field.name();
+            let (name, default) = (field.name(), &field.default);
             match self.kind {
+                Kind::Record if default.is_some() => quote!(fields.take_or(#name, || #default)?),
                 Kind::Record => quote!(fields.take(#name)?),
                 Kind::Transparent | Kind::Tuple => {
                     quote!(::hostd_sdk::FromReply::from_reply(#binding)?)

@@ -4,12 +4,14 @@ use proc_macro2::{Group, TokenStream, TokenTree};
 use quote::{format_ident, quote, quote_spanned};
 use syn::ext::IdentExt as _;
 use syn::meta::ParseNestedMeta;
-use syn::punctuated::Punctuated;
 use syn::spanned::Spanned as _;
-use syn::{DeriveInput, Error, Ident, LitStr, Member, Result, Token, parenthesized, token};
+use syn::{DeriveInput, Error, Ident, LitStr, Result, token};
 
-use super::shape::Field;
-use super::{fnv, last_name, snake_case};
+use super::shape::{Field, field_list, find_fields, named};
+use super::{fnv, last_name, relations, snake_case};
+
+/// The attributes of a struct that only a table can have.
+pub(super) const ATTRIBUTES: [&str; 4] = ["table", "index", "references", "totals"];
 
 /// The SDK looks up tuples of up to so many fields.
 const MOST_KEY_FIELDS: usize = 6;
@@ -29,14 +31,16 @@ struct Index<'fields> {
 
 /// The implementation of `Row` and the constants of the indexes; nothing if the struct is not a table.
 pub(super) fn expand(input: &DeriveInput, fields: &[Field]) -> Result<TokenStream> {
-    let attributes = |name| {
-        let all = input.attrs.iter();
-        all.filter(move |one| one.path().is_ident(name))
-    };
+    let attributes = |name| named(&input.attrs, name);
     let key: Vec<_> = fields.iter().filter(|field| field.is_key).collect();
     if key.is_empty() {
         let message = "a table needs a primary key: put #[key] on at least one field";
-        let stray = attributes("table").chain(attributes("index")).next();
+        let references = fields.iter().flat_map(|field| &field.references);
+        let stray = ATTRIBUTES
+            .into_iter()
+            .flat_map(attributes)
+            .chain(references)
+            .next();
         return stray.map_or(Ok(quote!()), |one| Err(Error::new_spanned(one, message)));
     }
     if !input.generics.params.is_empty() {
@@ -62,7 +66,10 @@ pub(super) fn expand(input: &DeriveInput, fields: &[Field]) -> Result<TokenStrea
             }
         })?;
     }
-    Ok(table.expand(input, fields))
+    let indexes = table.indexes.iter();
+    let indexes: Vec<_> = indexes.map(|one| (&one.ident, one.fields.len())).collect();
+    let relations = relations::declare(&input.attrs, fields, &indexes)?;
+    Ok(table.expand(input, fields, &relations))
 }
 
 /// Explains the usual mistakes. The trait `PrimaryKeyField` also finds those behind aliases and newtypes.
@@ -71,6 +78,7 @@ fn check_key(key: &[&Field]) -> Result<()> {
         let problem = match last_name(&field.ty).as_deref() {
             _ if field.is_secret => "be secret: messages, watches and tools show it",
             _ if place == MOST_KEY_FIELDS => "have more than 6 fields",
+            _ if field.default.is_some() => "have a default",
             Some("Option") => "be optional",
             Some("f32" | "f64") => "be a float: equal numbers can have different bits",
             _ => continue,
@@ -109,21 +117,7 @@ impl<'fields> Table<'fields> {
         let ident = meta.path.require_ident()?.clone();
         let idents = field_list(meta).ok().filter(|idents| !idents.is_empty());
         let idents = idents.ok_or_else(|| Error::new(ident.span(), expected))?;
-        let mut fields = Vec::new();
-        for (place, wanted) in idents.iter().enumerate() {
-            let member = Member::Named(wanted.clone());
-            let problem = match all.iter().find(|field| field.member == member) {
-                None => format!("this struct has no field `{wanted}`"),
-                Some(_) if idents[..place].contains(wanted) => {
-                    format!("the index has the field `{wanted}` already")
-                }
-                Some(field) => {
-                    fields.push(field);
-                    continue;
-                }
-            };
-            return Err(Error::new(wanted.span(), problem));
-        }
+        let fields = find_fields(all, &idents)?;
         let name = |field: &&'fields Field| field.name();
         for other in &self.indexes {
             if other.ident == ident {
@@ -143,9 +137,14 @@ impl<'fields> Table<'fields> {
         Ok(())
     }
 
-    fn expand(&self, input: &DeriveInput, fields: &[Field]) -> TokenStream {
+    fn expand(
+        &self,
+        input: &DeriveInput,
+        fields: &[Field],
+        relations: &TokenStream,
+    ) -> TokenStream {
         let (ident, name, watchable) = (&input.ident, &self.name, self.is_watchable);
-        let (id, columns) = (fnv(name), columns(input, fields));
+        let (id, columns, defaults) = (fnv(name), columns(input, fields), defaults(fields));
         let key_names = self.key.iter().map(|field| field.name());
         let key_types = self.key.iter().map(|field| &field.ty);
         let key_fields = key_types
@@ -167,9 +166,13 @@ impl<'fields> Table<'fields> {
                     key: &[#(#key_names),*],
                     indexes: &[#(#infos),*],
                     watchable: #watchable,
-                    row: <Self as ::hostd_sdk::Value>::value_type,
+                    row: |types| {
+                        #relations
+                        <Self as ::hostd_sdk::Value>::value_type(types)
+                    },
                 };
                 const __ID: u32 = #id;
+                #defaults
                 #[allow(unused_parens, reason = "a key of one field is not a tuple")]
                 type Key = (#(#key_types),*);
                 type KeyFields = #key_fields;
@@ -195,16 +198,19 @@ impl<'fields> Table<'fields> {
     }
 }
 
-/// Reads `= field` or `= (field, …)`.
-fn field_list(meta: &ParseNestedMeta) -> Result<Vec<Ident>> {
-    let input = meta.value()?;
-    if !input.peek(token::Paren) {
-        return Ok(vec![input.parse()?]);
-    }
-    let content;
-    parenthesized!(content in input);
-    let idents = Punctuated::<Ident, Token![,]>::parse_terminated(&content)?;
-    Ok(idents.into_iter().collect())
+/// `Row::__DEFAULTS`, if a field has one.
+fn defaults(fields: &[Field]) -> Option<TokenStream> {
+    let writes = fields.iter().filter_map(|field| {
+        let (ty, tag, default) = (&field.ty, field.tag(), field.default.as_ref()?);
+        Some(quote!(<#ty as ::hostd_sdk::Value>::encode_field(&{ #default }, #tag, out);))
+    });
+    let writes: TokenStream = writes.collect();
+    (!writes.is_empty()).then(|| {
+        quote! {
+            const __DEFAULTS: ::core::option::Option<fn(&mut ::std::vec::Vec<u8>)> =
+                ::core::option::Option::Some(|out| { #writes });
+        }
+    })
 }
 
 /// The struct whose fields the closure of `select` chooses from.

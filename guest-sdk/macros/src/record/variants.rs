@@ -4,7 +4,7 @@ use proc_macro2::TokenStream;
 use quote::quote;
 use syn::{DataEnum, DeriveInput, Error, Result};
 
-use super::shape::{Name, Shape};
+use super::shape::{Name, Shape, has_marker};
 use super::{Parts, compound_argument, implement, refuse_others, snake_case};
 
 struct Variant {
@@ -20,7 +20,7 @@ impl Variant {
         Ok(Self {
             path: quote!(Self::#ident),
             name: Name::new(ident, snake_case(ident), &variant.attrs)?,
-            shape: Shape::parse(&variant.fields, &["rename", "secret"])?,
+            shape: Shape::parse(&variant.fields, &["rename", "secret", "default_value"])?,
         })
     }
 
@@ -82,7 +82,12 @@ impl Variant {
 }
 
 pub(super) fn parts(input: &DeriveInput, data: &DataEnum) -> Result<Parts> {
-    refuse_others(&input.attrs, &[])?;
+    refuse_others(&input.attrs, &["ordered"])?;
+    let is_ordered = has_marker(&input.attrs, "ordered")?;
+    if is_ordered && let Some(variant) = data.variants.iter().find(|one| !one.fields.is_empty()) {
+        let message = "the variants of an ordered enum cannot have values";
+        return Err(Error::new_spanned(variant, message));
+    }
     if data.variants.is_empty() {
         let message = "an enum needs a variant to be a record";
         return Err(Error::new_spanned(&input.ident, message));
@@ -96,9 +101,14 @@ pub(super) fn parts(input: &DeriveInput, data: &DataEnum) -> Result<Parts> {
     let from_reply = all(Variant::read_reply);
     let names: Vec<_> = variants.iter().map(|one| &*one.name.text).collect();
     let names = names.join(", ");
+    let kind = if is_ordered {
+        quote!(relations::ordered_enum)
+    } else {
+        quote!(Type::Enum)
+    };
     Ok(Parts {
         is_named: true,
-        describe: quote!(::hostd_sdk::schema::Type::Enum(::std::vec![#(#types),*])),
+        describe: quote!(::hostd_sdk::schema::#kind(::std::vec![#(#types),*])),
         encode: quote!(match self { #(#encode)* }),
         decode: quote! {
             let mut bytes = bytes;
@@ -119,13 +129,13 @@ pub(super) fn parts(input: &DeriveInput, data: &DataEnum) -> Result<Parts> {
         more_items: if variants.iter().any(Variant::has_value) {
             compound_argument(input)
         } else {
-            by_name(input, &variants)
+            by_name(input, &variants, is_ordered)
         },
     })
 }
 
-/// An enum without values is its name, in arguments and in keys.
-fn by_name(input: &DeriveInput, variants: &[Variant]) -> TokenStream {
+/// An enum without values is its name in arguments. In keys it is its name too, or its rank if it is ordered.
+fn by_name(input: &DeriveInput, variants: &[Variant], is_ordered: bool) -> TokenStream {
     let paths: Vec<_> = variants.iter().map(|one| &one.path).collect();
     let names: Vec<_> = variants.iter().map(|one| &*one.name.text).collect();
     let wanted = format!("one of {}", names.join(", "));
@@ -145,11 +155,17 @@ fn by_name(input: &DeriveInput, variants: &[Variant]) -> TokenStream {
             ::core::option::Option::Some(<Self as ::hostd_sdk::Value>::value_type(types))
         }
     };
+    let write_key = if is_ordered {
+        let ranks = 0..variants.len() as u64;
+        quote!(::hostd_sdk::table::KeyField::write_key(&match self { #(#paths {} => #ranks),* }, out))
+    } else {
+        quote!(::hostd_sdk::__private::write_text(match self { #(#paths {} => #names),* }, out))
+    };
     let key = quote! {
         const IS_HOSTS_ENCODING: bool = true;
 
         fn write_key(&self, out: &mut ::std::vec::Vec<u8>) {
-            ::hostd_sdk::__private::write_text(match self { #(#paths {} => #names),* }, out);
+            #write_key;
         }
     };
     TokenStream::from_iter([
