@@ -129,6 +129,23 @@ export const date: Codec<CalendarDate> = {
   decode: (json) => (typeof json === "string" && readTime(`${json}T00:00:00Z`) ? json : isNot("a date")),
 };
 
+/** An exact number as text, such as `"19.90"`. Compute with a package such as big.js, and send its `toFixed()`. */
+export type Decimal = string;
+
+export const decimal: Codec<Decimal> = {
+  // A number may have lost digits already.
+  encode: (value) => (typeof value === "string" ? value : mustBe('a decimal as text, such as "19.90"')),
+  decode: (json) => (typeof json === "string" && /^-?\d+(\.\d+)?$/.test(json) ? json : isNot("a decimal")),
+};
+
+/** A UUID with hyphens, as `crypto.randomUUID` makes it. */
+export type Uuid = string;
+
+export const uuid: Codec<Uuid> = {
+  encode: (value) => value,
+  decode: (json) => (typeof json === "string" && /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/.test(json) ? json : isNot("a UUID")),
+};
+
 const DURATION = /^(?=.)(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?(?:(\d+)ms)?(?:(\d+)us)?(?:(\d+)ns)?$/;
 
 /** A duration, which may have decimals. */

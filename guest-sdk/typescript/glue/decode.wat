@@ -24,9 +24,16 @@
   (local $number i64) (local $unused i64) (local $end i32)
   (block $misfit
     (block $option (block $record (block $list (block $enum (block $float (block $bool (block $bytes (block $text (block $integer
-      (block $wrapped
-      (br_table $integer $integer $integer $text $bytes $bool $float $enum $list $record $option $wrapped
+      (block $wrapped (block $decimal (block $uuid (block $default
+      (br_table $integer $integer $integer $text $bytes $bool $float $enum $list $record $option $wrapped $decimal $uuid $default
         (i32.load (local.get $plan))))
+      ;; field with a default
+      (return (call $decode (i32.load offset=4 (local.get $plan)) (local.get $at) (local.get $size))))
+      ;; uuid
+      (br_if $misfit (i32.ne (local.get $size) (i32.const 16)))
+      (return (call $new-uuid (local.get $at))))
+      ;; decimal
+      (return (call $new-decimal (local.get $plan) (call $decode (i32.load offset=4 (local.get $plan)) (local.get $at) (local.get $size)))))
       ;; timestamp or date
       (return (call $wrap (local.get $plan) (call $decode (i32.load offset=4 (local.get $plan)) (local.get $at) (local.get $size)))))
       ;; integer
@@ -95,6 +102,10 @@
   (call $release (local.get $list))
   (global.get $NULL))
 
+(func $decode-default (param $plan i32) (result i64)
+  (if (i32.ne (i32.load (local.get $plan)) (global.get $PLAN_DEFAULT)) (then (return (global.get $NULL))))
+  (call $decode (local.get $plan) (call $span (i32.add (local.get $plan) (i32.const 8)))))
+
 (func $decode-record (param $plan i32) (param $at i32) (param $size i32) (result i64)
   (local $record i64) (local $value i64) (local $field i32) (local $fields-end i32) (local $end i32)
   (local.set $record (call $new-record (local.get $plan)))
@@ -110,9 +121,13 @@
       (if (i32.or
           (i32.eq (local.get $at) (local.get $end))
           (i32.ne (i32.and (i32.load (local.get $at)) (i32.const 0xff_ffff)) (i32.load offset=8 (local.get $field))))
-        (then (br_if $next (i32.and (i32.load offset=12 (local.get $field)) (i32.const 1))) (br $misfit)))
-      (call $decode-part (i32.load offset=4 (local.get $field)) (i32.add (local.get $at) (i32.const 3)) (local.get $end))
-      (local.set $at) (local.set $value)
+        (then
+          (br_if $next (i32.and (i32.load offset=12 (local.get $field)) (i32.const 1)))
+          ;; If the field comes later after all, bytes are left at the end.
+          (local.set $value (call $decode-default (i32.load offset=4 (local.get $field)))))
+        (else
+          (call $decode-part (i32.load offset=4 (local.get $field)) (i32.add (local.get $at) (i32.const 3)) (local.get $end))
+          (local.set $at) (local.set $value)))
       (call $set-field (local.get $record) (local.get $plan) (local.get $field) (local.get $value))
       (br_if $next (i64.ne (local.get $value) (global.get $NULL)))))
   (call $release (local.get $record))

@@ -15,6 +15,7 @@
 
 (global $PLAN_U64 i32 (i32.const 2))
 (global $PLAN_TEXT i32 (i32.const 3))
+(global $PLAN_DEFAULT i32 (i32.const 14))
 
 (func $is-in-range (param $plan i32) (param $number i64) (result i32)
   (i32.and
@@ -47,7 +48,7 @@
   (call $JS_IsStrictEqual (global.get $context) (local.get $value) (local.get $again))
   (call $release (local.get $again)))
 
-;; The integer in a timestamp or date, or undefined if the value has another prototype.
+;; The integer in a timestamp or date, or the digits of a decimal. It is undefined if the value has another prototype.
 (func $unwrap (param $plan i32) (param $value i64) (result i64)
   (local $prototype i64)
   (call $release (local.tee $prototype (call $JS_GetPrototype (global.get $context) (local.get $value))))
@@ -82,9 +83,17 @@
   (local $number i64) (local $bits i64) (local $at i32) (local $count i32)
   (block $misfit
     (block $option (block $record (block $list (block $enum (block $float (block $bool (block $bytes (block $text (block $integer
-      (block $wrapped
-      (br_table $integer $integer $integer $text $bytes $bool $float $enum $list $record $option $wrapped
+      (block $wrapped (block $decimal (block $uuid (block $default
+      (br_table $integer $integer $integer $text $bytes $bool $float $enum $list $record $option $wrapped $decimal $uuid $default
         (i32.load (local.get $plan))))
+      ;; field with a default
+      (return (call $encode (i32.load offset=4 (local.get $plan)) (local.get $value))))
+      ;; uuid
+      (return (call $append-uuid (local.get $value))))
+      ;; decimal
+      (call $encode (i32.load offset=4 (local.get $plan)) (local.tee $value (call $decimal-units (local.get $plan) (local.get $value))))
+      (call $release (local.get $value))
+      (return))
       ;; timestamp or date
       (call $encode (i32.load offset=4 (local.get $plan)) (local.tee $value (call $unwrap (local.get $plan) (local.get $value))))
       (call $release (local.get $value))

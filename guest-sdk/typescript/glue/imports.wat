@@ -64,6 +64,7 @@
 (import "hostd:plugin/pending@0.1.0" "requests" (func $pending.requests (param i32 i32 i32)))
 (import "hostd:plugin/random@0.1.0" "bytes" (func $random.bytes (param i32 i32)))
 (import "hostd:plugin/random@0.1.0" "next" (func $random.next (result i64)))
+(import "hostd:plugin/relations@0.1.0" "sum" (func $relations.sum (param i32 i32 i32 i32 i32 i32 i32)))
 (import "hostd:plugin/settings@0.1.0" "get" (func $settings.get (param i32 i32 i32)))
 (import "hostd:plugin/state@0.1.0" "delete" (func $state.delete (param i32 i32)))
 (import "hostd:plugin/state@0.1.0" "delete-range" (func $state.delete-range (param i32 i32 i32 i32 i32 i32 i32 i32) (result i64)))

@@ -229,6 +229,10 @@
   (call $JS_NewNumber (global.get $context)
     (f64.convert_i32_u (call $tables.count (call $selection (local.get $arguments)) (call $window (local.get $arguments))))))
 
+(func (export "native:sumRows") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $relations.sum (call $selection (local.get $arguments)) (call $bytes (i64.load offset=24 (local.get $arguments))) (global.get $returned))
+  (call $new-bytes (call $returned-list (i32.const 0))))
+
 (func (export "native:isCursor") (param i32 i64 i32) (param $arguments i32) (result i64)
   (call $boolean (call $tables.is-cursor (call $bytes (i64.load (local.get $arguments))))))
 

@@ -37,6 +37,9 @@ export function dashed(name: string): string {
 }
 
 function parametersOf(property: string, { shape, marks }: Type): Parameter[] {
+  if (marks.default) {
+    throw new TypeError(`the argument \`${property}\` cannot have default(); make it optional(), and give it a default in \`run\``);
+  }
   if (marks.alternating) {
     return Object.entries(marks.alternating).flatMap(([name, part]) =>
       // Keys stay visible, because they say what the secrets belong to.

@@ -58,6 +58,10 @@ export function fromLittleEndian(bytes: Uint8Array, signed: boolean): bigint {
   return signed ? BigInt.asIntN(8 * bytes.length, value) : value;
 }
 
+export function toHex(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
 /** Bytes for a message, with `\xNN` for those that are not printable ASCII. */
 export function escapeAscii(bytes: Uint8Array): string {
   const escapes: Record<number, string> = { 9: "\\t", 10: "\\n", 13: "\\r", 34: '\\"', 39: "\\'", 92: "\\\\" };

@@ -10,6 +10,7 @@ export { type Callee, type CalleeOptions, callee } from "./calls/callee";
 export type { Argument, Reply } from "./calls/untyped";
 export { type Awaitable, type Command, type CommandOptions, read, write } from "./command";
 export type { Context, View } from "./context";
+export type { Decimal } from "./decimal";
 export { type Invariant, type InvariantOptions, type InvariantView, invariant } from "./invariant";
 export { type Job, type JobKind, type JobOptions, type JobStatus, type ReadJob, job } from "./job";
 export {
@@ -32,6 +33,7 @@ export { type Setting, setting } from "./setting";
 export type { Counter, KeyRange, ReadCounter, ReadState, State } from "./state";
 export { type ReadTable, type Table, type TableDefinition, type TableOptions, table } from "./table";
 export type { Bounds, Query } from "./table/query";
+export type { Reference, Totals } from "./table/relations";
 export { duration } from "./time";
 export { type ReadTimer, type Timer, type TimerId, type Wake, wake } from "./timer";
 export { type Topic, type TopicKind, topic } from "./topic";

@@ -46,7 +46,7 @@ export interface Job<S> extends ReadJob<S> {
 
 /** A kind of jobs with the key `K` and the state `S`. */
 export interface JobOptions<K, S> {
-  /** There is one job for each key: an integer, timestamp, date, time, bool, text, bytes, or a tuple of these. Without it there is one job. */
+  /** There is one job for each key: an integer, decimal, UUID, timestamp, date, time, bool, text, bytes, or a tuple of these. Without it there is one job. */
   key?: Type<K>;
   /** What one step hands to the next. It cannot be `undefined`, which ends the job. */
   state: Type<S>;

@@ -78,6 +78,8 @@ export interface Native {
   queryRows(this: void, ...query: [...QueryParameters, fields: Optional, rows: object[]]): Optional;
   pageRows(this: void, ...query: [...QueryParameters, fields: Optional, rows: object[]]): Optional;
   countRows(this: void, ...query: QueryParameters): number;
+  /** See `sum` in wit/relations.wit. */
+  sumRows(this: void, table: Handle, index: number, conditions: Uint8Array, field: Uint8Array): Uint8Array;
   isCursor(this: void, text: Uint8Array): boolean;
   keyText(this: void, id: number, key: Uint8Array): string;
   stateKey(this: void, id: number, row: Uint8Array): Uint8Array;

@@ -49,6 +49,8 @@ export function parseText(shape: Shape, text: string): unknown {
     case "union":
       if (!shape.variants.some(({ name }) => name === text)) return undefined;
       return shape.kind === "enum" ? text : { tag: text };
+    case "converted":
+      return shape.parse(text);
     default:
       return undefined;
   }
@@ -72,6 +74,8 @@ export function wanted(shape: Shape): string {
     case "enum":
     case "union":
       return `one of ${shape.variants.map(({ name }) => name).join(", ")}`;
+    case "converted":
+      return shape.syntax;
     default:
       return shape.kind === "bytes" ? `${shape.length} bytes` : "a value of its type";
   }

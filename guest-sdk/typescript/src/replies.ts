@@ -98,5 +98,7 @@ function add(shape: Shape, value: unknown, out: Tokens): unknown {
       return out.push(BYTES, shapes.checkBytes(shape.length, value));
     case "lazy":
       return add(shape.get(), value, out);
+    case "converted":
+      return out.push(TEXT, shape.show(value));
   }
 }

@@ -4,7 +4,7 @@ import { Misfit } from "./misfit";
 
 export interface IntegerShape {
   kind: "integer";
-  name: "u8" | "u16" | "u32" | "u64" | "i8" | "i16" | "i32" | "i64" | "time" | "duration" | "timestamp" | "date";
+  name: "u8" | "u16" | "u32" | "u64" | "i8" | "i16" | "i32" | "i64" | "i128" | "time" | "duration" | "timestamp" | "date";
   /** From 8 on, the integers are bigints. */
   bytes: number;
   min: bigint;
@@ -24,12 +24,30 @@ export interface Wrapper {
   syntax: string;
 }
 
+/** A type whose values are stored as those of another. Callers give and get them as text. */
+export interface ConvertedShape {
+  kind: "converted";
+  name: "decimal" | "uuid";
+  decimal?: { Big: { prototype: object }; scale: number };
+  stored: Shape;
+  /** What the text must be, for errors. */
+  syntax: string;
+  /** This and `show` throw a `Misfit` if the value does not fit. */
+  toStored(value: unknown): unknown;
+  fromStored(stored: unknown): unknown;
+  show(value: unknown): string;
+  /** The value, or `undefined` if the text is none. */
+  parse(text: string): unknown;
+}
+
 export interface Field {
   name: string;
   tag: number;
   shape: Shape;
   secret: boolean;
   summary: string;
+  /** In the value encoding, so that each record gets an object of its own. */
+  byDefault?: Uint8Array | undefined;
 }
 
 export interface Variant {
@@ -50,10 +68,13 @@ export interface VariantsShape {
   kind: "enum" | "union";
   name: string;
   variants: Variant[];
+  /** Whether it sorts as its variants are declared, and not by name. */
+  isOrdered?: boolean;
 }
 
 export type Shape =
   | IntegerShape
+  | ConvertedShape
   | RecordShape
   | VariantsShape
   | { kind: "unit" | "bool" }
@@ -72,7 +93,7 @@ export function isAbsent(value: unknown): value is undefined | null {
 /** Whether its values have an order. */
 export function isSortable(shape: Shape): boolean {
   if (shape.kind === "option") return isSortable(shape.item);
-  return ["bool", "integer", "float", "text", "bytes", "enum"].includes(shape.kind);
+  return ["bool", "integer", "float", "text", "bytes", "enum", "converted"].includes(shape.kind);
 }
 
 /** Whether it is an integer that callers give as digits. */
@@ -87,7 +108,7 @@ export function checkWrapped(wrapper: Wrapper, value: unknown): Record<string, b
 
 export function checkInteger(shape: IntegerShape, value: unknown): bigint {
   if (shape.wrapper) return BigInt(checkWrapped(shape.wrapper, value)[shape.wrapper.property]!);
-  const isBig = shape.bytes === 8;
+  const isBig = shape.bytes >= 8;
   if (isBig ? typeof value === "bigint" : Number.isInteger(value)) {
     const integer = BigInt(value as number | bigint);
     if (integer >= shape.min && integer <= shape.max) return integer;

@@ -2,13 +2,19 @@
 
 import { hash, utf8 } from "./bytes";
 import { CalendarDate, DATE, DAYS, NANOSECONDS, TIMESTAMP, Timestamp, parseDate, parseTimestamp } from "./calendar";
+import { encodeValue } from "./codec/value";
+import { type Decimal, type DecimalClass, decimalShape } from "./decimal";
+import { within } from "./misfit";
+import { checkOptions } from "./options";
 import type { IntegerShape, RecordShape, Shape } from "./shape";
+import { UUID } from "./uuid";
 
 /** What a type's methods have said of the argument or field that has it. */
 export interface Marks {
   key?: boolean;
   secret?: boolean;
   summary?: string;
+  default?: { value: unknown };
   repeated?: boolean;
   keyword?: string;
   flag?: string;
@@ -42,6 +48,11 @@ export class Type<T = unknown> {
   /** Says what this field is for, in the schema and in generated clients. */
   describe(summary: string): Type<T> {
     return new Type(this.shape, { ...this.marks, summary });
+  }
+
+  /** What this field has in a record that lacks it, so that adding the field needs no migration. */
+  default(value: this["inferred"]): Type<T> {
+    return new Type(this.shape, { ...this.marks, default: { value } });
   }
 
   /** This argument names a key, for access rules and blocking commands. */
@@ -106,6 +117,7 @@ const tagOf = (name: string) => hash(utf8(name)) & 0xffffff;
 export function plain(type: Type, place: string): Shape {
   const mark = Object.keys(type.marks).find((mark) => mark !== "summary");
   if (mark === "secret") throw new TypeError(`${place} cannot be secret; call secret() on the whole field or argument`);
+  if (mark === "default") throw new TypeError(`${place} has default(), which is only for the fields of records`);
   if (mark) throw new TypeError(`${place} has ${mark}(), which is only for the arguments of commands`);
   return type.shape;
 }
@@ -126,6 +138,15 @@ function distinct<T extends { name: string; tag: number }>(items: T[]): T[] {
   return items;
 }
 
+function encodeDefault(name: string, shape: Shape, value: unknown, isSecret: boolean): Uint8Array {
+  if (shape.kind === "option") throw new TypeError(`the field \`${name}\` has both optional() and default(); remove one`);
+  try {
+    return encodeValue(shape, value);
+  } catch (error) {
+    throw within(error, `default of ${name}`, isSecret);
+  }
+}
+
 /** Fields with a name for the schema. They are stored under their names, so their order does not matter. */
 function record<F extends Fields>(name: string, fields: F): Type<Values<F>>;
 /** Fields without a name in the schema, as for a reply. */
@@ -133,13 +154,14 @@ function record<F extends Fields>(fields: F): Type<Values<F>>;
 function record(first: string | Fields, second: Fields = {}): Type {
   const fields = Object.entries(typeof first === "string" ? second : first).map(([name, type]) => {
     checkProperty(name, type.shape.kind === "option");
-    const { secret = false, summary = "", ...others } = type.marks;
+    const { secret = false, summary = "", default: given, ...others } = type.marks;
     return {
       name,
       tag: tagOf(name),
       shape: plain(new Type(type.shape, others), `the field \`${name}\``),
       secret,
       summary,
+      byDefault: given && encodeDefault(name, type.shape, given.value, secret),
     };
   });
   const shape: RecordShape = { kind: "record", fields: distinct(fields) };
@@ -199,9 +221,17 @@ export const t = {
   time: integer<bigint>("time", 8),
   /** Nanoseconds. Clients give and see text such as `90s`. */
   duration: integer<bigint>("duration", 8),
+  /** A UUID, as a string with hyphens. It is stored as 16 bytes, and read in lowercase. */
+  uuid: new Type<string>(UUID),
   /** Where a {@link Page} begins. */
   cursor,
   record,
+
+  /**
+   * An exact number of at most 28 digits, of which `scale` follow the point: `t.decimal(Big, 2)`, with the class of the
+   * package big.js. A value with more decimals is an exception, so round it first.
+   */
+  decimal: <T extends Decimal>(Big: DecimalClass<T>, scale: number) => new Type<T>(decimalShape(Big, scale)),
 
   /** Exactly so many bytes. */
   fixedBytes: (length: number) => new Type<Uint8Array>({ kind: "bytes", length }),
@@ -220,9 +250,14 @@ export const t = {
   map: <K, V>(key: Type<K>, value: Type<V>) =>
     new Type<Map<K, V>>({ kind: "map", key: plain(key, "a key of a map"), value: plain(value, "a value of a map") }),
 
-  /** One of several strings. */
-  enum: <const V extends string>(name: string, variants: readonly V[]) =>
-    new Type<V>({ kind: "enum", name, variants: distinct(variants.map((name) => ({ name, tag: tagOf(name) }))) }),
+  /** One of several strings. Keys, indexes and SQL sort them by name, or with `ordered` as they are listed here. */
+  enum: <const V extends string>(name: string, variants: readonly V[], options: { ordered?: boolean } = {}) =>
+    new Type<V>({
+      kind: "enum",
+      name,
+      variants: distinct(variants.map((name) => ({ name, tag: tagOf(name) }))),
+      isOrdered: checkOptions(`the enum ${name}`, options, { ordered: true }).ordered ?? false,
+    }),
 
   /** One of several variants, as `{ tag, value }`. A variant that is declared as `null` has no value. */
   union<V extends Variants>(name: string, variants: V): Type<Tagged<V>> {

@@ -3,6 +3,8 @@ import "./native";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import Big from "big.js";
+
 import { packKey, packState, unpackKey, unpackState } from "../src/codec/packed";
 import { Reader, Unreadable } from "../src/codec/reader";
 import { decodeValue, encodeValue } from "../src/codec/value";
@@ -11,7 +13,7 @@ import { edgeChecks } from "./edges";
 import { MISFITS, checks, hex, unhex } from "./vectors";
 
 test("values and rows are encoded as in the vectors", () => {
-  const all = [...checks()];
+  const all = [...checks(Big)];
   assert.ok(all.length > 100);
   for (const [name, actual, expected] of all) assert.equal(actual, expected, name);
 });
@@ -59,6 +61,8 @@ test("keys and states of jobs are packed as by the Rust SDK", () => {
 
   const states: [Type, unknown, string][] = [
     [t.text, "ab", "6162"],
+    [t.decimal(Big, 2), Big("-0.02"), "fe" + "ff".repeat(15)],
+    [t.uuid, "00112233-4455-6677-8899-aabbccddeeff", "00112233445566778899aabbccddeeff"],
     [t.u64, 2n, "0200000000000000"],
     [t.tuple(t.text, t.i16.optional(), t.list(t.f32)), ["a", -2, [1.5]], "0161" + "01feff" + "010000c03f"],
     [t.record({ id: t.u64 }), { id: 42n }, "05e06a38012a"],
@@ -76,6 +80,8 @@ test("a map is stored in the order of its keys", () => {
     [t.text, ["", "a", "a\0", "b", "\uffff", "😀"]],
     [t.enum("Status", ["paid", "open", "due"]), ["due", "open", "paid"]],
     [t.bool, [false, true]],
+    [t.enum("Size", ["s", "m", "l"], { ordered: true }), ["s", "m", "l"]],
+    [t.decimal(Big, 1), ["-1", "9.5", "10"].map((text) => Big(text))],
   ];
   for (const [key, keys] of cases) {
     const { shape } = t.map(key, t.u8);

@@ -3,18 +3,29 @@
 import vectors from "../../../host/schema/vectors.json";
 import { CalendarDate, Timestamp } from "../src/calendar";
 import { decodeValue, encodeValue } from "../src/codec/value";
+import type { DecimalClass } from "../src/decimal";
 import { parseText } from "../src/parse";
 import type { Shape } from "../src/shape";
 import { duration } from "../src/time";
 import { type Type, t } from "../src/types";
 
-type Named = { name: string; type?: unknown };
+type Named = { name: string; type?: unknown; default?: string; rank?: number };
+
+/** The caller's copy of big.js: a fixture has packages of its own. */
+let Big: DecimalClass;
+
+function fieldOf({ name, type, default: given }: Named): [string, Type] {
+  const field = typeOf(type);
+  return [name, given === undefined ? field : field.default(decodeValue(field.shape, unhex(given)))];
+}
 
 function typeOf(json: unknown): Type {
   if (typeof json === "string") return t[json as "text"];
   const [kind, inner] = Object.entries(json as object)[0] as [string, unknown];
   const members = (Array.isArray(inner) ? inner : []) as Named[];
   switch (kind) {
+    case "decimal":
+      return t.decimal(Big, inner as number);
     case "fixed_bytes":
       return t.fixedBytes(inner as number);
     case "option":
@@ -26,13 +37,14 @@ function typeOf(json: unknown): Type {
     case "map":
       return t.map(typeOf(members[0]), typeOf(members[1]));
     case "record":
-      return t.record(Object.fromEntries(members.map(({ name, type }) => [name, typeOf(type)])));
+      return t.record(Object.fromEntries(members.map(fieldOf)));
     case "enum":
       return members.some(({ type }) => type)
         ? t.union("Union", Object.fromEntries(members.map(({ name, type }) => [name, type ? typeOf(type) : null])))
         : t.enum(
             "Enum",
             members.map(({ name }) => name),
+            { ordered: members[0]?.rank === 0 },
           );
     default: {
       const resolve = () => typeOf(vectors.types[inner as "Tree"]);
@@ -53,6 +65,8 @@ function valueOf(shape: Shape, json: unknown): unknown {
       if (shape.name === "duration") return duration(text);
       if (shape.name !== "time") return shape.bytes === 8 ? BigInt(text) : Number(text);
       return BigInt(Date.parse(`${text.slice(0, 19)}Z`)) * 1_000_000n + BigInt(text.slice(20, -1).padEnd(9, "0"));
+    case "converted":
+      return shape.parse(text);
     case "float":
       return Number(json);
     case "bytes":
@@ -115,13 +129,15 @@ const DATE_TEXTS: [type: Type, text: string, read?: string][] = [
 ];
 
 /** For each check: what it is about, the result, and the expected result. */
-export function* checks(): Generator<[name: string, actual: string, expected: string]> {
+export function* checks(big: DecimalClass): Generator<[name: string, actual: string, expected: string]> {
+  Big = big;
   for (const { type, json, hex: expected } of vectors.values) {
     const { shape } = typeOf(type);
     const value = valueOf(shape, json);
     const name = `${JSON.stringify(type)} ${expected.slice(0, 20)}`;
     yield [`encode ${name}`, hex(encodeValue(shape, value)), expected];
     yield [`decode ${name}`, show(decodeValue(shape, unhex(expected))), show(value)];
+    if (shape.kind === "converted") yield [`text of ${name}`, shape.show(value), String(json)];
     if (type === "timestamp" || type === "date") yield [`text of ${name}`, String(value), String(json)];
   }
   for (const [{ shape }, text, expected] of DATE_TEXTS) yield [text, String(parseText(shape, text)), String(expected)];
@@ -129,6 +145,31 @@ export function* checks(): Generator<[name: string, actual: string, expected: st
     const { shape } = typeOf(table.row);
     yield [`row ${row_key}`, hex(encodeValue(shape, valueOf(shape, row))), row_value];
   }
+  yield* decimalChecks();
+  yield* defaultChecks();
+}
+
+/** A decimal is stored as its units, and is read as its constructor makes it. */
+function* decimalChecks(): ReturnType<typeof checks> {
+  const parts = (value: unknown) => String(Object.entries(value as object).slice(0, 3));
+  for (const scale of [0, 2, 28]) {
+    const { shape } = t.decimal(Big, scale);
+    for (const units of [0n, -1n, 1000n, 100500n, 10n ** 18n - 1n, 10n ** 18n, -(2n ** 63n)]) {
+      const [text, bytes] = [`${units}e-${scale}`, encodeValue(t.i64.shape, units)];
+      yield [`encode ${text}`, hex(encodeValue(shape, new Big(text))), hex(bytes)];
+      yield [`decode ${text}`, parts(decodeValue(shape, bytes)), parts(new Big(text))];
+    }
+  }
+}
+
+function* defaultChecks(): ReturnType<typeof checks> {
+  const { shape } = t.record({ a: t.u8.default(7), b: t.u8, c: t.text.default("") });
+  const cases: [stored: Type, read: object][] = [
+    [t.record({ b: t.u8 }), { a: 7, b: 2, c: "" }],
+    [t.record({ a: t.u8, b: t.u8, c: t.text }), { a: 0, b: 2, c: "x" }],
+    [t.record({ b: t.u8, a: t.u8 }), { a: 0, b: 2, c: "" }],
+  ];
+  for (const [stored, read] of cases) yield ["default", show(decodeValue(shape, encodeValue(stored.shape, read))), show(read)];
 }
 
 /** Values that no codec may store, each with its error. */
@@ -152,6 +193,11 @@ export const MISFITS: [type: Type, value: unknown, message: string][] = [
   [t.date, new Timestamp(0n), "must be a CalendarDate"],
   [t.time, new Timestamp(0n), "must be a bigint"],
   [t.map(t.date, t.u8), new Map([1, 2].map((count) => [new CalendarDate(0), count])), "the same date twice"],
+  [t.uuid, "123e4567-e89b-12d3-a456-42661417400g", "a UUID such as"],
+  [t.uuid, "123e4567-e89b-12d3-a4560426614174000", "a UUID such as"],
+  [t.uuid, "123e4567-e89b-12d3-a456-4266141740000", "a UUID such as"],
+  [t.uuid, new Uint8Array(16), "a UUID such as"],
+  [t.record({ a: t.u8.default(1) }), {}, "`.a` must be a number"],
   [t.f32, 1e300, "the range of f32"],
   [t.f64, "1", "but is a string"],
   [t.bool, 1, "a boolean"],

@@ -2,6 +2,7 @@
 // digits for a number, and a flat array of keys and values for a map.
 
 import { fromUtf8, utf8 } from "../bytes";
+import { decodeValue } from "../codec/value";
 import { Misfit, within } from "../misfit";
 import { parseText, wanted } from "../parse";
 import { type IntegerShape, type RecordShape, type Shape, type VariantsShape, fromInteger } from "../shape";
@@ -131,8 +132,12 @@ export class Decoder {
       const value = field ? this.part(`.${field.name}`, field.shape) : this.skip();
       if (field && (value !== undefined || field.shape.kind !== "option")) record[field.name] = value;
     }
-    const missing = fields.find(({ name, shape }) => shape.kind !== "option" && !Object.hasOwn(record, name));
-    if (missing) throw new Misfit("in the reply", undefined, "missing").within(`.${missing.name}`);
+    for (let at = 0; at < fields.length; at++) {
+      const { name, shape, byDefault } = fields[at]!;
+      if (shape.kind === "option" || Object.hasOwn(record, name)) continue;
+      if (!byDefault) throw new Misfit("in the reply", undefined, "missing").within(`.${name}`);
+      record[name] = decodeValue(shape, byDefault);
+    }
     return record;
   }
 

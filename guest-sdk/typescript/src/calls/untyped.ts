@@ -2,6 +2,7 @@
 
 import { dashed } from "../arguments";
 import { type CalendarDate, type Timestamp, isCalendarValue } from "../calendar";
+import { type Decimal, isDecimal } from "../decimal";
 import { Misfit, within } from "../misfit";
 import { addAt } from "../replies";
 import { isAbsent } from "../shape";
@@ -21,6 +22,7 @@ export type Argument =
   | Date
   | Timestamp
   | CalendarDate
+  | Decimal
   | readonly Argument[]
   | ReadonlyMap<Argument, Argument>
   | { readonly [field: string]: Argument };
@@ -74,6 +76,7 @@ function add(value: unknown, out: Tokens): unknown {
   }
   if (value instanceof Date) return add(timeOf(value), out);
   if (isCalendarValue(value)) return out.push(TEXT, value.toString());
+  if (isDecimal(value)) return out.push(TEXT, value.toFixed());
   const isMap = value instanceof Map;
   // A Set or a promise has no properties, and would travel as an empty map.
   if (!isMap && Object.prototype.toString.call(value) !== "[object Object]")

@@ -10,7 +10,7 @@ import { Writer, decodeValue, encodeValue } from "./value";
 /** Whether a type can be the key of a job. */
 export function isPackedKey(shape: Shape): boolean {
   if (shape.kind === "tuple") return shape.items.every(isPackedKey);
-  return ["unit", "bool", "integer", "text", "bytes"].includes(shape.kind);
+  return ["unit", "bool", "integer", "text", "bytes", "converted"].includes(shape.kind);
 }
 
 /** Added to the integers of a key, so that negative ones sort first. */
@@ -30,6 +30,7 @@ export function packKey(shape: Shape, value: unknown): Uint8Array {
     });
     return concat(...parts);
   }
+  if (shape.kind === "converted") return packKey(shape.stored, shape.toStored(value));
   const bytes = encodeValue(shape, value);
   return isString(shape) ? concat(escapeZeros(bytes), [0, 0]) : bytes;
 }
@@ -40,6 +41,7 @@ export function unpackKey(shape: Shape, input: Reader): unknown {
     return readable(shapes.fromInteger(shape, biased - bias(shape)));
   }
   if (shape.kind === "tuple") return shape.items.map((item) => unpackKey(item, input));
+  if (shape.kind === "converted") return shape.fromStored(unpackKey(shape.stored, input));
   if (!isString(shape)) return unpack(shape, input);
   const bytes = input.unescape();
   if (input.byte() !== 0) throw new Unreadable();
@@ -96,6 +98,8 @@ function pack(shape: Shape, value: unknown, out: Writer): Writer {
       return out.add(encodeValue(shape, value));
     case "bytes":
       return isString(shape) ? out.part(shape, value, "") : out.add(encodeValue(shape, value));
+    case "converted":
+      return pack(shape.stored, shape.toStored(value), out);
     default:
       return out.part(shape, value, "");
   }
@@ -121,6 +125,8 @@ function unpack(shape: Shape, input: Reader): unknown {
       return Array.from({ length: input.length() }, () => unpack(shape.item, input));
     case "tuple":
       return shape.items.map((item) => unpack(item, input));
+    case "converted":
+      return shape.fromStored(unpack(shape.stored, input));
     default:
       return decodeValue(shape, input.part());
   }

@@ -11,6 +11,10 @@
 // | record              | 9, size, and for each field: atom, plan, tag, sample + 1 if optional   |
 // | option              | 10, the value's plan                                                   |
 // | timestamp, date     | 11, the integer's plan, the atom of its property, the prototype        |
+// | decimal             | 12, the integer's plan, the atom c, the prototype, the atoms e, s and  |
+// |                     | constructor, the class, the scale                                      |
+// | uuid                | 13                                                                     |
+// | field with default  | 14, the value's plan, the address and the size of the default          |
 // | a primary key       | the number of its fields, and the plan of each                         |
 //
 // `size` is that of the plan, in bytes. Other types, and those that contain them, have no plan.
@@ -39,7 +43,7 @@ export function planOf(shape: Shape): Plan {
 function make(shape: Shape): Plan {
   switch (shape.kind) {
     case "integer": {
-      // A timestamp is an i64 here. The glue leaves those before 1678 and after 2261 to TypeScript.
+      // An i128 is an i64 here. So the glue leaves timestamps before 1678 and after 2261 to TypeScript.
       const plan = store(shape.bytes < 8 ? [0, Number(shape.min), Number(shape.max)] : [shape.min < 0n ? 1 : 2]);
       const { wrapper } = shape;
       if (!plan || !wrapper) return plan;
@@ -65,12 +69,21 @@ function make(shape: Shape): Plan {
       const entries = shape.fields.slice(0, SAMPLE_FIELDS_MAX).map(({ name }) => [name, 0] as const);
       const own = entries.map((_, last) => Object.fromEntries(entries.slice(0, last + 1)));
       samples.push(...own);
-      const fields = shape.fields.map(({ name, tag, shape }, index) => {
+      const fields = shape.fields.map(({ name, tag, shape, byDefault }, index) => {
         const isOptional = shape.kind === "option";
         const sample = native.address(own[index] ?? own.at(-1)!);
-        return [native.atom(name), planOf(isOptional ? shape.item : shape), tag, sample + Number(isOptional)];
+        let plan = planOf(isOptional ? shape.item : shape);
+        if (plan && byDefault) plan = store([14, plan, native.plan(byDefault), byDefault.length]);
+        return [native.atom(name), plan, tag, sample + Number(isOptional)];
       });
       return fields.every(([, plan]) => plan) ? sized(9, fields.flat()) : 0;
+    }
+    case "converted": {
+      if (!shape.decimal) return store([13]);
+      const { Big, scale } = shape.decimal;
+      const atoms = ["e", "s", "constructor"].map((name) => native.atom(name));
+      const prototype = native.address(Big.prototype);
+      return store([12, planOf(shape.stored), native.atom("c"), prototype, ...atoms, native.address(Big), scale]);
     }
     default:
       return 0;

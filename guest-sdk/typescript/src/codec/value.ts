@@ -106,6 +106,8 @@ function encode(shape: Shape, value: unknown): Uint8Array {
     }
     case "lazy":
       return encodeValue(shape.get(), value);
+    case "converted":
+      return encodeValue(shape.stored, shape.toStored(value));
   }
 }
 
@@ -115,6 +117,8 @@ type Rank = Uint8Array | bigint | undefined;
 function rank(shape: Shape, key: unknown): Rank {
   if (shape.kind === "option") return shapes.isAbsent(key) ? undefined : rank(shape.item, key);
   if (shape.kind === "integer") return shapes.checkInteger(shape, key);
+  if (shape.kind === "converted") return shape.toStored(key) as Rank;
+  if (shape.kind === "enum" && shape.isOrdered) return BigInt(shape.variants.indexOf(shapes.checkVariant(shape, key)));
   const bytes = encodeValue(shape, key);
   if (shape.kind !== "float") return shape.kind === "enum" ? utf8(key) : bytes;
   const bits = fromLittleEndian(bytes, true);
@@ -131,10 +135,10 @@ function sorted(shape: Shape, map: Map<unknown, unknown>): (readonly [unknown, u
   try {
     const entries = Array.from(map, ([key, value]) => [key, value, rank(shape, key)] as const);
     entries.sort((left, right) => compare(left[2], right[2]));
-    // A Map compares objects by identity, so it can have one date twice. Readers would keep only one of the values.
-    const isWrapped = shape.kind === "integer" && shape.wrapper;
-    if (isWrapped && entries.some((entry, at) => at > 0 && entry[2] === entries[at - 1]![2]))
-      throw new Misfit("distinct", map, `the same ${shape.name} twice; find a key with \`equals\``);
+    // A Map compares objects by identity, so it can have one date or decimal twice. Readers would keep only one of the values.
+    const isWrapped = shape.kind === "converted" || (shape.kind === "integer" && shape.wrapper);
+    if (isWrapped && entries.some((entry, at) => at > 0 && compare(entry[2], entries[at - 1]![2]) === 0))
+      throw new Misfit("distinct", map, `the same ${shape.name} twice; look for an equal key before you add one`);
     return entries;
   } catch (error) {
     throw within(error, ".keys()");
@@ -151,7 +155,7 @@ function decode(shape: Shape, bytes: Uint8Array): unknown {
     case "bool":
       return input.end(readable([false, true][input.byte()]));
     case "integer":
-      return readable(bytes.length > 9 ? undefined : shapes.fromInteger(shape, fromLittleEndian(bytes, true)));
+      return readable(bytes.length > 16 ? undefined : shapes.fromInteger(shape, fromLittleEndian(bytes, true)));
     case "float":
       return input.end(new Float64Array(input.take(8).slice().buffer)[0]);
     case "text":
@@ -185,6 +189,8 @@ function decode(shape: Shape, bytes: Uint8Array): unknown {
     }
     case "lazy":
       return decodeValue(shape.get(), bytes);
+    case "converted":
+      return shape.fromStored(decodeValue(shape.stored, bytes));
   }
 }
 
@@ -192,8 +198,8 @@ function decodeRecord(shape: RecordShape, input: Reader): object {
   const parts = new Map<number, Uint8Array>();
   while (!input.isDone) parts.set(readTag(input), input.part());
   const record: Record<string, unknown> = {};
-  for (const { name, tag, shape: field } of shape.fields) {
-    const part = parts.get(tag);
+  for (const { name, tag, shape: field, byDefault } of shape.fields) {
+    const part = parts.get(tag) ?? byDefault;
     if (field.kind !== "option") record[name] = decodeValue(field, readable(part));
     else if (part) record[name] = decodeValue(field.item, part);
   }

@@ -1,6 +1,7 @@
 // `structuredClone`: https://html.spec.whatwg.org/#structuredserializeinternal
 
 import { isCalendarValue } from "../calendar";
+import { isDecimal } from "../decimal";
 import { define } from "../runtime/unsupported";
 
 const ERRORS = [EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError];
@@ -15,8 +16,8 @@ function shell(value: object, seen: Map<unknown, unknown>): object | undefined {
   if (value instanceof Map) return new Map();
   if (value instanceof Set) return new Set();
   if (value instanceof RegExp) return new RegExp(value.source, value.flags);
-  // Timestamps and dates are immutable, and would lose their methods.
-  if (isCalendarValue(value) || value instanceof SharedArrayBuffer) return value;
+  // Timestamps, dates and decimals are immutable, and would lose their methods.
+  if (isCalendarValue(value) || isDecimal(value) || value instanceof SharedArrayBuffer) return value;
   if (value instanceof ArrayBuffer) {
     if (value.detached) refuse("A detached ArrayBuffer");
     const copy = new ArrayBuffer(

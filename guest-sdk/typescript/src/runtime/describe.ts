@@ -1,14 +1,15 @@
 // A plugin's description (wit/types.wit) and schema (docs/reference/schema.md). The build asks for them once.
 
 import type { Parameter } from "../arguments";
-import { toBytes } from "../bytes";
+import { toBytes, toHex } from "../bytes";
 import { declaredName } from "../calls/callee";
 import { planOf } from "../codec/plan";
 import type { PluginOptions } from "../plugin";
 import { HttpResponse } from "../response";
 import { hasSecret } from "../secret";
 import { type Shape, isPlainInteger } from "../shape";
-import { listed } from "../table/layout";
+import { type Layout, listed } from "../table/layout";
+import { relations } from "../table/relations";
 import { describeTriggers } from "../triggers";
 import type { Installed } from "./dispatch";
 import { invariantsOf } from "./invariants";
@@ -31,6 +32,10 @@ export function describe(plugin: PluginOptions, commands: Installed[], manifest:
     );
   }
   const migrates = plugin.migrates ?? [];
+  const types = new Types();
+  const document = schema(plugin, commands, types);
+  relations.isImported =
+    types.wantRelations || (plugin.tables ?? []).some(({ layout }) => layout.references.length > 0 || layout.totals.size > 0);
   return {
     description: {
       name,
@@ -48,7 +53,7 @@ export function describe(plugin: PluginOptions, commands: Installed[], manifest:
         examples: command.examples ?? [],
       })),
     },
-    schema: schema(plugin, commands),
+    schema: document,
     watched: (plugin.watched ?? []).map((prefix) => Array.from(toBytes(prefix, "watched"))),
     waiting: commands.filter(({ command }) => command.waits).map(({ name }) => name),
     resetsMemory: !plugin.keepsMemory,
@@ -57,6 +62,7 @@ export function describe(plugin: PluginOptions, commands: Installed[], manifest:
       ...(commands.some(({ command }) => command.route || command.schedule) ? [] : ["hostd:plugin/triggers@0.1.0"]),
       ...(plugin.settings?.length ? [] : ["hostd:plugin/settings@0.1.0"]),
       ...(invariantsOf(plugin).size > 0 ? [] : ["hostd:plugin/pending@0.1.0"]),
+      ...(relations.isImported ? [] : ["hostd:plugin/relations@0.1.0"]),
     ],
   };
 }
@@ -75,9 +81,8 @@ function splitHelp(help: string): { summary: string; details: string } {
   return { summary: summary.replace(/\s*\n\s*/g, " "), details: lines.join("\n") };
 }
 
-function schema(plugin: PluginOptions, commands: Installed[]): object {
+function schema(plugin: PluginOptions, commands: Installed[], types: Types): object {
   const { tables = [], topics = [], jobs = [], calls = [], handlers = [], conversions = [], wake } = plugin;
-  const types = new Types();
   const invariants = Array.from(invariantsOf(plugin), ([name, { help, each }]) => ({
     name,
     summary: splitHelp(help).summary,
@@ -103,8 +108,10 @@ function schema(plugin: PluginOptions, commands: Installed[]): object {
         name,
         unique,
         fields: parts.map(({ name }) => name),
+        totals: layout.totals.get(name),
       })),
       watchable,
+      ...(layout.references.length > 0 && { references: referencesOf(layout) }),
     })),
     topics: topics.map(({ name, payload }) => ({ name, payload: types.of(payload) })),
     jobs: jobs.map(({ name, key, state }) => ({ name, key: types.of(key), state: types.of(state) })),
@@ -117,10 +124,11 @@ function schema(plugin: PluginOptions, commands: Installed[]): object {
       ...convertedAsBytes(plugin),
       ...(plugin.drops?.length ? [{ drops: plugin.drops }] : []),
     ],
+    ...(conversions.length > 0 && !plugin.migrateKey && { converts_only_listed: true }),
     settings: plugin.settings?.map(({ name, shape, byDefault, summary, secret }) => ({
       name,
       type: types.of(shape),
-      default: Array.from(byDefault, (byte) => byte.toString(16).padStart(2, "0")).join(""),
+      default: toHex(byDefault),
       summary,
       secret,
     })),
@@ -128,6 +136,12 @@ function schema(plugin: PluginOptions, commands: Installed[]): object {
     limits: plugin.limits,
     types: Object.fromEntries(types.definitions),
   };
+}
+
+function referencesOf({ name, references }: Layout): object[] {
+  const unknown = references.find(({ table }) => !listed.has(table))?.table;
+  if (unknown === undefined) return references;
+  throw new TypeError(`the table '${name}' refers to '${unknown}'; correct that name, or add the table to \`tables\` of the plugin`);
 }
 
 /** `migrateKey` gets the jobs that have no conversion, so hostd cannot know what becomes of them. */
@@ -142,6 +156,8 @@ function convertedAsBytes({ jobs = [], migrates = [], conversions = [], migrateK
 /** The types of a schema. Each named one is defined once. */
 class Types {
   readonly definitions = new Map<string, unknown>();
+  /** Whether one has a default or an order, which need wit/relations.wit, or is a decimal, which hostd should sum. */
+  wantRelations = false;
   private readonly names = new Map<Shape, string>();
 
   of(shape: Shape): unknown {
@@ -151,6 +167,9 @@ class Types {
       case "integer":
       case "float":
         return shape.name;
+      case "converted":
+        this.wantRelations ||= shape.decimal !== undefined;
+        return shape.decimal ? { decimal: shape.decimal.scale } : shape.name;
       case "bytes":
         return shape.length === undefined ? "bytes" : { fixed_bytes: shape.length };
       case "option":
@@ -161,18 +180,25 @@ class Types {
       case "map":
         return { map: [this.of(shape.key), this.of(shape.value)] };
       case "record":
+        this.wantRelations ||= shape.fields.some(({ byDefault }) => byDefault);
         return this.named(shape, shape.name, () => ({
-          record: shape.fields.map(({ name, shape, secret, summary }) => ({
+          record: shape.fields.map(({ name, shape, secret, summary, byDefault }) => ({
             name,
             type: this.of(shape),
             secret,
             summary,
+            default: byDefault && toHex(byDefault),
           })),
         }));
       case "enum":
       case "union":
+        this.wantRelations ||= shape.isOrdered === true;
         return this.named(shape, shape.name, () => ({
-          enum: shape.variants.map(({ name, shape }) => ({ name, type: shape && this.of(shape) })),
+          enum: shape.variants.map((variant, rank) => ({
+            name: variant.name,
+            type: variant.shape && this.of(variant.shape),
+            ...(shape.isOrdered && { rank }),
+          })),
         }));
       case "lazy": {
         const target = shape.get();

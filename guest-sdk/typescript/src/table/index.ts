@@ -2,7 +2,8 @@
 
 import { type Type, plain } from "../types";
 import { Layout } from "./layout";
-import type { ItemOf, Query } from "./query";
+import type { ItemOf, Query, Summable } from "./query";
+import type { Reference, Totals } from "./relations";
 import type { Rows } from "./rows";
 
 type Names<Row> = readonly [keyof Row & string, ...(keyof Row & string)[]];
@@ -53,13 +54,17 @@ export interface TableDefinition<Row = unknown, Key = unknown, I = unknown> {
 }
 
 /** The keys of a table. */
-export interface TableOptions<K, I, U> {
+export interface TableOptions<K, I, U, Field extends string = never, Summed extends string = never> {
   /** The fields of the primary key. They cannot be optional, floats or secret. */
   key: K;
   /** Further orders of the rows: the fields of each, by its name. One can be a list, whose items are then indexed. */
   indexes?: I;
   /** Indexes in which no two rows have the same values, unless one of the values is absent. */
   unique?: U;
+  /** The indexes that keep counts and sums, by name. `count` and `sum` after `eq` then cost one look-up. */
+  totals?: { [Name in NoInfer<keyof I | keyof U>]?: Totals<Summed> };
+  /** The rows to which its rows refer. hostd checks them at the end of each command. */
+  references?: readonly Reference<Field>[];
   /** Whether clients may watch and read the rows without being admins. */
   watchable?: boolean;
   /** Whether every undeclared property of a written row is an exception. By default only a misspelt name is. */
@@ -75,7 +80,7 @@ export function table<
 >(
   name: string,
   row: Type<Row>,
-  options: TableOptions<K, I, U>,
+  options: TableOptions<K, I, U, NoInfer<keyof Row & string>, NoInfer<Summable<Row>>>,
 ): TableDefinition<Row, TypesOf<Row, K>, { [N in keyof (I & U)]: TypesOf<Row, (I & U)[N]> }> {
   return { layout: new Layout(name, plain(row, "a row"), options), watchable: options.watchable ?? false };
 }

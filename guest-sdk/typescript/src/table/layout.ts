@@ -6,7 +6,8 @@ import { decoding } from "../codec/reader";
 import { Writer, decodeValue, encodeValue } from "../codec/value";
 import { within } from "../misfit";
 import { type Plan, native } from "../native";
-import { type RecordShape, type Shape, checkArray, isAbsent, isSortable } from "../shape";
+import { type ConvertedShape, type IntegerShape, type RecordShape, type Shape, checkArray, isAbsent, isSortable } from "../shape";
+import { type Reference, type Totals, checkReferences, checkTotals } from "./relations";
 
 // The first byte of a part: see wit/tables.wit.
 const ABSENT = 0;
@@ -32,12 +33,23 @@ export interface Part {
 
 type Indexes = Record<string, readonly string[]>;
 
+interface Options {
+  key: readonly string[];
+  indexes?: Indexes;
+  unique?: Indexes;
+  totals?: object;
+  references?: readonly Reference[];
+  strict?: boolean;
+}
+
 export class Layout {
   /** As an i32, which the glue reads without a conversion. */
   readonly id: number;
   readonly row: RecordShape;
   readonly key: Part[];
   readonly indexes: { name: string; unique: boolean; parts: Part[] }[];
+  readonly totals: Map<string, Totals>;
+  readonly references: ReturnType<typeof checkReferences>;
   readonly isStrict: boolean;
   private readonly keyRecord: RecordShape;
   private readonly tags: Map<string, Uint8Array>;
@@ -45,7 +57,7 @@ export class Layout {
   constructor(
     readonly name: string,
     row: Shape,
-    options: { key: readonly string[]; indexes?: Indexes; unique?: Indexes; strict?: boolean },
+    options: Options,
   ) {
     if (row.kind !== "record") throw new TypeError(`the rows of the table '${name}' must be records`);
     this.id = hash(utf8(name)) | 0;
@@ -60,6 +72,8 @@ export class Layout {
       }
     }
     this.indexes = [...this.indexesOf(options.indexes, false), ...this.indexesOf(options.unique, true)];
+    this.totals = checkTotals(name, options.totals ?? {}, this.indexes);
+    this.references = checkReferences(name, options.references ?? []);
     this.keyRecord = { kind: "record", fields: row.fields.filter(({ name }) => options.key.includes(name)) };
     this.tags = new Map(row.fields.map(({ name, tag }) => [name, new Writer().tag(tag).finish()]));
   }
@@ -95,6 +109,15 @@ export class Layout {
       return tag;
     });
     return native.join(tags);
+  }
+
+  /** The type of a field that has a sum, without its option. */
+  summed(name: string): IntegerShape | ConvertedShape {
+    const field = this.row.fields.find((field) => field.name === name)?.shape;
+    const shape = field?.kind === "option" ? field.item : field;
+    if (shape?.kind === "converted" && shape.decimal) return shape;
+    if (shape?.kind === "integer" && shape.name !== "time" && !shape.wrapper) return shape;
+    throw new TypeError(`the table '${this.name}' has no sum of \`${name}\`: it must be a field with an integer, decimal or duration`);
   }
 
   encodePart({ name, shape, isOptional, secret }: Part, value: unknown): Uint8Array {

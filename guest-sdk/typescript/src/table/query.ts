@@ -1,12 +1,14 @@
 // Ordered queries over a primary key or an index.
 
-import { EMPTY, concat, utf8 } from "../bytes";
+import { EMPTY, concat, fromLittleEndian, utf8 } from "../bytes";
+import type { Decimal } from "../decimal";
 import { type Handle, native } from "../native";
 import { Rejection } from "../rejection";
 import { FIRST_BATCH, LARGEST_BATCH, checkLimit } from "../state";
 import { type Page, t } from "../types";
 import { CURSOR, isCursor } from "./cursor";
 import type { Layout, Part } from "./layout";
+import { relations } from "./relations";
 
 const { addCondition, copy, countRows, pageRows, queryRows } = native;
 
@@ -28,6 +30,9 @@ type Prefix<T> = T extends string ? string : T extends Uint8Array ? Uint8Array :
 /** The items of those of these types that are lists. */
 export type ItemOf<T> = T extends readonly (infer Item)[] ? Item : never;
 type Next<F> = First<F> | ItemOf<First<F>>;
+/** The names of the fields that can have a sum. */
+export type Summable<Row> = { [N in keyof Row]-?: Row[N] extends number | bigint | Decimal | undefined ? N : never }[keyof Row] & string;
+type Sum<T> = T extends Decimal ? T : T extends undefined ? never : bigint;
 
 /**
  * Rows in an order. It fetches them in batches while you iterate, so it costs what it returns. Its methods return new
@@ -57,6 +62,8 @@ export interface Query<Row, F = [], Item = never> extends Iterable<Row> {
   toArray(): Row[];
   /** Counts rows, and decodes none. */
   count(): number;
+  /** The exact sum of a field: a `Big` for decimals, and a bigint for integers and durations. Absent values count as zero. */
+  sum<Name extends Summable<Row>>(name: Name): Sum<Row[Name]>;
   /** Up to `size` rows after a cursor, which is the `next` of the page before. */
   page(after: string | undefined, size: number): Page<Row>;
 }
@@ -210,6 +217,22 @@ export class Walk {
   count(): number {
     const { table, index, conditions, rowsMax } = this.selection;
     return countRows(table.whole, index, conditions, undefined, rowsMax);
+  }
+
+  sum(name: string): unknown {
+    const { table, index, conditions, rowsMax } = this.selection;
+    const shape = table.layout.summed(name);
+    const field = table.layout.tagsOf([name]);
+    let sum = 0n;
+    if (relations.isImported && rowsMax === Infinity) {
+      sum = fromLittleEndian(native.sumRows(table.whole, index, conditions, field), true);
+    } else {
+      for (const row of this.withFields(field)) {
+        const value = (row as Record<string, unknown>)[name];
+        if (value !== undefined) sum += BigInt((shape.kind === "converted" ? shape.toStored(value) : value) as bigint | number);
+      }
+    }
+    return shape.kind === "converted" ? shape.fromStored(sum) : sum;
   }
 
   page(after: string | undefined, size: number): Page<object> {

@@ -71,7 +71,12 @@ export class Rows extends ReadRows {
   readonly checkNew: Check | undefined;
 
   constructor(readonly layout: Layout) {
-    const optional = layout.row.fields.map((field) => ({ ...field, shape: new Type(field.shape).optional().shape }));
+    // hostd adds the defaults of selected fields, and the others must stay absent.
+    const optional = layout.row.fields.map((field) => ({
+      ...field,
+      shape: new Type(field.shape).optional().shape,
+      byDefault: undefined,
+    }));
     const whole = open(layout, layout.row);
     const table = { layout, whole, partial: open(layout, { kind: "record", fields: optional }) };
     const indexes = layout.indexes.map(({ name, parts }, at) => [name, Walk.over(table, at + 1, parts)] as const);

@@ -46,6 +46,18 @@ async function values(zoo: ZooClient): Promise<void> {
   assert.deepEqual(scalars, [[MOST, Infinity, true], bytes, [bornAt, nap], "raw_meat"]);
 }
 
+async function decimals(zoo: ZooClient): Promise<void> {
+  const id = "123e4567-e89b-12d3-a456-426614174000";
+  const [price, rate] = [`-${"9".repeat(26)}.9`, `0.${"0".repeat(27)}1`];
+  const events = await zoo.watchTickets();
+  await zoo.sell({ id: id.toUpperCase(), price, rates: [[id, rate]] });
+  const { value: event } = await events.next();
+  assert(event?.type === "put");
+  assert.deepEqual(await zoo.ticket(event.key.id, event.key.price), { id, price: `${price}0`, rates: [[id, rate]] });
+  events.close();
+  for (const wrong of ["0.001", 19.9 as never]) await assert.rejects(zoo.ticket(id, wrong), { code: "invalid_argument" });
+}
+
 async function dates(zoo: ZooClient): Promise<void> {
   const booked = "2040-06-01T09:00:00.000003316Z";
   const events = await zoo.watchVisits();
@@ -133,6 +145,7 @@ async function withoutSchema(kv: KvClient): Promise<void> {
 const client = await connect({ timeoutMs: 60_000 });
 await values(new ZooClient(client));
 await dates(new ZooClient(client));
+await decimals(new ZooClient(client));
 await arguments_(new ZooClient(client));
 await writes(new ZooClient(client));
 await liveQueries(new ZooClient(client));

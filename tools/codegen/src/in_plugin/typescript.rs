@@ -1,5 +1,7 @@
 //! Calls in TypeScript: a module with a `callee` for each command, or a function if the command lacks types.
 
+use std::cell::Cell;
+
 use hostd_schema::Kind;
 
 use super::{Untyped, help, target};
@@ -10,10 +12,14 @@ use crate::typescript::{KEYWORDS, comment, quote};
 
 const STEP: &str = "  ";
 
+/// No name of a plugin's type can have a `$`.
+const IMPORT_BIG: &str = "// Decimals need `npm install big.js @types/big.js`.\nimport $Big from \"big.js\";\n";
+
 struct TypeScript<'a> {
     model: &'a Model,
     types: Vec<String>,
     untyped: Untyped,
+    has_decimals: Cell<bool>,
 }
 
 pub(crate) fn source(model: &Model) -> String {
@@ -22,8 +28,9 @@ pub(crate) fn source(model: &Model) -> String {
         model,
         types: scope.take_all(Case::Pascal, model.type_names()),
         untyped: Untyped::new(model, |ty| *ty == Type::Any),
+        has_decimals: Cell::new(false),
     };
-    let mut out = format!("// {MARKER}\n\nimport * as sdk from \"@hostd/sdk\";\n\n");
+    let mut out = String::new();
     emit!(
         out,
         "/** Exported, so that it is no error if no command has types. */\nexport const t = sdk.t;"
@@ -39,7 +46,8 @@ pub(crate) fn source(model: &Model) -> String {
     for (command, name) in model.commands.iter().zip(&functions) {
         typescript.command(&mut out, name, command);
     }
-    out
+    let big = if typescript.has_decimals.get() { IMPORT_BIG } else { "" };
+    format!("// {MARKER}\n\nimport * as sdk from \"@hostd/sdk\";\n{big}\n{out}")
 }
 
 impl TypeScript<'_> {
@@ -169,6 +177,11 @@ impl TypeScript<'_> {
             Type::Duration => plain("bigint", "duration"),
             Type::Timestamp => plain("sdk.Timestamp", "timestamp"),
             Type::Date => plain("sdk.CalendarDate", "date"),
+            Type::Decimal(scale) => {
+                self.has_decimals.set(true);
+                plain("$Big", &format!("decimal($Big, {scale})"))
+            }
+            Type::Uuid => plain("string", "uuid"),
             Type::Option(content) => {
                 let (ty, codec) = self.ty(content);
                 (format!("{ty} | undefined"), format!("{codec}.optional()"))
