@@ -45,7 +45,7 @@ type parser struct {
 }
 
 func newParser(goType reflect.Type, options codec.Options, place string) parser {
-	if parsesItself(goType) && !options.Has("scale") {
+	if parsesItself(goType) && !options.Has("scale") && !options.Has("uuid") {
 		return parser{goType: goType}
 	}
 	value := codec.Of(goType, place).InField(options, place).Stored(place)
@@ -59,7 +59,7 @@ func parsesItself(goType reflect.Type) bool {
 	_, ok := reflect.New(goType).Interface().(encoding.TextUnmarshaler)
 	// These have the method too. But time.Time is refused with advice, and the others are types of the schema.
 	return ok && goType.PkgPath() != "time" && goType != reflect.TypeFor[Timestamp]() && goType != reflect.TypeFor[Date]() &&
-		!codec.IsUUID(goType) && !codec.IsNamedDecimal(goType)
+		!codec.IsNamedUUID(goType) && !codec.IsNamedDecimal(goType)
 }
 
 func (p parser) isCompound() bool { return p.value != nil && !p.value.IsScalar() }
@@ -125,7 +125,7 @@ func (c *command) declareAlternating(f codec.Field, goType reflect.Type, place s
 	slice := &repetition{f.Offset, goType}
 	for i := range goType.Elem().NumField() {
 		field := goType.Elem().Field(i)
-		if f, ok := readArgument(field, place, "key", "secret", "name=", "scale="); ok {
+		if f, ok := readArgument(field, place, "key", "secret", "name=", "scale=", "uuid"); ok {
 			c.declare(argument{Field: f, parser: newParser(field.Type, f.Options, place), kind: repeated, slice: slice}, place)
 			slice = nil
 		}

@@ -31,9 +31,9 @@ func namedArguments(arguments reflect.Type, target string) (all []namedArgument)
 		case f.Options.Has("alternate"):
 			all = append(all, alternatingArguments(field, place)...)
 		case field.Type.Kind() == reflect.Pointer:
-			all = append(all, namedArgument{f.Name, f.Offset, true, newWriter(field.Type.Elem(), place)})
+			all = append(all, namedArgument{f.Name, f.Offset, true, newWriter(field.Type.Elem(), f.Options, place)})
 		default:
-			all = append(all, namedArgument{f.Name, f.Offset, false, newWriter(field.Type, place)})
+			all = append(all, namedArgument{f.Name, f.Offset, false, newWriter(field.Type, f.Options, place)})
 		}
 	}
 	return all
@@ -46,22 +46,22 @@ func alternatingArguments(slice reflect.StructField, place string) (all []namedA
 	}
 	item := slice.Type.Elem()
 	for i := range item.NumField() {
-		if f, ok := readArgument(item.Field(i), place, "key", "secret", "name=", "scale="); ok {
-			write := arrayWriter(item.Size(), f.Offset, newWriter(item.Field(i).Type, place))
+		if f, ok := readArgument(item.Field(i), place, "key", "secret", "name=", "scale=", "uuid"); ok {
+			write := arrayWriter(item.Size(), f.Offset, newWriter(item.Field(i).Type, f.Options, place))
 			all = append(all, namedArgument{f.Name, slice.Offset, false, write})
 		}
 	}
 	return all
 }
 
-func newWriter(goType reflect.Type, place string) writer {
+func newWriter(goType reflect.Type, options codec.Options, place string) writer {
 	switch {
 	case parsesItself(goType):
 		return textWriter(goType, place)
 	case goType.Kind() == reflect.Slice && parsesItself(goType.Elem()):
 		return arrayWriter(goType.Elem().Size(), 0, textWriter(goType.Elem(), place))
 	}
-	value := codec.Of(goType, place)
+	value := codec.Of(goType, place).InField(options, place)
 	return func(out []host.Token, p unsafe.Pointer) ([]host.Token, error) { return value.AppendReply(out, p), nil }
 }
 

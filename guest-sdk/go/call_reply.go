@@ -98,8 +98,8 @@ func decodeBlob(token host.Token, t *codec.Type, p unsafe.Pointer) bool {
 	case t.Kind == codec.Text && token.Kind == host.Text:
 		*(*string)(p) = codec.String(content)
 		return true
-	case t.Kind == codec.UUID && len(content) == 16 && token.Kind == host.Bytes:
-		return t.Decode(content, p)
+	case t.HoldsUUID() && len(content) != 16:
+		return codec.ParseUUID(codec.String(content), p)
 	case t.Kind == codec.Time:
 		// A time in a reply is on the cluster's clock, and one in an argument is a date.
 		bits, isNegative, ok := parseInteger(content)

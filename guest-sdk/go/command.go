@@ -20,6 +20,7 @@ import (
 //	alternate   a slice of structs whose fields alternate: `key value [key value ...]`
 //	json        a slice that is one argument, a JSON array
 //	scale=2     a decimal.Decimal with so many digits after the point
+//	uuid        a uuid.UUID that the schema declares as one
 //	name=id     its name; by default the field's, in lowercase with dashes
 //
 // Structs and maps are given as JSON. A type that implements [encoding.TextUnmarshaler] parses its argument itself.

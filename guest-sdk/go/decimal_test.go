@@ -20,7 +20,11 @@ type (
 	UUID [16]byte
 )
 
-func init() { codec.DecimalPackage, codec.UUIDPackage = "hostd.local/sdk", "hostd.local/sdk" }
+func init() { codec.DecimalPackage = "hostd.local/sdk" }
+
+type uuid struct {
+	UUID `hostd:"uuid"`
+}
 
 type money struct {
 	Decimal `hostd:"scale=2"`
@@ -103,8 +107,20 @@ func TestRepliesFitDecimalsOnlyIfTheyAreExact(t *testing.T) {
 		Price money
 	}
 	want := []pair{{ID: UUID{0xab, 15: 1}, Price: money{decimalOf("-0.10")}}, {ID: UUID{0xff}, Price: money{decimalOf("2.00")}}}
-	reply := map[UUID]money{want[0].ID: want[0].Price, want[1].ID: want[1].Price}
+	reply := map[uuid]money{{want[0].ID}: want[0].Price, {want[1].ID}: want[1].Price}
 	if got, problem := decodeAs(want, tokensOf(reply)); !reflect.DeepEqual(got, want) {
 		t.Error(got, problem)
+	}
+}
+
+func TestOnlyTagsMakeUUIDs(t *testing.T) {
+	for want, plan := range map[string]*codec.Type{
+		`{"list":{"option":"uuid"}}`:             tagged[[]*UUID]("uuid"),
+		`{"list":{"option":{"fixed_bytes":16}}}`: tagged[[]*UUID](""),
+		`{"map":["uuid",{"decimal":3}]}`:         tagged[map[UUID]Decimal]("uuid,scale=3"),
+	} {
+		if got := newTypes().Describe(plan.Fields[0].Type); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }

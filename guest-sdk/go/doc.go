@@ -19,9 +19,13 @@
 //
 // Keep data in a [Table], a [Counter] or plain keys. Variables lose their values after each call.
 //
-// A uuid.UUID of github.com/google/uuid and a decimal.Decimal of github.com/shopspring/decimal are types of the schema. A
-// decimal has at most 28 digits, and its field's tag says how many follow the point. To store or reply with more is a panic, so
-// round first. Where there is no tag, as for a whole reply or a setting, declare a type:
+// A decimal.Decimal of github.com/shopspring/decimal has at most 28 digits, and its field's tag says how many follow the point.
+// To store or reply with more is a panic, so round first. A uuid.UUID of github.com/google/uuid needs a tag too, or it is plain
+// bytes. Where there is no field, as for a whole reply or a setting, declare a type:
+//
+//	type ID struct {
+//		uuid.UUID `hostd:"uuid"`
+//	}
 //
 //	type Money struct {
 //		decimal.Decimal `hostd:"scale=2"`

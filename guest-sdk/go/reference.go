@@ -56,7 +56,7 @@ func (t *table) declareReference(r reference, fields []string) {
 	}
 	for i, key := range r.target.key {
 		f := t.field(fields[i], place)
-		if item, isList := f.Type.Indexed(); isList || !item.IsLike(key.Type) {
+		if item, isList := f.Type.Indexed(); isList || !item.IsScalar() || !item.IsLike(key.Type) {
 			codec.Mistake(place, "the field %s is a %v; give it the type of the key field %s, %v, or a pointer to that",
 				f.GoName, f.Type, key.GoName, key.Type)
 		}

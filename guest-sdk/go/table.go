@@ -50,6 +50,7 @@ func Watchable() TableOption {
 //	secret     watches, `hostctl data`, dry runs and logs leave it out; replies do not
 //	name=id    its name in stored data and for callers; by default the field's, in snake case
 //	scale=2    the number of digits after the point, which a decimal.Decimal needs
+//	uuid       a uuid.UUID is a UUID for hostd and callers, and not just 16 bytes
 //	default=5  what it is in stored rows and JSON that lack it, written as an argument; `default` alone is the zero value
 //	-          it is not stored
 //
@@ -97,7 +98,7 @@ func (t *table) declareLookup(key *codec.Type, place string) {
 		t.lookup = []codec.Field{{Type: key, GoName: t.key[0].GoName}}
 	}
 	if slices.EqualFunc(t.key, t.lookup, func(a, b codec.Field) bool { return a.Type.Go == b.Type.Go && a.GoName == b.GoName }) {
-		// The row declares the scales.
+		// The row has the options scale and uuid.
 		for i := range t.lookup {
 			t.lookup[i].Type = t.key[i].Type
 		}

@@ -76,7 +76,7 @@ var vectorTypes = []any{
 	None{}, false, uint8(0), int8(0), uint16(0), int16(0), uint32(0), int32(0), uint64(0), int64(0), float32(0), 0.0,
 	"", []byte{}, [4]byte{}, Time(0), time.Second, new(uint32), new(int64), new(string), []uint32{}, []string{}, []*int32{},
 	triple{}, map[string]int64{}, map[uint32]string{}, map[bool]string{}, status(""), payment{}, order{}, seat{}, tree{},
-	Timestamp{}, Date{}, money{}, UUID{}, tier(""),
+	Timestamp{}, Date{}, money{}, uuid{}, tier(""),
 }
 
 type vectors struct {

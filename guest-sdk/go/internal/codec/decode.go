@@ -34,8 +34,9 @@ func (t *Type) Decode(in []byte, p unsafe.Pointer) bool {
 }
 
 func (t *Type) decodeRecord(in []byte, p unsafe.Pointer) bool {
-	whole, required := in, 0
-	for i := 0; len(in) > 0; i++ {
+	// A complete record has its required fields, and the unknown and optional ones that are found.
+	whole, i, complete := in, 0, t.required
+	for ; len(in) > 0; i++ {
 		if len(in) < 4 {
 			return false
 		}
@@ -51,19 +52,22 @@ func (t *Type) decodeRecord(in []byte, p unsafe.Pointer) bool {
 		if i < len(t.Fields) && t.Fields[i].tag == head&0xffffff {
 			f = &t.Fields[i]
 		} else if f = t.withTag(head & 0xffffff); f == nil {
+			complete++
 			continue
 		}
 		fieldType, target := f.Type, f.In(p)
 		if fieldType.Kind == Option {
 			fieldType, target = fieldType.Elem, fieldType.Elem.NewIn(target)
-		} else {
-			required++
+			complete++
 		}
 		if !fieldType.Decode(value, target) {
 			return false
 		}
 	}
-	return required == t.required || required < t.required && t.setDefaults(whole, p)
+	if i == complete {
+		return true
+	}
+	return i < complete && t.setDefaults(whole, p)
 }
 
 func (t *Type) decodeOther(in []byte, p unsafe.Pointer) bool {

@@ -26,7 +26,7 @@ type Options map[string]string
 
 // AllOptions is what a field can have. A record ignores the options of arguments, and an argument its default, so
 // that a struct can be both.
-var AllOptions = []string{"key", "secret", "name=", "scale=", "default", "default=", "keyword=", "flag=", "alternate", "json"}
+var AllOptions = []string{"key", "secret", "name=", "scale=", "uuid", "default", "default=", "keyword=", "flag=", "alternate", "json"}
 
 // Has says whether the tag has an option.
 func (o Options) Has(option string) bool {
@@ -87,7 +87,7 @@ func readOptions(tag, place string, allowed ...string) Options {
 func (t *Type) addFields() {
 	first, allowed := 0, AllOptions
 	if t.Kind != Record {
-		first, allowed = 1, []string{"name=", "scale="}
+		first, allowed = 1, []string{"name=", "scale=", "uuid"}
 	}
 	for i := first; i < t.Go.NumField(); i++ {
 		field := t.Go.Field(i)
@@ -110,9 +110,18 @@ func (t *Type) addFields() {
 	}
 }
 
-// InField gives a field with durations or decimals a plan of its own, which knows the field's name and scale. So encoding need
-// not track where it is.
+// InField gives a field with durations, decimals or UUIDs a plan of its own, which knows the field's name and options. So
+// encoding need not track where it is.
 func (t *Type) InField(options Options, place string) *Type {
+	if plain := t; options.Has("uuid") {
+		if t = t.withUUIDs(); t == plain {
+			Mistake(place, "the option uuid is only for 16 bytes, such as a uuid.UUID, and this is a %v", t)
+		}
+	}
+	return t.inField(options, place)
+}
+
+func (t *Type) inField(options Options, place string) *Type {
 	item := t.innermost()
 	if options.Has("scale") && !item.LacksScale() {
 		Mistake(place, "the option scale is only for a decimal.Decimal of %s, and this is a %v", DecimalPackage, t)
@@ -122,7 +131,7 @@ func (t *Type) InField(options Options, place string) *Type {
 	}
 	own := *t
 	if own.field = place; t != item {
-		own.Elem = t.Elem.InField(options, place)
+		own.Elem = t.Elem.inField(options, place)
 	} else if options.Has("scale") {
 		own.scale = options.scale(place)
 	}

@@ -79,7 +79,7 @@ func (t *Type) appendConverted(out []byte, given *Type, p unsafe.Pointer) []byte
 		given.setUnits(Pointer(&whole), given.rank(p))
 		return t.AppendPart(out, Pointer(&whole))
 	case t.Kind == Decimal && given.Kind == Decimal, t.isOrdered && (given.Kind == Text || given.Kind == Enum),
-		t.Size == given.Size && (t.Kind == UUID && given.Kind == FixedBytes || t.Kind == FixedBytes && given.Kind == UUID):
+		t.HoldsUUID() && given.HoldsUUID():
 		// These are alike in memory, and only the field's own type has the right scale or variants.
 		return t.AppendPart(out, p)
 	case t.Kind == Enum && (given.Kind == Text || given.Kind == Enum):

@@ -151,15 +151,18 @@ func (t *Type) innermost() *Type {
 	return t
 }
 
-// IsLike says whether two types have the same kind, size and scale.
+// IsLike says whether the innermost parts of two types have the same kind, size and scale.
 func (t *Type) IsLike(other *Type) bool {
-	return t.Kind == other.Kind && t.Size == other.Size && t.innermost().scale == other.innermost().scale
+	a, b := t.innermost(), other.innermost()
+	return a.Kind == b.Kind && a.Size == b.Size && a.scale == b.scale
 }
 
 // String names the type in a message.
 func (t *Type) String() string {
 	if item := t.innermost(); item.Kind == Decimal && !item.LacksScale() {
 		return fmt.Sprintf("%v with scale=%d", t.Go, item.scale)
+	} else if item.Kind == UUID {
+		return t.Go.String() + " with the option uuid"
 	}
 	return t.Go.String()
 }
@@ -197,9 +200,7 @@ func kindOf(t reflect.Type, place string) Kind {
 		}
 		return List
 	case reflect.Array:
-		if IsUUID(t) {
-			return UUID
-		} else if t.Elem().Kind() == reflect.Uint8 {
+		if t.Elem().Kind() == reflect.Uint8 {
 			return FixedBytes
 		}
 		Mistake(place, "%v is not supported; use a slice", t)
@@ -224,6 +225,8 @@ func kindOfStruct(t reflect.Type, place string) Kind {
 		return Date
 	case t.NumField() == 0:
 		return Unit
+	case IsNamedUUID(t):
+		return UUID
 	case isLibraryDecimal(t) || IsNamedDecimal(t):
 		return Decimal
 	case t.Name() == "NullDecimal" && t.PkgPath() == DecimalPackage:

@@ -6,17 +6,37 @@ import (
 	"unsafe"
 )
 
-// UUIDPackage has the type UUID. Like [DecimalPackage], it is not imported.
-var UUIDPackage = "github.com/google/uuid"
+// Any array of 16 bytes is a UUID if its tag says so. Without the option, a uuid.UUID is plain bytes, as plugins have stored it.
 
 const (
 	uuidPattern = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"
 	hexDigits   = "0123456789abcdef"
 )
 
-// IsUUID says whether the type is uuid.UUID.
-func IsUUID(t reflect.Type) bool {
-	return t.Kind() == reflect.Array && t.Name() == "UUID" && t.PkgPath() == UUIDPackage
+// IsNamedUUID says whether the type is a struct that only embeds a UUID, with its tag.
+func IsNamedUUID(t reflect.Type) bool {
+	if t.Kind() != reflect.Struct || t.NumField() != 1 {
+		return false
+	}
+	f := t.Field(0)
+	return f.Anonymous && f.Type.AssignableTo(reflect.TypeFor[[16]byte]()) && f.Tag.Get("hostd") == "uuid"
+}
+
+// HoldsUUID says whether the type is 16 bytes, with or without the option uuid.
+func (t *Type) HoldsUUID() bool { return t.Kind == UUID || t.Kind == FixedBytes && t.Size == 16 }
+
+// withUUIDs applies the option uuid, also inside pointers, slices and maps. It returns the same plan if that changes nothing.
+func (t *Type) withUUIDs() *Type {
+	if t == nil || t.innermost().Elem != nil {
+		return t
+	}
+	own := *t
+	if t.HoldsUUID() {
+		own.Kind = UUID
+	} else if own.Key, own.Elem = t.Key.withUUIDs(), t.Elem.withUUIDs(); own.Key == t.Key && own.Elem == t.Elem {
+		return t
+	}
+	return &own
 }
 
 func uuidText(p unsafe.Pointer) string {

@@ -17,8 +17,8 @@ struct Go {
     types: Vec<String>,
     /// Go refuses an import that is not used.
     imports: BTreeSet<&'static str>,
-    /// The name of the type for each scale that is used.
-    decimals: BTreeMap<u8, String>,
+    /// The names of the types that give a decimal or a UUID its tag, by their one field.
+    tagged: BTreeMap<String, String>,
     /// The lengths of the tuples that are used.
     tuples: BTreeSet<usize>,
 }
@@ -29,7 +29,7 @@ pub(crate) fn source(model: &Model) -> String {
         types: scope.take_all(Case::GoPascal, model.type_names()),
         scope,
         imports: BTreeSet::new(),
-        decimals: BTreeMap::new(),
+        tagged: BTreeMap::new(),
         tuples: BTreeSet::new(),
     };
     let names = go.scope.take_all(Case::GoPascal, model.command_names());
@@ -54,10 +54,8 @@ pub(crate) fn source(model: &Model) -> String {
         emit!(body);
         structure(&mut body, &name, &fields.collect::<Vec<_>>());
     }
-    for (scale, name) in &go.decimals {
-        emit!(body, "\n// {name} is a decimal with the scale {scale}.");
-        let field = format!("\tdecimal.Decimal `hostd:\"scale={scale}\"`\n");
-        structure(&mut body, name, &[field]);
+    for (field, name) in &go.tagged {
+        emit!(body, "\ntype {name} struct {{\n\t{field}\n}}");
     }
     let imports = import_groups(&go.imports);
     let package = package(model);
@@ -142,6 +140,11 @@ impl Go {
         }
     }
 
+    fn tagged(&mut self, name: &str, field: String) -> String {
+        let take = || self.scope.take_only(Case::GoPascal, name);
+        self.tagged.entry(field).or_insert_with(take).clone()
+    }
+
     fn ty(&mut self, ty: &Type) -> String {
         match ty {
             Type::Any => "any".into(),
@@ -159,13 +162,12 @@ impl Go {
             Type::Date => "hostd.Date".into(),
             Type::Decimal(scale) => {
                 self.imports.insert(DECIMAL);
-                let name = format!("decimal{scale}");
-                let take = || self.scope.take_only(Case::GoPascal, &name);
-                self.decimals.entry(*scale).or_insert_with(take).clone()
+                let field = format!("decimal.Decimal `hostd:\"scale={scale}\"`");
+                self.tagged(&format!("decimal{scale}"), field)
             }
             Type::Uuid => {
                 self.imports.insert(UUID);
-                "uuid.UUID".into()
+                self.tagged("uuid", "uuid.UUID `hostd:\"uuid\"`".into())
             }
             Type::Duration => {
                 self.imports.insert("time");
