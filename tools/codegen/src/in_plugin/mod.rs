@@ -154,4 +154,15 @@ mod tests {
         ];
         assert_has(typescript::source, &parts);
     }
+
+    #[test]
+    fn typescript_needs_big_js_only_for_decimals() {
+        let source = |schema: &Schema| typescript::source(&Model::of(schema).unwrap());
+        let mut schema = shop();
+        assert!(!source(&schema).contains("big.js"));
+        schema.commands[0].reply = hostd_schema::Type::Decimal(2);
+        for part in ["import $Big from \"big.js\";", "reply: t.decimal($Big, 2),"] {
+            assert!(source(&schema).contains(part), "{part}");
+        }
+    }
 }
