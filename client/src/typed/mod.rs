@@ -7,6 +7,8 @@ mod calendar;
 mod call;
 mod decode;
 mod encode;
+#[cfg(any(feature = "rust_decimal", feature = "uuid"))]
+mod libraries;
 mod live;
 mod macros;
 mod watch;
@@ -20,8 +22,12 @@ pub use call::{Call, Plugin};
 pub use decode::{Decode, Fields, Input, Mismatch};
 pub use encode::{Encode, Json};
 pub use live::Live;
+#[cfg(feature = "rust_decimal")]
+pub use rust_decimal::Decimal;
 /// A timestamp is a [`time::OffsetDateTime`], and a calendar date a [`time::Date`].
 pub use time;
+#[cfg(feature = "uuid")]
+pub use uuid::Uuid;
 pub use watch::{Message, RowEvent, TableWatcher, TopicWatcher};
 
 /// Why a typed call or watch has no value.

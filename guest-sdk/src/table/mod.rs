@@ -132,10 +132,6 @@ pub trait Row: Value {
     #[doc(hidden)]
     const __ID: u32;
 
-    /// Appends the fields that have defaults, with these as their values.
-    #[doc(hidden)]
-    const __DEFAULTS: Option<fn(&mut Vec<u8>)> = None;
-
     /// Checks the fields of its key and indexes that have a hand-written [`KeyField`].
     #[doc(hidden)]
     fn __check_keys(&self);
@@ -381,17 +377,7 @@ fn encode_row<R: Row>(row: &R) -> Buffer {
 }
 
 pub(crate) fn decode_row<R: Row, S: Projection>(key: Option<&[u8]>, row: &[u8]) -> S::Output {
-    // A selected column does not know its default. Of two fields with one tag, the last counts.
-    let with_defaults = || {
-        let write_defaults = R::__DEFAULTS?;
-        let mut fields = Vec::new();
-        write_defaults(&mut fields);
-        fields.extend_from_slice(row);
-        S::__decode_selected(&fields)
-    };
-    S::__decode_selected(row).unwrap_or_else(|| {
-        with_defaults().unwrap_or_else(|| unreadable(R::__ID, R::TABLE.name, key))
-    })
+    S::__decode_selected(row).unwrap_or_else(|| unreadable(R::__ID, R::TABLE.name, key))
 }
 
 #[cold]

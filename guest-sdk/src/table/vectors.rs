@@ -212,21 +212,6 @@ fn an_ordered_enum_matches_the_vectors() {
     keys(json!({"ref": "Tier"}), &[Tier::Bronze, Tier::Gold]);
 }
 
-#[test]
-fn a_selected_field_that_is_missing_has_its_default() {
-    #[derive(Record)]
-    struct Item {
-        #[key]
-        id: u8,
-        #[default_value(7)]
-        value: u8,
-    }
-
-    let selected = super::decode_row::<Item, super::Column<u8, 0x5e_d3ca>>;
-    assert_eq!(selected(None, &[]), 7);
-    assert_eq!(selected(None, &Item { id: 1, value: 0 }.to_bytes()), 0);
-}
-
 fn arguments<T: Argument + ToString>(ty: impl Into<Json>, count: usize) {
     for vector in vectors("arguments", "/type", &ty.into(), count) {
         let parsed = T::parse(vector["given"].as_str().unwrap().into());

@@ -389,6 +389,8 @@ impl std::error::Error for Error {{}}"
             Type::Duration => "Duration".into(),
             Type::Timestamp => "typed::time::OffsetDateTime".into(),
             Type::Date => "typed::time::Date".into(),
+            Type::Decimal(_) => "typed::Decimal".into(),
+            Type::Uuid => "typed::Uuid".into(),
             Type::Option(content) => format!("Option<{}>", self.member(content, owner)),
             Type::List(item) => format!("Vec<{}>", self.ty(item)),
             Type::Tuple(items) => {

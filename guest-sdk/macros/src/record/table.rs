@@ -144,7 +144,7 @@ impl<'fields> Table<'fields> {
         relations: &TokenStream,
     ) -> TokenStream {
         let (ident, name, watchable) = (&input.ident, &self.name, self.is_watchable);
-        let (id, columns, defaults) = (fnv(name), columns(input, fields), defaults(fields));
+        let (id, columns) = (fnv(name), columns(input, fields));
         let key_names = self.key.iter().map(|field| field.name());
         let key_types = self.key.iter().map(|field| &field.ty);
         let key_fields = key_types
@@ -172,7 +172,6 @@ impl<'fields> Table<'fields> {
                     },
                 };
                 const __ID: u32 = #id;
-                #defaults
                 #[allow(unused_parens, reason = "a key of one field is not a tuple")]
                 type Key = (#(#key_types),*);
                 type KeyFields = #key_fields;
@@ -196,21 +195,6 @@ impl<'fields> Table<'fields> {
             }
         }
     }
-}
-
-/// `Row::__DEFAULTS`, if a field has one.
-fn defaults(fields: &[Field]) -> Option<TokenStream> {
-    let writes = fields.iter().filter_map(|field| {
-        let (ty, tag, default) = (&field.ty, field.tag(), field.default.as_ref()?);
-        Some(quote!(<#ty as ::hostd_sdk::Value>::encode_field(&{ #default }, #tag, out);))
-    });
-    let writes: TokenStream = writes.collect();
-    (!writes.is_empty()).then(|| {
-        quote! {
-            const __DEFAULTS: ::core::option::Option<fn(&mut ::std::vec::Vec<u8>)> =
-                ::core::option::Option::Some(|out| { #writes });
-        }
-    })
 }
 
 /// The struct whose fields the closure of `select` chooses from.

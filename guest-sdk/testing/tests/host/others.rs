@@ -45,6 +45,12 @@ fn the_example_of_the_outbox_works() {
 }
 
 #[test]
+fn decimals_uuids_ranks_and_defaults_follow_their_script() {
+    let scripts = root().join("tests/fixtures/sales/tests/scripts");
+    run_scripts(&fixture("sales"), scripts);
+}
+
+#[test]
 fn a_plugin_that_is_not_found_says_what_to_do() {
     let script = Path::new(env!("CARGO_TARGET_TMPDIR")).join("missing_plugins.script");
     std::fs::write(

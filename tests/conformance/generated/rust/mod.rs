@@ -7,19 +7,20 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
 use awkward_client::{AwkwardClient, EchoOriginOrigin, FindReply};
-use hostd_client::typed::RowEvent;
 use hostd_client::typed::time::format_description::well_known::Rfc3339;
 use hostd_client::typed::time::{Date, OffsetDateTime};
+use hostd_client::typed::{Decimal, RowEvent, Uuid};
 use hostd_client::{CallOptions, Client, Start};
 use zoo_client::{
     Animal, AnimalsKey, DescribeOptions, Diet, Error, Keeper, Origin, OriginBredValue, Pedigree,
-    Sample, Visit, WatchedAnimal, WatchedKeeper, ZooClient,
+    Sample, Ticket, Visit, WatchedAnimal, WatchedKeeper, ZooClient,
 };
 
 pub(crate) async fn run(client: &Client) -> Result<()> {
     let zoo = ZooClient::new(client);
     values(&zoo).await?;
     dates(&zoo).await?;
+    decimals_and_uuids(&zoo).await?;
     arguments(&zoo).await?;
     writes(&zoo).await?;
     live(&zoo).await?;
@@ -109,6 +110,30 @@ async fn dates(zoo: &ZooClient) -> Result<()> {
     );
     for (day, at) in [(too_early.date(), valid), (valid.date(), too_early)] {
         let refused = zoo.visit(day, at, booked).await;
+        assert!(matches!(refused, Err(Error::Call(error)) if error.code() == "invalid_argument"));
+    }
+    Ok(())
+}
+
+async fn decimals_and_uuids(zoo: &ZooClient) -> Result<()> {
+    let (id, nines) = (Uuid::from_u128(0xab << 120), 10i128.pow(28) - 1);
+    let mut events = zoo.watch_tickets(Start::Now);
+    assert_eq!(events.next().await?, RowEvent::Begin);
+    for (units, scale) in [(-nines, 2), (0, 0), (123, 1), (4500, 3), (nines, 2)] {
+        let ticket = Ticket {
+            id,
+            price: Decimal::from_i128_with_scale(units, scale),
+            rates: vec![(Uuid::max(), Decimal::from_i128_with_scale(units, 28))],
+        };
+        zoo.sell(&ticket).await?;
+        let RowEvent::Put { key, row, .. } = events.next().await? else {
+            panic!("the watch has missed the ticket");
+        };
+        assert_eq!(row, ticket);
+        assert_eq!(zoo.ticket(key.id, key.price).await?, Some(ticket));
+    }
+    for price in [Decimal::new(1005, 3), Decimal::MAX] {
+        let refused = zoo.ticket(id, price).await;
         assert!(matches!(refused, Err(Error::Call(error)) if error.code() == "invalid_argument"));
     }
     Ok(())

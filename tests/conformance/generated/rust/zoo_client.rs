@@ -215,6 +215,38 @@ impl ZooClient {
             .live()
     }
 
+    /// Stores a ticket.
+    ///
+    /// # Errors
+    /// The plugin may reject it with [`Error::Duplicate`].
+    pub async fn sell(&self, ticket: &Ticket) -> Result<(), Error> {
+        self.0.call("sell").required("ticket", ticket).send().await
+    }
+
+    /// Returns the ticket that has this key.
+    pub async fn ticket(
+        &self,
+        id: typed::Uuid,
+        price: typed::Decimal,
+    ) -> Result<Option<Ticket>, Error> {
+        self.0.call("ticket")
+            .required("id", id)
+            .required("price", price)
+            .send().await
+    }
+
+    /// The result of [`Self::ticket`] now, and again whenever it changes.
+    pub fn live_ticket(
+        &self,
+        id: typed::Uuid,
+        price: typed::Decimal,
+    ) -> typed::Live<Option<Ticket>, Error> {
+        self.0.call("ticket")
+            .required("id", id)
+            .required("price", price)
+            .live()
+    }
+
     /// Watches the table `animals`.
     pub fn watch_animals(
         &self,
@@ -229,6 +261,14 @@ impl ZooClient {
         start: hostd_client::Start,
     ) -> typed::TableWatcher<VisitsKey, Visit> {
         self.0.table("visits", &["day", "at", "booked"], start)
+    }
+
+    /// Watches the table `tickets`.
+    pub fn watch_tickets(
+        &self,
+        start: hostd_client::Start,
+    ) -> typed::TableWatcher<TicketsKey, Ticket> {
+        self.0.table("tickets", &["id", "price"], start)
     }
 
     /// Watches the topic `arrived`, and those under it.
@@ -358,6 +398,15 @@ typed::record!(Visit {
     earlier = "earlier",
 });
 
+#[derive(Clone, Debug, PartialEq)]
+pub struct Ticket {
+    pub id: typed::Uuid,
+    pub price: typed::Decimal,
+    pub rates: Vec<(typed::Uuid, typed::Decimal)>,
+}
+
+typed::record!(Ticket { id = "id", price = "price", rates = "rates" });
+
 /// The primary key of the table `animals`.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialOrd, PartialEq)]
 pub struct AnimalsKey {
@@ -387,6 +436,15 @@ pub struct VisitsKey {
 }
 
 typed::record!(VisitsKey { day = "day", at = "at", booked = "booked" });
+
+/// The primary key of the table `tickets`.
+#[derive(Clone, Debug, Eq, Hash, Ord, PartialOrd, PartialEq)]
+pub struct TicketsKey {
+    pub id: typed::Uuid,
+    pub price: typed::Decimal,
+}
+
+typed::record!(TicketsKey { id = "id", price = "price" });
 
 /// `Keeper` as watches show it: without secret fields.
 #[derive(Clone, Debug, PartialEq)]

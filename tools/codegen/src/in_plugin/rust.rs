@@ -204,6 +204,8 @@ impl Rust<'_> {
             // With their paths, since the callee may have types of these names.
             Type::Timestamp => "hostd_sdk::Timestamp".into(),
             Type::Date => "hostd_sdk::Date".into(),
+            Type::Decimal(scale) => format!("hostd_sdk::Decimal<{scale}>"),
+            Type::Uuid => "hostd_sdk::Uuid".into(),
             Type::Option(content) => format!("Option<{}>", self.ty(content, owner)),
             Type::List(item) => format!("Vec<{}>", self.ty(item, None)),
             Type::Tuple(items) => {

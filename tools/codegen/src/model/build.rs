@@ -184,6 +184,8 @@ impl<'a> Builder<'a> {
             T::Duration => Type::Duration,
             T::Timestamp => Type::Timestamp,
             T::Date => Type::Date,
+            T::Decimal(scale) => Type::Decimal(*scale),
+            T::Uuid => Type::Uuid,
             T::Option(content) => match child(content, hint) {
                 content @ (Type::Any | Type::Option(_)) => content,
                 content => Type::Option(content.into()),

@@ -44,6 +44,9 @@ pub(super) enum Type {
     Duration,
     Timestamp,
     Date,
+    /// With so many digits after the point.
+    Decimal(u8),
+    Uuid,
     Option(Box<Type>),
     List(Box<Type>),
     Tuple(Vec<Type>),
