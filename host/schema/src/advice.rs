@@ -29,6 +29,22 @@ impl Language {
         )
     }
 
+    pub(crate) fn give_default(self) -> &'static str {
+        self.choose(
+            "give it a #[default_value(…)]",
+            "give it hostd:\"default=…\"",
+            "give it a .default(…)",
+        )
+    }
+
+    pub(crate) fn sort_by_name(self) -> &'static str {
+        self.choose(
+            "remove #[ordered]",
+            "remove the method Ordered",
+            "remove `ordered: true`",
+        )
+    }
+
     pub(crate) fn secret(self) -> &'static str {
         self.choose("#[secret]", "hostd:\"secret\"", ".secret()")
     }

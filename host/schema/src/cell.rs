@@ -6,7 +6,7 @@ use base64::display::Base64Display;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Number, Value};
 
-use crate::{calendar, time};
+use crate::{calendar, decimal, time, uuid};
 
 /// The value of a [`Column`](crate::Column) in one row. It is displayed as in typed JSON, without quotes.
 #[derive(Clone, Debug, PartialEq)]
@@ -29,6 +29,10 @@ pub enum Cell<'a> {
     Date(i32),
     /// Nanoseconds.
     Duration(u64),
+    /// The units of a [decimal], and its scale.
+    Decimal(i128, u8),
+    /// A UUID.
+    Uuid([u8; 16]),
     /// Any other value, as typed JSON.
     Json(Value),
 }
@@ -63,6 +67,8 @@ impl fmt::Display for Cell<'_> {
             Self::Timestamp(unix_ns) => out.write_str(&calendar::show_timestamp(*unix_ns)),
             Self::Date(days) => out.write_str(&calendar::show_date((*days).into())),
             Self::Duration(nanos) => out.write_str(&time::show_duration(*nanos)),
+            Self::Decimal(units, scale) => out.write_str(&decimal::show(*units, *scale)),
+            Self::Uuid(bytes) => out.write_str(&uuid::show(bytes)),
             Self::Json(json) => json.fmt(out),
         }
     }

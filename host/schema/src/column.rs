@@ -9,7 +9,7 @@ use crate::decode::float_json;
 use crate::encode::NAN;
 use crate::scalar::{self, Scalar, mismatch};
 use crate::value::{self, Codec, Tag, malformed, push_child};
-use crate::{Cell, Dates, Field, Invalid, Schema, Table, Type, calendar, key};
+use crate::{Cell, Dates, Field, Invalid, Schema, Table, Type, calendar, decimal, key};
 
 /// A field of a table.
 #[derive(Clone, Debug)]
@@ -28,6 +28,10 @@ pub struct Column {
     pub has_secret: bool,
     /// Whether compounds have numbers for the integers that fit an `i64`, where typed JSON has strings.
     pub has_json_numbers: bool,
+    /// Its value in a row that lacks it, in the value encoding.
+    pub default: Option<Vec<u8>>,
+    /// The default, unless rows lack the field because it is secret.
+    shown_default: Option<Vec<u8>>,
     tag: Tag,
     /// The variants, if it is an enum without values.
     variants: Vec<(Tag, String)>,
@@ -65,6 +69,8 @@ impl Column {
                 is_secret: field.secret,
                 has_secret: schema.has_secret(ty),
                 has_json_numbers: false,
+                default: field.default_value(),
+                shown_default: field.default_value().filter(|_| !twin.secret),
                 tag: value::tag(&field.name),
                 variants: variants
                     .iter()
@@ -89,10 +95,32 @@ impl Column {
         !self.ty.is_scalar()
     }
 
+    /// If it is a list, a column with the type of its items. Rows do not have that column.
+    pub fn item(&self) -> Option<Self> {
+        let (schema, Type::List(item)) = &self.lenient else {
+            return None;
+        };
+        let (ty, is_optional) = schema.without_option(item);
+        Some(Self {
+            ty: ty.clone(),
+            is_optional,
+            lenient: (Arc::clone(schema), ty.clone()),
+            ..self.clone()
+        })
+    }
+
+    /// The position of a variant, if its type is an ordered enum with that variant.
+    pub fn rank(&self, name: &str) -> Option<u32> {
+        let Type::Enum(variants) = &self.ty else {
+            return None;
+        };
+        variants.iter().find(|it| it.name == name)?.rank
+    }
+
     /// Reads its value in a row. Only compounds allocate.
     #[inline]
     pub fn cell<'a>(&'a self, value: Option<&'a [u8]>) -> Result<Cell<'a>, Invalid> {
-        match value {
+        match value.or(self.shown_default.as_deref()) {
             Some(bytes) => self.decode(bytes).map_err(|error| error.within(&self.name)),
             None if self.is_optional || self.is_secret => Ok(Cell::Absent),
             None => Err(Invalid::missing(&self.name)),
@@ -127,6 +155,8 @@ impl Column {
             Type::Timestamp => Cell::Timestamp(integer()?),
             Type::Date => Cell::Date(integer()? as i32),
             Type::Duration => Cell::Duration(integer()? as u64),
+            Type::Decimal(scale) => Cell::Decimal(integer()?, *scale),
+            Type::Uuid => Cell::Uuid(value::uuid(bytes)?),
             Type::Enum(_) if !self.variants.is_empty() => {
                 let variant = self.variants.iter().find(|(tag, _)| tag == bytes);
                 Cell::Text(&variant.ok_or_else(value::unknown_variant)?.1)
@@ -210,6 +240,15 @@ impl Column {
             Cell::Timestamp(date) if matches!(self.ty, Type::Time) => {
                 key::push_integer(date - i128::from(self.dates.0), out);
             }
+            Cell::Decimal(units, scale) => key::push_integer(self.units(units, scale)?, out),
+            Cell::Integer(number) if matches!(self.ty, Type::Decimal(_)) => {
+                key::push_integer(self.units(number, 0)?, out);
+            }
+            Cell::Uuid(bytes) => key::push(&Type::Uuid, &bytes, out)?,
+            Cell::Text(name) if self.ty.is_ordered_enum() => {
+                let rank = self.rank(name).ok_or_else(|| mismatch(&self.ty))?;
+                key::push_integer(rank.into(), out);
+            }
             Cell::Integer(number) | Cell::Timestamp(number) => key::push_integer(number, out),
             Cell::Date(days) => key::push_integer(days.into(), out),
             Cell::Duration(nanos) => key::push_integer(nanos.into(), out),
@@ -224,6 +263,14 @@ impl Column {
             }
         }
         Ok(())
+    }
+
+    /// A decimal in the units of this column.
+    fn units(&self, units: i128, scale: u8) -> Result<i128, Invalid> {
+        let Type::Decimal(own) = self.ty else {
+            return Err(mismatch(&self.ty));
+        };
+        decimal::rescale(units, scale, own).ok_or_else(|| mismatch(&self.ty))
     }
 
     fn push_field(
@@ -258,6 +305,9 @@ impl Column {
             (Type::Bytes | Type::FixedBytes(_), Cell::Bytes(bytes)) => {
                 return scalar::parse(ty, bytes, self.dates);
             }
+            (Type::Uuid, Cell::Uuid(bytes)) => return Ok(Scalar::Uuid(*bytes)),
+            (Type::Decimal(_), Cell::Integer(number)) => self.units(*number, 0)?,
+            (_, Cell::Decimal(units, scale)) => self.units(*units, *scale)?,
             (_, Cell::Integer(number)) => scalar::fit_integer(ty, *number)?,
             // The ends of the clock stand for "always" and "never", whatever the correction is.
             (Type::Time, Cell::Timestamp(date)) if ![0, u64::MAX.into()].contains(date) => {

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
 
 use crate::value::{self, Codec, malformed, tag, take_child, take_field};
-use crate::{Dates, Field, Invalid, Schema, Type, calendar, time};
+use crate::{Dates, Field, Invalid, Schema, Type, calendar, decimal, time, uuid};
 
 impl Schema {
     /// The typed JSON of an encoded value, without its secret fields.
@@ -30,6 +30,7 @@ impl<'a> Codec<'a> {
             Type::Text => str::from_utf8(bytes).map_err(|_| malformed())?.into(),
             Type::FixedBytes(length) if bytes.len() != *length as usize => return Err(malformed()),
             Type::Bytes | Type::FixedBytes(_) => STANDARD.encode(bytes).into(),
+            Type::Uuid => uuid::show(&value::uuid(bytes)?).into(),
             Type::List(item) => {
                 let mut items = Vec::new();
                 while !bytes.is_empty() {
@@ -107,9 +108,14 @@ impl<'a> Codec<'a> {
         let mut object = Map::new();
         for (field, (_, slot)) in fields.iter().zip(slots) {
             let (ty, is_optional) = self.schema.without_option(&field.ty);
-            let json = match slot {
+            let default = if slot.is_none() {
+                self.default_of(field)?
+            } else {
+                None
+            };
+            let json = match slot.or(default.as_deref()) {
                 None if !is_optional => return Err(Invalid::missing(&field.name)),
-                _ if field.secret => continue,
+                _ if field.secret && !self.shows_secrets => continue,
                 None => {
                     let bytes = field.name.len() + r#""":null,"#.len();
                     let Some(left) = self.absent_bytes_left.checked_sub(bytes) else {
@@ -135,6 +141,7 @@ pub(crate) fn integer_json(ty: &Type, number: i128, dates: Dates) -> Value {
         Type::Duration => time::show_duration(number as u64).into(),
         Type::Timestamp => calendar::show_timestamp(number).into(),
         Type::Date => calendar::show_date(number).into(),
+        Type::Decimal(scale) => decimal::show(number, *scale).into(),
         Type::I64 | Type::U64 => number.to_string().into(),
         _ => (number as i64).into(),
     }

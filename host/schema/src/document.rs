@@ -240,6 +240,34 @@ pub struct Table {
     pub indexes: Vec<Index>,
     /// Whether clients may watch and read its rows without being admins.
     pub watchable: bool,
+    /// The rows to which its rows refer.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub references: Vec<ForeignKey>,
+}
+
+/// A reference: fields that have the primary key of a row that exists, unless one of them is absent.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ForeignKey {
+    /// One for each field of the other table's primary key, in that order.
+    pub fields: Vec<String>,
+    /// The other table. It can be the same one.
+    pub table: String,
+    /// What a deletion in the other table does.
+    pub on_delete: OnDelete,
+}
+
+/// What becomes of a row when the one to which it refers is deleted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OnDelete {
+    /// The command is refused.
+    #[default]
+    Refuse,
+    /// It is deleted too.
+    Cascade,
+    /// The optional fields of its reference become absent.
+    Absent,
 }
 
 /// A secondary index.
@@ -256,6 +284,24 @@ pub struct Index {
     /// the same bytes for equal floats.
     #[serde(skip_serializing_if = "is_default")]
     pub encoding: u8,
+    /// A hash of the ranks and defaults on which its entries and sums depend, or 0 without any. hostd sets it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub basis: u32,
+    /// The counts and sums that it keeps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub totals: Option<Totals>,
+}
+
+/// An index counts its rows: all of them, those with each value of its first field, of its first two fields, and so on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Totals {
+    /// For how many leading fields; `None` for all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub depth: Option<u8>,
+    /// The fields whose sums it keeps beside each count: integers, decimals or durations.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub sums: Vec<String>,
 }
 
 /// A topic whose events have a type.
@@ -352,6 +398,10 @@ pub enum Type {
     Timestamp,
     /// A day of the years 1 to 9999 in the Gregorian calendar, in days since 1970-01-01.
     Date,
+    /// An exact number of at most 28 digits, of which so many follow the point. It is stored without the point.
+    Decimal(u8),
+    /// 16 bytes.
+    Uuid,
     Option(Box<Type>),
     List(Box<Type>),
     Tuple(Vec<Type>),
@@ -381,6 +431,9 @@ pub struct Field {
     /// Whether watches, `hostctl data`, dry runs and logs leave it out.
     #[serde(skip_serializing_if = "is_default")]
     pub secret: bool,
+    /// What a required field has in a record that lacks it: the value encoding, in hexadecimal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub default: Option<String>,
     /// For people.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub summary: String,
@@ -395,6 +448,9 @@ pub struct Variant {
     /// The type of its value, if it has one.
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
     pub ty: Option<Type>,
+    /// Its position from 0, if the enum sorts in its declared order and not by name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rank: Option<u32>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use crate::route::is_same_name;
 use crate::scalar::{self, Scalar, mismatch};
 use crate::value::{Codec, UnknownFields, push_child, tag};
-use crate::{Dates, Field, Invalid, Schema, Type, Variant, time};
+use crate::{Dates, Field, Invalid, Schema, Type, Variant, decimal, time};
 
 /// Rust does not promise the bits of its own NaN, and all replicas must write the same ones.
 pub(crate) const NAN: f64 = f64::from_bits(0x7ff8_0000_0000_0000);
@@ -143,6 +143,7 @@ impl<'a> Codec<'a> {
             }
             match given {
                 None | Some(Value::Null) if is_optional => {}
+                None if field.default.is_some() => self.push_default(field, out)?,
                 None => return Err(Invalid::missing(&field.name)),
                 Some(json) => {
                     out.extend(tag(&field.name));
@@ -218,6 +219,10 @@ pub(crate) fn scalar_of<'j>(
         }
         (_, Value::String(text)) => return scalar::parse(ty, text.as_bytes(), dates),
         (Type::Text, _) => return Err(Invalid::must_be("text")),
+        (Type::Decimal(scale), Value::Number(number)) => {
+            let whole = number.as_i128().ok_or_else(scalar::inexact)?;
+            decimal::parse(&whole.to_string(), *scale).map(Scalar::Integer)
+        }
         (_, Value::Number(number)) => match number.as_i128() {
             Some(number) => Some(Scalar::Integer(scalar::fit_integer(ty, number)?)),
             None => None,

@@ -57,9 +57,9 @@ impl<'a> Codec<'a> {
             }
             Type::Text | Type::Bytes => take_escaped(input)?,
             Type::FixedBytes(length) => take(input, *length as usize)?.to_vec(),
-            Type::Bool => {
-                let json = self.decode(ty, take(input, 1)?, depth)?;
-                parts.push(json.to_string().into_bytes());
+            Type::Bool | Type::Uuid => {
+                let json = self.unpack(ty, input, depth)?;
+                parts.push(plain_text(json.clone()).into_bytes());
                 return Ok(json);
             }
             _ => {
@@ -84,6 +84,7 @@ impl<'a> Codec<'a> {
             Type::Unit => Ok(Value::Null),
             Type::Bool => self.decode(ty, take(input, 1)?, depth),
             Type::FixedBytes(length) => self.decode(ty, take(input, *length as usize)?, depth),
+            Type::Uuid => self.decode(ty, take(input, 16)?, depth),
             Type::F64 => self.decode(ty, take(input, 8)?, depth),
             Type::F32 => {
                 let bytes = take(input, 4)?.try_into().map_err(|_| malformed())?;
@@ -158,7 +159,7 @@ fn integer_layout(ty: &Type) -> Result<(usize, bool), Invalid> {
         Type::I16 => (2, true),
         Type::I32 | Type::Date => (4, true),
         Type::I64 => (8, true),
-        Type::I128 | Type::Timestamp => (16, true),
+        Type::I128 | Type::Timestamp | Type::Decimal(_) => (16, true),
         _ => return Err(not_a_value()),
     })
 }

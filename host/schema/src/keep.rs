@@ -15,9 +15,13 @@ impl Schema {
         while let Some(ty) = pending.pop() {
             pending.extend(ty.children());
             words.push(ty.children().len().to_string());
+            words.extend(ty.is_ordered_enum().then(|| "ordered".into()));
             match ty {
                 Type::Record(fields) => {
                     words.extend(fields.iter().map(|it| format!("field {}", it.name)));
+                    let default =
+                        |it: &Field| Some(format!("{}={}", it.name, it.default.as_ref()?));
+                    words.extend(fields.iter().filter_map(default));
                 }
                 Type::Enum(variants) => words.extend(
                     variants
@@ -47,7 +51,13 @@ impl Schema {
     ) -> Result<Vec<u8>, Invalid> {
         let mut out = Vec::with_capacity(old.len().max(new.len()));
         let keeper = Keeper { schema: self, keep };
-        keeper.record(self.row_fields(table), [old, new], 0, &mut out)?;
+        // Items of lists are paired by what a reader sees of them. Without an old row, nothing stays.
+        let old = if old.is_empty() {
+            old.into()
+        } else {
+            self.with_defaults(table, old)
+        };
+        keeper.record(self.row_fields(table), [&old, new], 0, &mut out)?;
         Ok(out)
     }
 }

@@ -11,11 +11,12 @@ const BYTES: u8 = 0x01;
 const TEXT: u8 = 0x02;
 /// An integer with n bytes has the code `ZERO + n`, or `ZERO - n` if it is negative.
 const ZERO: u8 = 0x14;
-/// An integer of this many bytes has its length after the code, in one's complement if it is negative.
+/// An integer of this many bytes or more has its length after the code, in one's complement if it is negative.
 const LONG: u8 = 9;
 const FLOAT: u8 = 0x21;
 const FALSE: u8 = 0x26;
 const TRUE: u8 = 0x27;
+const UUID: u8 = 0x30;
 /// Follows a zero that does not end its string.
 const ESCAPE: u8 = 0xff;
 const SIGN: u64 = 1 << 63;
@@ -26,11 +27,14 @@ pub(crate) fn push(ty: &Type, value: &[u8], out: &mut Vec<u8>) -> Result<(), Inv
         Type::Bool => out.push(if value::boolean(value)? { TRUE } else { FALSE }),
         Type::Text => push_text(value, out),
         Type::Bytes | Type::FixedBytes(_) => push_string(BYTES, value, out),
-        Type::Enum(variants) => push_string(
-            TEXT,
-            value::variant(variants, value)?.0.name.as_bytes(),
-            out,
-        ),
+        Type::Enum(variants) => {
+            let (variant, _) = value::variant(variants, value)?;
+            push_variant(&variant.name, variant.rank, out);
+        }
+        Type::Uuid => {
+            out.push(UUID);
+            out.extend(value::uuid(value)?);
+        }
         Type::F32 | Type::F64 => {
             let bits = value::float(value)?.to_bits();
             out.push(FLOAT);
@@ -39,6 +43,13 @@ pub(crate) fn push(ty: &Type, value: &[u8], out: &mut Vec<u8>) -> Result<(), Inv
         _ => push_integer(value::integer(ty, value)?, out),
     }
     Ok(())
+}
+
+pub(crate) fn push_variant(name: &str, rank: Option<u32>, out: &mut Vec<u8>) {
+    match rank {
+        Some(rank) => push_integer(rank.into(), out),
+        None => push_text(name.as_bytes(), out),
+    }
 }
 
 /// Appends a text.
@@ -91,13 +102,13 @@ pub(crate) fn push_integer(number: i128, out: &mut Vec<u8>) {
     let magnitude = number.unsigned_abs();
     let length = 16 - (magnitude.leading_zeros() / 8) as u8;
     let (code, digits) = if number < 0 {
-        (ZERO - length, !magnitude)
+        (ZERO - length.min(LONG), !magnitude)
     } else {
-        (ZERO + length, magnitude)
+        (ZERO + length.min(LONG), magnitude)
     };
     out.push(code);
-    if length == LONG {
-        out.push(if number < 0 { !LONG } else { LONG });
+    if length >= LONG {
+        out.push(if number < 0 { !length } else { length });
     }
     out.extend(&digits.to_be_bytes()[usize::from(16 - length)..]);
 }
@@ -107,16 +118,22 @@ pub(crate) fn part_bytes(key: &[u8]) -> Option<usize> {
     let bytes = match *key.first()? {
         NONE | FALSE | TRUE => 1,
         FLOAT => 9,
+        UUID => 17,
         BYTES | TEXT => {
             1 + (1..key.len()).find(|at| key[*at] == 0 && key.get(at + 1) != Some(&ESCAPE))?
         }
         code => match code.abs_diff(ZERO) {
             digits @ ..LONG => 1 + usize::from(digits),
-            LONG => 2 + usize::from(LONG),
+            LONG => 2 + usize::from(long_length(code, *key.get(1)?).unwrap_or(LONG)),
             _ => return None,
         },
     };
     (bytes <= key.len()).then_some(bytes)
+}
+
+/// The number of bytes of a long integer, from the byte after its code. A decimal has at most 12.
+fn long_length(code: u8, stored: u8) -> Option<u8> {
+    Some(if code < ZERO { !stored } else { stored }).filter(|length| (LONG..=12).contains(length))
 }
 
 /// Gives equal floats the same bytes: -0 becomes 0, and every NaN the one that sorts after infinity.
@@ -157,6 +174,12 @@ pub(crate) fn take(ty: &Type, key: &mut &[u8]) -> Result<Vec<u8>, Invalid> {
     let mut value = Vec::new();
     match (ty, *key.split_off_first().ok_or_else(malformed)?) {
         (Type::Bool, code @ (FALSE | TRUE)) => Scalar::Bool(code == TRUE).encode(&mut value),
+        (Type::Uuid, UUID) => value.extend(key.split_off(..16).ok_or_else(malformed)?),
+        (Type::Enum(variants), code) if ty.is_ordered_enum() => {
+            let rank = take_integer(code, key).and_then(|rank| usize::try_from(rank).ok());
+            let variant = rank.and_then(|rank| variants.get(rank));
+            Scalar::Variant(&variant.ok_or_else(malformed)?.name).encode(&mut value);
+        }
         (Type::Text | Type::Enum(_), TEXT) | (Type::Bytes | Type::FixedBytes(_), BYTES) => {
             let string = take_string(key).ok_or_else(malformed)?;
             scalar::parse(ty, &string, Dates::default())?.encode(&mut value);
@@ -189,10 +212,10 @@ fn take_string(key: &mut &[u8]) -> Option<Vec<u8>> {
 
 /// Accepts only the shortest form, so that two keys never have the same text.
 fn take_integer(code: u8, key: &mut &[u8]) -> Option<i128> {
-    let length = Some(code.abs_diff(ZERO)).filter(|length| *length <= LONG)?;
+    let mut length = Some(code.abs_diff(ZERO)).filter(|length| *length <= LONG)?;
     let (sign, flip) = if code < ZERO { (-1, 0xff) } else { (1, 0) };
     if length == LONG {
-        *key = key.strip_prefix(&[LONG ^ flip])?;
+        length = long_length(code, *key.split_off_first()?)?;
     }
     let digits = key.split_off(..usize::from(length))?;
     let magnitude = digits

@@ -14,7 +14,9 @@ mod call;
 mod cell;
 mod column;
 mod compare;
+pub mod decimal;
 mod decode;
+mod defaults;
 mod document;
 mod encode;
 mod id_field;
@@ -33,6 +35,7 @@ mod paths;
 mod pieces;
 mod projection;
 mod redis;
+mod relations;
 mod reply;
 pub mod route;
 mod scalar;
@@ -45,6 +48,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod time;
+pub mod uuid;
 mod validate;
 mod value;
 mod warnings;
@@ -59,13 +63,17 @@ pub use cell::Cell;
 pub use column::Column;
 pub use compare::{Finding, Plugins, Report, Severity, Upgrade};
 pub use document::{
-    Argument, Command, Conversion, Deduplicate, Field, Handler, Index, Job, Kind, Missed, Route,
-    Schedule, Schema, Signature, SignatureStyle, Table, Topic, Type, Variant,
+    Argument, Command, Conversion, Deduplicate, Field, ForeignKey, Handler, Index, Job, Kind,
+    Missed, OnDelete, Route, Schedule, Schema, Signature, SignatureStyle, Table, Topic, Totals,
+    Type, Variant,
 };
 pub use id_field::IdField;
 pub use invalid::Invalid;
 pub use invariants::Invariant;
-pub use layout::{Fields, Layout, Layouts, Order, Selection, is_cursor, project};
+pub use layout::{
+    End, Fields, Groups, Layout, Layouts, Link, Order, Selection, TOTALS_TAG, Total, is_cursor,
+    project,
+};
 pub use merge::SCHEMA_BYTES_MAX;
 pub use migration::{Ledger, Leftover, Pair, Transition, Wipes};
 pub use pieces::{Pieces, Reference};
@@ -81,5 +89,5 @@ pub use signature::{DeliveryKey, GITHUB_DELIVERY};
 pub use stored_row::{StoredRow, changed_fields};
 pub use table::{COUNTER_TAG, INDEX_TAG, JOB_TAG, ROW_TAG, SEQUENCE_TAG, table_prefix};
 pub use time::{Dates, parse_duration, show_date};
-pub use value::UnknownFields;
+pub use value::{UnknownFields, push_integer};
 pub use zone::{Zone, bundled_zones, bundled_zones_version, check_zones};

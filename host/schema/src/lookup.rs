@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use crate::value::DEPTH_MAX;
-use crate::{Argument, Command, Schema, Table, Topic, Type, calendar};
+use crate::{Argument, Command, Schema, Table, Topic, Type, calendar, decimal};
 
 impl Schema {
     /// The command with this name, in any case.
@@ -39,7 +39,7 @@ impl Schema {
     }
 
     /// Whether the plugin works only on a host that reads its schema: it has tables, topics, compound arguments,
-    /// timestamps or dates.
+    /// timestamps, dates, decimals or UUIDs.
     pub fn needs_host(&self) -> bool {
         let mut arguments = self.commands.iter().flat_map(|command| &command.arguments);
         let is_encoded =
@@ -48,6 +48,13 @@ impl Schema {
             || !self.topics.is_empty()
             || arguments.any(is_encoded)
             || self.needs_version_13()
+            || self.needs_version_14()
+    }
+
+    /// Whether it has decimals or UUIDs, which nodes cannot read before cluster version 14.
+    pub fn needs_version_14(&self) -> bool {
+        self.all_types()
+            .any(|ty| matches!(ty, Type::Decimal(_) | Type::Uuid))
     }
 
     /// Whether hostd 0.3.0 refuses this schema, so that all nodes must do so before cluster version 13.
@@ -65,7 +72,7 @@ impl Schema {
     }
 
     /// Every type that is written anywhere in the document.
-    fn all_types(&self) -> impl Iterator<Item = &Type> {
+    pub(crate) fn all_types(&self) -> impl Iterator<Item = &Type> {
         let arguments = self.commands.iter().flat_map(|command| &command.arguments);
         (arguments.map(|argument| &argument.ty))
             .chain(self.commands.iter().map(|command| &command.reply))
@@ -126,6 +133,7 @@ impl Type {
             Type::Time | Type::Duration => Type::U64.integers(),
             Type::Timestamp => Some(calendar::TIMESTAMPS),
             Type::Date => Some(calendar::DATES),
+            Type::Decimal(_) => Some(-decimal::UNITS_MAX..=decimal::UNITS_MAX),
             _ => self.integers(),
         }
     }
@@ -135,11 +143,22 @@ impl Type {
         matches!(self, Type::Enum(variants) if variants.iter().all(|variant| variant.ty.is_none()))
     }
 
+    /// Whether it is an enum that sorts in its declared order.
+    pub fn is_ordered_enum(&self) -> bool {
+        matches!(self, Type::Enum(variants) if variants.first().is_some_and(|it| it.rank.is_some()))
+    }
+
     /// Whether a resolved type can be a part of a key, and an argument in plain text.
     pub(crate) fn is_scalar(&self) -> bool {
         let is_simple = matches!(
             self,
-            Type::Bool | Type::F32 | Type::F64 | Type::Text | Type::Bytes | Type::FixedBytes(_)
+            Type::Bool
+                | Type::F32
+                | Type::F64
+                | Type::Text
+                | Type::Bytes
+                | Type::FixedBytes(_)
+                | Type::Uuid
         );
         is_simple || self.stored_integers().is_some() || self.is_plain_enum()
     }

@@ -23,6 +23,7 @@ impl Schema {
         schema.declared = exported.is_some();
         schema.merge(description)?;
         if schema.declared {
+            schema.index_references();
             schema.choose_encodings(false);
             schema.validate()?;
             schema.mark_secret_arguments();
@@ -195,11 +196,12 @@ impl Argument {
         }
         if matches!(self.kind, Kind::Flag(_)) {
             // Replacing the type would hide from `needs_version_13` what hostd 0.3.0 cannot parse.
-            if self
-                .ty
-                .descendants()
-                .any(|ty| matches!(ty, Type::Timestamp | Type::Date))
-            {
+            if self.ty.descendants().any(|ty| {
+                matches!(
+                    ty,
+                    Type::Timestamp | Type::Date | Type::Decimal(_) | Type::Uuid
+                )
+            }) {
                 return Err("a flag must be a `bool`".into());
             }
             self.ty = Type::Bool;

@@ -5,7 +5,7 @@ use serde_bytes::ByteBuf;
 
 use crate::named::Named;
 use crate::reply::Absent;
-use crate::scalar::parse_integer;
+use crate::scalar::{inexact, parse_integer};
 use crate::{ABSENT, Argument, Command, Dates, Invalid, Kind, Schema, Type, time};
 
 impl Schema {
@@ -117,6 +117,7 @@ impl Schema {
         Ok(match value {
             Reply::Nil | Reply::Ok => return Err(Invalid::must_be("a value")),
             Reply::Integer(number) => number.to_string().into(),
+            Reply::Double(_) if matches!(ty, Type::Decimal(_)) => return Err(inexact()),
             Reply::Double(number) => number.to_string().into(),
             Reply::Text(text) => text.as_bytes().into(),
             Reply::Bytes(bytes) => bytes.clone(),

@@ -62,7 +62,7 @@ impl Schema {
                 integer(parse_integer(digits.as_bytes())?)?
             }
             // They are text. An integer, such as a caller's `time`, has another meaning than the stored one.
-            (Type::Timestamp | Type::Date, _) => return None,
+            (Type::Timestamp | Type::Date | Type::Decimal(_), _) => return None,
             (_, Reply::Integer(number)) => integer((*number).into())?,
             (Type::List(ty), Reply::Array(items)) => {
                 items.iter().map(|item| child(ty, item)).collect()

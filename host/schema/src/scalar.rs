@@ -2,15 +2,16 @@
 //! of `guest-sdk/src/arguments.rs`.
 
 use crate::value::{Codec, is_ascii, not_a_value, push_integer, tag};
-use crate::{Dates, Invalid, Type, Variant, calendar, time};
+use crate::{Dates, Invalid, Type, Variant, calendar, decimal, time, uuid};
 
 /// A scalar that was read from text.
 #[derive(Clone, Copy)]
 pub(crate) enum Scalar<'a> {
     Bool(bool),
-    /// Also a time, a duration, a timestamp or a date.
+    /// Also a time, a duration, a timestamp, a date or the units of a decimal.
     Integer(i128),
     Float(f64),
+    Uuid([u8; 16]),
     /// Also text.
     Bytes(&'a [u8]),
     /// The name of a variant without a value.
@@ -25,6 +26,7 @@ impl Scalar<'_> {
             Scalar::Integer(number) => push_integer(number, out),
             Scalar::Float(number) => out.extend(number.to_le_bytes()),
             Scalar::Bytes(bytes) => out.extend(bytes),
+            Scalar::Uuid(bytes) => out.extend(bytes),
             Scalar::Variant(name) => out.extend(tag(name)),
         }
     }
@@ -58,6 +60,10 @@ pub(crate) fn parse<'a>(ty: &Type, bytes: &'a [u8], dates: Dates) -> Result<Scal
             .and_then(calendar::parse_timestamp)
             .map(Scalar::Integer),
         Type::Date => text().and_then(calendar::parse_date).map(Scalar::Integer),
+        Type::Decimal(scale) => text()
+            .and_then(|text| decimal::parse(text, *scale))
+            .map(Scalar::Integer),
+        Type::Uuid => text().and_then(uuid::parse).map(Scalar::Uuid),
         Type::Enum(variants) => {
             let is_known = |name: &&str| variants.iter().any(|v| v.name == *name && v.ty.is_none());
             text().filter(is_known).map(Scalar::Variant)
@@ -83,10 +89,22 @@ pub(crate) fn mismatch(ty: &Type) -> Invalid {
             "a timestamp such as 2025-01-31T12:00:00Z, with Z or an offset, in the years 1 to 9999",
         ),
         Type::Date => Invalid::must_be("a date such as 2025-01-31, in the years 1 to 9999"),
+        Type::Decimal(scale) => Invalid::must_be(format_args!(
+            "a decimal with at most {} digits before the point and {scale} after it",
+            decimal::DIGITS_MAX.saturating_sub(*scale)
+        )),
+        Type::Uuid => Invalid::must_be("a UUID such as 123e4567-e89b-12d3-a456-426614174000"),
         Type::Enum(variants) => one_of(variants),
         _ if ty.integers().is_some() => Invalid::must_be("an integer in range"),
         _ => not_a_value(),
     }
+}
+
+/// The error for a float in the place of a decimal. Its digits may have been rounded already.
+pub(crate) fn inexact() -> Invalid {
+    Invalid::must_be(
+        "a decimal as text, such as \"12.5\" with the quotes: a float may have lost digits",
+    )
 }
 
 fn one_of(variants: &[Variant]) -> Invalid {
@@ -180,6 +198,10 @@ pub(crate) fn is_plainly_valid(ty: &Type, bytes: &[u8]) -> bool {
 /// Checks a scalar argument of a resolved type. Returns what the guest gets instead, if anything.
 pub(crate) fn check_argument(ty: &Type, bytes: &[u8]) -> Result<Option<Vec<u8>>, Invalid> {
     let text = || str::from_utf8(bytes).ok();
+    let instead = |canonical: Option<String>| {
+        let canonical = canonical.ok_or_else(|| mismatch(ty))?;
+        Ok((canonical.as_bytes() != bytes).then(|| canonical.into_bytes()))
+    };
     match ty {
         Type::Time => text().ok_or_else(not_a_time).and_then(check_time),
         // Before cluster version 13, an argument may be longer than a duration that is stored.
@@ -189,9 +211,13 @@ pub(crate) fn check_argument(ty: &Type, bytes: &[u8]) -> Result<Option<Vec<u8>>,
             .ok_or_else(|| mismatch(ty)),
         Type::Timestamp => {
             let unix_ns = text().and_then(calendar::parse_timestamp);
-            let canonical = calendar::show_timestamp(unix_ns.ok_or_else(|| mismatch(ty))?);
-            Ok((canonical.as_bytes() != bytes).then(|| canonical.into_bytes()))
+            instead(unix_ns.map(calendar::show_timestamp))
         }
+        Type::Decimal(scale) => {
+            let units = text().and_then(|text| decimal::parse(text, *scale));
+            instead(units.map(|units| decimal::show(units, *scale)))
+        }
+        Type::Uuid => instead(text().and_then(uuid::parse).as_ref().map(uuid::show)),
         _ => parse(ty, bytes, Dates::default()).map(|_| None),
     }
 }

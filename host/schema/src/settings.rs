@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::merge::types_containing;
-use crate::value::Codec;
+use crate::value::{Codec, from_hex};
 use crate::{Dates, Invalid, Schema, Type};
 
 /// Limit for an encoded value. A plugin pays for its bytes in each call that reads it.
@@ -229,15 +229,6 @@ impl SettingType {
 
 fn parse_json(text: &str) -> Result<Value, Invalid> {
     serde_json::from_str(text).map_err(|_| Invalid::must_be("valid JSON"))
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let (pairs, []) = text.as_bytes().as_chunks::<2>() else {
-        return None;
-    };
-    let digit = |byte: u8| char::from(byte).to_digit(16);
-    let byte = |&[high, low]: &[u8; 2]| Some((digit(high)? * 16 + digit(low)?) as u8);
-    pairs.iter().map(byte).collect()
 }
 
 #[cfg(test)]

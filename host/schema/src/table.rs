@@ -1,5 +1,6 @@
 //! Where rows, index entries and jobs are in a plugin's state, and primary keys as text.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use serde_json::Value;
@@ -46,6 +47,13 @@ impl Table {
         let mut definition = format!("{}({}){unique}", self.name, index.fields.join(","));
         if index.encoding > 0 {
             let _ = write!(definition, " {}", index.encoding);
+        }
+        if let Some(totals) = &index.totals {
+            let (depth, sums) = (totals.depth_in(index), totals.sums.join(","));
+            let _ = write!(definition, " totals {depth}({sums})");
+        }
+        if index.basis > 0 {
+            let _ = write!(definition, " basis {}", index.basis);
         }
         let mut prefix = [INDEX_TAG; 5];
         prefix[1..].copy_from_slice(&value::hash(&definition).to_be_bytes());
@@ -220,7 +228,8 @@ impl Schema {
         let mut is_unique = index.unique;
         for name in &index.fields {
             let (ty, is_optional) = self.field_type(table, name)?;
-            match value::field(row, name)? {
+            let default = self.field(table, name).and_then(Field::default_value);
+            match value::field(row, name)?.or(default.as_deref()) {
                 Some(value) => {
                     key::push(ty, value, &mut key).map_err(|error| error.within(name))?;
                 }
@@ -240,6 +249,7 @@ impl Schema {
     /// Chooses the encodings of the indexes. Those that hostd keeps get the newer one only where it makes a difference, so
     /// that an upgrade rebuilds no others.
     pub(crate) fn choose_encodings(&mut self, is_kept_by_host: bool) {
+        let mut ranks = BTreeMap::new();
         let mut tables = std::mem::take(&mut self.tables);
         for table in &mut tables {
             let mut indexes = std::mem::take(&mut table.indexes);
@@ -250,10 +260,38 @@ impl Schema {
                     _ => false,
                 };
                 index.encoding = index.fields.iter().any(differs).into();
+                index.basis = self.basis(table, index, &mut ranks);
             }
             table.indexes = indexes;
         }
         self.tables = tables;
+    }
+
+    /// See [`Index::basis`]. `ranks` has the hashes of the enums so far, because many indexes can share a large one.
+    fn basis(&self, table: &Table, index: &Index, ranks: &mut BTreeMap<*const Type, u32>) -> u32 {
+        let sums = index.totals.iter().flat_map(|totals| &totals.sums);
+        let names: BTreeSet<_> = index.fields.iter().chain(sums).collect();
+        let mut text = String::new();
+        for field in names.into_iter().filter_map(|name| self.field(table, name)) {
+            if let Some(default) = &field.default {
+                let _ = write!(text, "{}={default};", field.name);
+            }
+            let (ty, _) = self.without_option(&field.ty);
+            if let ty @ Type::Enum(variants) = self.item_type(ty).unwrap_or(ty)
+                && ty.is_ordered_enum()
+            {
+                let hash = ranks.entry(ty).or_insert_with(|| {
+                    let tags: Vec<_> = variants.iter().map(|it| value::tag(&it.name)).collect();
+                    value::hash_bytes(tags.as_flattened())
+                });
+                let _ = write!(text, "{}<{hash};", field.name);
+            }
+        }
+        if text.is_empty() {
+            0
+        } else {
+            value::hash(&text).max(1)
+        }
     }
 
     /// The resolved type of the items, if a resolved type is a list.

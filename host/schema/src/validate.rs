@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use hostd_protocol::Limits;
 
 use crate::value::{DEPTH_MAX, tag};
-use crate::{Argument, Command, Conversion, Field, Kind, Pieces, Schema, Table, Type};
+use crate::{
+    Argument, Command, Conversion, Field, Kind, Pieces, Schema, Table, Type, Variant, decimal,
+};
 
 /// The longest name of a table, index, topic, field or variant.
 const NAME_BYTES_MAX: usize = 128;
@@ -116,6 +118,7 @@ impl Schema {
         self.conversions
             .iter()
             .try_for_each(|conversion| validator.conversion(conversion))?;
+        self.validate_defaults(self.all_types())?;
         // Each part has a copy of the types that it shares with others.
         let mut bytes = 0;
         for part in self.stored_parts() {
@@ -143,7 +146,7 @@ impl Schema {
                 .and_then(|()| validator.ty(ty, Usage::Value))
                 .map_err(at("setting", name))?;
         }
-        Ok(())
+        self.validate_defaults(settings.iter().flat_map(|it| it.1.descendants()))
     }
 
     fn callee(&self, call: &str) -> Checked {
@@ -206,6 +209,7 @@ impl<'a> Validator<'a> {
                 Type::Option(_) => "optional",
                 Type::F32 | Type::F64 => "a float",
                 _ if field.secret => "secret",
+                _ if field.default.is_some() => "given a default",
                 _ => continue,
             };
             return Err(format!(
@@ -213,6 +217,7 @@ impl<'a> Validator<'a> {
                 field.name
             ));
         }
+        self.schema.validate_relations(table)?;
         at_most(KEY_PARTS_MAX, "indexes", table.indexes.len())?;
         distinct("indexes", table.indexes.iter().map(|index| &index.name))?;
         for index in &table.indexes {
@@ -323,7 +328,15 @@ impl<'a> Validator<'a> {
         root.descendants().try_for_each(|ty| match ty {
             Type::Ref(_) => self.reference(ty),
             Type::Record(fields) => tags("fields", fields.iter().map(|field| &field.name)),
-            Type::Enum(variants) => tags("variants", variants.iter().map(|variant| &variant.name)),
+            Type::Enum(variants) => {
+                tags("variants", variants.iter().map(|variant| &variant.name))?;
+                ranks(variants)
+            }
+            Type::Decimal(scale) => at_most(
+                decimal::DIGITS_MAX.into(),
+                "digits after a decimal's point",
+                (*scale).into(),
+            ),
             Type::PackedRecord(fields) => {
                 distinct("fields", fields.iter().map(|field| &field.name))
             }
@@ -382,6 +395,18 @@ fn tags<'n>(what: &str, names: impl ExactSizeIterator<Item = &'n String> + Clone
                 "the {what} `{other}` and `{name}` have the same tag; rename one"
             ));
         }
+    }
+    Ok(())
+}
+
+fn ranks(variants: &[Variant]) -> Checked {
+    let is_ranked =
+        |(variant, rank): (&Variant, u32)| variant.rank == Some(rank) && variant.ty.is_none();
+    if variants.iter().any(|it| it.rank.is_some()) && !variants.iter().zip(0..).all(is_ranked) {
+        return Err(
+            "the variants of an ordered enum must have the ranks 0, 1, 2 and so on, and no values"
+                .into(),
+        );
     }
     Ok(())
 }

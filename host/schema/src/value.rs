@@ -77,6 +77,8 @@ pub(crate) struct Codec<'a> {
     pub(crate) absent_bytes_left: usize,
     /// As [`Column::has_json_numbers`](crate::Column::has_json_numbers).
     pub(crate) has_json_numbers: bool,
+    /// Whether JSON has the secret fields: to check or compare values, never to show them.
+    pub(crate) shows_secrets: bool,
 }
 
 impl<'a> Codec<'a> {
@@ -89,6 +91,7 @@ impl<'a> Codec<'a> {
             steps_left: STEPS_MAX,
             absent_bytes_left: 0,
             has_json_numbers: false,
+            shows_secrets: false,
         }
     }
 
@@ -139,7 +142,7 @@ pub(crate) fn not_a_value() -> Invalid {
 }
 
 /// Two's complement, little-endian, in the fewest bytes.
-pub(crate) fn push_integer(number: i128, out: &mut Vec<u8>) {
+pub fn push_integer(number: i128, out: &mut Vec<u8>) {
     if number != 0 {
         let magnitude = if number < 0 { !number } else { number };
         let bits_with_sign = 129 - magnitude.leading_zeros() as usize;
@@ -150,14 +153,19 @@ pub(crate) fn push_integer(number: i128, out: &mut Vec<u8>) {
 /// Reads an integer, a time or a duration, and checks its range.
 pub(crate) fn integer(ty: &Type, bytes: &[u8]) -> Result<i128, Invalid> {
     let range = ty.stored_integers().ok_or_else(not_a_value)?;
+    Some(any_integer(bytes)?)
+        .filter(|number| range.contains(number))
+        .ok_or_else(malformed)
+}
+
+#[inline]
+pub(crate) fn any_integer(bytes: &[u8]) -> Result<i128, Invalid> {
     let is_negative = bytes.last().is_some_and(|last| *last >= 0x80);
     let mut wide = [if is_negative { 0xff } else { 0 }; 16];
     wide.get_mut(..bytes.len())
         .ok_or_else(malformed)?
         .copy_from_slice(bytes);
-    Some(i128::from_le_bytes(wide))
-        .filter(|number| range.contains(number))
-        .ok_or_else(malformed)
+    Ok(i128::from_le_bytes(wide))
 }
 
 pub(crate) fn float(bytes: &[u8]) -> Result<f64, Invalid> {
@@ -165,6 +173,10 @@ pub(crate) fn float(bytes: &[u8]) -> Result<f64, Invalid> {
         .try_into()
         .map(f64::from_le_bytes)
         .map_err(|_| malformed())
+}
+
+pub(crate) fn uuid(bytes: &[u8]) -> Result<[u8; 16], Invalid> {
+    bytes.try_into().map_err(|_| malformed())
 }
 
 pub(crate) fn boolean(bytes: &[u8]) -> Result<bool, Invalid> {
@@ -258,4 +270,13 @@ pub(crate) fn field<'b>(mut record: &'b [u8], name: &str) -> Result<Option<&'b [
         }
     }
     Ok(found)
+}
+
+pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
+    let (pairs, []) = text.as_bytes().as_chunks::<2>() else {
+        return None;
+    };
+    let digit = |byte: u8| char::from(byte).to_digit(16);
+    let byte = |&[high, low]: &[u8; 2]| Some((digit(high)? * 16 + digit(low)?) as u8);
+    pairs.iter().map(byte).collect()
 }

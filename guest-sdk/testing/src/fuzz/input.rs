@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use hostd_schema::{Schema, Type};
+use hostd_schema::{Schema, Type, decimal, uuid};
 use serde_json::Value;
 
 /// Of a slot, a field, or a kind of entities.
@@ -137,6 +137,8 @@ impl Leaf {
             (Type::Bool, _) => matches!(text, "true" | "false"),
             (Type::F32 | Type::F64, _) => text.parse::<f64>().is_ok_and(f64::is_finite),
             (Type::Enum(variants), _) => variants.iter().any(|it| it.name == text),
+            (Type::Decimal(scale), _) => decimal::parse(text, *scale).is_some(),
+            (Type::Uuid, _) => uuid::parse(text).is_some(),
             _ => true,
         }
     }
@@ -145,7 +147,8 @@ impl Leaf {
     pub(super) fn set(&mut self, text: &str) -> bool {
         let takes = self.takes(text);
         if takes {
-            let bare = (!self.value.is_string()).then(|| text.parse().ok());
+            let is_text = self.value.is_string() || matches!(*self.ty, Type::Decimal(_));
+            let bare = (!is_text).then(|| text.parse().ok());
             self.value = bare.flatten().unwrap_or_else(|| text.into());
         }
         takes
@@ -165,6 +168,7 @@ impl Leaf {
                     && !text.contains([' ', ':', '/']);
                 is_named || is_code
             }
+            (Type::Uuid, _) => true,
             (ty, _) => is_named && ty.integers().is_some() && !name.ends_with("paid"),
         }
     }

@@ -2,7 +2,7 @@
 
 use hostd_protocol::TimeNs;
 use hostd_schema::calendar::parse_rfc3339;
-use hostd_schema::{Command, Kind, Schema, Type, show_date};
+use hostd_schema::{Command, Kind, Schema, Type, decimal, show_date, uuid};
 use serde_json::{Value, json};
 
 use super::dictionary::Dictionary;
@@ -12,6 +12,9 @@ use super::step::Word;
 
 const SECOND_NS: i128 = 1_000_000_000;
 const DAY: i128 = 86_400;
+
+/// It ends with digits, which [`numbered`] replaces.
+const UUID: &str = "00000000-0000-4000-8000-000000000000";
 
 /// Below it, lists are empty and options absent, so that recursive types end.
 const DEPTH_MAX: usize = 4;
@@ -90,6 +93,13 @@ impl Values<'_> {
             ty @ (Type::Time | Type::Timestamp | Type::Date) => {
                 self.near(ty, self.now.into()).into()
             }
+            Type::Decimal(scale) => {
+                let one = 10i128.pow((*scale).into());
+                let all = [0, 1, one, one, one * 5 / 2, one * 10 - 1, one * 100];
+                let units = self.random.one_of(all).min(decimal::UNITS_MAX);
+                decimal::show(units, *scale).into()
+            }
+            Type::Uuid => numbered(UUID, 1 + self.random.below(3)).into(),
             Type::FixedBytes(length) => self
                 .random
                 .one_of(["a", "b"])
@@ -122,6 +132,13 @@ impl Values<'_> {
     /// Another ordinary value for a leaf.
     pub(super) fn usual(&mut self, leaf: &Leaf) -> String {
         let own = leaf.text();
+        if let Type::Decimal(scale) = *leaf.ty
+            && let Some(units) = decimal::parse(&own, scale)
+            && self.random.percent(50)
+        {
+            let all = [units - 1, units + 1, units / 2, units / 3, units * 2];
+            return decimal::show(self.random.one_of(all), scale);
+        }
         if let Ok(number) = own.parse::<i64>().map(i128::from) {
             let constant = self
                 .random
@@ -165,6 +182,12 @@ impl Values<'_> {
         }
         match ty {
             Type::F32 | Type::F64 => self.random.one_of(["-1", "0", "1e30", "1e-30"]).into(),
+            Type::Decimal(scale) => {
+                let most = decimal::UNITS_MAX;
+                let all = [-most, -1, 0, most / 2 + 1, most];
+                decimal::show(self.random.one_of(all), *scale)
+            }
+            Type::Uuid => uuid::show(&[self.random.one_of([0, u8::MAX]); 16]),
             Type::Duration => self.random.one_of(["0s", "1ns", "36500d"]).into(),
             Type::Time | Type::Timestamp => self
                 .random

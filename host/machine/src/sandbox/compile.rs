@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::{
-    VERSION_DATABASES, VERSION_PENDING, VERSION_SCHEMA, VERSION_SETTINGS, VERSION_TABLES,
+    VERSION_DATABASES, VERSION_PENDING, VERSION_RELATIONS, VERSION_SCHEMA, VERSION_SETTINGS, VERSION_TABLES,
     VERSION_TIMESTAMPS,
 };
 use hostd_protocol::database::DATABASES_MAX;
@@ -70,6 +70,15 @@ impl Plugin {
     }
 }
 
+/// Whether an exported schema has this property.
+fn converts_only_listed(exported: &str) -> bool {
+    #[derive(serde::Deserialize)]
+    struct Document {
+        converts_only_listed: bool,
+    }
+    serde_json::from_str(exported).is_ok_and(|it: Document| it.converts_only_listed)
+}
+
 impl Engine {
     /// Validates and compiles a component. Further calls are free as long as the plugin is in use. If another thread
     /// compiles the component already, this waits for it: the log entry that activates a version can come before this
@@ -105,7 +114,8 @@ impl Engine {
         let has = |interface| imports::has(&component, interface);
         let is_typed = has("typed");
         let has_triggers = has("triggers");
-        let schema = self.schema(&code, &description, is_typed, has_triggers)?;
+        let has_relations = has("relations");
+        let schema = self.schema(&code, &description, &has)?;
         let (mut schema, schema_problem) = match schema {
             Ok(schema) => (schema, None),
             Err(problem) if is_typed => return Err(problem.into()),
@@ -162,6 +172,7 @@ impl Engine {
         let asks_claims = has("claims");
         let asks_more = asks_claims || has("deadlines");
         let cluster_version_min = match (is_typed || reaches_out || asks_more, is_extended) {
+            _ if has_relations || schema.needs_version_14() => VERSION_RELATIONS,
             _ if has("pending") => VERSION_PENDING,
             _ if has_settings => VERSION_SETTINGS,
             _ if is_application => VERSION_TABLES,
@@ -190,7 +201,9 @@ impl Engine {
             watched: Arc::new(watched.with_tables(&schema).map_err(PluginError::Schema)?),
             layouts: Arc::new(Layouts::new(&schema)),
             has_host_tables,
+            converts_only_listed: converts_only_listed(&exported),
             is_application,
+            has_imports_of_14: has_relations || has_settings || has("pending"),
             needs_zones,
             shapes: Shape::all_of(&schema),
             schema,
@@ -209,27 +222,31 @@ impl Engine {
         })
     }
 
-    /// The schema that a plugin exports, or the one that follows from its description. `is_typed` says whether it has
-    /// the import by which a hostd without schemas refuses it.
+    /// The schema that a plugin exports, or the one that follows from its description. `has` says whether it has an
+    /// import, by which an older hostd refuses it.
     fn schema(
         &self,
         code: &InstancePre<HostState>,
         description: &PluginDescription,
-        is_typed: bool,
-        has_triggers: bool,
+        has: &dyn Fn(&'static str) -> bool,
     ) -> Result<Result<Schema, PluginError>, Fault> {
         let exported = ask::<String>(self, code, "schema");
         let exported = sorted(exported)?.map_err(|rejection| rejection.to_string());
         let schema = exported.and_then(|mut text| {
-            if !has_triggers && let Some(rest) = without_triggers(&text) {
+            if !has("triggers") && let Some(rest) = without_triggers(&text) {
                 let (plugin, import) = (&description.name, imports::full_name("triggers"));
                 tracing::warn!(plugin, "routes and schedules are ignored without the import {import}");
                 text = rest;
             }
+            if !has("relations") && let Some(rest) = without_relations(&text) {
+                let (plugin, import) = (&description.name, imports::full_name("relations"));
+                tracing::warn!(plugin, "references, totals, defaults and ranks are ignored without the import {import}");
+                text = rest;
+            }
             let schema = Schema::new(description, Some(&*text).filter(|text| !text.is_empty()))?;
-            if schema.needs_host() && !is_typed {
+            if schema.needs_host() && !has("typed") {
                 return Err(format!(
-                    "it has tables, topics, compound arguments, timestamps or dates, so the component must import {}",
+                    "it has tables, topics, compound arguments, timestamps, dates, decimals or UUIDs, so the component must import {}",
                     imports::full_name("typed")
                 ));
             }
@@ -307,6 +324,37 @@ fn without_triggers(exported: &str) -> Option<String> {
         .filter_map(serde_json::Value::as_object_mut)
         .flat_map(|command| ["route", "schedule"].map(|name| command.remove(name)));
     (removed.flatten().count() > 0).then(|| document.to_string())
+}
+
+/// As [`without_triggers`], for the properties that need `relations`.
+fn without_relations(exported: &str) -> Option<String> {
+    use serde_json::Value;
+    if exported.len() > hostd_schema::SCHEMA_BYTES_MAX {
+        return None;
+    }
+    let mut document: Value = serde_json::from_str(exported).ok()?;
+    // Each value, with the name of the array that has it.
+    let (mut pending, mut has_any) = (vec![("", &mut document)], false);
+    while let Some((array, value)) = pending.pop() {
+        let Value::Object(object) = value else {
+            continue;
+        };
+        let property = match array {
+            "tables" => Some("references"),
+            "indexes" => Some("totals"),
+            "record" | "packed_record" => Some("default"),
+            "enum" | "packed_enum" => Some("rank"),
+            _ => None,
+        };
+        has_any |= property.and_then(|name| object.remove(name)).is_some();
+        for (name, value) in object {
+            match value {
+                Value::Array(items) => pending.extend(items.iter_mut().map(|it| (name.as_str(), it))),
+                value => pending.push(("", value)),
+            }
+        }
+    }
+    has_any.then(|| document.to_string())
 }
 
 /// An argument with a secret field is secret as a whole, wherever calls are shown.
@@ -414,6 +462,16 @@ mod tests {
         let rest = super::without_triggers(own).unwrap();
         assert_eq!(rest, r#"{"commands":[{"name":"a"},{}]}"#);
         assert_eq!(super::without_triggers(&rest), None);
+    }
+
+    #[test]
+    fn properties_of_an_older_plugin_are_no_relations() {
+        let own = r#"{"settings":[{"default":""}],"tables":[{"indexes":[{"totals":1}],
+            "row":{"record":[{"default":0,"type":{"enum":[{"rank":"a"}]}}]},"references":2}]}"#;
+        let rest = without_relations(own).unwrap();
+        let expected = r#"{"settings":[{"default":""}],"tables":[{"indexes":[{}],"row":{"record":[{"type":{"enum":[{}]}}]}}]}"#;
+        assert_eq!(rest, expected);
+        assert_eq!(without_relations(&rest), None);
     }
 
     #[test]

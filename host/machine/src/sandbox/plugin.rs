@@ -29,8 +29,12 @@ pub struct Plugin {
     pub(super) layouts: Arc<Layouts>,
     /// Whether it imports `tables`.
     pub(crate) has_host_tables: bool,
+    /// Whether `migrate-key` returns each key as it is, unless a conversion of the schema names its table or job.
+    pub(crate) converts_only_listed: bool,
     /// Whether it imports something of the world `application`, or of a later one.
     pub(crate) is_application: bool,
+    /// Whether it has an import that is new in cluster version 14.
+    pub(crate) has_imports_of_14: bool,
     /// Whether it imports `zones`, or has a schedule in one.
     pub(crate) needs_zones: bool,
     pub(super) shapes: Vec<Shape>,

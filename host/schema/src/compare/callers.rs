@@ -142,6 +142,9 @@ impl Callers<'_> {
             let severity = match difference {
                 Difference::OptionalFieldAdded
                 | Difference::NowOptional
+                | Difference::DefaultedFieldAdded
+                | Difference::DefaultChanged
+                | Difference::DefaultNowAbsent
                 | Difference::VariantAdded(_)
                 | Difference::Widened { .. } => Severity::Safe,
                 Difference::Unknown => continue,
@@ -163,6 +166,8 @@ impl Callers<'_> {
                 Difference::OptionalFieldAdded
                 | Difference::RequiredFieldAdded
                 | Difference::NowRequired
+                | Difference::DefaultedFieldAdded
+                | Difference::NowDefaulted
                 | Difference::VariantAdded(_)
                 | Difference::VariantRemoved(_) => Severity::Safe,
                 // Events and rows are JSON, in which both look alike. An untyped reply has a time as an integer.
@@ -170,6 +175,7 @@ impl Callers<'_> {
                     Severity::Safe
                 }
                 Difference::Unknown => continue,
+                _ if difference.is_of_default() => continue,
                 // Also a wider number: callers may not have room for it, and 64 bits are a string in JSON.
                 _ => Severity::Breaks,
             };

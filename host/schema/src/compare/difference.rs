@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::{Field, Schema, Type, Variant};
+use crate::value::Codec;
+use crate::{Dates, Field, Schema, Type, Variant};
 
 /// Types are nested no deeper than this. Beyond it they count as unknown.
 const DEPTH_MAX: usize = 64;
@@ -15,6 +16,13 @@ pub(super) enum Difference {
     FieldRemoved,
     NowOptional,
     NowRequired,
+    DefaultedFieldAdded,
+    /// An optional field is required now, and has a default.
+    NowDefaulted,
+    /// The reverse.
+    DefaultNowAbsent,
+    DefaultChanged,
+    DefaultRemoved,
     NoLongerSecret,
     VariantAdded(String),
     VariantRemoved(String),
@@ -41,6 +49,14 @@ impl Difference {
         matches!(self, Self::Retyped { old, new } if *old == name(&Type::Time) && *new == name(&Type::Timestamp))
     }
 
+    /// Whether it matters only for values that lack a field whose old type has a default.
+    pub(super) fn is_of_default(&self) -> bool {
+        matches!(
+            self,
+            Self::DefaultChanged | Self::DefaultRemoved | Self::DefaultNowAbsent
+        )
+    }
+
     pub(super) fn describe(&self) -> String {
         match self {
             Self::OptionalFieldAdded => "is new, and optional".into(),
@@ -48,6 +64,11 @@ impl Difference {
             Self::FieldRemoved => "is removed".into(),
             Self::NowOptional => "is optional now".into(),
             Self::NowRequired => "is not optional any more".into(),
+            Self::DefaultedFieldAdded => "is new, and has a default".into(),
+            Self::NowDefaulted => "has a default in place of absent values".into(),
+            Self::DefaultNowAbsent => "is optional in place of its default".into(),
+            Self::DefaultChanged => "has another default".into(),
+            Self::DefaultRemoved => "has no default any more".into(),
             Self::NoLongerSecret => "is not secret any more".into(),
             Self::VariantAdded(name) => format!("has the new variant {name}"),
             Self::VariantRemoved(name) => format!("lacks the variant {name}"),
@@ -155,6 +176,8 @@ impl<'a> Walk<'a> {
             let Some(before) = old.iter().find(|one| one.name == field.name) else {
                 let added = if is_optional {
                     Difference::OptionalFieldAdded
+                } else if field.default.is_some() {
+                    Difference::DefaultedFieldAdded
                 } else {
                     Difference::RequiredFieldAdded
                 };
@@ -164,19 +187,47 @@ impl<'a> Walk<'a> {
             let (old_ty, was_optional) = self.old.without_option(&before.ty);
             match (was_optional, is_optional) {
                 (false, true) => self.note(&path, Difference::NowOptional),
+                (true, false) if field.default.is_some() => {
+                    self.note(&path, Difference::NowDefaulted);
+                }
                 (true, false) => self.note(&path, Difference::NowRequired),
                 _ => {}
             }
             if before.secret && !field.secret {
                 self.note(&path, Difference::NoLongerSecret);
             }
+            let known = self.found.len();
             self.compare(&path, old_ty, ty, Encoding::Tagged);
+            let is_retyped = || {
+                self.found[known..]
+                    .iter()
+                    .any(|it| matches!(it.1, Difference::Retyped { .. }))
+            };
+            match (&before.default, &field.default) {
+                (Some(_), None) if is_optional => self.note(&path, Difference::DefaultNowAbsent),
+                (Some(_), None) => self.note(&path, Difference::DefaultRemoved),
+                (Some(_), Some(_)) if is_retyped() || !self.have_one_default(before, field) => {
+                    self.note(&path, Difference::DefaultChanged);
+                }
+                _ => {}
+            }
         }
         for field in old {
             if new.iter().all(|one| one.name != field.name) {
                 self.note(&join(path, &field.name), Difference::FieldRemoved);
             }
         }
+    }
+
+    /// The bytes of a default change when a record in it gets a field, so this compares what the new version reads.
+    fn have_one_default(&self, old: &Field, new: &Field) -> bool {
+        let read = |field: &Field| {
+            let default = field.default_value()?;
+            let mut codec = Codec::for_bytes(self.new, Dates::default(), default.len());
+            (codec.shows_secrets, codec.absent_bytes_left) = (true, 0);
+            codec.decode(&new.ty, &default, 0).ok()
+        };
+        old.default == new.default || read(old).is_some_and(|old| Some(old) == read(new))
     }
 
     fn variants(&mut self, path: &str, old: &'a [Variant], new: &'a [Variant]) {
@@ -282,6 +333,8 @@ pub(super) fn name(ty: &Type) -> String {
         Type::Duration => "duration",
         Type::Timestamp => "timestamp",
         Type::Date => "date",
+        Type::Uuid => "uuid",
+        Type::Decimal(scale) => return format!("decimal({scale})"),
         Type::Record(_) => "a record",
         Type::Enum(_) => "an enum",
         Type::PackedRecord(_) => "a record that is stored by position",

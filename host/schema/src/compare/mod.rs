@@ -3,10 +3,11 @@
 mod callers;
 mod calls;
 mod conversions;
+mod defaults;
 mod difference;
 mod stored;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::fmt;
 
@@ -25,6 +26,8 @@ const FINDINGS_MAX: usize = 200;
 pub struct Upgrade<'a> {
     /// The version that runs; `None` if the plugin was removed and its state kept.
     pub running: Option<&'a Schema>,
+    /// The tables of the version that ran last, if the plugin was removed.
+    pub removed: Option<&'a Schema>,
     /// The version that is to take over.
     pub next: &'a Schema,
     /// The [stored parts](Schema::stored_parts) of all versions whose rows may still exist, each with its version.
@@ -43,6 +46,8 @@ pub struct Upgrade<'a> {
     pub accounts: bool,
     /// Whether hostd erases the leftovers of earlier removals that the next version would read.
     pub erases: bool,
+    /// Whether the advice may name defaults: from cluster version 14 on.
+    pub knows_defaults: bool,
     /// The language of the advice.
     pub language: Language,
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::defaults::{compare_defaults, defaulted};
 use super::difference::{Difference, Encoding, differences, name};
 use super::{Report, Severity, Upgrade};
 use crate::{Conversion, Field, Job, Language, Schema, Table, Transition, Type, Variant, paths};
@@ -70,6 +71,7 @@ impl Upgrade<'_> {
             let change = format!("has the primary key ({new}) in place of ({old})");
             report.add(Severity::Misreads, place.clone(), &change, &migration);
         }
+        self.compare_ranks(writer, [table, next], &migration, report);
         let types = Types {
             written,
             running,
@@ -107,6 +109,10 @@ impl Upgrade<'_> {
         }
         let written = (writer, &job.state);
         if let Some(conversion) = conversion {
+            if let Some(running) = running {
+                let types = [written, running, (self.next, &conversion.old)];
+                compare_defaults(&place, types, "let the pending jobs end first", report);
+            }
             return self.converted(&place, written, &conversion.old, None, report);
         }
         let states = Types {
@@ -122,20 +128,50 @@ impl Upgrade<'_> {
     /// Checks that the next version reads what a version has written.
     fn read(&self, place: &str, types: &Types<'_>, otherwise: &str, report: &mut Report) {
         let next = (self.next, types.next);
+        let last = types
+            .table
+            .map_or(types.running, |table| self.last_row(table));
+        if let Some(last) = last {
+            compare_defaults(place, [types.written, last, next], otherwise, report);
+        }
         let since_running = types.running;
         let since_running =
             since_running.map(|running| differences(running, next, encoding(types.table)));
         for found in differences(types.written, next, encoding(types.table)) {
-            let is_new = since_running.iter().flatten().any(|one| *one == found);
-            let (path, difference) = found;
+            let mut is_new = since_running.iter().flatten().any(|one| *one == found);
+            let (path, mut difference) = found;
+            // The running version reads as absent what the writer did not know.
+            let was_absent =
+                |it: &(String, Difference)| it.0 == path && it.1 == Difference::NowDefaulted;
+            if difference == Difference::DefaultedFieldAdded
+                && since_running.iter().flatten().any(was_absent)
+            {
+                (difference, is_new) = (Difference::NowDefaulted, true);
+            }
             if self.is_converted_time(types.table, (place, &path), &difference, report) {
                 continue;
             }
             let (severity, advice) = match misread(&difference, self.language) {
+                // A version with a default has written the field.
+                _ if difference.is_of_default() => continue,
+                Some(first)
+                    if self.knows_defaults && difference == Difference::RequiredFieldAdded =>
+                {
+                    let default = self.language.give_default();
+                    (
+                        Severity::Misreads,
+                        format!("{default}, or {first}, or {otherwise}"),
+                    )
+                }
                 Some(first) => (Severity::Misreads, format!("{first}, or {otherwise}")),
                 None if difference == Difference::Unknown => (Severity::Unchecked, String::new()),
                 // An earlier upgrade has accepted it.
                 None if !is_new => continue,
+                None if difference == Difference::NowDefaulted => (
+                    Severity::Breaks,
+                    "absent values become the default, and are stored so with the next write"
+                        .into(),
+                ),
                 None if difference == Difference::FieldRemoved => {
                     let rename = self.language.rename_field(otherwise);
                     (
@@ -168,7 +204,16 @@ impl Upgrade<'_> {
     ) {
         let change = "is converted by the migration";
         report.add(Severity::Safe, place.to_owned(), change, "");
-        for (path, difference) in differences(written, (self.next, old_type), encoding(table)) {
+        let mut found = differences(written, (self.next, old_type), encoding(table));
+        if let Some(last) = table.and_then(|table| self.last_row(table)) {
+            // hostd writes the defaults into the rows that a conversion gets.
+            let filled = defaulted(written, last);
+            let is_filled = |path: &str| filled.iter().any(|it| paths::within(path, it).is_some());
+            found.retain(|it| !is_filled(&it.0));
+            let since = differences(last, (self.next, old_type), Encoding::Tagged);
+            found.extend(since.into_iter().filter(|it| is_filled(&it.0)));
+        }
+        for (path, difference) in found.into_iter().filter(|it| !it.1.is_of_default()) {
             if self.is_converted_time(table, (place, &path), &difference, report) {
                 continue;
             }
@@ -236,6 +281,7 @@ impl Upgrade<'_> {
                 );
                 continue;
             };
+            compare_relations([before, table], report);
             let changes = [
                 (table, before, "is new, and is filled while writes go on"),
                 (before, table, "is removed, and its entries are deleted"),
@@ -244,7 +290,7 @@ impl Upgrade<'_> {
                 let mut others = before.indexes.iter();
                 if others.any(|one| {
                     (&one.fields, one.unique) == (&index.fields, index.unique)
-                        && one.encoding != index.encoding
+                        && (one.encoding, one.basis) != (index.encoding, index.basis)
                 }) {
                     let place = format!("table {}, index {}", table.name, index.name);
                     let change = "has another encoding, and is rebuilt while writes go on";
@@ -401,6 +447,7 @@ pub(super) fn misread(difference: &Difference, language: Language) -> Option<Str
         Difference::Moved { .. } => {
             "keep the names and their order, with new variants at the end".into()
         }
+        _ if difference.is_of_default() => "keep the default".into(),
         _ => return None,
     })
 }
@@ -451,6 +498,42 @@ impl Schema {
     }
 }
 
+/// Lists the references and totals of a table that come, change and go.
+fn compare_relations([old, new]: [&Table; 2], report: &mut Report) {
+    let mut add = |what: String, change: &str| {
+        report.add(
+            Severity::Safe,
+            format!("table {}, {what}", new.name),
+            change,
+            "",
+        );
+    };
+    for reference in &new.references {
+        let change = match old.references.iter().find(|it| it.is_like(reference)) {
+            None => "is new, and is checked while writes go on",
+            Some(before) if before != reference => "treats deletions in another way",
+            Some(_) => continue,
+        };
+        add(format!("reference {reference}"), change);
+    }
+    for reference in &old.references {
+        if !new.references.iter().any(|it| it.is_like(reference)) {
+            add(
+                format!("reference {reference}"),
+                "is removed, so rows can lose what they refer to",
+            );
+        }
+    }
+    for index in &new.indexes {
+        if (old.indexes.iter()).any(|it| it.name == index.name && it.totals != index.totals) {
+            add(
+                format!("index {}", index.name),
+                "has other totals, and is rebuilt while writes go on",
+            );
+        }
+    }
+}
+
 /// Adds the names that the type refers to.
 fn without_help<'a>(ty: &'a Type, names: &mut Vec<&'a str>) -> Type {
     let mut copy = |ty: &'a Type| without_help(ty, names);
@@ -463,6 +546,7 @@ fn without_help<'a>(ty: &'a Type, names: &mut Vec<&'a str>) -> Type {
             let fields = fields.iter().map(|field| Field {
                 name: field.name.clone(),
                 ty: copy(&field.ty),
+                default: field.default.clone(),
                 ..Field::default()
             });
             match ty {
@@ -474,6 +558,7 @@ fn without_help<'a>(ty: &'a Type, names: &mut Vec<&'a str>) -> Type {
             let variants = variants.iter().map(|variant| Variant {
                 name: variant.name.clone(),
                 ty: variant.ty.as_ref().map(&mut copy),
+                rank: variant.rank,
             });
             match ty {
                 Type::Enum(_) => Type::Enum(variants.collect()),

@@ -25,7 +25,7 @@ fn variants(kind: &str, names: &[&str]) -> Value {
     json!({ kind: names })
 }
 
-fn parts(writers: &[&Schema]) -> Vec<Schema> {
+pub(crate) fn parts(writers: &[&Schema]) -> Vec<Schema> {
     let parts = writers.iter().flat_map(|writer| {
         let versioned = |part| Schema {
             version: writer.version.clone(),
@@ -36,7 +36,7 @@ fn parts(writers: &[&Schema]) -> Vec<Schema> {
     parts.collect()
 }
 
-pub(super) fn upgrade<'a>(
+pub(crate) fn upgrade<'a>(
     running: &'a Schema,
     next: &'a Schema,
     writers: &'a [Schema],
@@ -52,11 +52,13 @@ pub(super) fn upgrade<'a>(
         has_other_rows: false,
         accounts: true,
         erases: false,
+        knows_defaults: false,
+        removed: None,
         language: crate::Language::Rust,
     }
 }
 
-fn lines(upgrade: &Upgrade<'_>) -> Vec<String> {
+pub(crate) fn lines(upgrade: &Upgrade<'_>) -> Vec<String> {
     let findings = upgrade.check().findings.into_iter();
     findings
         .map(|one| format!("{:?}: {} {}", one.severity, one.place, one.change))

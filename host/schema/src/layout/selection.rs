@@ -2,6 +2,7 @@
 
 use super::cursor::{self, Origin};
 use super::table::{Fields, Layout, Order};
+use super::totals::TOTALS_TAG;
 use crate::value::{malformed, take_child};
 use crate::{Invalid, key};
 
@@ -30,6 +31,17 @@ pub struct Selection<'a> {
     items: Vec<Vec<u8>>,
     /// If a row can have several entries in the range: `start` before any cursor has moved it.
     first: Option<Vec<u8>>,
+    /// Whether a position or a cursor may have cut a group.
+    is_narrowed: bool,
+}
+
+/// The totals that together have exactly the rows of a [`Selection`].
+#[derive(Debug, PartialEq, Eq)]
+pub enum Groups {
+    /// The one with this key.
+    One(Vec<u8>),
+    /// Those from the first key to before the second.
+    Range(Vec<u8>, Vec<u8>),
 }
 
 impl<'a> Selection<'a> {
@@ -112,7 +124,29 @@ impl<'a> Selection<'a> {
             fixed_parts,
             items,
             first,
+            is_narrowed: false,
         })
+    }
+
+    /// `None` if the index keeps no such totals.
+    pub fn groups(&self) -> Option<Groups> {
+        let depth = self
+            .order
+            .depth
+            .filter(|_| self.items.is_empty() && !self.is_narrowed)?;
+        let key = |bound: &[u8], fields: usize| {
+            let (prefix, parts) = bound.split_at(self.outside + self.order.prefix.len());
+            (fields <= depth).then(|| [prefix, &[TOTALS_TAG, fields as u8], parts].concat())
+        };
+        if self.start.len() == self.fixed && self.end[self.fixed..] == [AFTER_ALL] {
+            return key(&self.start, self.fixed_parts).map(Groups::One);
+        }
+        // A row would count for each of its items in the range.
+        let fields = (self.order.list != Some(self.fixed_parts)).then_some(self.fixed_parts + 1)?;
+        Some(Groups::Range(
+            key(&self.start, fields)?,
+            key(&self.end, fields)?,
+        ))
     }
 
     /// Whether some keys of the range are left out, as [`Self::accepts`] says.
@@ -147,7 +181,10 @@ impl<'a> Selection<'a> {
         let mut found = vec![false; self.items.len()];
         if let Some(list) = self.order.list.filter(|_| !found.is_empty()) {
             let list = &self.order.parts[list];
-            let mut items = fields.get(row, list.field).unwrap_or_default();
+            let mut items = self
+                .layout
+                .value((row, &fields), list.field)
+                .unwrap_or_default();
             while !items.is_empty() {
                 buffer.clear();
                 self.layout
@@ -180,6 +217,7 @@ impl<'a> Selection<'a> {
 
     /// A position can come from a client, so it never widens the range.
     fn narrow(&mut self, position: &[u8], is_end: bool) {
+        self.is_narrowed = true;
         let bound = if is_end {
             &mut self.end
         } else {

@@ -1,7 +1,9 @@
 //! The keys of a table's rows and index entries.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
+use super::links::{End, Link, Links};
 use super::types::{Glance, Member, Node, Place, Types, split};
 use crate::value::{self, Codec, Tag, VALUE_STEPS, malformed, take_child, take_field};
 use crate::{Dates, Index, Invalid, Schema, Table, key};
@@ -14,7 +16,7 @@ const BY_VALUE: u8 = 0xfe;
 
 /// The layouts of all tables of a schema.
 #[derive(Debug, Default)]
-pub struct Layouts(Vec<Layout>);
+pub struct Layouts(Vec<Layout>, Links);
 
 /// Where a table has its rows and index entries.
 #[derive(Debug)]
@@ -24,6 +26,7 @@ pub struct Layout {
     number: usize,
     pub(super) types: Arc<Types>,
     row: usize,
+    has_defaults: bool,
     /// The fields of a row.
     columns: Vec<Part>,
     /// The primary key, and then the indexes as in the schema.
@@ -42,6 +45,10 @@ pub struct Order {
     pub(super) list: Option<usize>,
     /// Stands for table and fields in cursors, whatever the encoding is.
     pub(super) id: u32,
+    /// For how many leading fields it keeps totals, if it keeps any.
+    pub depth: Option<usize>,
+    /// The fields that it sums.
+    pub(super) sums: Vec<usize>,
 }
 
 /// A field of a row or of an order.
@@ -91,6 +98,7 @@ impl Layouts {
                 number,
                 types: Arc::clone(&types),
                 row,
+                has_defaults: schema.has_defaults(table),
                 columns: Vec::new(),
                 orders: Vec::new(),
             };
@@ -110,7 +118,32 @@ impl Layouts {
             all.push(layout);
         }
         all.sort_by_key(|layout| layout.id);
-        Self(all)
+        Self(all, Links::new(schema))
+    }
+
+    /// All tables.
+    pub fn all(&self) -> &[Layout] {
+        &self.0
+    }
+
+    /// All references.
+    #[inline]
+    pub fn links(&self) -> &[Link] {
+        &self.1.all
+    }
+
+    /// The references of which a state key is at one end, each with the key after its prefix.
+    pub fn links_at<'a, 'k>(
+        &'a self,
+        state_key: &'k [u8],
+    ) -> impl Iterator<Item = (&'a Link, End, &'k [u8])> {
+        self.1.at(state_key)
+    }
+
+    /// The table that refers, and the one that is referred to.
+    pub fn ends(&self, link: &Link) -> [&Layout; 2] {
+        link.tables
+            .map(|id| self.by_id(id).expect("the link is of these layouts"))
     }
 
     /// The table whose name has this hash.
@@ -172,16 +205,26 @@ impl Layout {
             parts.push(part);
         }
         let kind = index.map_or("key", |index| if index.unique { "unique" } else { "index" });
+        let totals = index.and_then(|index| index.totals.as_ref());
         Order {
+            depth: totals
+                .zip(index)
+                .map(|(totals, index)| totals.depth_in(index)),
+            sums: totals
+                .iter()
+                .flat_map(|it| &it.sums)
+                .filter_map(position)
+                .collect(),
             prefix: index.map_or_else(|| table.prefix(), |index| table.index_prefix(index).into()),
             index: index.cloned(),
             parts,
             list,
-            id: value::hash(&format!("{}({}) {kind}", table.name, names.join(","))),
+            id: value::hash(&format!("{}({}) {kind}", table.name, names.join(",")))
+                ^ index.map_or(0, |index| index.basis),
         }
     }
 
-    fn members(&self) -> &[Member<usize>] {
+    pub(super) fn members(&self) -> &[Member<usize>] {
         match &self.types.nodes[self.row] {
             Node::Record(fields) => fields,
             _ => &[],
@@ -197,6 +240,26 @@ impl Layout {
     #[inline]
     pub fn prefix(&self) -> &[u8] {
         &self.orders[0].prefix
+    }
+
+    /// The value of a field, by its position in the table's record, or its default if the row lacks it.
+    #[inline]
+    pub fn value<'a>(
+        &'a self,
+        (row, fields): (&'a [u8], &Fields),
+        field: usize,
+    ) -> Option<&'a [u8]> {
+        fields
+            .get(row, field)
+            .or_else(|| self.members()[field].default.as_deref())
+    }
+
+    /// As [`Schema::with_defaults`], and free for a table without defaults.
+    pub fn with_defaults<'r>(&self, row: &'r [u8]) -> Cow<'r, [u8]> {
+        if self.has_defaults {
+            return self.schema.with_defaults(self.table(), row);
+        }
+        row.into()
     }
 
     /// Finds the fields of a row.
@@ -361,7 +424,7 @@ impl Layout {
     ) -> Result<bool, Invalid> {
         let mut is_complete = true;
         for part in parts {
-            match fields.get(row, part.field) {
+            match self.value((row, fields), part.field) {
                 Some(value) => self.push_value(part, value, out)?,
                 None if part.is_optional => {
                     out.push(key::NONE);
@@ -402,7 +465,7 @@ impl Layout {
             finish(out, is_complete);
             return Ok(());
         };
-        let mut items = row.1.get(row.0, list.field).unwrap_or_default();
+        let mut items = self.value(row, list.field).unwrap_or_default();
         let (shared, mut count, mut bytes) = (out.len(), 0, 0);
         while !items.is_empty() {
             out.truncate(shared);

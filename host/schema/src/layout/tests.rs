@@ -1,11 +1,12 @@
 //! Layouts against the decoder, and selections against plain filters.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::{Fields, Layouts, Selection, is_cursor};
+use super::{Fields, Groups, Layouts, Selection, Total, is_cursor};
 use crate::{Dates, Schema, Type, key};
 
 /// A table `t` with the key `id`, and a field `x` that is indexed if it can be.
@@ -121,4 +122,76 @@ fn a_cursor_without_an_index_is_still_taken() {
             .is_err()
     );
     assert!(!is_cursor(&text.as_bytes()[..text.len() - 1]));
+}
+
+/// A table `t` with these further properties.
+fn related(mut table: Value) -> Result<Schema, String> {
+    let fields = json!({"id": "u8", "text": {"option": "text"}, "items": {"list": "u8"}, "amount": {"option": "i8"}});
+    let fields = fields.as_object().unwrap().iter().map(|(name, ty)| json!({"name": name, "type": ty}));
+    table["row"] = json!({"record": fields.collect::<Value>()});
+    (table["name"], table["key"]) = (json!("t"), json!(["id"]));
+    let mut schema: Schema = serde_json::from_value(json!({"declared": true, "tables": [table]})).unwrap();
+    schema.index_references();
+    schema.with_host_tables()
+}
+
+#[test]
+fn mistaken_references_and_totals_are_explained() {
+    let reference = |fields, table, on_delete| json!({"references": [{"fields": fields, "table": table, "on_delete": on_delete}]});
+    let totals = |totals| json!({"indexes": [{"name": "i", "fields": ["text"], "totals": totals}]});
+    for (table, problem) in [
+        (reference(json!(["amount"]), "u", "refuse"), "no table `u`"),
+        (reference(json!([]), "t", "refuse"), "one field for each"),
+        (reference(json!(["x"]), "t", "refuse"), "no field `x`"),
+        (reference(json!(["items"]), "t", "refuse"), "the type of `id`"),
+        (reference(json!(["id"]), "t", "absent"), "cannot become absent"),
+        (totals(json!({"depth": 2})), "at most 1"),
+        (totals(json!({"sums": ["text"]})), "cannot sum `text`"),
+    ] {
+        let error = related(table).unwrap_err();
+        assert!(error.contains(problem), "{error}");
+    }
+    let mut table = reference(json!(["amount"]), "t", "absent");
+    for (last, indexes) in [("text", 1), ("items", 2)] {
+        table["indexes"] = json!([{"name": "i", "fields": ["amount", last]}]);
+        assert_eq!(related(table.clone()).unwrap().tables[0].indexes.len(), indexes);
+    }
+}
+
+proptest! {
+    #[test]
+    fn totals_have_the_rows_of_their_query(
+        rows in prop::collection::vec((prop::option::of("[a\0]{0,2}"), prop::collection::vec(1..3u8, 0..3), any::<Option<i8>>()), 0..8)
+    ) {
+        let index = json!({"name": "i", "fields": ["text", "items"], "totals": {"sums": ["amount"]}});
+        let schema = Arc::new(related(json!({"indexes": [index]})).unwrap());
+        let layouts = Layouts::new(&schema);
+        let layout = layouts.named("t").unwrap();
+        let (order, mut fields) = (&layout.orders[1], Fields::default());
+        let (mut stored, mut entries) = (BTreeMap::<_, Total>::new(), Vec::new());
+        for (text, items, amount) in rows {
+            let row = json!({"id": 0, "text": text, "items": items, "amount": amount});
+            let row = schema.encode_json(&layout.table().row, &row, Dates::default()).unwrap();
+            layout.split(&row, &mut fields).unwrap();
+            let (keys, total) = layout.groups(order, (&row, &fields), &[]).unwrap();
+            for key in keys {
+                stored.entry(key).or_default().add(&Total::decode(&total.encode()).unwrap(), 1);
+            }
+            entries.push((layout.index_keys(order, &[0x14], &row).unwrap(), i128::from(amount.unwrap_or(0))));
+        }
+        let select = |conditions: &[u8]| Selection::new(layout, order, &[], conditions).unwrap();
+        prop_assert_eq!(select(b"=\0[\xfe\0").groups(), None);
+        let compared = b"=[(])^".map(|operator| vec![operator, 0xfe, 1, b'a']);
+        for conditions in compared.iter().map(Vec::as_slice).chain([&b""[..], b"!", b"=\0", b"=\0=\xfe\x01\x02"]) {
+            let (selection, mut found) = (select(conditions), Total(vec![0, 0]));
+            let groups = match selection.groups().unwrap() {
+                Groups::One(key) => stored.range(key.clone()..=key),
+                Groups::Range(start, end) => stored.range(start..end),
+            };
+            groups.for_each(|(_, total)| found.add(total, 1));
+            let range = selection.start..selection.end;
+            let amounts = entries.iter().filter(|it| it.0.iter().any(|key| range.contains(key))).map(|it| it.1);
+            prop_assert_eq!(found.0, [amounts.clone().count() as i128, amounts.sum()]);
+        }
+    }
 }

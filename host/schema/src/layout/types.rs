@@ -27,6 +27,8 @@ pub(super) struct Member<T> {
     pub(super) name: String,
     pub(super) tag: Tag,
     pub(super) ty: T,
+    pub(super) default: Option<Vec<u8>>,
+    rank: Option<u32>,
 }
 
 impl<T> Member<T> {
@@ -35,6 +37,8 @@ impl<T> Member<T> {
             name: name.into(),
             tag: value::tag(name),
             ty,
+            default: None,
+            rank: None,
         }
     }
 }
@@ -84,13 +88,19 @@ impl Types {
             Type::Record(fields) => Node::Record(
                 fields
                     .iter()
-                    .map(|it| Member::new(&it.name, add(&it.ty)))
+                    .map(|it| Member {
+                        default: it.default_value(),
+                        ..Member::new(&it.name, add(&it.ty))
+                    })
                     .collect(),
             ),
             Type::Enum(variants) => Node::Enum(
                 variants
                     .iter()
-                    .map(|it| Member::new(&it.name, it.ty.as_ref().map(&mut add)))
+                    .map(|it| Member {
+                        rank: it.rank,
+                        ..Member::new(&it.name, it.ty.as_ref().map(&mut add))
+                    })
                     .collect(),
             ),
             _ => Node::Simple(ty.clone()),
@@ -115,11 +125,9 @@ impl Types {
         match &self.nodes[ty] {
             Node::Integer(ty) | Node::Simple(ty) => key::push(ty, value, out),
             Node::Text => key::push(&Type::Text, value, out),
-            Node::Enum(variants) => key::push(
-                &Type::Text,
-                variant(variants, value)?.0.name.as_bytes(),
-                out,
-            ),
+            Node::Enum(variants) => {
+                variant(variants, value).map(|(it, _)| key::push_variant(&it.name, it.rank, out))
+            }
             _ => Err(malformed()),
         }
     }
@@ -161,6 +169,7 @@ impl Types {
                     Type::Unit => bytes.is_empty(),
                     Type::Bool => matches!(bytes, [0 | 1]),
                     Type::F32 | Type::F64 => bytes.len() == 8,
+                    Type::Uuid => bytes.len() == 16,
                     Type::FixedBytes(length) => bytes.len() == *length as usize,
                     _ => *ty == Type::Bytes,
                 });
@@ -208,7 +217,12 @@ impl Types {
         for (field, place) in fields.iter().zip(places) {
             match (*place, self.without_option(field.ty)) {
                 (None, (_, true)) => {}
-                (None, (_, false)) => return Err(Invalid::missing(&field.name)),
+                (None, (ty, false)) => {
+                    let default = field.default.as_ref();
+                    let default = default.ok_or_else(|| Invalid::missing(&field.name))?;
+                    codec.spend(default.len())?;
+                    self.check(codec, ty, default, depth + 1)?;
+                }
                 (Some((start, end)), (ty, _)) => self
                     .check(codec, ty, &record[start as usize..end as usize], depth + 1)
                     .map_err(|error| error.within(&field.name))?,

@@ -1,5 +1,6 @@
 //! Accounts for a migration: compares each old row with the rows that it becomes, and decides what is lost.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use hostd_protocol::migration::{Counts, MigrationReport};
@@ -9,7 +10,7 @@ use super::rewrite::timestamp_of;
 use super::wipes::{Values, Wipe};
 use super::{Pair, Transition};
 use crate::paths::{self, Found};
-use crate::{Dates, Language, Schema, Table, Type, value};
+use crate::{Dates, Language, Schema, Table, Type, decimal, value};
 
 /// The most fields that are counted singly in one table. Recursive types can have any number of paths.
 const FIELDS_MAX: usize = 2_048;
@@ -58,9 +59,23 @@ pub(super) struct Row<'a> {
     pub(super) values: Vec<Found<'a>>,
 }
 
+/// A pair whose row has all of its defaults.
+#[derive(PartialEq)]
+pub(super) struct Filled<'a>(&'a [u8], Cow<'a, [u8]>);
+
+impl<'a> Filled<'a> {
+    pub(super) fn all(schema: &Schema, pairs: &[Pair<'a>]) -> Vec<Self> {
+        let fill = |&(key, value): &Pair<'a>| match schema.table_of(key) {
+            Some((table, _)) => Self(key, schema.with_defaults(table, value)),
+            None => Self(key, value.into()),
+        };
+        pairs.iter().map(fill).collect()
+    }
+}
+
 impl<'a> Row<'a> {
     /// `None` if the key is in none of the schema's tables.
-    pub(super) fn of(schema: &'a Schema, (key, bytes): Pair<'a>) -> Option<Self> {
+    pub(super) fn of(schema: &'a Schema, Filled(key, bytes): &'a Filled<'a>) -> Option<Self> {
         let (table, primary) = schema.table_of(key)?;
         let values = paths::values((schema, &table.row), bytes);
         Some(Self {
@@ -121,6 +136,10 @@ fn are_equal(old: &[Found<'_>], new: &[Found<'_>], dates: Dates) -> bool {
         (Type::Time, Type::Timestamp) => {
             timestamp_of(old.bytes, dates) == value::integer(new.ty, new.bytes)
         }
+        (Type::Decimal(from), Type::Decimal(to)) => {
+            let [old, new] = [old, new].map(|it| value::integer(it.ty, it.bytes).ok());
+            old.and_then(|units| decimal::rescale(units, *from, *to)) == new
+        }
         _ => old.bytes == new.bytes,
     };
     old.len() == new.len() && old.iter().zip(new).all(is_equal)
@@ -153,9 +172,10 @@ impl Transition<'_> {
         dates: Dates,
     ) -> bool {
         let Ledger { report, wipes } = &mut *ledger;
+        let (old, new) = (Filled::all(self.old, old), Filled::all(self.new, new));
         let rows: Vec<_> = new
             .iter()
-            .filter_map(|pair| Row::of(self.new, *pair))
+            .filter_map(|pair| Row::of(self.new, pair))
             .collect();
         for row in &rows {
             row.count(report, sign, |counts| {
@@ -174,11 +194,11 @@ impl Transition<'_> {
         let Some((first, joined)) = old.split_first() else {
             return false;
         };
-        let Some(row) = Row::of(self.old, *first) else {
+        let Some(row) = Row::of(self.old, first) else {
             let others = &mut report.other_keys;
             others.before += sign;
             others.removed += sign * i64::from(new.is_empty());
-            others.changed += sign * i64::from(!new.is_empty() && new != [*first]);
+            others.changed += sign * i64::from(!new.is_empty() && new != old[..1]);
             return false;
         };
         row.count(report, sign, |counts| {
@@ -197,7 +217,7 @@ impl Transition<'_> {
         }
         let joined: Vec<_> = joined
             .iter()
-            .filter_map(|pair| Row::of(self.old, *pair))
+            .filter_map(|pair| Row::of(self.old, pair))
             .collect();
         let sources = joined.iter().chain([&row]);
         let sources: Vec<_> = sources.map(|it| Values(self.old, &it.values)).collect();

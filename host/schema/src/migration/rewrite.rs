@@ -1,5 +1,7 @@
 //! What hostd changes in a row before the new version gets it: it converts times to timestamps, erases leftovers, and adds
-//! joined rows.
+//! defaults and joined rows.
+
+use std::borrow::Cow;
 
 use super::{Pair, Transition};
 use crate::value::{self, DEPTH_MAX, push_child, tag, take_child, take_field};
@@ -20,8 +22,16 @@ impl Transition<'_> {
             keeps_leftovers,
             erased: 0,
         };
+        let row = &*self.old.with_defaults(table, row);
         let mut new = Vec::with_capacity(row.len());
         rewriter.value((&table.row, &self.readers(&table.name)), row, 0, &mut new)?;
+        // From now on the row counts as written by the new version.
+        if let Some(next) = self.new.table(&table.name)
+            && !self.is_converted(&table.name)
+            && let Cow::Owned(filled) = self.new.with_defaults(next, &new)
+        {
+            new = filled;
+        }
         let mut key = table.prefix();
         for name in &table.key {
             let missing = || Invalid::missing(name);
@@ -36,6 +46,15 @@ impl Transition<'_> {
             key::push(ty, value.ok_or_else(missing)?, &mut key)?;
         }
         Ok((key, new, rewriter.erased))
+    }
+
+    /// An old row with the old version's defaults, if it has any and a conversion reads it.
+    pub fn with_defaults(self, (key, row): Pair<'_>) -> Option<Vec<u8>> {
+        let (table, _) = self.old.table_of(key)?;
+        match self.old.with_defaults(table, row) {
+            Cow::Owned(filled) if !self.old_types(&table.name).is_empty() => Some(filled),
+            _ => None,
+        }
     }
 
     /// Adds a joined row to a row, as a field with the name of its table.

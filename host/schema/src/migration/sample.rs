@@ -3,7 +3,7 @@
 use hostd_protocol::migration::{MigrationReport, Sample, SampleRow};
 use serde_json::Value;
 
-use super::account::Row;
+use super::account::{Filled, Row};
 use super::{Pair, Transition};
 use crate::decode::plain_text;
 use crate::paths::{self, Found};
@@ -38,13 +38,14 @@ impl Transition<'_> {
         {
             return;
         }
+        let (old, new) = (Filled::all(self.old, old), Filled::all(self.new, new));
         let old: Vec<_> = old
             .iter()
-            .filter_map(|pair| Row::of(self.old, *pair))
+            .filter_map(|pair| Row::of(self.old, pair))
             .collect();
         let new: Vec<_> = new
             .iter()
-            .filter_map(|pair| Row::of(self.new, *pair))
+            .filter_map(|pair| Row::of(self.new, pair))
             .collect();
         let values = old.iter().chain(&new).flat_map(|row| &row.values);
         let secrets: Vec<_> = values.filter(|value| value.is_secret).collect();

@@ -190,6 +190,8 @@ fn a_misspelt_field_of_a_rename_is_breaking_and_advice_is_in_the_language_of_the
             has_other_rows: false,
             accounts: true,
             erases: false,
+            knows_defaults: false,
+            removed: None,
             language,
         };
         upgrade

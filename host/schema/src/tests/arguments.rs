@@ -214,7 +214,7 @@ fn a_plain_name_stays_valid_when_an_enum_gets_a_variant_with_a_value() {
 }
 
 #[test]
-fn a_timestamp_reaches_the_plugin_as_in_the_vectors() {
+fn an_argument_reaches_the_plugin_as_in_the_vectors() {
     let vectors: Value = serde_json::from_str(include_str!("../../vectors.json")).unwrap();
     for vector in vectors["arguments"].as_array().unwrap() {
         let run = Run::new(&[("at", Required, vector["type"].clone())]);
@@ -223,7 +223,7 @@ fn a_timestamp_reaches_the_plugin_as_in_the_vectors() {
             .as_str()
             .map(|text| Some(words(&[text.as_bytes()])));
         assert_eq!(checked.ok(), canonical, "{vector}");
-        assert!(run.0.needs_version_13());
+        assert!(run.0.needs_version_13() != run.0.needs_version_14());
     }
 }
 

@@ -3,6 +3,7 @@
 mod arguments;
 mod encodings;
 mod nested;
+mod types;
 mod validation;
 
 use hostd_protocol::{Access, ArgumentKind, ArgumentType, CommandDescription, PluginDescription};

@@ -75,8 +75,13 @@ fn check_table(schema: &Schema, table: &Table, data: &[u8]) {
         .check(data, &mut hostd_schema::Fields::default())
         .is_ok();
     assert!(is_row || !is_accepted, "a row can be written but not read");
+    let filled = layout.with_defaults(data);
     for order in &layout.orders {
         let entries = layout.index_keys(order, b"", data);
+        assert!(
+            !is_accepted || entries == layout.index_keys(order, b"", &filled),
+            "writing a row's defaults changes its entries"
+        );
         assert!(
             entries.is_ok() || !is_accepted || order.has_list(),
             "a row has no entry"
@@ -162,6 +167,18 @@ fn seeds() -> Vec<Vec<u8>> {
         add(&document, &unhex(&vector["row_value"]));
         add(&document, &unhex(&vector["row_key"])[prefix_bytes..]);
         add(&document, b"row%2Fa/7");
+    }
+    for vector in list("keys") {
+        let row = json!({"record": [
+            {"name": "id", "type": vector["types"][0]},
+            {"name": "price", "type": {"decimal": 2}, "default": "f401"},
+        ]});
+        let index = json!({"name": "i", "fields": ["price"], "totals": {"sums": ["price"]}});
+        let table = json!({"name": "t", "row": row, "key": ["id"], "indexes": [index]});
+        let document = json!({"tables": [table], "types": {"Tier": vectors["types"]["Tier"]}});
+        add(&document, &unhex(&vector["hex"]));
+        // A row that has only an empty `id`.
+        add(&document, b"\xe0\x6a\x38\0");
     }
     seeds
 }

@@ -97,6 +97,11 @@ impl<'a> Types<'a> {
             }
             Type::Time | Type::Timestamp => json!({ "type": "string", "format": "date-time" }),
             Type::Date => json!({ "type": "string", "format": "date" }),
+            Type::Uuid => json!({ "type": "string", "format": "uuid" }),
+            Type::Decimal(0) => digits("decimal", "^-?[0-9]+$"),
+            Type::Decimal(scale) => {
+                digits("decimal", &format!(r"^-?[0-9]+(\.[0-9]{{1,{scale}}})?$"))
+            }
             // The format `duration` would mean ISO 8601.
             Type::Duration => json!({ "type": "string", "examples": ["1h30m"] }),
             Type::Option(inner) => nullable(&self.of(inner)),
@@ -133,7 +138,11 @@ impl<'a> Types<'a> {
             if !field.summary.is_empty() {
                 schema["description"] = json!(field.summary);
             }
-            let required = !matches!(self.resolve(&field.ty), Type::Option(_));
+            if let Some(default) = self.schema.default_json(field) {
+                schema["default"] = default;
+            }
+            let required =
+                field.default.is_none() && !matches!(self.resolve(&field.ty), Type::Option(_));
             (field.name.clone(), schema, required)
         }))
     }
@@ -213,7 +222,7 @@ fn integer<T: Into<i64>>(least: T, most: T) -> Value {
     json!({ "type": "integer", "minimum": least.into(), "maximum": most.into() })
 }
 
-/// An integer as a string, because JavaScript rounds numbers to 53 bits.
+/// A number as a string, because JavaScript rounds numbers to 53 bits.
 fn digits(format: &str, pattern: &str) -> Value {
     json!({ "type": "string", "format": format, "pattern": pattern })
 }
