@@ -10,7 +10,7 @@ use hostd_protocol::past::Moment;
 use hostd_protocol::rows::sizes::TableSize;
 use hostd_protocol::text::one_line;
 use hostd_protocol::{TablePage, TableQuery};
-use hostd_schema::{Dates, Index, Schema, Type, parse_duration};
+use hostd_schema::{Dates, ForeignKey, Index, OnDelete, Schema, Type, parse_duration};
 use serde_json::{Value, json};
 
 use crate::args::{Format, Global, Read};
@@ -284,6 +284,9 @@ fn print_tables(schema: &Schema, sizes: &[TableSize], format: Format) -> io::Res
     if format == Format::Json {
         let tables = schema.tables.iter().map(|table| {
             let mut shown = json!({ "name": table.name, "key": table.key, "indexes": table.indexes, "watchable": table.watchable });
+            if !table.references.is_empty() {
+                shown["references"] = json!(table.references);
+            }
             let names = ["rows", "bytes", "index_bytes"];
             for (figure, name) in figures(&table.name).into_iter().flatten().zip(names) {
                 shown[name] = figure.into();
@@ -299,6 +302,7 @@ fn print_tables(schema: &Schema, sizes: &[TableSize], format: Format) -> io::Res
         ));
         return Ok(());
     }
+    let has_references = schema.tables.iter().any(|it| !it.references.is_empty());
     let rows = schema.tables.iter().map(|table| {
         let indexes: Vec<String> = table.indexes.iter().map(index_words).collect();
         let mut cells = vec![
@@ -321,18 +325,38 @@ fn print_tables(schema: &Schema, sizes: &[TableSize], format: Format) -> io::Res
             });
             cells.extend(shown.unwrap_or_default());
         }
+        if has_references {
+            let words = table.references.iter().map(reference_words);
+            let words = words.reduce(|all, one| format!("{all}; {one}"));
+            cells.push(words.unwrap_or_else(|| "-".to_owned()));
+        }
         cells
     });
     let mut header = vec!["TABLE", "KEY", "WATCHABLE", "INDEXES"];
     if !sizes.is_empty() {
         header.extend(["ROWS", "SIZE", "INDEX SIZE"]);
     }
+    header.extend(has_references.then_some("REFERENCES"));
     output::table(&header, rows.collect())
+}
+
+fn reference_words(reference: &ForeignKey) -> String {
+    match reference.on_delete {
+        OnDelete::Refuse => reference.to_string(),
+        OnDelete::Cascade => format!("{reference} (cascade)"),
+        OnDelete::Absent => format!("{reference} (absent)"),
+    }
 }
 
 fn index_words(index: &Index) -> String {
     let unique = if index.unique { "unique " } else { "" };
-    format!("{unique}{}({})", index.name, index.fields.join(", "))
+    let totals = match &index.totals {
+        None => String::new(),
+        Some(totals) if totals.sums.is_empty() => " counts".to_owned(),
+        Some(totals) => format!(" sums({})", totals.sums.join(", ")),
+    };
+    let fields = index.fields.join(", ");
+    format!("{unique}{}({fields}){totals}", index.name)
 }
 
 /// The fields of a table that are not secret, in their declared order.

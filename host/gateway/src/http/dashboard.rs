@@ -49,6 +49,7 @@ const FILES: &[(&str, &str)] = files![
     "overview.js",
     "panel.js",
     "places.js",
+    "references.js",
     "repair.js",
     "route.js",
     "rows.js",

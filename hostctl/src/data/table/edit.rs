@@ -51,7 +51,8 @@ Examples:
   hostctl table delete shop orders 42
   hostctl table delete shop items 42 3 --dry-run     a key with two fields
 
-Rows that refer to it stay. `hostctl table undo` puts it back. It is for admins.")]
+Declared references refuse, cascade or become absent.
+`hostctl table undo` puts it back. It is for admins.")]
 pub(crate) struct Delete {
     #[command(flatten)]
     row: Row,

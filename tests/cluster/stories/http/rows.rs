@@ -158,3 +158,30 @@ fn an_admin_edits_adds_and_deletes_rows_on_the_dashboard() {
         Ok(())
     });
 }
+
+#[test]
+fn the_dashboard_follows_references_and_keeps_decimals_exact() {
+    if !has(&[Tool::CHROMIUM]) {
+        return;
+    }
+    story_with(&["sales-next"], 1, |cluster| {
+        let (hostctl, exact) = (cluster.hostctl(), "12345678901234567890123456.78");
+        hostctl.call(&["customer", "1", "gold"])?;
+        hostctl.call(&["order", "7", "1", "12.3", "0"])?;
+        let browser = &mut log_in(cluster, 1, "ann", &[&["admin"]])?;
+        visit(browser, "data/sales/customers", "#sizes", "1 row ·")?;
+        browser.run("var enter = (label, text) => named('#editor label', label).control.value = text; press('Add row')")?;
+        browser.run("enter('id', '2'); enter('tier', 'silver'); press('Save', '#editor')")?;
+        see(browser, "#rows tr:nth-child(2)", "5.00")?;
+        browser.run("named('#rows a', 'orders.customer').click()")?;
+        see(browser, "#rows td", "12.30")?;
+        see(browser, "#rows", "Edit")?;
+        browser.run("press('Edit')")?;
+        see(browser, "#editor", "decimal(2)")?;
+        browser.run(&format!("enter('total', '{exact}'); press('Save', '#editor')"))?;
+        see(browser, "#rows td", exact)?;
+        browser.run("named('[data-column=customer] a', '1').click()")?;
+        see(browser, "#rows td", "gold")?;
+        see(browser, ".pager", "1 row")
+    });
+}

@@ -7,6 +7,7 @@ import { button, code, fill, make, quiet } from "./dom.js";
 import { member } from "./fields.js";
 import { notice } from "./panel.js";
 import { Places } from "./places.js";
+import { consequences } from "./references.js";
 import { confirmed } from "./repair.js";
 import { resolve } from "./types.js";
 import { showValue } from "./value.js";
@@ -116,7 +117,7 @@ export class Editor {
   }
 
   async #delete() {
-    const isSure = await confirmed("Delete this row?", "Rows of other tables that refer to it stay as they are.", "Delete");
+    const isSure = await confirmed("Delete this row?", consequences(this.#target.schema, this.#target.table), "Delete");
     if (isSure) this.#write("delete", { key: this.#key }, "Deleted");
   }
 

@@ -66,11 +66,12 @@ export function repeated(options, initial, build) {
 export const asArray = (value) => (Array.isArray(value) ? value : []);
 
 /** A field of the record that `options` are about. @type {(schema: Types, declared: any, options: Partial<Options>) => Field} */
-export function member(schema, { name, type, secret, summary }, options) {
+export function member(schema, { name, type, secret, summary, default: fallback }, options) {
   const hint = [describe(type), summary].filter(Boolean).join(" · ");
   const own = { label: name, hint, secret: secret || options.secret, initial: options.initial?.[name], outer: options.outer };
   // The page never gets a stored secret, and the node keeps one that is left out.
   if (schema.isEdited && secret && options.initial) return onDemand(schema, type, { ...own, hint: `${hint} · secret: tick to replace it` });
+  if (fallback !== undefined && own.initial === undefined) return onDemand(schema, type, { ...own, hint: `${hint} · tick to replace its default` });
   return field(schema, type, own);
 }
 

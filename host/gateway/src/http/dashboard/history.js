@@ -12,9 +12,15 @@ const VERSIONS_MAX = 50;
 
 const typeOf = (schema, table, name) => resolve(schema, table.row)[1].find((field) => field.name === name)?.type;
 
-/** A row's primary key as one would type it, unless it is binary. @type {(schema: any, table: any, row: any) => string[] | undefined} */
-export function keyOf(schema, table, row) {
-  const key = table.key.map((name) => (isBytes(resolve(schema, typeOf(schema, table, name))[0]) ? readable(row[name]) : String(row[name] ?? null)));
+/** The kind of a field, without its option. @type {(schema: any, table: any, name: string) => string} */
+export function kindOf(schema, table, name) {
+  const [kind, inner] = resolve(schema, typeOf(schema, table, name));
+  return kind === "option" ? resolve(schema, inner)[0] : kind;
+}
+
+/** A key in a row as one would type it, unless it is binary. @type {(schema: any, table: any, row: any, fields?: string[]) => string[] | undefined} */
+export function keyOf(schema, table, row, fields = table.key) {
+  const key = fields.map((name) => (isBytes(kindOf(schema, table, name)) ? readable(row[name]) : String(row[name] ?? null)));
   return key.includes(undefined) ? undefined : key;
 }
 

@@ -7,7 +7,9 @@ import { isBytes, isNumber } from "./types.js";
 /** @typedef {{element: HTMLElement, control: HTMLElement, read: () => any}} Input */
 /** @typedef {{initial?: any, optional?: boolean, secret?: boolean, tagged?: boolean}} Options `tagged` bytes are `{"base64": …}` */
 
-const EXAMPLES = { timestamp: "2030-01-31T12:00:00Z", date: "2030-01-31", time: "2030-01-31T12:00:00Z", duration: "1h30m" };
+const EXAMPLES = {
+  timestamp: "2030-01-31T12:00:00Z", date: "2030-01-31", time: "2030-01-31T12:00:00Z", duration: "1h30m", uuid: "123e4567-e89b-12d3-a456-426614174000",
+};
 
 /** Enter submits the form, as in other fields, and Shift+Enter begins a new line. @param {KeyboardEvent} event */
 function submitOnEnter(event) {
@@ -51,7 +53,7 @@ function boolInput({ initial, optional }) {
   return { element: control, control, read: () => (control.value ? control.value === "true" : undefined) };
 }
 
-/** Integers of 64 bits stay strings. @type {(kind: string, text: string) => number | string} */
+/** Integers of 64 bits and decimals stay strings. @type {(kind: string, text: string) => number | string} */
 function number(kind, text) {
   const fits = kind.startsWith("f") ? /^[-+.\deE]+$/.test(text) && Number.isFinite(Number(text))
     : /^[ui](8|16|32)$/.test(kind) && /^-?\d{1,15}$/.test(text);

@@ -7,6 +7,7 @@ import { counted } from "./format.js";
 import { historyView, keyOf } from "./history.js";
 import { EVERY_MS } from "./monitor.js";
 import { Panel } from "./panel.js";
+import { referrers, referring } from "./references.js";
 import { current, go, link } from "./route.js";
 import { afterChanges, connected } from "./socket.js";
 import { poll } from "./tasks.js";
@@ -75,11 +76,13 @@ export async function rowsView(plugin, schema, table, parameters, signal) {
   };
   const edit = (row) => new Editor({ plugin, schema, table, signal, done }, row).open();
   const tools = (row) => make("div.line", {}, button("Edit", () => edit(row), "small.edits"), historyLink(row));
+  /** @type {import("./value.js").Extras} */
+  const extras = { before: [["|tool", tools]], after: referrers(plugin, schema, table), wrap: referring(plugin, schema, table) };
   const none = selection.key.length && !selection.index ? "No rows. With the whole key, History also finds a deleted one." : "No rows.";
   let known;
   const panel = new Panel(() => get(route), (page) => {
     const texts = page.rows.map((row) => JSON.stringify(row));
-    const shown = texts.length ? recordsTable(schema, resolve(schema, table.row)[1], page.rows, tools) : empty(none);
+    const shown = texts.length ? recordsTable(schema, resolve(schema, table.row)[1], page.rows, extras) : empty(none);
     shown.querySelectorAll(":scope > table > tbody > tr").forEach((row, at) => row.classList.toggle("fresh", known?.has(texts[at]) === false));
     known = new Set(texts);
     return make("div", { id: "rows" }, shown, (texts.length > 0 || after !== "") && pager(selection, after, page));

@@ -12,7 +12,7 @@ export function resolve(schema, type) {
 }
 
 /** @type {(kind: string) => boolean} */
-export const isNumber = (kind) => /^[uif]\d+$/.test(kind);
+export const isNumber = (kind) => /^[uif]\d+$/.test(kind) || kind === "decimal";
 
 /** @type {(kind: string) => boolean} */
 export const isBytes = (kind) => kind === "bytes" || kind === "fixed_bytes";
@@ -34,6 +34,7 @@ export function describe(type) {
     case "tuple": return `(${inner.map(describe).join(", ")})`;
     case "map": return `map of ${inner.map(describe).join(" to ")}`;
     case "fixed_bytes": return `${inner} bytes`;
+    case "decimal": return `decimal(${inner})`;
     default: return kind;
   }
 }

@@ -43,12 +43,19 @@ function fieldsOf(declared, rows) {
   return [...known, ...[...names].map((name) => ({ name, type: "any" }))];
 }
 
-/** `tool` makes a first cell for each row. @type {(schema: Types, declared: any[], rows: any[], tool?: (row: any) => Node) => HTMLElement} */
-export function recordsTable(schema, declared, rows, tool) {
-  const fields = fieldsOf(declared, rows);
-  const columns = fields.map(({ name, type }) => `${name}|${isNumber(resolve(schema, type)[0]) ? "number" : ""}`);
-  const cells = (row) => fields.map(({ name, type }) => showValue(schema, type, row[name]));
-  return table(tool ? ["|tool", ...columns] : columns, rows.map((row) => (tool ? [tool(row), ...cells(row)] : cells(row))), "records");
+/**
+ * `before` and `after` are further columns, and `wrap` can put something around the cell of a field.
+ * @typedef {[title: string, cell: (row: any) => Node]} Column
+ * @typedef {{before?: Column[], after?: Column[], wrap?: (cell: Node, name: string, row: any) => Node}} Extras
+ */
+
+/** @type {(schema: Types, declared: any[], rows: any[], extras?: Extras) => HTMLElement} */
+export function recordsTable(schema, declared, rows, { before = [], after = [], wrap = (cell) => cell } = {}) {
+  /** @type {Column[]} */
+  const fields = fieldsOf(declared, rows).map(({ name, type }) =>
+    [`${name}|${isNumber(resolve(schema, type)[0]) ? "number" : ""}`, (row) => wrap(showValue(schema, type, row[name]), name, row)]);
+  const columns = [...before, ...fields, ...after];
+  return table(columns.map(([title]) => title), rows.map((row) => columns.map(([, cell]) => cell(row))), "records");
 }
 
 const isObject = (value) => typeof value === "object" && value !== null && !Array.isArray(value);
