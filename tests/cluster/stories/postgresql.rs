@@ -166,6 +166,7 @@ fn views_grants_and_indexes_outlast_a_migration_a_restore_and_an_upgrade() {
         follower.brings(postgres, sales, "ada|text\nbob|text")?;
         follower.wait("one load", |it| it.loads() == 1)?;
         ensure!(!follower.said().contains("no longer has all changes"));
+        ensure!(!follower.said().contains("orders.notes"));
 
         cluster.stop()?;
         fs::remove_dir_all(cluster.data().join("node-1"))?;
@@ -577,5 +578,37 @@ fn an_export_checks_the_server_keeps_secrets_and_leaves_other_tables_alone() {
         )?;
         ensure!(postgres.sql("TABLE orders.notes")? == "7");
         Ok(())
+    });
+}
+
+#[test]
+fn decimals_uuids_ordered_enums_and_defaults_mean_the_same_in_postgresql() {
+    story("sales", 1, |cluster, postgres| {
+        let hostctl = cluster.hostctl();
+        hostctl.call(&["customer", "1", "gold"])?;
+        hostctl.call(&["order", "127", "1", "99999999999999999999999990.01", "0"])?;
+        let mut follower = Follower::start("follower", cluster, postgres, "sales")?;
+        follower.says("following sales")?;
+        hostctl.call(&["customer", "2", "silver"])?;
+        hostctl.call(&["token", "2", "0a000000-0000-4000-8000-0000000000ff"])?;
+        let file = cluster.directory().join("orders.csv").display().to_string();
+        fs::write(&file, "customer;total\n1;0,1\n2;-0,2\n")?;
+        let import = ["table", "import", "sales", "orders", &file, "--new-ids"];
+        for further in [&["--dry-run"][..], &[], &["--resume"], &[]] {
+            hostctl.ok([&import, further].concat())?;
+        }
+        let query = "SELECT tier, max(o.id), sum(total * 2) FROM sales.orders o JOIN sales.customers c ON c.id = customer
+                     WHERE tier > 'silver' OR token = '0A000000-0000-4000-8000-0000000000FF' GROUP BY 1 ORDER BY 1";
+        let rows = "silver|131|-0.80\ngold|130|199999999999999999999999980.42";
+        follower.brings(postgres, query, rows)?;
+        let own = hostctl.command(["sql", query, "-o", "csv"]).output()?;
+        let own = String::from_utf8(own.stdout)?.replace(',', "|");
+        ensure!(own.trim_end().ends_with(rows), "{own}");
+
+        // Such a view would stop the export if the enum's column got its type anew.
+        postgres.sql("CREATE MATERIALIZED VIEW tiers AS SELECT tier FROM sales.customers")?;
+        let next = Artifacts::locate()?.plugin("sales-next")?;
+        hostctl.ok(["plugin", "upgrade", &next.to_string_lossy()])?;
+        follower.brings(postgres, "SELECT sum(credit) FROM sales.customers", "10.00")
     });
 }

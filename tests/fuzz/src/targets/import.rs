@@ -30,8 +30,10 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
         "timestamp",
         "duration",
         "bytes",
+        "uuid",
     ];
     let mut fields = Vec::from(names.map(|name| optional(name, name.into())));
+    fields.push(optional("decimal", json!({"decimal": 2})));
     fields.push(optional("list", json!({"list": "i8"})));
     serde_json::from_value(json!({"tables": [{"name": "t", "row": {"record": fields}}]}))
         .expect("it is a schema")
@@ -82,6 +84,8 @@ fn seeds() -> Vec<Vec<u8>> {
         "bool|bytes|f32\nWAHR|AA==|1.5e-3\n",
         "u\x006\x004\0\n\x001\0",
         "{\"text\":null,\"u64\":\"7\",\"list\":[1]}\n{\"date\":\"2025-01-31\"}\n",
+        "decimal;list\n-1.234,5;{1,\"2\"}\n",
+        "{\"list\":\"{}\", \"decimal\":-1.5e1}\n",
         "''=1",
     ];
     files.map(Vec::from).into()

@@ -4,17 +4,21 @@ use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
 use super::stop::Stop;
-use super::table::{Table, list};
+use super::table::{Table, enum_in, list};
 use super::target::Constraint;
 use crate::DataError;
 use crate::quoted;
 
 /// The columns of a table, those of the primary key first and in its order.
-const COLUMNS: &str = "
-    SELECT attname::text, format_type(atttypid, atttypmod), attnotnull, conname::text
+const COLUMNS: &str = r#"
+    SELECT attname::text, coalesce(
+        (SELECT format('"%s"."%s"', replace(nspname, '"', '""'), typname)
+         FROM pg_type t JOIN pg_namespace n ON n.oid = typnamespace WHERE t.oid = atttypid AND typtype = 'e'),
+        format_type(atttypid, atttypmod)
+    ), attnotnull, conname::text
     FROM pg_attribute LEFT JOIN pg_constraint ON conrelid = attrelid AND contype = 'p' AND attnum = ANY (conkey)
     WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped
-    ORDER BY array_position(conkey, attnum)";
+    ORDER BY array_position(conkey, attnum)"#;
 
 /// A column that PostgreSQL has.
 struct Present {
@@ -38,7 +42,7 @@ pub(super) async fn adapt(
     client: &Client,
     tables: &mut [(&Table, Vec<String>)],
 ) -> Result<Later, Stop> {
-    let (mut views, mut later) = (Vec::new(), Later::default());
+    let (mut views, mut enums, mut later) = (Vec::new(), Vec::new(), Later::default());
     for (table, own) in &mut *tables {
         let mut present = Vec::new();
         for row in client.query(COLUMNS, &[&table.path]).await? {
@@ -64,6 +68,7 @@ pub(super) async fn adapt(
             .constraints
             .extend(drop_foreign_keys(client, table, &plan).await?);
         client.batch_execute(&plan.now.join("; ")).await?;
+        enums.extend(plan.enums);
         for statement in plan.afterwards {
             let context = format!("PostgreSQL, table {}", table.name);
             later.constraints.push(Constraint { statement, context });
@@ -73,8 +78,12 @@ pub(super) async fn adapt(
         let context = format!(
             "the view {name} cannot be kept with the plugin's new types (drop it, and run this again)"
         );
+        // A view names the type of each variant that it has as a literal.
+        let create = enums
+            .iter()
+            .fold(create.clone(), |text, (old, new)| text.replace(old, new));
         client
-            .batch_execute(create)
+            .batch_execute(&create)
             .await
             .map_err(|error| Stop::of(&context, &error))?;
     }
@@ -118,6 +127,8 @@ struct Plan<'a> {
     afterwards: Vec<String>,
     /// The columns that get other types.
     retyped: Vec<&'a str>,
+    /// The old and new names of enums whose variants have changed.
+    enums: Vec<(String, String)>,
     has_new_key: bool,
 }
 
@@ -128,7 +139,7 @@ impl<'a> Plan<'a> {
             .iter()
             .filter(|it| it.key.is_some())
             .map(|it| (&it.name, &*it.ty));
-        plan.has_new_key = old_key.ne(table.key().into_iter().map(|it| (&it.name, it.ty)));
+        plan.has_new_key = old_key.ne(table.key().into_iter().map(|it| (&it.name, &*it.ty)));
         if plan.has_new_key {
             let key = present.first().and_then(|it| it.key.as_ref());
             plan.now
@@ -136,7 +147,7 @@ impl<'a> Plan<'a> {
             plan.now.push(format!("DELETE FROM {}", table.path));
         }
         for column in &table.columns {
-            let (name, ty) = (quoted(&column.name), column.ty);
+            let (name, ty) = (quoted(&column.name), &*column.ty);
             let old = present.iter().find(|it| it.name == column.name);
             match old {
                 None => plan.now.push(format!("{alter} ADD {name} {ty}")),
@@ -148,6 +159,9 @@ impl<'a> Plan<'a> {
                 }
                 Some(old) if old.ty != ty => {
                     plan.retyped.push(&column.name);
+                    let names = enum_in(&old.ty).zip(enum_in(ty));
+                    plan.enums
+                        .extend(names.map(|(old, new)| (old.into(), new.into())));
                     plan.now.push(format!(
                         "{alter} ALTER {name} DROP NOT NULL, ALTER {name} TYPE {ty} USING NULL"
                     ));

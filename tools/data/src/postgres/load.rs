@@ -28,7 +28,7 @@ pub(super) async fn load<'t>(
 ) -> Result<Vec<(&'t Table, u64)>, Stop> {
     let client = &target.client;
     let mut owned = target.owned(tables).await?;
-    target.prepare().await?;
+    target.prepare(tables).await?;
     client.batch_execute("BEGIN").await?;
     for name in &kept.names {
         let row = owned

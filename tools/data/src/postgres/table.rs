@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Once};
 
 use hostd_protocol::hex;
-use hostd_schema::{Cell, Dates, Fields, Schema, Type};
+use hostd_schema::decimal::DIGITS_MAX;
+use hostd_schema::{Cell, Dates, Fields, Schema, Type, Variant};
 use serde_json::Value;
 
 use crate::DataError;
@@ -21,6 +22,8 @@ const SYSTEM_COLUMNS: [&str; 6] = ["cmax", "cmin", "ctid", "tableoid", "xmax", "
 
 /// Text in PostgreSQL cannot have NUL. So that is this noncharacter and `0`, and the noncharacter itself is followed by `1`.
 const ESCAPE: char = '\u{ffff}';
+
+const ENUM_PREFIX: &str = "hostd_enum_";
 
 pub(super) struct Table {
     pub(super) source: Arc<SourceTable>,
@@ -39,8 +42,10 @@ pub(super) struct Table {
 
 pub(super) struct Column {
     pub(super) name: String,
-    /// As `format_type` prints it.
-    pub(super) ty: &'static str,
+    /// As `format_type` prints it, or the [`path`] of an enum.
+    pub(super) ty: String,
+    /// The labels of its enum, as a list in SQL.
+    pub(super) labels: Option<String>,
     pub(super) is_optional: bool,
     /// The position of its field in the primary key.
     pub(super) key: Option<usize>,
@@ -75,10 +80,15 @@ impl Table {
             .map(|it| (it, false))
             .chain(precise.map(|it| (it, true)))
         {
-            let (suffix, ty) = if is_remainder {
-                ("_ns", "smallint")
-            } else {
-                ("", sql_type(field))
+            let labels = labels(&field.ty);
+            if labels.is_none() && field.ty.is_ordered_enum() {
+                notes.push(format!("the column {} of {table} is text and sorts by name, because PostgreSQL cannot have its variants in an enum", field.name));
+            }
+            let (suffix, ty) = match (&labels, &field.ty) {
+                _ if is_remainder => ("_ns", "smallint".into()),
+                (Some(labels), _) => ("", path(schema, &enum_name(labels))),
+                (_, Type::Decimal(scale)) => ("", format!("numeric({DIGITS_MAX},{scale})")),
+                _ => ("", sql_type(field).into()),
             };
             let wanted = format!("{}{suffix}", field.name);
             let name = free_name(&wanted, &mut taken);
@@ -88,6 +98,7 @@ impl Table {
             columns.push(Column {
                 name,
                 ty,
+                labels,
                 is_optional: field.is_optional,
                 key: source.table().key.iter().position(|it| *it == field.name),
                 field: field.number,
@@ -205,6 +216,31 @@ fn has_negative_zero(value: &Value) -> bool {
     }
 }
 
+/// The variants of an ordered enum, if PostgreSQL takes them as labels.
+fn labels(ty: &Type) -> Option<String> {
+    let Type::Enum(variants) = ty else {
+        return None;
+    };
+    let labels = variants.iter().map(|Variant { name, rank, .. }| {
+        let fits = rank.is_some() && name.len() <= NAME_BYTES_MAX && !name.contains(['\0', ESCAPE]);
+        fits.then(|| format!("E'{}'", name.replace('\\', r"\\").replace('\'', "''")))
+    });
+    Some(labels.collect::<Option<Vec<_>>>()?.join(", ")).filter(|it| !it.is_empty())
+}
+
+/// Columns with the same variants share a type, so they can be compared. Other variants make another type.
+fn enum_name(labels: &str) -> String {
+    format!(
+        "{ENUM_PREFIX}{}",
+        hex(&blake3::hash(labels.as_bytes()).as_bytes()[..8])
+    )
+}
+
+/// The name of an export's enum, without schema and quotes, if this type is one.
+pub(super) fn enum_in(ty: &str) -> Option<&str> {
+    ty[ty.rfind(ENUM_PREFIX)?..].strip_suffix('"')
+}
+
 fn sql_type(field: &hostd_schema::Column) -> &'static str {
     match field.ty {
         _ if field.is_json() => "jsonb",
@@ -217,6 +253,7 @@ fn sql_type(field: &hostd_schema::Column) -> &'static str {
         Type::Bytes | Type::FixedBytes(_) => "bytea",
         Type::Timestamp | Type::Time => "timestamp with time zone",
         Type::Date => "date",
+        Type::Uuid => "uuid",
         Type::Duration => "interval",
         _ => "text",
     }
@@ -247,6 +284,10 @@ pub(super) fn shape(
             Type::Tuple(items) => (format!("tuple {}", items.len()), items.iter().collect()),
             Type::Record(fields) => {
                 let shown = fields.iter().filter(|it| secrets || !it.secret);
+                let defaults = shown
+                    .clone()
+                    .filter_map(|it| Some((&it.name, it.default.as_ref()?)));
+                words.extend(defaults.map(|it| format!("default {it:?}")));
                 let (names, inner): (Vec<_>, _) = shown.map(|it| (&it.name, &it.ty)).unzip();
                 (format!("record {names:?}"), inner)
             }
@@ -255,6 +296,7 @@ pub(super) fn shape(
                     .iter()
                     .map(|it| (&it.name, it.ty.is_some()))
                     .collect();
+                words.extend(ty.is_ordered_enum().then(|| "ordered".into()));
                 (format!("enum {names:?}"), ty.children())
             }
             Type::Time => (format!("time {}", dates.0), Vec::new()),

@@ -135,8 +135,8 @@ impl Target {
         Ok(row.try_get(0)?)
     }
 
-    /// Makes the schema and `_hostd_export`, unless they exist.
-    pub(super) async fn prepare(&self) -> Result<(), Stop> {
+    /// Makes the schema, the enums of the tables and `_hostd_export`, unless they exist.
+    pub(super) async fn prepare(&self, tables: &[Table]) -> Result<(), Stop> {
         let (client, schema) = (&self.client, &self.schema);
         // Exports of two tables may begin together.
         client
@@ -154,6 +154,18 @@ impl Target {
             client
                 .batch_execute(&format!("CREATE SCHEMA {}", quoted(schema)))
                 .await?;
+        }
+        for Column { ty, labels, .. } in tables.iter().flat_map(|it| &it.columns) {
+            if let Some(labels) = labels
+                && client
+                    .execute("SELECT WHERE to_regtype($1) IS NULL", &[ty])
+                    .await?
+                    > 0
+            {
+                client
+                    .batch_execute(&format!("CREATE TYPE {ty} AS ENUM ({labels})"))
+                    .await?;
+            }
         }
         let create = format!(
             "CREATE TABLE IF NOT EXISTS {} ({STATE_COLUMNS}); COMMIT",

@@ -4,7 +4,8 @@
 //! |---|---|
 //! | `query` | splits the text into tokens, and rewrites what SQLite would misread |
 //! | `session` | sets up SQLite, and runs the statement |
-//! | `times` | refuses a query that takes a time for a number |
+//! | `analysis` | refuses a query that takes a time for a number, and rewrites one with decimals, ordered enums or UUIDs |
+//! | `exact`, `decimal`, `sum` | the functions that a rewritten query calls |
 //! | `math` | the mathematical functions |
 //! | `sqlite` | the callbacks, which need `unsafe` |
 //! | `table` | a table as SQL sees it, and what a query has to report |
@@ -15,7 +16,10 @@
 //!
 //! SQLite checks every condition again, so a plan may fetch too many rows, but never too few or one twice.
 
+mod analysis;
 mod cursor;
+mod decimal;
+mod exact;
 mod local;
 mod math;
 mod plan;
@@ -24,15 +28,15 @@ mod query;
 mod ranges;
 mod session;
 mod sqlite;
+mod sum;
 mod table;
 #[cfg(test)]
 mod tests;
-mod times;
 mod values;
 
 use std::io;
 
-use hostd_schema::Cell;
+use hostd_schema::{Cell, Type};
 use tokio::runtime::Handle;
 
 pub use self::print::{Printer, Style};
@@ -75,7 +79,10 @@ pub fn list(
             printer.row(&[
                 Cell::Text(&format!("{}.{}", table.plugin, table.name)),
                 Cell::Text(&column.name),
-                Cell::Text(values::Kind::of(column).name()),
+                Cell::Text(&match column.ty {
+                    Type::Decimal(scale) => format!("decimal(28,{scale})"),
+                    _ => values::Kind::of(column).name().into(),
+                }),
                 Cell::Bool(column.is_optional),
                 Cell::Bool(column.is_secret),
                 Cell::Text(&indexes.join(", ")),

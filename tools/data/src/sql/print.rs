@@ -129,7 +129,8 @@ impl<W: FnMut(&[u8]) -> io::Result<()>> Printer<W> {
             .map(|(cell, (most, has_numbers))| {
                 let text = text::cell(&self.cuts.shorten(&plain(cell))).into_owned();
                 *most = width(&text).clamp(*most, WIDTH_MAX);
-                *has_numbers |= matches!(cell, Cell::Integer(_) | Cell::Float(_));
+                *has_numbers |=
+                    matches!(cell, Cell::Integer(_) | Cell::Float(_) | Cell::Decimal(..));
                 self.line_bytes += text.len() + size_of::<String>();
                 text
             });

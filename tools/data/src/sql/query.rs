@@ -88,6 +88,12 @@ impl Query {
             .any(|word| self.words.contains(&word.to_ascii_lowercase()))
     }
 
+    /// Whether it calls a function that has the name of a type.
+    pub(super) fn calls(&self, function: &str) -> bool {
+        let mut triples = self.tokens.windows(3);
+        triples.any(|it| it[0].plain != "as" && it[1].plain == function && it[2].text == "(")
+    }
+
     /// Whether it selects `*`.
     pub(super) fn has_star(&self) -> bool {
         let mut pairs = self.tokens.windows(2);

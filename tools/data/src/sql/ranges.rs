@@ -1,11 +1,12 @@
 //! The ranges of keys that have all rows for which some conditions hold.
 
 use hostd_protocol::rows::read::{AFTER_ALL, KeyRange};
-use hostd_schema::{Cell, Type};
+use hostd_schema::{Cell, Type, decimal, uuid};
 use rusqlite::types::ValueRef;
 
+use super::decimal::{Decimal, Rounding};
 use super::table::Table;
-use super::values::{Kind, NAN, big_integer, item_text, text_of};
+use super::values::{Kind, NAN, big_integer, item_text, text_of, unranked};
 
 /// With more ranges than this, a scan is faster.
 pub(super) const RANGES_MAX: usize = 50_000;
@@ -66,6 +67,24 @@ impl Table {
         match (kind, value) {
             (_, ValueRef::Null) => at(Cell::Absent),
             (Kind::Text, _) => at(Cell::Text(text_of(value)?)),
+            (Kind::Uuid, _) => at(Cell::Uuid(uuid::parse(text_of(value)?)?)),
+            (Kind::Ranked, ValueRef::Blob(blob)) => at(Cell::Text(unranked(blob)?)),
+            (Kind::Decimal, ValueRef::Blob(blob)) => {
+                let (&Type::Decimal(scale), number) = (&column.ty, Decimal::decode(blob)?) else {
+                    return None;
+                };
+                let next = Cell::Decimal(
+                    number
+                        .round(scale.into(), Rounding::Ceiling)?
+                        .units_at(scale)?,
+                    scale,
+                );
+                if number.scale <= scale {
+                    at(next)
+                } else {
+                    before(next)
+                }
+            }
             (Kind::Blob, ValueRef::Blob(bytes)) => at(Cell::Bytes(bytes)),
             (Kind::Boolean, ValueRef::Integer(number @ (0 | 1))) => at(Cell::Bool(number == 1)),
             (Kind::Integer | Kind::Duration, _) => match value {
@@ -120,6 +139,11 @@ impl Table {
                     return None;
                 };
                 match self.source.schema.resolve(ty) {
+                    Type::Decimal(scale) => at(Cell::Integer(decimal::parse(&item, *scale)?)),
+                    Type::Uuid => at(Cell::Uuid(uuid::parse(&item)?)),
+                    ty @ Type::Enum(variants) if ty.is_ordered_enum() => at(Cell::Integer(
+                        variants.iter().position(|it| it.name == item)? as i128,
+                    )),
                     Type::Text | Type::Enum(_) => at(Cell::Text(&item)),
                     ty if ty.integers().is_some() => {
                         at(Cell::Integer(item.parse::<i64>().ok()?.into()))

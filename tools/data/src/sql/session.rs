@@ -21,7 +21,7 @@ use super::print::Printer;
 use super::query::Query;
 use super::table::{Report, Shared};
 use super::values::{self, Kind};
-use super::{math, sqlite, times};
+use super::{analysis, exact, math, sqlite, sum};
 use crate::DataError;
 use crate::quoted;
 use crate::source::Source;
@@ -66,6 +66,8 @@ impl Session {
             sqlite::register(&connection, &shared)?;
             add_functions(&connection)?;
             math::register(&connection)?;
+            exact::register(&connection, exact::Enums::of(&shared.source))?;
+            sum::register(&connection)?;
             connection.execute_batch(&statements.join(";"))?;
             Ok(connection)
         };
@@ -104,7 +106,7 @@ impl Session {
         if !statement.readonly() || statement.column_count() == 0 {
             return Err(read_only());
         }
-        times::check(&self.shared)?;
+        let analysis = analysis::run(&self.shared, statement.column_count())?;
         let kinds: Vec<_> = statement
             .columns()
             .map(|it| it.decl_type().and_then(Kind::declared_as))
@@ -113,12 +115,20 @@ impl Session {
             .column_names()
             .map(|it| query.as_typed(it))
             .collect();
+        if let Some(rewritten) = &analysis.rewritten {
+            statement = self.connection.prepare(rewritten).map_err(failed)?;
+        }
         printer.begin(names.iter().map(String::as_str));
         let mut rows = statement.query([]).map_err(failed)?;
         while let Some(row) = rows.next().map_err(failed)? {
             let mut cells = Vec::with_capacity(kinds.len());
             for (column, kind) in kinds.iter().enumerate() {
-                let cell = values::from_sql(row.get_ref(column).map_err(failed)?, *kind);
+                let (value, ty) = (
+                    row.get_ref(column).map_err(failed)?,
+                    analysis.types.get(column),
+                );
+                let cell = ty.and_then(|ty| exact::decode(value, ty.as_ref()?.scale()));
+                let cell = cell.unwrap_or_else(|| values::from_sql(value, *kind));
                 let is_huge =
                     matches!(cell, Cell::Float(number) if number.abs() >= i64::MAX as f64);
                 if is_huge

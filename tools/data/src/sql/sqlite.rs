@@ -219,7 +219,7 @@ unsafe impl VTabCursor for VirtualCursor<'_> {
             .rows
             .cell(column)
             .map_err(|error| self.owner.fail(error))?;
-        values::to_sql(&cell, |value| {
+        values::to_sql(&self.owner.table.columns[column], &cell, |value| {
             let is_number = matches!(
                 self.owner.table.kinds[column],
                 Kind::Integer | Kind::Duration | Kind::Real

@@ -1,3 +1,5 @@
+mod exact;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
@@ -127,14 +129,24 @@ fn row(columns: &[Column], id: u64) -> Vec<u8> {
 
 /// Plugins with two databases each, which all have the same table. A batch has at most seven rows.
 fn source(plugins: &[&str], secrets: bool) -> Source {
-    let schema = Arc::new(schema());
+    let rows = |columns: &[Column]| (0..ROWS).map(|id| row(columns, id)).collect();
+    source_of(schema(), rows, plugins, secrets)
+}
+
+fn source_of(
+    schema: Schema,
+    rows: impl FnOnce(&[Column]) -> Vec<Vec<u8>>,
+    plugins: &[&str],
+    secrets: bool,
+) -> Source {
+    let schema = Arc::new(schema);
     let (layouts, columns) = (
         Layouts::new(&schema),
         Column::all(&schema, &schema.tables[0], DATES, true),
     );
     let layout = layouts.named("t").unwrap();
     let mut orders = vec![BTreeMap::new(); layout.orders.len()];
-    for row in (0..ROWS).map(|id| row(&columns, id)) {
+    for row in rows(&columns) {
         let (mut fields, mut key) = (Fields::default(), Vec::new());
         layout.check(&row, &mut fields).unwrap();
         layout.push_primary_key((&row, &fields), &mut key).unwrap();
@@ -155,7 +167,7 @@ fn source(plugins: &[&str], secrets: bool) -> Source {
         databases: vec![
             vec![TableState {
                 sequence: None,
-                rows: Some(ROWS)
+                rows: Some(orders[0].len() as u64)
             }];
             2
         ],

@@ -10,12 +10,16 @@ use hostd_schema::{Cell, Column, Type};
 use rusqlite::types::ValueRef;
 use serde_json::Value;
 
+use super::decimal::Decimal;
 use crate::DataError;
 
 /// The collation of timestamps and dates.
 pub(super) const INSTANT: &str = "instant";
 
 pub(super) const NAN: &[u8] = b"NaN";
+
+/// The first byte of the blob for a variant of an ordered enum.
+const RANKED: u8 = 0xf8;
 
 /// The type of a column in SQL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,10 +33,14 @@ pub(super) enum Kind {
     Timestamp,
     Date,
     Json,
+    Decimal,
+    /// An ordered enum.
+    Ranked,
+    Uuid,
 }
 
 /// For each kind, its name and then a word that gives it its affinity.
-const DECLARED: [(Kind, &str); 9] = [
+const DECLARED: [(Kind, &str); 12] = [
     (Kind::Boolean, "boolean integer"),
     (Kind::Integer, "integer"),
     (Kind::Duration, "duration integer"),
@@ -42,6 +50,9 @@ const DECLARED: [(Kind, &str); 9] = [
     (Kind::Timestamp, "timestamp text"),
     (Kind::Date, "date text"),
     (Kind::Json, "json text"),
+    (Kind::Decimal, "decimal blob"),
+    (Kind::Ranked, "enum blob"),
+    (Kind::Uuid, "uuid text"),
 ];
 
 impl Kind {
@@ -51,6 +62,9 @@ impl Kind {
             Type::Bool => Self::Boolean,
             Type::Duration => Self::Duration,
             Type::F32 | Type::F64 => Self::Real,
+            Type::Decimal(_) => Self::Decimal,
+            Type::Uuid => Self::Uuid,
+            _ if column.ty.is_ordered_enum() => Self::Ranked,
             Type::Text | Type::Enum(_) => Self::Text,
             Type::Bytes | Type::FixedBytes(_) => Self::Blob,
             Type::Time | Type::Timestamp => Self::Timestamp,
@@ -129,7 +143,9 @@ pub(super) fn never_equal(column: &Column, literal: ValueRef<'_>) -> Option<Stri
             "warning: {name} is a list, which never equals an item; write {name} MATCH 'item'"
         )),
         Type::Enum(variants)
-            if !text.starts_with('{') && variants.iter().all(|it| it.name != text) =>
+            if !column.ty.is_ordered_enum()
+                && !text.starts_with('{')
+                && variants.iter().all(|it| it.name != text) =>
         {
             let names: Vec<_> = variants.iter().map(|it| it.name.as_str()).collect();
             Some(format!(
@@ -167,9 +183,23 @@ pub(super) fn big_integer(digits: &[u8]) -> Option<u64> {
     (i64::try_from(number).is_err() && big_digits(number).as_bytes() == digits).then_some(number)
 }
 
+/// The blob for a variant of an ordered enum.
+pub(super) fn ranked(rank: u32, name: &str) -> Vec<u8> {
+    [&[RANKED][..], &rank.to_be_bytes(), name.as_bytes()].concat()
+}
+
+/// The name in a blob from [`ranked`].
+pub(super) fn unranked(blob: &[u8]) -> Option<&str> {
+    str::from_utf8(blob.strip_prefix(&[RANKED])?.get(size_of::<u32>()..)?).ok()
+}
+
 /// Hands `take` the value that SQLite gets for a cell.
 #[inline]
-pub(super) fn to_sql<T>(cell: &Cell<'_>, take: impl FnOnce(ValueRef<'_>) -> T) -> T {
+pub(super) fn to_sql<T>(
+    column: &Column,
+    cell: &Cell<'_>,
+    take: impl FnOnce(ValueRef<'_>) -> T,
+) -> T {
     let number = match cell {
         Cell::Integer(number) => *number,
         Cell::Duration(nanos) => (*nanos).into(),
@@ -177,11 +207,22 @@ pub(super) fn to_sql<T>(cell: &Cell<'_>, take: impl FnOnce(ValueRef<'_>) -> T) -
         Cell::Absent | Cell::Json(Value::Null) => return take(ValueRef::Null),
         Cell::Float(number) if number.is_nan() => return take(ValueRef::Text(NAN)),
         Cell::Float(number) => return take(ValueRef::Real(*number)),
+        &Cell::Decimal(units, scale) => {
+            return take(ValueRef::Blob(&Decimal { units, scale }.encode()));
+        }
+        Cell::Text(name) if column.ty.is_ordered_enum() => {
+            return take(ValueRef::Blob(&ranked(
+                column.rank(name).unwrap_or_default(),
+                name,
+            )));
+        }
         Cell::Text(text) => return take(ValueRef::Text(text.as_bytes())),
         Cell::Json(Value::String(variant)) => return take(ValueRef::Text(variant.as_bytes())),
         Cell::Bytes(bytes) => return take(ValueRef::Blob(bytes)),
         Cell::Timestamp(unix_ns) => return take(ValueRef::Text(&Cell::sortable_instant(*unix_ns))),
-        Cell::Date(_) | Cell::Json(_) => return take(ValueRef::Text(cell.to_string().as_bytes())),
+        Cell::Date(_) | Cell::Json(_) | Cell::Uuid(_) => {
+            return take(ValueRef::Text(cell.to_string().as_bytes()));
+        }
     };
     match i64::try_from(number) {
         Ok(number) => take(ValueRef::Integer(number)),

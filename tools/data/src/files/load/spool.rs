@@ -99,6 +99,30 @@ impl Spool {
         places.map(|place| self.read(place))
     }
 
+    /// The same batches from this row on, under the same hash. `change` writes each new row to an empty buffer.
+    pub(super) fn changed(
+        &self,
+        file: File,
+        from: u64,
+        mut change: impl FnMut(&[u8], &mut Vec<u8>) -> io::Result<()>,
+    ) -> io::Result<Self> {
+        let (mut copy, mut out) = (Self::new(file, self.expect, &Limits::default()), Vec::new());
+        copy.rows = from;
+        for batch in self.batches(from) {
+            copy.batch = batch?;
+            for (_, rows) in &mut copy.batch.parts {
+                for row in std::mem::take(rows).each().flatten() {
+                    out.clear();
+                    change(row.bytes, &mut out)?;
+                    rows.put(&out, row.expect);
+                }
+            }
+            copy.flush()?;
+        }
+        copy.hash = self.hash.clone();
+        Ok(copy)
+    }
+
     pub(super) fn line_of(&self, row: u64) -> Option<u64> {
         let place = self.places.iter().rfind(|it| it.first_row <= row)?;
         let lines = self.read(place).ok()?.lines;

@@ -35,7 +35,15 @@ pub(super) fn read(path: &Path, table: &str, rows: &mut Rows<'_>) -> Result<(), 
             tables.join(", ")
         )));
     }
-    let mut select = database.prepare(&format!("SELECT * FROM {}", quoted(table)))?;
+    read_query(&database, &format!("SELECT * FROM {}", quoted(table)), rows)
+}
+
+pub(crate) fn read_query(
+    database: &Connection,
+    query: &str,
+    rows: &mut Rows<'_>,
+) -> Result<(), Stop> {
+    let mut select = database.prepare(query)?;
     rows.origin = Origin::Database;
     let targets = rows.header(&select.column_names().collect::<Vec<_>>())?;
     let mut found = select.raw_query();
@@ -68,6 +76,7 @@ fn set(
     value: ValueRef<'_>,
 ) -> Result<(), Stop> {
     let column = &rows.columns[field];
+    let takes_number = rows.takes_number(field);
     let mut set = |given: Given<'_>| rows.set(position, field, given);
     let is_float = matches!(column.ty, Type::F32 | Type::F64);
     match value {
@@ -78,6 +87,11 @@ fn set(
         }
         ValueRef::Integer(number) if matches!(column.ty, Type::Bool | Type::Text) => {
             set(Given::Text(&number.to_string()))
+        }
+        ValueRef::Integer(number) if takes_number => set(Given::Number(&number.to_string())),
+        // These are its shortest digits. A larger float may have lost some before its point.
+        ValueRef::Real(number) if takes_number && number.abs() < EXACT_MAX as f64 => {
+            set(Given::Number(&number.to_string()))
         }
         ValueRef::Integer(number) => set(Given::Json(&number.into())),
         ValueRef::Real(number) if number.is_infinite() => set(Given::Text(&number.to_string())),

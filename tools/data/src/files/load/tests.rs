@@ -1,3 +1,5 @@
+mod types;
+
 use std::io::Write as _;
 use std::sync::Arc;
 
@@ -54,6 +56,8 @@ fn reading(words: &str) -> Options {
             "--bytes" => {
                 all.bytes = one_of(&[Spelling::Base64, Spelling::Hex, Spelling::Text], value());
             }
+            "--unix-time" => all.unix_time = Some(options::time_unit(value()).unwrap()),
+            "--new-ids" => all.new_ids = true,
             "--trim" => all.trim = true,
             "--keep-apostrophes" => all.keep_apostrophes = true,
             "--remove-apostrophes" => all.remove_apostrophes = true,

@@ -2,11 +2,11 @@
 //! the value.
 
 use hostd_schema::calendar::spreadsheet::{self, Part, SECOND_NS};
-use hostd_schema::{Cell, Column, Type};
+use hostd_schema::{Cell, Column, Type, decimal, uuid};
 
 use super::notation::{DateOrder, Decimal, Notation};
-use super::numbers;
 use super::options::Options;
+use super::{bytes, numbers};
 
 /// As databases write them, and spreadsheets in several languages.
 const TRUE: [&str; 11] = [
@@ -26,11 +26,16 @@ const FALSE: [&str; 9] = [
     "false", "0", "f", "no", "n", "falsch", "faux", "falso", "onwaar",
 ];
 
+/// The years 1 to 9999, in days since 1970.
+const DAYS: std::ops::Range<i128> = -719_162..2_932_897;
+
 pub(super) struct Cells<'a> {
     options: &'a Options,
     pub(super) notation: &'a mut Notation,
     /// Whether the format suggests a decimal point. Spreadsheets with decimal commas put semicolons between cells.
     pub(super) expects_point: bool,
+    /// Whether PostgreSQL has written the text, so that a point is the decimal mark whatever the options say.
+    pub(super) is_postgres: bool,
     pub(super) line: u64,
     number: String,
 }
@@ -41,6 +46,7 @@ impl<'a> Cells<'a> {
             options,
             notation,
             expects_point: true,
+            is_postgres: false,
             line: 0,
             number: String::new(),
         }
@@ -75,6 +81,14 @@ impl<'a> Cells<'a> {
                 self.number(text, true)?,
                 *ty == Type::F32,
             )?)),
+            Type::Uuid => read_uuid(text).map(Cell::Uuid),
+            _ if self.needs_digits(column)
+                && (matches!(column.ty, Type::Decimal(_))
+                    || spreadsheet::parse(text).is_none()) =>
+            {
+                numbers::without_exponent(self.number(text, true)?)?;
+                Some(self.digits(column, &self.number)?)
+            }
             Type::Date | Type::Timestamp | Type::Time => Some(self.moment(column, text)?),
             // With one colon, it could be hours or minutes.
             Type::Duration if text.matches(':').count() == 2 => {
@@ -100,6 +114,37 @@ impl<'a> Cells<'a> {
         })
     }
 
+    /// Whether a number for this field must not pass through a float.
+    pub(super) fn needs_digits(&self, column: &Column) -> bool {
+        match column.ty {
+            Type::Decimal(_) => true,
+            Type::Date | Type::Timestamp | Type::Time => self.options.unix_time.is_some(),
+            _ => false,
+        }
+    }
+
+    /// Reads a number as a decimal or as a Unix time.
+    pub(super) fn digits(&self, column: &Column, number: &str) -> Result<Cell<'static>, String> {
+        const DAY_NS: i128 = 86_400 * SECOND_NS;
+        if let Type::Decimal(scale) = column.ty {
+            return numbers::units(number, scale).map(|it| Cell::Decimal(it, scale)).ok_or_else(|| {
+                let whole = decimal::DIGITS_MAX - scale;
+                format!("must have at most {whole} digits before the point and {scale} after it; an import rounds nothing")
+            });
+        }
+        let unit = self.options.unix_time.ok_or(
+            "is a number; for a time since 1970, name its unit with --unix-time s, ms, us or ns",
+        )?;
+        let nanos = numbers::units(number, unit.ilog10() as u8)
+            .filter(|it| DAYS.contains(&it.div_euclid(DAY_NS)));
+        let nanos = nanos.ok_or("is no time of the years 1 to 9999 in the unit of --unix-time")?;
+        match column.ty {
+            Type::Date if nanos % DAY_NS == 0 => Ok(Cell::Date((nanos / DAY_NS) as i32)),
+            Type::Date => Err("is not midnight in UTC, so a date cannot hold it".into()),
+            _ => Ok(Cell::Timestamp(nanos)),
+        }
+    }
+
     fn number(&mut self, text: &str, is_float: bool) -> Result<&str, String> {
         let (evidence, out) = (&mut self.notation.decimal, &mut self.number);
         let with_comma = numbers::rewrite(text, Decimal::Comma, out);
@@ -107,6 +152,7 @@ impl<'a> Cells<'a> {
         let is_usual =
             is_float && self.expects_point && text.contains('.') && !evidence.is(Decimal::Comma);
         let decimal = match (self.options.decimal, with_point, with_comma) {
+(_, true, _) if self.is_postgres => Decimal::Point,
             (_, false, false) if is_float => return Err("must be a number such as -12.5".into()),
             (_, false, false) => return Err("must be an integer".into()),
             (Some(Decimal::Point), false, _) | (Some(Decimal::Comma), _, false) => {
@@ -140,7 +186,7 @@ impl<'a> Cells<'a> {
             };
             let is_number = text.replace(',', ".").parse::<f64>().is_ok();
             let advice = if is_number {
-                ", not a serial number; in a spreadsheet, format the column as a date"
+                ", not a serial number; in a spreadsheet, format the column as a date, and for times since 1970 use --unix-time"
             } else {
                 ""
             };
@@ -151,8 +197,17 @@ impl<'a> Cells<'a> {
             let date = (written.time_ns == 0).then_some(Cell::Date(days as i32));
             return Ok(date.ok_or("has a time of day, which a date cannot hold")?);
         }
-        let offset = written.offset_seconds.or(self.options.timezone);
-        let offset = offset.ok_or("has no time zone; name it with --timezone UTC, or as an offset such as --timezone +01:00")?;
+        let offset = match (written.offset_seconds, &self.options.timezone) {
+            (Some(offset), _) => offset,
+            (None, Some(zone)) => {
+                zone.offset(days * 86_400 + (written.time_ns / SECOND_NS) as i64)?
+            }
+            (None, None) => {
+                return Err(
+                    "has no time zone; name it with --timezone UTC, Europe/Berlin or +01:00".into(),
+                );
+            }
+        };
         Ok(Cell::Timestamp(
             i128::from(days * 86_400 - offset) * SECOND_NS + written.time_ns,
         ))
@@ -202,4 +257,10 @@ impl<'a> Cells<'a> {
             "is no day of the calendar"
         })?)
     }
+}
+
+/// Also in braces, as Windows writes it, or without hyphens.
+fn read_uuid(text: &str) -> Option<[u8; 16]> {
+    let inside = text.strip_prefix('{').and_then(|it| it.strip_suffix('}'));
+    uuid::parse(inside.unwrap_or(text)).or_else(|| bytes::hex(text)?.try_into().ok())
 }

@@ -5,7 +5,7 @@ use std::io::{Read, Seek};
 
 use hostd_schema::Type;
 use serde::Deserializer as _;
-use serde::de::{MapAccess, Visitor};
+use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde_json::Value;
 
 use super::findings::Stop;
@@ -60,6 +60,7 @@ pub(crate) fn read(file: impl Read + Seek, rows: &mut Rows<'_>) -> Result<(), St
             });
             continue;
         }
+        let mut numbers = None;
         for (position, (name, value)) in pairs.iter().enumerate() {
             rows.note_column(name);
             match (rows.target(name), value) {
@@ -69,6 +70,10 @@ pub(crate) fn read(file: impl Read + Seek, rows: &mut Rows<'_>) -> Result<(), St
                     if is_item || !rows.columns[field].is_json() =>
                 {
                     rows.set(position, field, Given::Text(text))?;
+                }
+                (Target::Field(field), Value::Number(_)) if rows.takes_number(field) => {
+                    let digits = numbers.get_or_insert_with(|| values_as_written(line))[position];
+                    rows.set(position, field, Given::Number(digits))?;
                 }
                 // SQLite and MySQL have no booleans.
                 (Target::Field(field), Value::Number(number))
@@ -87,6 +92,20 @@ pub(crate) fn read(file: impl Read + Seek, rows: &mut Rows<'_>) -> Result<(), St
         ));
     }
     Ok(())
+}
+
+/// The text of each member's value in a valid object. The parser rounds numbers to floats.
+fn values_as_written(mut rest: &str) -> Vec<&str> {
+    let parts = std::iter::from_fn(|| {
+        // One sign comes before each name and each value.
+        let start = rest.trim_start().get(1..)?.trim_start();
+        let mut stream = serde_json::Deserializer::from_str(start).into_iter::<IgnoredAny>();
+        stream.next()?.ok()?;
+        let part;
+        (part, rest) = start.split_at(stream.byte_offset());
+        Some(part)
+    });
+    parts.skip(1).step_by(2).collect()
 }
 
 /// Collects the members of an object. A map would hide a name that comes twice.

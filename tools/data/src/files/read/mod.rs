@@ -3,6 +3,7 @@
 //!
 //! It must not know the cluster or the terminal: the fuzzer compiles it too.
 
+mod array;
 mod bytes;
 mod cells;
 pub(crate) mod csv;
@@ -14,6 +15,7 @@ mod numbers;
 pub mod options;
 mod record;
 mod rows;
+mod zone;
 
 pub use bytes::Spelling;
 pub(crate) use findings::{Findings, Stop};
@@ -21,4 +23,5 @@ pub(crate) use notation::Notation;
 pub use notation::{DateOrder, Decimal, QuotedNull};
 pub use options::Options;
 pub use record::Dialect;
-pub(crate) use rows::{Given, Origin, Row, Rows, Target};
+pub(crate) use rows::{Given, Origin, Row, Rows, Target, is_like};
+pub use zone::Zone;

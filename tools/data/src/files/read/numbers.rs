@@ -1,5 +1,7 @@
 //! Numbers with a decimal point or comma, and with marks between thousands.
 
+use hostd_schema::decimal;
+
 use super::notation::Decimal;
 
 /// Rewrites a number as Rust parses it. Returns whether it is one with this decimal mark.
@@ -42,14 +44,31 @@ fn is_digits(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Reads what [`rewrite`] has written.
-pub(super) fn integer(number: &str) -> Result<i128, &'static str> {
+/// Spreadsheets write an exponent when they leave digits out.
+pub(super) fn without_exponent(number: &str) -> Result<&str, &'static str> {
     if number.contains(['e', 'E']) {
         return Err(
             "has an exponent, so digits may be lost; in a spreadsheet, format the column as text",
         );
     }
-    let whole = number
+    Ok(number)
+}
+
+/// The units of a decimal, from a number of JSON or from what [`rewrite`] has written. `None` unless they are exact.
+pub(super) fn units(number: &str, scale: u8) -> Option<i128> {
+    let (sign, number) = number
+        .strip_prefix('-')
+        .map_or((1, number), |rest| (-1, rest));
+    let (number, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let scale = i16::from(scale) + i16::from(exponent.parse::<i8>().ok()?);
+    let units = decimal::parse(&format!("0{whole}.{fraction}0"), scale.max(0) as u8)?;
+    decimal::rescale(sign * units, (-scale).max(0) as u8, 0)
+}
+
+/// Reads what [`rewrite`] has written.
+pub(super) fn integer(number: &str) -> Result<i128, &'static str> {
+    let whole = without_exponent(number)?
         .trim_end_matches('0')
         .strip_suffix('.')
         .ok_or("must be an integer")?;

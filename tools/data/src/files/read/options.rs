@@ -6,9 +6,10 @@ use hostd_schema::calendar::spreadsheet;
 use super::bytes::Spelling;
 use super::notation::{DateOrder, Decimal, QuotedNull};
 use super::record::Dialect;
+use super::zone::Zone;
 
 /// What is `None` is inferred from the file, or refused if the file does not show it.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Options {
     /// How cells are quoted and escaped.
     pub dialect: Option<Dialect>,
@@ -30,8 +31,12 @@ pub struct Options {
     pub date_order: Option<DateOrder>,
     /// The first of the hundred years that two digits stand for.
     pub years_from: Option<u16>,
-    /// The offset of timestamps that have none, in seconds east of UTC.
-    pub timezone: Option<i64>,
+    /// The zone of timestamps that have no offset.
+    pub timezone: Option<Zone>,
+    /// Nanoseconds in the unit of numbers that stand for times since 1970.
+    pub unix_time: Option<i128>,
+    /// Whether the rows lack their primary key, and get ids.
+    pub new_ids: bool,
     /// Texts that stand for an absent value, unless they are in quotes.
     pub null: Vec<String>,
     /// What they, and empty text, mean in quotes.
@@ -76,7 +81,22 @@ pub fn delimiter(text: &str) -> Result<u8, &'static str> {
     }
 }
 
-/// Parses `UTC` or an offset, into seconds.
-pub fn zone(text: &str) -> Result<i64, &'static str> {
-    spreadsheet::offset_seconds(text).ok_or("expected UTC, or an offset such as +01:00")
+/// Parses `UTC`, an offset, or the name of a zone that comes with this build.
+pub fn zone(text: &str) -> Result<Zone, &'static str> {
+    let named = || {
+        let mut zones = hostd_schema::bundled_zones().zones.into_iter();
+        // People who write `EST` or `CET` may or may not mean daylight saving time.
+        let (_, rules) = zones.find(|it| it.0.eq_ignore_ascii_case(text) && text.contains('/'))?;
+        hostd_schema::Zone::parse(&rules).map(Zone::Named)
+    };
+    spreadsheet::offset_seconds(text)
+        .map(Zone::Fixed)
+        .or_else(named)
+        .ok_or("expected UTC, a name such as Europe/Berlin, or an offset such as +01:00")
+}
+
+/// Parses a unit of time, into nanoseconds.
+pub fn time_unit(text: &str) -> Result<i128, &'static str> {
+    let step = ["ns", "us", "ms", "s"].iter().position(|it| *it == text);
+    Ok(1000i128.pow(step.ok_or("expected s, ms, us or ns")? as u32))
 }

@@ -7,6 +7,7 @@ use std::ops::Range;
 use hostd_schema::{Cell, Column, Invalid, Type};
 use serde_json::Value;
 
+use super::array;
 use super::bytes::{self, Base64, Spelling};
 use super::cells::Cells;
 use super::findings::{Findings, Stop, excerpt};
@@ -29,6 +30,8 @@ pub(crate) enum Given<'a> {
     Text(&'a str),
     Bytes(&'a [u8]),
     Json(&'a Value),
+    /// The digits of a number in JSON or in a database, for a field that [takes them](Rows::takes_number).
+    Number(&'a str),
 }
 
 /// A row in the value encoding.
@@ -47,6 +50,8 @@ pub(crate) enum Origin {
     Other,
     /// A database file, which needs no text for bytes.
     Database,
+    /// A running PostgreSQL, which gives each value as text.
+    Postgres,
 }
 
 /// What is ambiguous and which options settle it, and then what is done if the file looks like an export.
@@ -79,6 +84,8 @@ pub(crate) struct Rows<'a> {
     value: Vec<u8>,
     omitted: Vec<usize>,
     is_valid: bool,
+    /// The rows that have got a number in place of an id.
+    numbered: u64,
 }
 
 impl<'a> Rows<'a> {
@@ -112,6 +119,7 @@ impl<'a> Rows<'a> {
             value: Vec::new(),
             omitted: Vec::new(),
             is_valid: true,
+            numbered: 0,
         }
     }
 
@@ -184,7 +192,9 @@ impl<'a> Rows<'a> {
             .columns
             .iter()
             .find(|it| !has(it.number) && self.key.contains(&it.name));
-        missing.map(|column| column.name.as_str())
+        missing
+            .filter(|_| !self.options.new_ids)
+            .map(|column| column.name.as_str())
     }
 
     /// Only columns without a name remain [`Target::Unknown`].
@@ -216,7 +226,7 @@ impl<'a> Rows<'a> {
         self.refuse_unused_columns();
         match self.missing_key(|field| targets.contains(&Target::Field(field))) {
             Some(name) => Err(Stop::Refused(format!(
-                "no column has the primary key `{name}`; add one, or use --rename COLUMN={name}"
+                "no column has the primary key `{name}`; add one, or use --rename COLUMN={name}, or --new-ids for ids from the sequence"
             ))),
             None if self.is_valid => Ok(targets),
             None => Err(Stop::Refused(format!(
@@ -229,9 +239,16 @@ impl<'a> Rows<'a> {
     /// Begins a row. Returns false if the user wants it left out.
     pub(crate) fn begin(&mut self, line: u64) -> bool {
         (self.cells.line, self.is_valid) = (line, true);
+        self.cells.is_postgres = self.origin == Origin::Postgres;
         self.encoded.clear();
         self.places.fill(None);
         !self.unused_lines.remove(&line)
+    }
+
+    /// Whether a number for this field is a decimal, or can only be a Unix time.
+    pub(crate) fn takes_number(&self, field: usize) -> bool {
+        let column = &self.columns[field];
+        self.cells.needs_digits(column) || matches!(column.ty, Type::Timestamp | Type::Date)
     }
 
     /// Sets a field from the cell at this position in the file's row.
@@ -244,7 +261,11 @@ impl<'a> Rows<'a> {
         let (column, start) = (&self.columns[field], self.encoded.len());
         if let Err(problem) = self.encode(position, column, given) {
             let value = match given {
-                Given::Text(text) if !column.is_secret && !column.has_secret => excerpt(text),
+                Given::Text(text) | Given::Number(text)
+                    if !column.is_secret && !column.has_secret =>
+                {
+                    excerpt(text)
+                }
                 _ => "the value".into(),
             };
             let advice = match given {
@@ -334,6 +355,14 @@ impl<'a> Rows<'a> {
                     }),
                 }
             }
+            Given::Text(text) if matches!(column.ty, Type::List(_)) && text.starts_with('{') => {
+                column.push_json(&array::read(&mut self.cells, column, text)?, out)
+            }
+            Given::Number(number) => column.push(&self.cells.digits(column, number)?, out),
+            Given::Bytes(bytes) if column.ty == Type::Uuid => column.push(
+                &Cell::Uuid(bytes.try_into().map_err(|_| "must be a UUID of 16 bytes")?),
+                out,
+            ),
             Given::Bytes(bytes) => column.push(&Cell::Bytes(bytes), out),
             Given::Json(json) => column.push_json(json, out),
             Given::Text(text) => match self.cells.read(column, text)? {
@@ -350,8 +379,29 @@ impl<'a> Rows<'a> {
         })
     }
 
+    /// Gives the row its number as its primary key.
+    fn number(&mut self) -> Result<(), Stop> {
+        let is_id =
+            |it: &&Column| self.key == std::slice::from_ref(&it.name) && it.ty.integers().is_some();
+        let Some(Column { name, number, .. }) = self.columns.iter().find(is_id) else {
+            return Err(Stop::Refused(
+                "--new-ids needs a table whose primary key is one integer".into(),
+            ));
+        };
+        if self.places[*number].is_some() {
+            return Err(Stop::Refused(format!(
+                "the rows have ids; leave out --new-ids, or use --ignore {name}"
+            )));
+        }
+        self.numbered += 1;
+        self.set(*number, *number, Given::Json(&self.numbered.into()))
+    }
+
     /// Ends the row, whose fields get their declared order.
     pub(crate) fn end(&mut self) -> Result<(), Stop> {
+        if self.options.new_ids {
+            self.number()?;
+        }
         if !self.is_valid {
             return Ok(());
         }
@@ -484,7 +534,7 @@ fn is_bytes(column: &Column) -> bool {
     matches!(column.ty, Type::Bytes | Type::FixedBytes(_))
 }
 
-fn is_like(one: &str, other: &str) -> bool {
+pub(crate) fn is_like(one: &str, other: &str) -> bool {
     fn letters(name: &str) -> impl Iterator<Item = char> {
         let counts = |it: &char| !it.is_whitespace() && !"_-\u{feff}".contains(*it);
         name.chars().filter(counts).flat_map(char::to_lowercase)

@@ -3,41 +3,8 @@
 use hostd_schema::Cell;
 use sqlite3_parser::ast::{Expr, Literal, Operator};
 
+use super::meaning::{Checked, Meaning, integer, text};
 use crate::sql::math;
-
-/// What a value means.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Meaning {
-    #[default]
-    Other,
-    /// Text in quotes that is no time.
-    Label,
-    Number,
-    /// A number from a column or a cast. SQLite converts text that is compared with it.
-    Declared,
-    /// A number as text, from `strftime('%Y', …)`.
-    Digits,
-    /// Seconds or days, from `unixepoch` or `julianday`.
-    Epoch,
-    /// Nanoseconds.
-    Duration,
-    /// Text such as `12:30:00` or `2026-01`.
-    Formatted,
-    /// A timestamp or a date, as text.
-    Instant,
-    /// A time in some rows and a placeholder in others, as from `coalesce(paid, 'never')`.
-    Mixed,
-}
-
-impl Meaning {
-    /// The meaning of a value that is one of two alternatives, as in `CASE`.
-    pub(super) fn or(self, other: Self) -> Self {
-        match (self.max(other), self.min(other)) {
-            (Instant, Label | Number) => Mixed,
-            (greatest, _) => greatest,
-        }
-    }
-}
 
 pub(super) fn one_of(alternatives: &[Operand<'_>]) -> Meaning {
     alternatives.iter().fold(Other, |all, it| all.or(it.1))
@@ -47,8 +14,15 @@ use Meaning::{Declared, Digits, Duration, Epoch, Formatted, Instant, Label, Mixe
 
 pub(super) type Operand<'a> = (&'a Expr, Meaning);
 
-/// The error says what to write instead.
-pub(super) type Checked<T = Meaning> = Result<T, String>;
+/// An operand as these rules see it. It has no `COLLATE`, which hostctl may have added, so that messages quote what the user wrote.
+pub(super) fn operand(expr: &Expr, meaning: Meaning) -> Operand<'_> {
+    match (expr, meaning) {
+        (Expr::Collate(inner, _), _) => operand(inner, meaning),
+        _ if meaning.scale().is_some() => (expr, Declared),
+        (_, Meaning::Exact(_) | Meaning::Items(_)) => (expr, Other),
+        _ => (expr, meaning),
+    }
+}
 
 pub(super) fn literal(expr: &Expr) -> Meaning {
     match expr {
@@ -58,20 +32,6 @@ pub(super) fn literal(expr: &Expr) -> Meaning {
         _ if text(expr).and_then(Cell::parse_instant).is_some() => Instant,
         Expr::Literal(Literal::String(_)) => Label,
         _ => Other,
-    }
-}
-
-fn text(expr: &Expr) -> Option<&str> {
-    match expr {
-        Expr::Literal(Literal::String(text)) => Some(text.trim_matches('\'')),
-        _ => None,
-    }
-}
-
-pub(super) fn integer(expr: &Expr) -> Option<u64> {
-    match expr {
-        Expr::Literal(Literal::Numeric(digits)) => digits.parse().ok(),
-        _ => None,
     }
 }
 

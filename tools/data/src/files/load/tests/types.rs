@@ -1,0 +1,203 @@
+//! Decimals, UUIDs, arrays, zones, Unix times, and rows without ids or defaults.
+
+use super::*;
+
+const TOKEN: &str = "0a000000-0000-4000-8000-0000000000ff";
+
+fn table() -> Table {
+    let types = json!({
+        "total": {"decimal": 2}, "rate": {"decimal": 3}, "token": "uuid", "words": {"list": {"option": "text"}},
+        "grid": {"list": {"list": {"decimal": 3}}}, "flags": {"list": "bool"}, "blobs": {"list": "bytes"}, "seen": {"list": "timestamp"},
+    });
+    let optional = types
+        .as_object()
+        .unwrap()
+        .iter()
+        .map(|(name, ty)| json!({"name": name, "type": {"option": ty}}));
+    let required = [
+        json!({"name": "id", "type": "u8"}),
+        json!({"name": "credit", "type": {"decimal": 2}, "default": "f401"}),
+    ];
+    Table::with_fields(required.into_iter().chain(optional).collect())
+}
+
+fn csv(field: &str, text: &str) -> Vec<u8> {
+    format!("id;{field}\n1;\"{}\"\n", text.replace('"', "\"\"")).into()
+}
+
+fn jsonl(field: &str, value: &str) -> Vec<u8> {
+    format!(r#"{{"id":1, "words": ["\",:1"] , "{field}" : {value}}}"#).into()
+}
+
+fn sqlite(field: &str, value: &str) -> Vec<u8> {
+    let file = NamedTempFile::new().unwrap();
+    let create =
+        format!("PRAGMA synchronous = OFF; CREATE TABLE t AS SELECT 1 id, {value} {field}");
+    rusqlite::Connection::open(file.path())
+        .unwrap()
+        .execute_batch(&create)
+        .unwrap();
+    std::fs::read(file.path()).unwrap()
+}
+
+type Format = fn(&str, &str) -> Vec<u8>;
+
+#[test]
+fn decimals_and_uuids_come_back_from_each_export() {
+    let table = table();
+    let rows = [
+        json!({"id": 1, "total": "-99999999999999999999999999.99", "rate": "1.234", "token": TOKEN, "grid": [["-0.001"]]}),
+        json!({"id": 2, "total": "0", "rate": "100", "credit": "-0.1"}),
+    ].map(|it| table.encode(&it));
+    let files = table.export(&rows, true);
+    assert!(!files[0].contains(&b'\''));
+    for file in files {
+        assert_eq!(table.rows(&file, ""), rows);
+    }
+}
+
+#[test]
+fn values_are_read_exactly() {
+    let (table, berlin) = (table(), "--timezone europe/berlin");
+    let check = |format: Format, field, text: &str, options, value: Value| {
+        table.assert_reads(&format(field, text), options, field, &json!([value]));
+    };
+    check(csv, "total", "−1.234,5", "", json!("-1234.50"));
+    check(csv, "total", "+.500", "", json!("0.50"));
+    check(
+        jsonl,
+        "total",
+        "12345678901234567890123456.78",
+        "",
+        json!("12345678901234567890123456.78"),
+    );
+    check(jsonl, "total", "-1500E-4", "", json!("-0.15"));
+    check(sqlite, "total", "0.99", "", json!("0.99"));
+    check(sqlite, "total", "7", "", json!("7.00"));
+    check(
+        csv,
+        "token",
+        &format!("{{{TOKEN}}}").to_uppercase(),
+        "",
+        json!(TOKEN),
+    );
+    check(
+        sqlite,
+        "token",
+        &format!("unhex('{TOKEN}', '-')"),
+        "",
+        json!(TOKEN),
+    );
+    check(
+        csv,
+        "at",
+        "2025-03-30 01:59",
+        berlin,
+        json!("2025-03-30T00:59:00Z"),
+    );
+    check(
+        csv,
+        "at",
+        "2025-03-30 03:00",
+        berlin,
+        json!("2025-03-30T01:00:00Z"),
+    );
+    check(
+        csv,
+        "at",
+        "2025-10-26 01:59",
+        berlin,
+        json!("2025-10-25T23:59:00Z"),
+    );
+    check(
+        csv,
+        "at",
+        "2025-10-26 03:00",
+        berlin,
+        json!("2025-10-26T02:00:00Z"),
+    );
+    check(
+        csv,
+        "at",
+        "-1500",
+        "--unix-time ms",
+        json!("1969-12-31T23:59:58.500Z"),
+    );
+    check(
+        jsonl,
+        "at",
+        "1700000000.123456789",
+        "--unix-time s",
+        json!("2023-11-14T22:13:20.123456789Z"),
+    );
+    check(sqlite, "day", "86400", "--unix-time s", json!("1970-01-02"));
+    check(
+        csv,
+        "words",
+        r#"{a b,"",NULL,"NULL"," \"\\,}"}"#,
+        "",
+        json!(["a b", "", null, "NULL", " \"\\,}"]),
+    );
+    check(csv, "words", "{}", "", json!([]));
+    check(
+        csv,
+        "grid",
+        "{{1.234},{-2}}",
+        "",
+        json!([["1.234"], ["-2.000"]]),
+    );
+    check(csv, "flags", "{t,f}", "", json!([true, false]));
+    check(
+        csv,
+        "blobs",
+        r#"{"\\x00ff","\\x"}"#,
+        "",
+        json!(["AP8=", ""]),
+    );
+    check(
+        csv,
+        "seen",
+        r#"{"2025-01-31 13:00:00+01"}"#,
+        "",
+        json!(["2025-01-31T12:00:00Z"]),
+    );
+}
+
+#[test]
+fn what_would_be_rounded_or_guessed_is_refused() {
+    let (table, berlin) = (table(), "--timezone Europe/Berlin");
+    for (file, options, reason) in [
+        (csv("total", "0.995"), "", "rounds nothing"),
+        (csv("total", &"9".repeat(27)), "", "26 digits"),
+        (csv("total", "1.23E+15"), "", "exponent"),
+        (csv("rate", "1.234"), "", "--decimal"),
+        (
+            jsonl("total", "0.10000000000000000001"),
+            "",
+            "rounds nothing",
+        ),
+        (sqlite("total", "0.1 + 0.2"), "", "0.30000000000000004"),
+        (sqlite("total", "12345678901234567890"), "", "(total)"),
+        (sqlite("at", "1700000000"), "", "--unix-time"),
+        (csv("at", "1700000000000"), "--unix-time s", "9999"),
+        (csv("day", "20250131"), "--unix-time s", "midnight"),
+        (csv("at", "2025-03-30 02:00"), berlin, "skip"),
+        (csv("at", "2025-10-26 02:00"), berlin, "twice"),
+        (csv("words", "{a,}"), "", "array"),
+        (csv("words", "{a}b"), "", "array"),
+        (csv("words", "{{a}}"), "", "dimensions"),
+        (csv("flags", "{NULL}"), "", "flags[0]"),
+        (csv("name", "a"), "--new-ids", "--ignore id"),
+        (b"name\na\n".into(), "", "--new-ids"),
+    ] {
+        table.assert_refuses(&file, options, reason);
+    }
+}
+
+#[test]
+fn rows_need_neither_ids_nor_fields_with_defaults() {
+    let (table, file) = (table(), b"name\na\n\na\n");
+    table.assert_reads(file, "--new-ids", "id", &json!([1, 2]));
+    table.assert_reads(file, "--new-ids", "credit", &json!(["5.00", "5.00"]));
+    assert!(!table.check(file, "--new-ids").unwrap().is_partial);
+}
