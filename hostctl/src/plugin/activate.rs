@@ -276,7 +276,7 @@ async fn follow(client: &Client, activation: &Activated, digest: [u8; 32]) -> Re
             // An older cluster has no such phase.
             progress.set(&match client.migration_awaits_verdict(&plugin.name).await {
                 Ok(true) => format!("checking the invariants on {done} migrated keys"),
-                _ => format!("migrating: {done} of about {all} keys"),
+                _ => format!("migrating: {done} of at most {all} keys"),
             });
             tokio::time::sleep(Duration::from_millis(200)).await;
             continue;

@@ -239,7 +239,9 @@ fn an_undo_puts_back_secrets_and_leaves_rows_that_were_changed_or_migrated() {
         }
 
         let delete = run(cluster, 0, "table delete orders orders 3")?["revision"].take();
+        let note = run(cluster, 0, "table put orders notes 77 text=wrong")?["revision"].take();
         upgrade(cluster, "orders-migrated")?;
+        assert_eq!(undo(cluster, 0, &note)?["left"], json!([]));
         assert_eq!(
             undo(cluster, 4, &delete)?["left"][0]["reason"],
             "its table was migrated since"

@@ -4,6 +4,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
+    fmt::Write as _,
     sync::Arc,
 };
 
@@ -68,25 +69,32 @@ impl History {
         })?;
         let plugins = present.catalogue();
         let dates = present.view().schema_dates();
-        let mut tally = Tally::begin(present, (&version, component), options)?;
+        let mut tally = Tally::begin(present, (&version, component), options, Replay::audit_converted)?;
         (tally.report.checkpoint, tally.report.available) = (checkpoint, available);
-        let (Some(first), Some(newest), None) = (calls.front(), calls.back(), &tally.refusal)
-        else {
+        let wanted = calls.len();
+        // To repeat the calls, the other version takes over the state as it was before the first of them.
+        let mut begun = None;
+        while let (None, None, Some(first)) = (&begun, &tally.refusal, calls.front()) {
+            let start = first.record.index;
+            let mut candidate = self.replay_before(checkpoint, start)?;
+            if take_over_past(&mut candidate, component, options)?.is_ok() {
+                begun = Some((candidate, start));
+            } else {
+                // What it refuses was repaired since. Each attempt is a replay, so there must be few.
+                let middle = calls[(calls.len() - 1) / 2].record.index;
+                calls.retain(|run| run.record.index > middle);
+            }
+        }
+        if calls.len() < wanted {
+            let _ = write!(
+                tally.report.takes_over,
+                "; it cannot take over older rows, which leaves out {} of the calls",
+                wanted - calls.len()
+            );
+        }
+        let (Some((mut candidate, start)), Some(newest)) = (begun, calls.back()) else {
             return Ok(tally.finish());
         };
-
-        // To repeat the calls, the other version takes over the state as it was before the first of them.
-        let start = first.record.index;
-        let mut candidate = self.replay_source.begin(0)?;
-        let now = candidate.position().map_or(0, |position| position.index);
-        if now != checkpoint {
-            return Err(HistoryError::Moved);
-        }
-        self.play(&mut candidate, start.saturating_sub(1), |entry, replay| {
-            apply(replay, entry)?;
-            Ok(true)
-        })?;
-        take_over_past(&mut candidate, component, options)?.map_err(|it| tally.refused(&it))?;
         ids.begin_at(start);
         let mut others = self.repeat(&mut candidate, (&name, &plugins), &calls, ids, turn_ends)?;
         others.retain(|at, _| !earlier.contains(at));
@@ -94,6 +102,19 @@ impl History {
         let (index, position) = (newest.record.index, newest.record.offset);
         tally.audit(Revision { index, position }, &candidate.view(), None)?;
         Ok(tally.finish())
+    }
+
+    /// Replays the log from a checkpoint until just before the entry at `start`.
+    fn replay_before(&self, checkpoint: u64, start: u64) -> Result<Replay, HistoryError> {
+        let mut replay = self.replay_source.begin(0)?;
+        if replay.position().map_or(0, |position| position.index) != checkpoint {
+            return Err(HistoryError::Moved);
+        }
+        self.play(&mut replay, start.saturating_sub(1), |entry, replay| {
+            apply(replay, entry)?;
+            Ok(true)
+        })?;
+        Ok(replay)
     }
 
     /// Plays the rest of the log on the candidate. Returns its runs of the calls, and later ones that reach the plugin.

@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use hostd_machine::{CallRecord, Called, Invariant, Plugin, Replay, View};
+use hostd_machine::{Audit, CallRecord, Called, Invariant, Plugin, Replay, View};
 use hostd_protocol::{
     Access, Difference, DryRun, Failure, Rejection, Revision,
     invariants::Verdict,
@@ -32,11 +32,12 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    /// Lets the candidate take over the newest state, as an upgrade would, and checks its invariants there.
+    /// Lets the candidate take over the newest state, as an upgrade would, and checks the invariants of `audit` there.
     pub(super) fn begin(
         mut newest: Replay,
         (candidate, component): (&Plugin, &[u8]),
         options: UpgradeOptions,
+        audit: fn(&Replay, &str) -> Result<Audit, Rejection>,
     ) -> Result<Self, HistoryError> {
         let (described, before) = (candidate.description(), newest.view());
         let name = &described.name;
@@ -80,7 +81,7 @@ impl Tally {
             }
             tally.refusal = Some(tally.refused(&rejection).into());
         } else if !options.skip_invariants {
-            for checked in newest.view().audit(name)?.finish()? {
+            for checked in audit(&newest, name)?.finish()? {
                 let was_broken = checked.verdict() == Verdict::Broken
                     && (newest.shares_rows(&before, name)
                         || is_broken(&before, name, &checked.name)?);
@@ -94,7 +95,7 @@ impl Tally {
         Ok(tally)
     }
 
-    pub(super) fn refused(&self, rejection: &Rejection) -> HistoryError {
+    fn refused(&self, rejection: &Rejection) -> HistoryError {
         let (name, version) = (&self.report.plugin, &self.report.candidate);
         let reason = &rejection.message;
         HistoryError::Absent(format!("{name} {version} cannot take over: {reason}"))

@@ -145,6 +145,9 @@ impl Machine {
             // What a timer's handler removes has expired. What its callees remove has not.
             let has_expired = matches!(cause, Cause::Timer(_)) && number == 0;
             self.note_changes(moment, part.installed(), &writes, has_expired)?;
+            if self.state.kept.watches_writes() {
+                self.watch_for_kept(moment, part.installed, &writes)?;
+            }
         }
         if let Some(recorder) = &mut self.recorder {
             recorder.note(parts[0].installed(), &writes);
@@ -178,7 +181,10 @@ impl Machine {
         // A command that replaces a database restarts the migration instead.
         if part.databases.is_none() && !self.state.migrations.is_empty() {
             match self.mirrored(moment, installed, writes)? {
-                Ok(mirrored) => writes.extend(mirrored),
+                Ok(mirrored) => {
+                    writes.extend(mirrored);
+                    part.halted = self.breaks_references(installed, writes)?;
+                }
                 Err(reason) => part.halted = Some(reason),
             }
         }
@@ -199,7 +205,7 @@ impl Machine {
             let databases = part.installed.databases.iter().chain(part.databases());
             let moving = self.state.migrations.get(&part.installed.id);
             let counted = counted.usage_of(|number| {
-                (databases.clone()).any(|one| one.space == number || one.timers == number)
+                (databases.clone()).any(|one| one.has_space(number) || one.timers == number)
                     || moving.is_some_and(|moving| moving.row.spaces().any(|one| one == number))
             });
             Some(format!(
@@ -254,7 +260,7 @@ impl Machine {
                 self.collector.note_database(installed, number);
             }
             if !new.all.iter().any(|kept| kept.space == old.space) {
-                running.dropping.push(Dropping::new(old.space));
+                running.dropping.extend(old.spaces().map(Dropping::new));
             }
         }
         let mut record = installed.record.clone();
@@ -270,7 +276,7 @@ impl Machine {
 fn drop_cleared(parts: &[Part<'_>], writes: &mut Writes) {
     if parts.iter().any(|part| part.databases.is_some()) {
         let databases = parts.iter().flat_map(Part::databases);
-        let prefixes: Vec<_> = databases.map(|one| space_prefix(one.space)).collect();
+        let prefixes: Vec<_> = databases.flat_map(Database::spaces).map(space_prefix).collect();
         writes.retain(|key, _| {
             key[0] != Table::Data as u8 || prefixes.iter().any(|prefix| key.starts_with(prefix))
         });

@@ -14,6 +14,7 @@ use super::shadow::Conversion;
 use super::spill::{Scratch, Spill};
 use super::{Applied, CallRecord, Input, Machine};
 use crate::plugins::catalogue::{Catalogue, Installed};
+use crate::plugins::invariants::reads::Audit;
 use crate::sandbox::{CompileError, Engine, Plugin};
 use crate::state::State;
 use crate::state::system::{PARENT, System};
@@ -270,7 +271,7 @@ impl Replay {
         let unit = if steps == 1 { "step" } else { "steps" };
         Ok(Ok(match steps {
             0 => "takes over at once".into(),
-            steps if keeps_space => {
+            steps if keeps_space && self.conversion.is_none() => {
                 format!("takes over after its new indexes are filled in {steps} {unit}")
             }
             steps => {
@@ -287,6 +288,15 @@ impl Replay {
                 format!("takes over after {way} in {steps} {unit}")
             }
         }))
+    }
+
+    /// Begins to check a plugin's invariants, without those that the migration in [`Self::take_over`] does not check.
+    pub fn audit_converted(&self, plugin: &str) -> Result<Audit, Rejection> {
+        let audit = self.view().audit(plugin)?;
+        Ok(match &self.conversion {
+            Some(it) => audit.without_unconverted(&it.old.plugin, &it.moving.row),
+            None => audit,
+        })
     }
 
     /// Allows [`Self::spill`], which a large migration then calls by itself.

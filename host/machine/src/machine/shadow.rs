@@ -6,11 +6,11 @@
 use std::sync::Arc;
 
 use hostd_protocol::Revision;
-use hostd_store::{Key, Layers, Row, Writes};
+use hostd_store::{Key, Layers, Row, Writes, space_prefix};
 
 use super::Machine;
 use crate::Fault;
-use crate::data::tables::indexes::Indexes;
+use crate::data::tables::indexes::{self, Indexes};
 use crate::plugins::catalogue::Installed;
 use crate::plugins::commands::convert::{Converter, Halt};
 use crate::plugins::migrations::{self, Gate, Moving, Phase};
@@ -20,8 +20,8 @@ use crate::time::Moment;
 /// A migration that goes on after its version has taken over. The old key spaces keep the real rows, and the new ones get
 /// them converted. So no command sees what the new version has written before.
 pub(super) struct Conversion {
-    old: Arc<Installed>,
-    moving: Moving,
+    pub(super) old: Arc<Installed>,
+    pub(super) moving: Moving,
     /// The rows before the commands that [`Self::replace`] has to undo, and their revision; `None` if there are none.
     pub(super) before: Option<(Layers, Revision)>,
 }
@@ -34,6 +34,9 @@ impl Conversion {
     pub(super) fn of(state: &State, id: u32) -> Option<Self> {
         let mut moving = state.migrations.get(&id)?.clone();
         moving.row.gate = Some(Gate::Reached);
+        if let Some(partial) = &mut moving.row.partial {
+            partial.is_filling = false;
+        }
         let old = Arc::clone(state.catalogue.by_id(id)?);
         matches!(moving.row.phase, Phase::Keys | Phase::Rewrite).then_some(Self {
             old,
@@ -42,13 +45,19 @@ impl Conversion {
         })
     }
 
-    /// Undoes the writes of `own` keys, and takes the real rows with their conversions.
+    /// Whether a stored key is in one of the new key spaces.
+    pub(super) fn has_made(&self, key: &[u8]) -> bool {
+        self.moving.row.spaces().any(|it| key.starts_with(&space_prefix(it)))
+    }
+
+    /// Undoes the writes of `own` keys, and takes the rows that `source` has at the `real` ones, with their conversions. The
+    /// keys of a table that is not converted are among both.
     #[hostd_planted::site("shadow-keeps-writes")]
     pub(super) fn replace(
         &mut self,
         machine: &mut Machine,
         own: Vec<Key>,
-        real: Rows,
+        (source, real): (&Layers, Vec<Key>),
     ) -> Result<(), Halt> {
         let now = machine.time();
         if let Some(accounting) = &mut self.moving.row.accounting {
@@ -59,10 +68,17 @@ impl Conversion {
             // The migration has just ended, and has begun to delete the old rows.
             let dropping = &mut state.system.running.dropping;
             dropping.retain(|it| old.record.spaces().all(|space| space != it.space));
+            for (space, prefixes) in moving.row.partial.iter().flat_map(|it| it.left_behind(old)) {
+                let sweeps = prefixes.iter().map(|it| (indexes::sweep_key(space, it), None));
+                state.write(sweeps.collect(), Revision::default())?;
+            }
+            state.has_sweeps = indexes::has_sweeps(&state.layers)?;
+            let real = differing(state, source, real)?;
             return Ok(put(state, real)?);
         };
         let undone = differing(state, &before, own)?;
         put(state, undone)?;
+        let real = differing(state, source, real)?;
         if real.iter().all(|(key, _)| old.own_key(key).is_none()) {
             return Ok(put(state, real)?);
         }
@@ -118,8 +134,8 @@ pub(super) fn put_with_entries(
 ) -> Result<(), Halt> {
     let writes = writes(&rows);
     let now = Revision::start_of(state.position.map_or(0, |it| it.index + 1));
-    for database in own.databases.iter().filter(|_| !writes.is_empty()) {
-        let bounds = (database.space, own.limits.key_bytes_max);
+    for space in own.record.spaces().filter(|_| !writes.is_empty()) {
+        let bounds = (space, own.limits.key_bytes_max);
         let entries = added.entries((&state.layers, own.plugin.layouts()), bounds, &writes)??;
         state.write(entries, now)?;
     }

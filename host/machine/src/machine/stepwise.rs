@@ -105,7 +105,8 @@ impl Replay {
     pub fn shares_rows(&self, real: &View, plugin: &str) -> bool {
         let both = (self.machine.state.catalogue.get(plugin)).zip(real.catalogue.get(plugin));
         both.is_some_and(|(own, real)| {
-            own.record.space == real.record.space && own.plugin.reads_rows_of(&real.plugin)
+            let (one, other) = (&own.databases[0], &real.databases[0]);
+            (one.space, &one.moved) == (other.space, &other.moved) && own.plugin.reads_rows_of(&real.plugin)
         })
     }
 
@@ -146,20 +147,21 @@ impl Replay {
             Indexes::of(one.plugin.schema()).without(&Indexes::of(two.plugin.schema()).prefixes())
         });
         let unshared = [added.prefixes(), dropped.prefixes()].concat();
-        let is_converted = self.conversion.is_some();
         let is_in = |tables: &[Table], key: &Key| tables.iter().any(|it| *it as u8 == key[0]);
         let is_entry = |key: &[u8]| unshared.iter().any(|it| key.starts_with(it));
-        let (own_keys, real_keys) = keys
+        let mut keys: Vec<_> = keys
             .into_iter()
             .filter(|key| !is_in(&OWN_TABLES, key) && (follows_rows || !is_in(&PLUGIN_TABLES, key)))
-            .partition(|key| {
-                own.own_key(key)
-                    .is_some_and(|it| is_converted || is_entry(it.1))
-            });
-        let rows = differing(state, &real.layers, real_keys)?;
-        let followed = match &mut self.conversion {
-            Some(conversion) => conversion.replace(&mut self.machine, own_keys, rows),
-            None => put_with_entries(state, &own, &added, rows),
+            .collect();
+        let is_shared = |key: &Key| !own.own_key(key).is_some_and(|it| is_entry(it.1));
+        let followed = if let Some(conversion) = &mut self.conversion {
+            let own_keys = keys.iter().filter(|key| own.own_key(key).is_some()).cloned().collect();
+            keys.retain(|key| is_shared(key) && !conversion.has_made(key));
+            conversion.replace(&mut self.machine, own_keys, (&real.layers, keys))
+        } else {
+            keys.retain(is_shared);
+            let rows = differing(state, &real.layers, keys)?;
+            put_with_entries(state, &own, &added, rows)
         };
         match followed {
             Ok(()) => {}

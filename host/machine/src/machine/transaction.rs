@@ -112,12 +112,8 @@ fn has_changed(state: &State, database: u32, seen: &SeenKey) -> Result<bool, Fau
     for (installed, own) in state.catalogue.state_keys(database, &seen.key) {
         let row_key = |space| [&space_prefix(space)[..], &own].concat();
         let was_removed = |space| state.system.removals.since(&row_key(space), seen.at);
-        let Database {
-            space,
-            since,
-            before,
-            ..
-        } = installed.databases[database as usize];
+        let database @ &Database { since, before, .. } = &installed.databases[database as usize];
+        let space = database.space_of(&own);
         let revision = state.layers.revision(&row_key(space))?;
         if revision.is_none() && was_removed(space) {
             return Ok(true);
@@ -126,8 +122,9 @@ fn has_changed(state: &State, database: u32, seen: &SeenKey) -> Result<bool, Fau
         // one command may have written different values into both.
         if since.index > seen.at {
             let (old, old_since) = before;
-            let is_kept = installed.databases.iter().any(|one| one.space == old);
-            let is_known = is_kept && old_since.index <= seen.at;
+            let kept = installed.databases.iter().find(|one| one.space == old);
+            let old = kept.map_or(old, |one| one.space_of(&own));
+            let is_known = kept.is_some() && old_since.index <= seen.at;
             if !is_known
                 || revision.is_some()
                 || was_removed(old)

@@ -16,7 +16,7 @@ use hostd_protocol::{
 };
 use hostd_schema::{CommandSpec, Dates, ResolvedCommand, Schema, UnknownFields};
 use hostd_store::{
-    Key, KeyHashes, Layers, Table, Value, decode_with, encode_with, prefix_end, space_prefix,
+    Key, KeyHashes, Layers, Table, Value, decode_first, decode_with, encode, encode_with, prefix_end, space_prefix,
 };
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
@@ -170,9 +170,7 @@ impl Installed {
     /// The database that a row belongs to, and the row's key as the plugin knows it.
     pub(crate) fn own_key<'a>(&self, row_key: &'a [u8]) -> Option<(usize, &'a [u8])> {
         let mut databases = self.databases.iter().enumerate();
-        databases.find_map(|(number, database)| {
-            Some((number, row_key.strip_prefix(&space_prefix(database.space))?))
-        })
+        databases.find_map(|(number, database)| Some((number, database.own_key(row_key)?)))
     }
 
     /// How its instances are made, and where they are kept.
@@ -218,19 +216,23 @@ impl Record {
     /// The row that holds it.
     pub(crate) fn row(&self, name: &str) -> (Key, Option<Value>) {
         let databases = Some(&self.databases).filter(|all| !all.is_empty());
-        (
-            Table::Catalogue.key(&[name.as_bytes()]),
-            Some(encode_with(self, databases).into()),
-        )
+        let mut row = encode_with(self, databases);
+        if self.databases.iter().any(|it| !it.moved.is_empty()) {
+            row.extend(encode(&self.databases.iter().map(|it| &it.moved).collect::<Vec<_>>()));
+        }
+        (Table::Catalogue.key(&[name.as_bytes()]), Some(row.into()))
     }
 
     pub(crate) fn from_row(row: &[u8]) -> Result<Self, Fault> {
-        let (record, databases) = decode_with(row)?;
-        let databases = databases.unwrap_or_default();
-        Ok(Self {
-            databases,
-            ..record
-        })
+        let (mut record, rest): (Self, _) = decode_first(row)?;
+        if !rest.is_empty() {
+            let moved: Option<Vec<_>>;
+            (record.databases, moved) = decode_with(rest)?;
+            for (database, moved) in record.databases.iter_mut().zip(moved.unwrap_or_default()) {
+                database.moved = moved;
+            }
+        }
+        Ok(record)
     }
 
     /// Its databases; at least one.
@@ -241,15 +243,15 @@ impl Record {
         self.databases.clone()
     }
 
-    /// The key spaces of its databases.
+    /// All key spaces of its databases.
     pub(crate) fn spaces(&self) -> impl Iterator<Item = u32> + use<> {
-        self.databases().into_iter().map(|one| one.space)
+        self.databases().into_iter().flat_map(|one| one.spaces())
     }
 
     /// Whether any of its databases has a key with this prefix.
     pub(crate) fn has_rows(&self, layers: &Layers, prefix: &[u8]) -> Result<bool, Fault> {
-        for space in self.spaces() {
-            let start = [&space_prefix(space)[..], prefix].concat();
+        for database in self.databases() {
+            let start = [&space_prefix(database.space_of(prefix))[..], prefix].concat();
             if layers.has_rows(&start, &prefix_end(&start))? {
                 return Ok(true);
             }
@@ -282,10 +284,10 @@ impl Record {
         let of = |number| usages.get(&number).copied().unwrap_or_default();
         let mut sum = Usage::default();
         for database in self.databases() {
-            sum += Usage {
-                timers: of(database.timers).timers,
-                ..of(database.space)
-            };
+            sum.timers += of(database.timers).timers;
+            for space in database.spaces() {
+                sum += Usage { timers: 0, ..of(space) };
+            }
         }
         sum
     }
@@ -559,10 +561,10 @@ impl Catalogue {
         let mut calls = calls.peekable();
         while let Some((name @ (plugin, command), arguments)) = calls.next() {
             if let Ok((target, database)) = self.locate(plugin, command) {
-                let space = target.installed.databases[database as usize].space;
+                let database = &target.installed.databases[database as usize];
                 let same = std::iter::from_fn(|| Some(calls.next_if(|next| next.0 == name)?.1));
                 let all = std::iter::once(arguments).chain(same);
-                target.key_patterns.predict(space, all, &mut rows);
+                target.key_patterns.predict(database, all, &mut rows);
             }
         }
         rows

@@ -2,18 +2,20 @@
 //!
 //! It must not know: how a state is migrated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hostd_protocol::TimeNs;
 use hostd_protocol::migration::UpgradeOptions;
-use hostd_schema::{Ledger, Transition, table_prefix};
+use hostd_schema::{Job, Ledger, Transition, table_prefix};
 use hostd_store::{Key, Layers, Table, Writes, decode_first, decode_with, encode_with};
 use serde::{Deserialize, Serialize};
 
 use super::catalogue::{Installed, compile};
 use crate::Fault;
-use crate::data::keyspace::databases::Database;
+use crate::data::keyspace::databases::{Database, Moved};
+use crate::data::keyspace::placement::prefixes_of;
+use crate::data::tables::references::Progress;
 use crate::sandbox::{Engine, Plugin};
 use crate::time::Moment;
 use crate::time::dates::Dates;
@@ -43,6 +45,58 @@ pub(crate) struct Migration {
     /// `None` if no invariants are checked. It follows `accounting` in the row.
     #[serde(skip)]
     pub(crate) gate: Option<Gate>,
+    /// `None` if it replaces all keys, or only fills indexes. It is stored with `gate`.
+    #[serde(skip)]
+    pub(crate) partial: Option<Partial>,
+    /// In which database the check of references is, and where, once it has begun. It is stored with `gate`.
+    #[serde(skip)]
+    pub(crate) references: Option<(usize, Progress)>,
+}
+
+/// What a migration replaces, if all other keys stay where they are.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Partial {
+    /// Those of tables, their sequences, and jobs.
+    pub(crate) prefixes: BTreeSet<Vec<u8>>,
+    /// Whether it still fills the new indexes of other tables. It converts nothing until then.
+    pub(crate) is_filling: bool,
+}
+
+impl Partial {
+    /// That of a migration that begins, if it is certain what its conversions change.
+    pub(crate) fn of(installed: &Installed, moving: &Moving) -> Option<Self> {
+        match moving.row.phase {
+            Phase::Rewrite => {}
+            Phase::Keys if moving.plugin.converts_only_listed => {}
+            _ => return None,
+        }
+        let transition = moving.transition(installed);
+        let mut tables: Vec<_> = moving.row.accounting.as_ref()?.rewritten.iter().collect();
+        let mut prefixes = BTreeSet::new();
+        let conversions = transition.new.conversions.iter();
+        for one in conversions.filter(|it| transition.from.is_some_and(|from| it.converts(from))) {
+            // A table that is joined and goes on is only read.
+            let old = one.table.iter().chain(&one.tables);
+            tables.extend(old.filter(|name| transition.is_converted(name)).chain(&one.into));
+            prefixes.extend(one.job.clone().map(|name| Job { name, ..Job::default() }.prefix()));
+        }
+        for name in tables {
+            let table = hostd_schema::Table { name: name.clone(), ..Default::default() };
+            prefixes.extend([table.prefix(), table.sequence_key()]);
+        }
+        Some(Self { prefixes, is_filling: false })
+    }
+
+    /// The key spaces and prefixes of the rows and index entries that it replaces.
+    pub(crate) fn left_behind(&self, installed: &Installed) -> Vec<(u32, Vec<Vec<u8>>)> {
+        let mut all = Vec::new();
+        for prefix in &self.prefixes {
+            let table = installed.plugin.layouts().of_key(prefix);
+            let prefixes = table.map_or_else(|| vec![prefix.clone()], |it| prefixes_of(it.0));
+            all.extend(installed.databases.iter().map(|it| (it.space_of(prefix), prefixes.clone())));
+        }
+        all
+    }
 }
 
 /// Where a migration is on its way to the check of the new version's invariants.
@@ -126,7 +180,20 @@ impl Migration {
     #[hostd_planted::site("forget-while-checked")]
     pub(crate) fn has_passed(&self, database: usize, key: &[u8]) -> bool {
         let passed = (self.others.database, self.passed.as_deref());
-        self.awaits_verdict() || (database, Some(key)) <= passed
+        self.awaits_verdict() || self.references.is_some() || (!self.is_filling() && (database, Some(key)) <= passed)
+    }
+
+    /// Whether its steps fill the indexes of tables that stay where they are.
+    pub(crate) fn is_filling(&self) -> bool {
+        self.phase == Phase::Indexes || self.partial.as_ref().is_some_and(|it| it.is_filling)
+    }
+
+    /// Whether a key, or a table with this prefix, gets a new key space.
+    pub(crate) fn replaces(&self, key: &[u8]) -> bool {
+        match &self.partial {
+            Some(partial) => partial.prefixes.iter().any(|it| key.starts_with(it)),
+            None => self.phase != Phase::Indexes,
+        }
     }
 
     /// The new key spaces, by database.
@@ -139,15 +206,32 @@ impl Migration {
         self.spaces().nth(database)
     }
 
-    /// A plugin's databases with their new key spaces.
+    /// A plugin's databases with only the key spaces to which the migration writes.
     pub(crate) fn databases(&self, old: &[Database]) -> Vec<Database> {
+        if self.is_filling() {
+            return old.to_vec();
+        }
         let all = old.iter().zip(self.spaces());
-        all.map(|(old, space)| Database { space, ..*old }).collect()
+        all.map(|(old, space)| Database { space, moved: BTreeMap::new(), ..*old }).collect()
+    }
+
+    /// A plugin's databases if the migration ends with the log entry at `index`.
+    pub(crate) fn databases_after(&self, old: &[Database], index: u64) -> Vec<Database> {
+        let Some(partial) = &self.partial else {
+            return self.databases(old);
+        };
+        let mut all = old.to_vec();
+        for (database, space) in all.iter_mut().zip(self.spaces()) {
+            let prefixes = partial.prefixes.iter().cloned();
+            database.moved.extend(prefixes.map(|it| (it, Moved { space, index })));
+        }
+        all
     }
 
     pub(crate) fn to_row(&self) -> Vec<u8> {
         if let Some(accounting) = &self.accounting {
-            return encode_with(&(self, &self.others, accounting), self.gate.as_ref());
+            let rest = (self.gate.is_some() || self.partial.is_some() || self.references.is_some()).then_some((self.gate, &self.partial, &self.references));
+            return encode_with(&(self, &self.others, accounting), rest.as_ref());
         }
         let others = Some(&self.others).filter(|others| !others.spaces.is_empty());
         encode_with(self, others)
@@ -159,8 +243,9 @@ impl Migration {
             (migration.others, rest) = decode_first(rest)?;
         }
         if !rest.is_empty() {
-            let (accounting, gate) = decode_with(rest)?;
-            (migration.accounting, migration.gate) = (Some(accounting), gate);
+            let (accounting, rest) = decode_with(rest)?;
+            migration.accounting = Some(accounting);
+            (migration.gate, migration.partial, migration.references) = rest.unwrap_or_default();
         }
         Ok(migration)
     }

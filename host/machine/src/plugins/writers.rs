@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::VERSION_RELATIONS;
 use hostd_protocol::migration::UpgradeOptions;
 use hostd_schema::{
     COUNTER_TAG, INDEX_TAG, JOB_TAG, Language, ROW_TAG, Report, SEQUENCE_TAG, Schema, Upgrade,
@@ -66,14 +67,14 @@ pub(crate) fn note(
     }
     let (mut last, mut new) = (None::<&Shape>, Vec::new());
     for (key, write) in &*writes {
-        let Some((space, own)) = write.as_ref().and_then(|_| key.split_first_chunk()) else {
+        let Some((_, own)) = write.as_ref().and_then(|_| key.split_first_chunk::<5>()) else {
             continue;
         };
         let is_noted = last.is_some_and(|last| own.starts_with(&last.prefix));
         let is_own = || {
             databases
                 .iter()
-                .any(|one| space_prefix(one.space) == *space)
+                .any(|one| one.own_key(key).is_some())
         };
         if matches!(own, [ROW_TAG | JOB_TAG, ..])
             && !is_noted
@@ -90,6 +91,13 @@ pub(crate) fn note(
         writes.insert(row_key(plugin, shape), Some(shape.json.clone()));
     }
     Ok(())
+}
+
+/// Adds the row for the running version's shape of the table with this prefix.
+pub(crate) fn note_table(installed: &Installed, prefix: &[u8], writes: &mut Writes) {
+    for shape in installed.plugin.shapes().iter().filter(|it| it.prefix == prefix) {
+        writes.insert(row_key(installed.id, shape), Some(shape.json.clone()));
+    }
 }
 
 /// The shapes in which a plugin has written, with their rows' keys.
@@ -170,6 +178,9 @@ pub(crate) fn keep_tables(
             kept.tables.extend(part.tables);
             kept.types.extend(part.types);
         }
+        for (kept, table) in kept.tables.iter_mut().zip(&schema.tables) {
+            kept.references.clone_from(&table.references);
+        }
         serde_json::to_vec(&kept).expect("a schema is JSON").into()
     });
     if layers.get_with(writes, &kept_key(plugin))? != row {
@@ -201,6 +212,7 @@ pub(crate) fn check(
     next: &Plugin,
     migrates: bool,
     options: Option<UpgradeOptions>,
+    cluster_version: u32,
 ) -> Result<Report, Fault> {
     let accounts = options.is_some();
     let name = &next.description().name;
@@ -216,7 +228,10 @@ pub(crate) fn check(
         let declared = [COUNTER_TAG, JOB_TAG, ROW_TAG, INDEX_TAG, SEQUENCE_TAG];
         has_other_rows |= has_outside(layers, &space_prefix(database.space), &declared)?;
     }
+    let last = last_schema(layers, catalogue, record)?;
     let upgrade = Upgrade {
+        removed: running.is_none().then_some(&*last),
+        knows_defaults: cluster_version >= VERSION_RELATIONS,
         running: catalogue.schema(name).map(|schema| &**schema),
         next: next.schema(),
         writers: &writers,
@@ -292,11 +307,12 @@ pub(crate) fn take_over(
             writes.insert(key, None);
         }
     }
-    // A migration may have written to any of them.
+    // A migration may have written to any that it replaces.
     for shape in next
         .shapes()
         .iter()
         .filter(|shape| migrated_from.is_some() || is_rewritten(&shape.prefix))
+        .filter(|shape| migration.is_some_and(|(_, it)| it.row.replaces(&shape.prefix)))
     {
         if record.has_rows(layers, &shape.prefix)? {
             writes.insert(row_key(record.id, shape), Some(shape.json.clone()));

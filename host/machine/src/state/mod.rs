@@ -16,6 +16,7 @@ use hostd_store::{
     Base, Checkpoint, Layers, Old, REUSED_WRITES_MAX, Revision, Sizes, Table, Writes,
 };
 
+use crate::data::bulk::KeptRows;
 use crate::data::keyspace::databases::Database;
 use crate::data::keyspace::usage::{self, Usage};
 use crate::data::tables::indexes;
@@ -49,6 +50,7 @@ pub(crate) struct State {
     pub(crate) policy: Arc<Policy>,
     /// Migrations that are going on.
     pub(crate) migrations: Arc<Migrations>,
+    pub(crate) kept: Arc<KeptRows>,
     /// Whether entries of dropped indexes are still to be deleted.
     pub(crate) has_sweeps: bool,
     pub(crate) timers: Front,
@@ -178,6 +180,7 @@ impl State {
                 None => Arc::new(Catalogue::load(engine, &layers, &limits)?),
             },
             migrations: Arc::new(migrations::load(engine, &layers)?),
+            kept: Arc::new(KeptRows::load(&layers)?),
             policy: Arc::new(System::policy(&layers)?),
             limits: Arc::new(limits),
             has_sweeps: indexes::has_sweeps(&layers)?,
@@ -266,14 +269,19 @@ impl State {
         databases: [&[Database]; 2],
         limits: &Limits,
     ) -> Option<String> {
+        // Rows that a table has left behind would count twice. Until they are gone, moved tables have their own quota.
+        let counts_moved = !self.has_sweeps;
         let shared = databases.map(|all| {
             move |number, usage| {
                 all.iter()
-                    .find_map(|one: &Database| one.share(number, usage))
+                    .find_map(|one: &Database| {
+                        let moved = || (counts_moved && one.has_space(number)).then_some(usage);
+                        one.share(number, usage).or_else(moved)
+                    })
             }
         });
         // A single database has a quota for each of its numbers.
-        let is_shared = databases[0].len() > 1 || databases[0] != databases[1];
+        let is_shared = databases[0].len() > 1 || !databases[0][0].moved.is_empty() || databases[0] != databases[1];
         let shared = is_shared.then_some(shared);
         usage::over_quota(&self.system.running.usage, &counted.usage, shared, limits)
     }
@@ -331,8 +339,8 @@ impl State {
         for installed in self.catalogue.installed() {
             let tables = installed.plugin.schema().tables.iter();
             let layouts = tables.filter_map(|table| installed.plugin.layouts().named(&table.name));
-            for order in layouts.flat_map(|layout| &layout.orders) {
-                let spaces = installed.databases.iter().map(|it| it.space.to_be_bytes());
+            for (layout, order) in layouts.flat_map(|it| std::iter::repeat(it).zip(&it.orders)) {
+                let spaces = installed.databases.iter().map(|it| it.space_of(layout.prefix()).to_be_bytes());
                 prefixes.extend(spaces.map(|space| Table::Data.key(&[&space, &order.prefix])));
             }
         }

@@ -25,6 +25,7 @@ impl View {
             layers: self.layers.snapshot(),
             limits: Arc::clone(&self.limits),
             policy: Arc::clone(&self.policy),
+            kept: Arc::clone(&self.kept),
             migrations: Arc::clone(&self.migrations),
             usage: self.usage.clone(),
             sizes: self.sizes.clone(),
@@ -113,8 +114,12 @@ impl Catalogue {
     /// Where the state has a key of a plugin, whose name may have a database. The plugin need not run.
     pub fn stored_key(&self, plugin: &str, key: &[u8]) -> Option<Vec<u8>> {
         let (name, number) = database::split(plugin);
-        let mut spaces = self.record(name)?.spaces();
-        let space = spaces.nth(number.unwrap_or(0) as usize)?;
+        let databases = self.record(name)?.databases();
+        let database = databases.get(number.unwrap_or(0) as usize)?;
+        let space = match self.plugin(name) {
+            Some(running) => database.space_of_any(running.layouts(), key),
+            None => database.space_of(key),
+        };
         Some([&space_prefix(space), key].concat())
     }
 
@@ -124,11 +129,14 @@ impl Catalogue {
         Table::Catalogue.key(&[name.as_bytes()]).to_vec()
     }
 
-    /// The plugins of which a later state has migrated, emptied, exchanged or purged a database.
+    /// The plugins of which a later state has migrated, emptied, exchanged or purged a database or a table.
     pub fn replaced_in<'a>(&'a self, later: &'a Self) -> impl Iterator<Item = &'a str> {
         let replaced = self.records().filter(|(name, record)| {
             let later = later.record(name);
-            later.is_none_or(|it| it.spaces().zip(record.spaces()).any(|(a, b)| a != b))
+            later.is_none_or(|it| {
+                let mut both = it.databases().into_iter().zip(record.databases());
+                both.any(|(a, b)| (a.space, a.moved) != (b.space, b.moved))
+            })
         });
         replaced.map(|(name, _)| name)
     }

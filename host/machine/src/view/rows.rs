@@ -51,7 +51,7 @@ impl View {
         }
         let mut written = Vec::new();
         for (installed, own) in self.catalogue.state_keys(database, key) {
-            let space = space_prefix(installed.databases[database as usize].space);
+            let space = space_prefix(installed.databases[database as usize].space_of(&own));
             let row_key = [&space[..], &own].concat();
             written.extend(self.layers.revision(&row_key)?);
         }

@@ -171,7 +171,7 @@ impl Collector {
         self.running.push(&name.into(), Written::Renewed);
     }
 
-    /// Compares the catalogue before and after a command, and adds a change for each plugin that now shows another
+    /// Compares the catalogue before and after a command, and adds a change for each plugin or table that now shows another
     /// state. Returns whether there is any.
     pub(crate) fn note_plugins(&mut self, before: &Catalogue, after: &Catalogue) -> bool {
         if let Some(feed) = &mut self.feed {
@@ -180,7 +180,7 @@ impl Collector {
         let mut renewed = false;
         let shows_the_same = |before: &Installed, now: &Installed| {
             // A database that a command has replaced is noted with that command.
-            let (old, new) = (before.databases[0], now.databases[0]);
+            let (old, new) = (&before.databases[0], &now.databases[0]);
             let is_migrated = old.space != new.space && old.since == new.since;
             before.id == now.id && !is_migrated && before.plugin.watched() == now.plugin.watched()
         };
@@ -190,6 +190,13 @@ impl Collector {
             if shown && !now.is_some_and(|now| shows_the_same(installed, now)) {
                 renewed = true;
                 self.running.push(&installed.name, Written::Renewed);
+            } else if let Some(now) = now {
+                for part in now.plugin.watched().iter().filter(|it| has_moved(&it.prefix, installed, now)) {
+                    renewed = true;
+                    let table = part.rows.as_ref().and_then(|_| str::from_utf8(&part.shown).ok());
+                    let name = format!("{}/{}", now.name, table.unwrap_or_default());
+                    self.running.push(&name.into(), Written::Renewed);
+                }
             }
         }
         for installed in after.installed().filter(|installed| installed.shows()) {
@@ -261,6 +268,15 @@ impl Collector {
         });
         std::mem::replace(&mut self.unsaved, next)
     }
+}
+
+/// Whether any keys with the prefix `shown` have got another key space.
+fn has_moved(shown: &[u8], before: &Installed, now: &Installed) -> bool {
+    let is_shown = |prefix: &[u8]| shown.starts_with(prefix) || prefix.starts_with(shown);
+    before.databases.iter().zip(&*now.databases).any(|(old, new)| {
+        let mut moved = new.moved.iter();
+        old.space == new.space && moved.any(|(prefix, to)| old.moved.get(prefix) != Some(to) && is_shown(prefix))
+    })
 }
 
 impl Unsaved {

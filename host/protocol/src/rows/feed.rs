@@ -6,6 +6,10 @@ use serde_bytes::ByteBuf;
 
 use crate::text::shortened;
 
+/// The message of `compacted` if only some tables must be read again; queries for single tables tell which. The reader takes
+/// them from a read snapshot, and goes on from its old position with the snapshot's end as `written_before`.
+pub const TABLE_REPLACED: &str = "a table was migrated or replaced";
+
 /// How far a reader has come. It means the same on all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedPosition {

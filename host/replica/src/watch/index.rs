@@ -78,6 +78,7 @@ impl Index {
                 self.topics.find(plugin, topic.as_bytes(), &mut found);
             }
             ChangeEvent::Renewed => {
+                let plugin = plugin.split_once('/').map_or(plugin, |it| it.0);
                 for subjects in [&self.keys, &self.topics] {
                     let of_plugin = subjects.by_plugin.get(plugin);
                     for prefixes in of_plugin.into_iter().chain([&subjects.all]) {

@@ -61,3 +61,24 @@ async fn a_dry_run_says_how_the_present_state_is_taken_over() {
     let running = replica.views().latest().catalogue().version("tally");
     assert_eq!(running.unwrap().0, "1.0.0");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dry_run_leaves_out_the_calls_from_before_duplicates_were_repaired() {
+    let cluster = Cluster::new();
+    let replica = cluster.start(1).await;
+    replica.form(Formation::Alone).await.unwrap();
+    let install = Command::Install {
+        principal: "test".into(),
+        component: fixture("orders"),
+    };
+    replica.write(install, soon()).await.unwrap().unwrap();
+    for line in ["place ada 1 a@x", "place bob 2 a@x", "remove-order 2", "note later"] {
+        let words: Vec<_> = line.split(' ').collect();
+        call(&replica, words[0], &words[1..]).await.unwrap();
+    }
+    let (next, replays) = (fixture("orders-next"), hostd_backup::Replays::new(&replica));
+    let trial = replays.with_history(move |it| it.dry_run(&next, 2, UpgradeOptions::default()));
+    let run = trial.await.unwrap().run.calls.unwrap();
+    assert_eq!((run.calls, run.available, run.differing), (1, 4, 0));
+    assert!(run.takes_over.ends_with("leaves out 1 of the calls"), "{}", run.takes_over);
+}

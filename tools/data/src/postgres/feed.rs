@@ -14,6 +14,7 @@ use tokio::time::sleep;
 
 use super::stop::{Outage, Stop};
 use super::table::{Table, shape};
+use super::target::Kept;
 use crate::{DataError, Observer};
 
 /// Time between two queries while PostgreSQL is busy.
@@ -125,6 +126,32 @@ impl<'a> Feed<'a> {
         }
         Ok(())
     }
+}
+
+/// Takes the tables out of `kept` whose rows were replaced since the query's position. Fails before anything is loaded, if the
+/// feed does not reach back that far.
+pub(super) async fn forget_replaced(
+    client: &Client,
+    query: &FeedQuery,
+    tables: &[Table],
+    kept: &mut Kept,
+) -> Result<(), Stop> {
+    let is_replaced = |table| async {
+        match client.feed(FeedQuery { table, ..query.clone() }).await.map_err(Stop::from) {
+            Err(Stop::Reshaped(_)) => Ok(true),
+            other => other.map(|_| false),
+        }
+    };
+    if kept.names.is_empty() || !is_replaced(query.table.clone()).await? {
+        return Ok(());
+    }
+    kept.is_all = false;
+    for table in tables {
+        if kept.names.contains(&table.name) && is_replaced(Some(table.source.name.clone())).await? {
+            kept.names.remove(&table.name);
+        }
+    }
+    Ok(())
 }
 
 /// Pages in a file without a name, each after its length.

@@ -39,6 +39,16 @@ use crate::{DataError, Observer};
 /// Time between two queries of a follower that is current.
 const POLL: Duration = Duration::from_millis(100);
 
+/// Connects as an export does. Also returns a name for messages, which has no password.
+pub(crate) async fn connect(
+    url: &str,
+    password_file: Option<PathBuf>,
+    observer: &'static dyn Observer,
+) -> Result<(tokio_postgres::Client, String), DataError> {
+    let server = Server::new(url, password_file, observer)?;
+    Ok((server.connect().await?, server.to_string()))
+}
+
 /// What is copied, and where to.
 pub struct Options<'a> {
     /// The plugin that has the tables, perhaps with a database.
@@ -187,13 +197,13 @@ impl<'a> Job<'a> {
         let source = Source::live(client, &self.purpose(), self.secrets).await?;
         let begun = async {
             let (tables, contents) = (self.tables(&source)?, source.contents());
-            let kept = if *is_stale {
+            let mut kept = if *is_stale {
                 Kept::default()
             } else {
                 target.kept(&tables, &contents.cluster).await?
             };
             target.next_index = kept.next_index.unwrap_or(contents.until.index);
-            let query = FeedQuery {
+            let mut query = FeedQuery {
                 cluster: contents.cluster.clone(),
                 plugin: self.plugin.clone(),
                 table: self.table.map(str::to_owned),
@@ -201,9 +211,12 @@ impl<'a> Job<'a> {
                 from: FeedPosition::before(target.next_index),
                 component: None,
             };
-            if !kept.is_all && !kept.names.is_empty() {
-                // Fails before the load, if the feed does not reach back to the kept tables.
-                client.feed(query.clone()).await?;
+            feed::forget_replaced(client, &query, &tables, &mut kept).await?;
+            if kept.names.is_empty() {
+                target.next_index = contents.until.index;
+                query.from = FeedPosition::before(target.next_index);
+            } else if !kept.is_all {
+                query.from.written_before = contents.until.index;
                 (target.next_index, target.is_in_transaction) = (contents.until.index, true);
             }
             let mut feed = Feed::new(client, query, &tables, source.dates());

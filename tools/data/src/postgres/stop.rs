@@ -5,6 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use hostd_protocol::CallError;
+use hostd_protocol::rows::feed::TABLE_REPLACED;
 
 use crate::DataError;
 use crate::Observer;
@@ -23,7 +24,7 @@ const TRANSIENT: [&str; 8] = [
 pub(super) enum Stop {
     /// The changes cannot be applied to what PostgreSQL has.
     Reload(String),
-    /// That holds only for the tables whose shapes have changed.
+    /// That holds only for the tables whose shapes have changed, or whose rows were replaced.
     Reshaped(String),
     /// It may pass by itself.
     Transient(String),
@@ -84,6 +85,7 @@ impl From<tokio_postgres::Error> for Stop {
 impl From<CallError> for Stop {
     fn from(error: CallError) -> Self {
         match error.code() {
+            "compacted" if error.message() == TABLE_REPLACED => Self::Reshaped(TABLE_REPLACED.into()),
             "compacted" => Self::Reload(error.message().into()),
             _ => Self::Other(error.into()),
         }

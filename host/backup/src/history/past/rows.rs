@@ -145,7 +145,7 @@ impl Inquiry<'_> {
             if let Some(after) = step.switch(offset) {
                 for plugin in plugins.replaced_in(after.catalogue()).filter(|_| is_wanted) {
                     self.note(&format!(
-                        "{}-{offset} migrated, exchanged or removed a whole database of {plugin}; those rows are not listed",
+                        "{}-{offset} migrated, exchanged or removed tables or a whole database of {plugin}; those rows are not listed",
                         step.entry.log_id.index()
                     ));
                 }

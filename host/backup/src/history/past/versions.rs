@@ -251,7 +251,7 @@ impl<'a, 'b> Tracker<'a, 'b> {
     /// The row in a state.
     fn read(&mut self, view: &View) -> Result<State> {
         let (plugins, query) = (self.inquiry.hiding(view.shared_catalogue()), self.query);
-        let Some(space) = plugins.stored_key(&self.plugin, &[]) else {
+        let Some(rows) = plugins.stored_key(&self.plugin, &hostd_schema::table_prefix(&query.table)) else {
             return Ok(State::default());
         };
         // A removed plugin keeps its rows.
@@ -268,8 +268,8 @@ impl<'a, 'b> Tracker<'a, 'b> {
         match schema.encode_key_parts(table, &table.key, &query.key, self.inquiry.dates()) {
             Ok(key) if query.key.len() == table.key.len() => {
                 self.refusal = None;
+                state.stored_key = [&rows[..], &key].concat();
                 state.key = [table.prefix(), key].concat();
-                state.stored_key = [&space[..], &state.key].concat();
                 if let Some((revision, value)) = view.stored(&state.stored_key)? {
                     (state.revision, state.value) = (revision, Some(value.into()));
                 }

@@ -2,6 +2,7 @@
 //!
 //! It must not know: plugins' code, the catalogue, and who may use which database.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hostd_store::Revision;
@@ -10,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use super::usage::Usage;
 
 /// Where a database has its rows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Database {
-    /// The key space.
+    /// The key space of all that has not moved.
     pub(crate) space: u32,
     /// The number under which its timers are kept. A migration changes the key space, but not this.
     pub(crate) timers: u32,
@@ -20,6 +21,16 @@ pub(crate) struct Database {
     pub(crate) since: Revision,
     /// The key space that it had until then, and since when.
     pub(crate) before: (u32, Revision),
+    /// By prefix, the tables, sequences and jobs that have moved. It follows the databases in the plugin's row.
+    #[serde(skip)]
+    pub(crate) moved: BTreeMap<Vec<u8>, Moved>,
+}
+
+/// Where some keys of a database are, and since which log entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Moved {
+    pub(crate) space: u32,
+    pub(crate) index: u64,
 }
 
 impl Database {
@@ -30,11 +41,12 @@ impl Database {
             timers: number,
             since: Revision::default(),
             before: (0, Revision::default()),
+            moved: BTreeMap::new(),
         }
     }
 
     /// The part that is its own of what is counted under a number, if any is.
-    pub(crate) fn share(self, number: u32, usage: Usage) -> Option<Usage> {
+    pub(crate) fn share(&self, number: u32, usage: Usage) -> Option<Usage> {
         let timers = if self.timers == number {
             usage.timers
         } else {
@@ -73,8 +85,8 @@ impl Selection {
     }
 
     /// The selected database.
-    pub(crate) fn get(&self) -> Database {
-        self.all[self.selected as usize]
+    pub(crate) fn get(&self) -> &Database {
+        &self.all[self.selected as usize]
     }
 
     /// Replaces the selected database by an empty one.

@@ -4,5 +4,6 @@
 
 pub(crate) mod databases;
 pub(crate) mod imports;
+pub(crate) mod placement;
 pub(crate) mod prefetch;
 pub(crate) mod usage;

@@ -12,6 +12,8 @@ use arc_swap::ArcSwap;
 use hostd_store::{Key, KeyHashes, data_key};
 use serde_bytes::ByteBuf;
 
+use super::databases::Database;
+
 /// The most keys that are predicted for a call.
 pub(crate) const KEYS_MAX: usize = 8;
 
@@ -44,10 +46,10 @@ impl KeyPatterns {
         }
     }
 
-    /// Adds the rows that calls with these arguments probably need in a key space.
+    /// Adds the rows that calls with these arguments probably need in a database.
     pub(crate) fn predict<'a>(
         &self,
-        space: u32,
+        database: &Database,
         calls: impl Iterator<Item = &'a [ByteBuf]>,
         rows: &mut KeyHashes,
     ) {
@@ -57,7 +59,7 @@ impl KeyPatterns {
                 let number = &mut [0; 8];
                 let argument = arguments.get(pattern.argument);
                 if let Some(part) = argument.and_then(|it| in_key(it, pattern.is_binary, number)) {
-                    data_key(&mut key, space, &pattern.prefix);
+                    data_key(&mut key, database.space_of(&pattern.prefix), &pattern.prefix);
                     pattern.fit_prefix(&mut key, part.len());
                     key.extend_from_slice(part);
                     key.extend_from_slice(&pattern.suffix);
@@ -131,7 +133,7 @@ mod tests {
         let keys: Vec<Key> = keys.iter().copied().map(Key::from).collect();
         patterns.learn(&words(call), &keys);
         let [mut predicted, mut rows] = [0; 2].map(KeyHashes::with_capacity);
-        patterns.predict(3, [&words(next)[..]].into_iter(), &mut predicted);
+        patterns.predict(&Database::new(3), [&words(next)[..]].into_iter(), &mut predicted);
         for key in expected {
             let mut row = Vec::new();
             data_key(&mut row, 3, key);

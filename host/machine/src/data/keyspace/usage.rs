@@ -119,7 +119,7 @@ pub(crate) fn over_quota(
     })
 }
 
-fn excess(old: Usage, new: Usage, limits: &Limits) -> Option<String> {
+pub(crate) fn excess(old: Usage, new: Usage, limits: &Limits) -> Option<String> {
     let bounds = [
         ("keys", old.keys, new.keys, limits.keys_max),
         ("bytes", old.bytes, new.bytes, limits.data_bytes_max),

@@ -3,11 +3,12 @@
 
 use hostd_protocol::cluster_version::{VERSION_ACCOUNTING, VERSION_WIPES};
 use hostd_protocol::migration::{MigrationReport, UpgradeOptions};
-use hostd_schema::{Ledger, Leftover, Transition, Wipes};
+use hostd_schema::{Ledger, Leftover, Transition, Wipes, table_prefix};
 use hostd_store::{Key, Span, Value, Writes, prefix_end, space_prefix};
 
 use super::convert::{Converter, Halt, in_space};
 use crate::Fault;
+use crate::data::keyspace::databases::Database;
 use crate::data::tables::indexes::Indexes;
 use crate::machine::Machine;
 use crate::plugins::catalogue::{Installed, Record};
@@ -86,6 +87,7 @@ impl Machine {
         };
         let transition = moving.transition(installed);
         let mut report = transition.report();
+        report.tables.retain(|name, _| moving.row.replaces(&table_prefix(name)));
         if accounting
             .rewritten
             .iter()
@@ -142,7 +144,7 @@ impl Machine {
                 let is_erased = accounting.rewritten_table(own).is_some()
                     && transition.old.table_of(own).is_none();
                 let old = layers
-                    .get(&in_space(database.space, own))?
+                    .get(&in_space(database.space_of(own), own))?
                     .filter(|_| !is_erased);
                 let before = layers.get(key)?;
                 let [old, before] =
@@ -197,7 +199,7 @@ impl Machine {
         report: &MigrationReport,
     ) -> Result<(), Halt> {
         for (old, new) in installed.databases.iter().zip(moving.row.spaces()) {
-            let writes = self.sequences(moment, installed, moving, report, [old.space, new])?;
+            let writes = self.sequences(moment, installed, moving, report, (old, new))?;
             self.write_new(moment, installed, moving, writes)?;
         }
         Ok(())
@@ -210,7 +212,7 @@ impl Machine {
         installed: &Installed,
         moving: &Moving,
         report: &MigrationReport,
-        [old_space, space]: [u32; 2],
+        (old, space): (&Database, u32),
     ) -> Result<Writes, Halt> {
         let transition = moving.transition(installed);
         let mut candidates = Vec::new();
@@ -218,10 +220,10 @@ impl Machine {
             .old
             .tables
             .iter()
-            .filter(|_| moving.row.phase == Phase::Keys)
+            .filter(|it| moving.row.phase == Phase::Keys && moving.row.replaces(&it.prefix()))
         {
             let key = Key::from(table.sequence_key());
-            let Some(row) = self.state.layers.get(&in_space(old_space, &key))? else {
+            let Some(row) = self.state.layers.get(&in_space(old.space_of(&key), &key))? else {
                 continue;
             };
             let targets = report

@@ -109,14 +109,15 @@ impl<'a> Converter<'a> {
         Ok((passed, self.finish()?))
     }
 
-    /// Converts the writes of a command of the old version, as far as the migration has passed their keys.
+    /// Converts the writes of a command of the old version, as far as the migration has passed their keys. Adds the entries
+    /// of the new indexes of other tables.
     pub(crate) fn mirror(mut self, writes: &Writes) -> Result<Writes, Halt> {
         let row = &self.moving.row;
         let maintained = Indexes::of(self.transition.old).prefixes();
         // Added last, because a row can get the key that another row of this command has had.
         let mut added = Vec::new();
         for key in self.affected_by(writes) {
-            let own = self.installed.own_key(&key);
+            let own = self.installed.own_key(&key).filter(|it| row.replaces(it.1));
             let Some((database, own)) = own.filter(|(number, own)| row.has_passed(*number, own))
             else {
                 continue;
@@ -162,7 +163,10 @@ impl<'a> Converter<'a> {
             }
         }
         self.add(added)?;
-        self.finish()
+        let entries = self.machine.new_entries(self.installed, self.moving, writes)?;
+        let mut all = self.finish()?;
+        all.extend(entries);
+        Ok(all)
     }
 
     /// The written keys, and those of the rows to which they are joined.
@@ -170,12 +174,12 @@ impl<'a> Converter<'a> {
         let mut keys = BTreeSet::new();
         for key in writes.keys() {
             if let Some((database, own)) = self.installed.own_key(key) {
-                let space = self.installed.databases[database].space;
+                let database = &self.installed.databases[database];
                 keys.extend(
                     self.transition
                         .joining(own)
                         .iter()
-                        .map(|own| in_space(space, own)),
+                        .map(|own| in_space(database.space_of(own), own)),
                 );
                 keys.insert(key.clone());
             }
@@ -208,8 +212,8 @@ impl<'a> Converter<'a> {
         let new = match &self.moving.row.accounting {
             Some(accounting) if !self.transition.old.is_sequence(&old.0) => {
                 let mut rows = vec![old.clone()];
-                let space = self.installed.databases[database].space;
                 for key in self.transition.joined_to(&old.0) {
+                    let space = self.installed.databases[database].space_of(&key);
                     let value = self.layers().get_with(pending, &in_space(space, &key))?;
                     rows.extend(value.map(|value| (key.into(), value)));
                 }
@@ -269,7 +273,9 @@ impl<'a> Converter<'a> {
         sign: i64,
     ) -> Result<Option<Pair>, Halt> {
         let Some(name) = accounting.rewritten_table(&pair.0) else {
-            return Ok(Some(pair.clone()));
+            let filled = self.transition.with_defaults((&pair.0, &pair.1));
+            let value = filled.map_or_else(|| pair.1.clone(), Value::from);
+            return Ok(Some((pair.0.clone(), value)));
         };
         let (pair, erased) = match self.transition.old.table(name) {
             None => (None, 1),
@@ -335,6 +341,14 @@ impl<'a> Converter<'a> {
         self.fuel += self.machine.state.system.running.fuel - before;
         ran.outcome
             .map_err(|rejection| format!("{rejection} ({})", self.place(key)))?;
+        if pairs.iter().any(|(key, _)| !moving.row.replaces(key)) {
+            return Err(format!(
+                "a conversion writes outside the tables and jobs that the schema's `conversions` name ({}); name them, or \
+                 leave out `converts_only_listed`",
+                self.place(key)
+            )
+            .into());
+        }
         let limits = &installed.limits;
         let large = pairs.iter().any(|(key, value)| {
             key.len() as u64 > limits.key_bytes_max || value.len() as u64 > limits.value_bytes_max

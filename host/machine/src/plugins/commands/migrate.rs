@@ -1,16 +1,18 @@
 //! Migrates a plugin's state for a version that cannot read it. Each step is bounded and part of a log entry, and
-//! writes to a new key space. The old version runs on the old one until the migration is complete.
+//! writes to a new key space. The old version runs on the old one until the migration is complete. A *partial* migration
+//! does that only for the tables and jobs that it converts.
 //!
 //! What ends a migration is a text for its record, the same on every replica.
 
 use std::sync::Arc;
 
-use hostd_protocol::cluster_version::VERSION_TURNS;
+use hostd_protocol::cluster_version::{VERSION_TABLE_SPACES, VERSION_TURNS};
 use hostd_protocol::{Access, FailedMigration, Outcome, Rejection, RejectionCode, Reply, hex};
 use hostd_store::{Layers, Span, Writes, prefix_end, space_prefix};
 
 use super::convert::{Converter, Halt, Pair};
 use crate::Fault;
+use crate::data::keyspace::placement::{StoredRange, stored_range};
 use crate::data::keyspace::usage;
 use crate::data::tables::indexes;
 use crate::machine::Machine;
@@ -19,7 +21,7 @@ use crate::machine::commit::Ran;
 use crate::machine::logs::Cause;
 use crate::machine::turns::Work;
 use crate::plugins::catalogue::{Installed, Record};
-use crate::plugins::migrations::{Accounting, Gate, Migration, Moving, Others, Phase, row_key};
+use crate::plugins::migrations::{Accounting, Gate, Migration, Moving, Others, Partial, Phase, row_key};
 use crate::sandbox::{Finished, Instance, Plugin, Task};
 use crate::state::backoffs::TURN_FUEL;
 use crate::state::system::Dropping;
@@ -47,8 +49,8 @@ impl Machine {
         checks_invariants: bool,
         principal: String,
     ) -> Result<(), Fault> {
-        let spaces = record.spaces().map(|present| match phase {
-            Phase::Indexes => present,
+        let spaces = record.databases().into_iter().map(|present| match phase {
+            Phase::Indexes => present.space,
             _ => self.state.next_number(),
         });
         let mut spaces: Vec<u32> = spaces.collect();
@@ -69,8 +71,19 @@ impl Machine {
             others,
             accounting,
             gate: checks_invariants.then_some(Gate::Ahead),
+            partial: None,
+            references: None,
         };
-        let moving = Moving { row, plugin };
+        let mut moving = Moving { row, plugin };
+        if self.cluster_version() >= VERSION_TABLE_SPACES
+            && let Some(installed) = self.state.catalogue.by_id(record.id)
+        {
+            moving.row.partial = Partial::of(installed, &moving);
+            let fills = !moving.new_indexes(installed).prefixes().is_empty();
+            if let Some(partial) = &mut moving.row.partial {
+                partial.is_filling = fills;
+            }
+        }
         self.begin_report(moment, record.id, &moving)?;
         self.put_migration(moment, record.id, moving);
         Ok(())
@@ -108,12 +121,11 @@ impl Machine {
         installed: &Installed,
         moving: &Moving,
     ) -> Result<(), Fault> {
-        if moving.row.phase == Phase::Indexes {
-            return self.abandon_filling(moment, installed, moving);
+        if moving.row.phase != Phase::Indexes {
+            let dropping = &mut self.state.system.running.dropping;
+            dropping.extend(moving.row.spaces().map(Dropping::new));
         }
-        let dropping = &mut self.state.system.running.dropping;
-        dropping.extend(moving.row.spaces().map(Dropping::new));
-        Ok(())
+        self.abandon_filling(moment, installed, moving)
     }
 
     pub(crate) fn put_migration(&mut self, moment: &Moment<'_>, id: u32, moving: Moving) {
@@ -160,6 +172,7 @@ impl Machine {
             self.sweep_indexes(moment)?;
             self.drop_some(moment)?;
         }
+        self.expire_kept(moment)?;
         self.sweep_timers(moment)?;
         Ok(Ok(Reply::Ok))
     }
@@ -174,11 +187,10 @@ impl Machine {
     fn migrate_some(&mut self, moment: &Moment<'_>, id: u32) -> Result<(), Fault> {
         let (moving, installed) = self.migration_of(id)?;
         let stepped = match moving.row.phase {
-            Phase::Keys | Phase::Copy | Phase::Rewrite => {
-                self.pass_keys(moment, &installed, moving)
-            }
+            _ if moving.row.references.is_some() => self.reach_gate(moment, &installed, moving),
             Phase::Steps => self.step(moment, &installed, moving),
-            Phase::Indexes => self.fill_some(moment, &installed, &moving),
+            _ if moving.row.is_filling() => self.fill_some(moment, &installed, &moving),
+            _ => self.pass_keys(moment, &installed, moving),
         };
         self.fail_if_halted(moment, id, stepped)
     }
@@ -204,13 +216,7 @@ impl Machine {
         mut moving: Moving,
     ) -> Result<(), Halt> {
         let database = moving.row.others.database;
-        let old_space = installed.databases[database].space;
-        let rows = rows_after(
-            &self.state.layers,
-            old_space,
-            &[],
-            moving.row.passed.as_deref(),
-        )?;
+        let rows = rows_in(&self.state.layers, &left_to_pass(installed, &moving.row))?;
         let step = &rows[..indexes::rows_of_step(moving.plugin.layouts(), &rows)];
         let (passed, writes) = Converter::new(self, moment, installed, &moving)?.pass(step)?;
         let end = passed == rows.len() && is_last_step(&rows);
@@ -269,8 +275,8 @@ impl Machine {
         let mut later = moving.row.others.database + 1..moving.row.spaces().count();
         later.find(|number| {
             let usage = &self.state.system.running.usage;
-            let usage = usage.get(&installed.databases[*number].space);
-            usage.is_some_and(|usage| usage.keys > 0)
+            let mut spaces = installed.databases[*number].spaces();
+            spaces.any(|space| usage.get(&space).is_some_and(|usage| usage.keys > 0))
         })
     }
 
@@ -346,11 +352,15 @@ impl Machine {
         }
         self.take_migration(moment, installed.id)?;
         let mut record = installed.record.clone();
-        if is_copied {
+        if let Some(partial) = &moving.row.partial {
+            for (space, prefixes) in partial.left_behind(installed) {
+                self.drop_table_rows(moment, space, &prefixes)?;
+            }
+        } else if is_copied {
             let dropping = &mut self.state.system.running.dropping;
             dropping.extend(record.spaces().map(Dropping::new));
-            record.set_databases(moving.row.databases(&installed.databases));
         }
+        record.set_databases(moving.row.databases_after(&installed.databases, moment.revision.index));
         self.switch_schema(moment, &record, &moving.plugin, Some((installed, &moving)))?;
         Ok(self.run_version(moment, record, moving.plugin, moving.row.principal)?)
     }
@@ -437,6 +447,20 @@ impl Machine {
     }
 }
 
+/// Where the keys are that a migration has still to convert in its present database.
+fn left_to_pass(installed: &Installed, row: &Migration) -> Vec<StoredRange> {
+    let database = &installed.databases[row.others.database];
+    let next = row.passed.as_ref().map(|passed| [&passed[..], &[0]].concat());
+    let next = next.unwrap_or_default();
+    let Some(partial) = &row.partial else {
+        return database.ranges(installed.plugin.layouts(), &next, None);
+    };
+    let ranges = partial.prefixes.iter().map(|prefix| {
+        stored_range(database.space_of(prefix), prefix.max(&next), Some(&prefix_end(prefix)))
+    });
+    ranges.filter(|(start, end)| start < end).collect()
+}
+
 /// Pairs of a key space whose keys begin with `within` and come after `passed`, as many as one step processes.
 pub(crate) fn rows_after(
     layers: &Layers,
@@ -449,14 +473,21 @@ pub(crate) fn rows_after(
     let end = prefix_end(&first);
     // With a zero byte, it is the first possible key after the one that was passed.
     let start = passed.map_or(first, |passed| [&prefix, passed, &[0]].concat());
+    rows_in(layers, &[(start, end)])
+}
+
+/// The first pairs of these ranges, as many as one step processes.
+fn rows_in(layers: &Layers, ranges: &[StoredRange]) -> Result<Vec<Pair>, Fault> {
     let mut rows = Vec::new();
     let mut size = 0;
-    for item in layers.rows(Span::new(&start, &end))? {
-        let (key, row) = item?;
-        size += key.len() + row.value.len();
-        rows.push((key[prefix.len()..].into(), row.value));
-        if rows.len() == STEP_ROWS || size >= STEP_BYTES {
-            break;
+    for (start, end) in ranges {
+        for item in layers.rows(Span::new(start, end))? {
+            let (key, row) = item?;
+            size += key.len() + row.value.len();
+            rows.push((key[space_prefix(0).len()..].into(), row.value));
+            if rows.len() == STEP_ROWS || size >= STEP_BYTES {
+                return Ok(rows);
+            }
         }
     }
     Ok(rows)

@@ -4,7 +4,7 @@
 //! Filling is a migration that stays in its key space. The running version does not know the new indexes, so it cannot see
 //! half of one, and the host adds their entries to its writes.
 
-use hostd_protocol::cluster_version::{VERSION_ACCOUNTING, VERSION_SCHEMA};
+use hostd_protocol::cluster_version::{VERSION_ACCOUNTING, VERSION_SCHEMA, VERSION_TABLE_SPACES};
 use hostd_protocol::migration::UpgradeOptions;
 use hostd_schema::Severity;
 use hostd_store::{Key, Writes, space_prefix};
@@ -12,10 +12,11 @@ use hostd_store::{Key, Writes, space_prefix};
 use super::convert::Halt;
 use super::migrate::{is_last_step, rows_after};
 use crate::Fault;
+use crate::data::keyspace::usage::Usage;
 use crate::data::tables::indexes::{self, Indexes, Prefix};
 use crate::machine::Machine;
 use crate::plugins::catalogue::{Installed, Record};
-use crate::plugins::migrations::{self, Moving};
+use crate::plugins::migrations::{self, Moving, Phase};
 use crate::plugins::writers;
 use crate::sandbox::Plugin;
 use crate::time::Moment;
@@ -41,6 +42,7 @@ impl Machine {
             next,
             migrates,
             options,
+            self.cluster_version(),
         )?;
         let found = report.of(Severity::Misreads).take(NAMED_MAX);
         let found: Vec<_> = found.map(ToString::to_string).collect();
@@ -80,8 +82,8 @@ impl Machine {
         installed: &Installed,
         moving: &'a Moving,
     ) -> Result<Option<Indexes<'a>>, Fault> {
-        let new = new_indexes(installed, moving);
-        let waits = indexes::is_swept(&self.state.layers, moving.row.spaces(), &new.prefixes())?;
+        let new = moving.new_indexes(installed);
+        let waits = indexes::is_swept(&self.state.layers, installed.record.spaces(), &new.prefixes())?;
         Ok((!waits).then_some(new))
     }
 
@@ -97,7 +99,7 @@ impl Machine {
         };
         let mut next = moving.clone();
         let database = moving.row.others.database;
-        let space = installed.databases[database].space;
+        let mut space = installed.databases[database].space;
         let passed = moving.row.passed.as_deref().unwrap_or_default();
         let mut rows = Vec::new();
         let mut tables = new.tables();
@@ -107,6 +109,7 @@ impl Machine {
             && let Some(table) = tables.next()
         {
             let passed = Some(passed).filter(|passed| passed.starts_with(table));
+            space = installed.databases[database].space_of(table);
             rows = rows_after(&self.state.layers, space, table, passed)?;
         }
         let count = indexes::rows_of_step(moving.plugin.layouts(), &rows);
@@ -126,10 +129,13 @@ impl Machine {
         )??;
         self.write_new(moment, installed, moving, entries)?;
         if is_end {
-            if moving.row.space_of(database + 1).is_none() {
-                return self.finish_migration(moment, installed, None);
-            }
             (next.row.others.database, next.row.passed) = (database + 1, None);
+            if moving.row.space_of(database + 1).is_none() {
+                let Some(partial) = &mut next.row.partial else {
+                    return self.reach_gate(moment, installed, moving.clone());
+                };
+                (partial.is_filling, next.row.others.database) = (false, 0);
+            }
         }
         self.put_migration(moment, installed.id, next);
         Ok(())
@@ -170,7 +176,8 @@ impl Machine {
         writes: &Writes,
     ) -> Result<Writes, Halt> {
         let mut all = Writes::new();
-        for space in moving.row.spaces() {
+        let new = moving.row.spaces().filter(|_| moving.row.phase != Phase::Indexes);
+        for space in new.chain(installed.record.spaces()) {
             let bounds = (space, installed.limits.key_bytes_max);
             all.extend(indexes.entries(
                 (&self.state.layers, moving.plugin.layouts()),
@@ -189,7 +196,7 @@ impl Machine {
         moving: &Moving,
     ) -> Result<(), Fault> {
         let mut writes = Writes::new();
-        let new = new_indexes(installed, moving).prefixes();
+        let new = moving.new_indexes(installed).prefixes();
         indexes::sweep(
             &self.state.layers,
             installed.record.spaces(),
@@ -250,10 +257,16 @@ impl Machine {
             return Ok(());
         }
         let writes = indexes::sweep_some(&self.state.layers)?;
-        self.put_schema_rows(moment, writes)
+        self.put_schema_rows(moment, writes)?;
+        if !self.state.has_sweeps && self.cluster_version() >= VERSION_TABLE_SPACES {
+            // The last table of a key space may have left it.
+            let usages = &mut self.state.system.running.usage;
+            usages.retain(|_, usage| *usage != Usage::default());
+        }
+        Ok(())
     }
 
-    fn put_schema_rows(&mut self, moment: &Moment<'_>, writes: Writes) -> Result<(), Fault> {
+    pub(crate) fn put_schema_rows(&mut self, moment: &Moment<'_>, writes: Writes) -> Result<(), Fault> {
         if !writes.is_empty() {
             self.state.write(writes, moment.revision)?;
             self.state.has_sweeps = indexes::has_sweeps(&self.state.layers)?;
@@ -262,7 +275,11 @@ impl Machine {
     }
 }
 
-fn new_indexes<'a>(installed: &Installed, moving: &'a Moving) -> Indexes<'a> {
-    let running = Indexes::of(installed.plugin.schema()).prefixes();
-    Indexes::of(moving.plugin.schema()).without(&running)
+impl Moving {
+    /// The indexes that its version adds to tables that stay where they are.
+    pub(super) fn new_indexes(&self, installed: &Installed) -> Indexes<'_> {
+        let running = Indexes::of(installed.plugin.schema()).prefixes();
+        let new = Indexes::of(self.plugin.schema()).without(&running);
+        new.of_tables(|table| !self.row.replaces(&table.prefix()))
+    }
 }

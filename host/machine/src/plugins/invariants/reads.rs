@@ -7,14 +7,15 @@ use std::sync::Arc;
 use hostd_protocol::invariants::{Checked, Failure, Verdict};
 use hostd_protocol::text::shortened;
 use hostd_protocol::{Rejection, RejectionCode, TimeNs};
-use hostd_schema::{Invariant, Layout};
-use hostd_store::{Layers, prefix_end, space_prefix};
+use hostd_schema::{Invariant, Layout, table_prefix};
+use hostd_store::{Layers, prefix_end};
 use serde_bytes::ByteBuf;
 
 use crate::Fault;
 use crate::data::keyspace::prefetch::KeyPatterns;
 use crate::outbox::pending::Pending;
 use crate::plugins::catalogue::{Installed, Record};
+use crate::plugins::migrations::Migration;
 use crate::sandbox::output::Level;
 use crate::sandbox::{
     Blueprint, CommandTime, Instance, InstancePool, Message, Plugin, QueryInstances,
@@ -91,8 +92,9 @@ impl View {
             Rejection::new(RejectionCode::NotFound, message)
         })?;
         let mut record = installed.record.clone();
-        record.set_databases(moving.row.databases(&installed.databases));
-        Ok(self.audit_as(record, Arc::clone(&moving.plugin)))
+        record.set_databases(moving.row.databases_after(&installed.databases, 0));
+        let audit = self.audit_as(record, Arc::clone(&moving.plugin));
+        Ok(audit.without_unconverted(&installed.plugin, &moving.row))
     }
 
     fn audit_as(self: &Arc<Self>, record: Record, version: Arc<Plugin>) -> Audit {
@@ -163,6 +165,17 @@ impl Audit {
         self.invariants.retain(|it| is_it(&it.name));
         self.checked.retain(|it| is_it(&it.name));
         Ok(self)
+    }
+
+    /// Leaves out the invariants of rows that a partial migration does not convert, if the old version has them too.
+    pub(crate) fn without_unconverted(mut self, old: &Plugin, migration: &Migration) -> Self {
+        self.invariants.retain(|new| {
+            migration.partial.is_none()
+                || new.table.as_ref().is_none_or(|it| migration.replaces(&table_prefix(it)))
+                || !old.invariants().iter().any(|old| old.name == new.name && old.table == new.table)
+        });
+        self.checked.retain(|it| self.invariants.iter().any(|kept| kept.name == it.name));
+        self
     }
 
     /// Lets the invariants see a later time than that of the view's last command.
@@ -241,7 +254,7 @@ impl Audit {
         layout: &Layout,
     ) -> Result<Option<Vec<u8>>, Fault> {
         let (invariant, database, from) = self.next.clone();
-        let space = space_prefix(self.installed.databases[database].space);
+        let space = self.installed.databases[database].table_space(layout);
         let prefix = [&space[..], layout.prefix()].concat();
         let (start, end) = ([&prefix[..], &from].concat(), prefix_end(&prefix));
         let (mut rows, mut bytes, mut rest) = (Vec::new(), 0, None);

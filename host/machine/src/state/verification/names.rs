@@ -37,9 +37,9 @@ impl Rows {
             let name = String::from_utf8_lossy(key).into_owned();
             names.plugins.insert(record.id, name.clone());
             for (number, one) in (0..).zip(record.databases()) {
-                names
-                    .spaces
-                    .insert(one.space, database::name(&name, number));
+                for space in one.spaces() {
+                    names.spaces.insert(space, database::name(&name, number));
+                }
                 if one.timers != record.id {
                     names
                         .plugins

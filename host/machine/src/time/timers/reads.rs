@@ -121,7 +121,7 @@ impl Listing<'_> {
         if let Some(((kind, _), (row, token))) = job_of(id).zip(job_row(id))
             && view.cluster_version() >= VERSION_TURNS
         {
-            let space = space_prefix(installed.databases[database as usize].space);
+            let space = space_prefix(installed.databases[database as usize].space_of(row));
             let row = view.layers.get(&[&space[..], row].concat())?;
             if let Some(state) = row.as_ref().and_then(|it| it.value.strip_prefix(token)) {
                 let declared = schema

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hostd_protocol::rows::feed::{FeedPage, FeedPosition, FeedQuery, TableChanges};
+use hostd_protocol::rows::feed::{FeedPage, FeedPosition, FeedQuery, TABLE_REPLACED, TableChanges};
 use hostd_protocol::{
     CallError, Failure, FailureCode, Rejection, RejectionCode, Revision, database,
 };
 use hostd_schema::{Projection, Schema};
-use hostd_store::{Key, space_prefix};
+use hostd_store::Key;
 
+use crate::data::keyspace::databases::Database;
 use crate::view::View;
 use crate::watch::ChangedKeys;
 
@@ -37,19 +38,20 @@ impl View {
         let installed = self.catalogue.get(&schema.name).expect("it has a schema");
         let number = database::split(&query.plugin).1.unwrap_or(0);
         let database = installed.databases.get(number as usize);
-        let space = database
-            .ok_or_else(|| compacted("the plugin has no such database"))?
-            .space;
+        let database = database.ok_or_else(|| compacted("the plugin has no such database"))?;
         let mut entries = keys
-            .since(space, query.from.index, PAGE_ENTRIES + 1)
+            .since(database.space, query.from.index, PAGE_ENTRIES + 1)
             .map_err(compacted)?;
+        if has_replaced_table(database, schema, query) {
+            return Err(compacted(TABLE_REPLACED).into());
+        }
         entries.retain(|entry| entry.index < end);
 
         let mut reader = Reader {
             view: self,
             query,
             schema,
-            space: space_prefix(space),
+            database,
             end,
             seen: BTreeSet::new(),
             tables: BTreeMap::new(),
@@ -98,12 +100,20 @@ impl View {
     }
 }
 
+/// Whether one of a query's tables has got other rows than the reader has seen.
+#[hostd_planted::site("feed-misses-migration")]
+fn has_replaced_table(database: &Database, schema: &Schema, query: &FeedQuery) -> bool {
+    let unseen = query.from.index.max(query.from.written_before);
+    let mut tables = schema.tables.iter().filter(|it| query.table.as_ref().is_none_or(|name| *name == it.name));
+    tables.any(|it| database.moved_at(&it.prefix()) >= Some(unseen))
+}
+
 /// The rows of a page so far.
 struct Reader<'a> {
     view: &'a View,
     query: &'a FeedQuery,
     schema: &'a Schema,
-    space: [u8; 5],
+    database: &'a Database,
     /// The first entry that the view lacks.
     end: u64,
     seen: BTreeSet<Key>,
@@ -117,7 +127,7 @@ impl Reader<'_> {
     fn add(&mut self, key: &Key) -> Result<(), CallError> {
         let (schema, query) = (self.schema, self.query);
         self.bytes += KEY_BYTES;
-        let own = key.strip_prefix(&self.space);
+        let own = self.database.own_key(key);
         let Some((table, primary_key)) = own.and_then(|own| schema.table_of(own)) else {
             return Ok(());
         };

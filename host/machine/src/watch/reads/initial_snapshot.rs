@@ -72,16 +72,17 @@ impl View {
         let mut bytes = 0;
         for (number, (of, part, state_prefix)) in parts.enumerate().skip(cursor.done) {
             let (installed, database) = of;
-            let space = space_prefix(installed.databases[database].space);
-            let whole = [&space[..], &state_prefix].concat();
             let start = match &cursor.after {
-                Some(after) if number == cursor.done => [&space[..], after, &[0]].concat(),
-                _ => whole.clone(),
+                Some(after) if number == cursor.done => [&after[..], &[0]].concat(),
+                _ => state_prefix.clone(),
             };
-            let end = prefix_end(&whole);
-            for item in self.layers.rows(Span::new(&start, &end))? {
+            let has_end = state_prefix.iter().any(|byte| *byte < u8::MAX);
+            let end = has_end.then(|| prefix_end(&state_prefix));
+            let ranges = installed.databases[database].ranges(installed.plugin.layouts(), &start, end.as_deref());
+            let scans = ranges.iter().map(|(start, end)| self.layers.rows(Span::new(start, end)));
+            for item in scans.collect::<Result<Vec<_>, _>>()?.into_iter().flatten() {
                 let (row_key, row) = item?;
-                let state_key = &row_key[space.len()..];
+                let state_key = &row_key[space_prefix(0).len()..];
                 let key = part.show_key(state_key);
                 // Rows that are passed over count too, so that a page takes a bounded time.
                 bytes += key.as_ref().map_or(state_key.len(), |key| key.len());

@@ -48,7 +48,7 @@ fn existing(task: &Task, number: u32) -> wasmtime::Result<u32> {
 }
 
 fn clear(scope: &mut Scope, meter: &mut Meter) -> wasmtime::Result<()> {
-    let database = changeable(scope)?.0.databases.get();
+    let database = changeable(scope)?.0.databases.get().clone();
     let keys = space_prefix(database.space);
     let timers = Table::TimerById.key(&[&database.timers.to_be_bytes()]);
     let mut rows = Vec::new();
@@ -56,10 +56,10 @@ fn clear(scope: &mut Scope, meter: &mut Meter) -> wasmtime::Result<()> {
         list(scope, meter, prefix, &mut rows)?;
     }
     let (task, writes) = scope.writable()?;
-    if rows.len() > REMOVED_MAX {
+    if rows.len() > REMOVED_MAX || !database.moved.is_empty() {
         meter.take(REPLACE_FUEL)?;
         // Its timers stay until they are due, and then belong to no plugin.
-        writes.retain(|row, _| !row.starts_with(&keys));
+        writes.retain(|row, _| database.own_key(row).is_none());
         task.databases.renew();
         return Ok(());
     }

@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use hostd_protocol::Rejection;
 use hostd_protocol::cluster_version::VERSION_TABLES;
-use hostd_store::{Key, Row, Span, Step, Value, data_key, prefix_end, space_prefix};
+use hostd_schema::Layouts;
+use hostd_store::{Key, Row, Span, Step, Value, data_key, space_prefix};
 use wasmtime::component::{ComponentType, Lift, WasmList};
 
+use crate::data::keyspace::placement::{StoredRange, stored_range};
 use crate::data::tables::refusals;
 use crate::sandbox::errors::too_large;
 use crate::sandbox::host::{
@@ -73,12 +75,14 @@ pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
     })?;
     interface.func_wrap("scan", |mut store, (range,): (Range,)| {
         charge(&mut store, range.bytes())?;
-        let buffer = metered(&mut store, |scope, meter| scan(scope, &range, meter))?;
+        let layouts = layouts_if_moved(&store);
+        let buffer = metered(&mut store, |scope, meter| scan(scope, layouts.as_deref(), &range, meter))?;
         Ok((buffer,))
     })?;
     interface.func_wrap("delete-range", |mut store, (range,): (Range,)| {
         charge(&mut store, range.bytes())?;
-        let removed = metered(&mut store, |scope, meter| delete_range(scope, range, meter))?;
+        let layouts = layouts_if_moved(&store);
+        let removed = metered(&mut store, |scope, meter| delete_range(scope, layouts.as_deref(), range, meter))?;
         Ok((removed,))
     })
 }
@@ -87,8 +91,9 @@ pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
 fn own_key(store: &mut Store<'_>, key: &WasmList<u8>) -> wasmtime::Result<Vec<u8>> {
     let scope = &mut store.data_mut().scope;
     let mut buffer = std::mem::take(&mut scope.buffer);
-    let space = scope.task()?.databases.get().space;
-    data_key(&mut buffer, space, key.as_le_slice(&*store));
+    let (host, key) = (store.data(), key.as_le_slice(&*store));
+    let database = host.scope.readable()?.0.databases.get();
+    data_key(&mut buffer, database.space_of_any(&host.layouts, key), key);
     store.data_mut().scope.note_used(&buffer);
     Ok(buffer)
 }
@@ -142,41 +147,65 @@ fn over_limit(host: &HostState, key: &[u8], value: &[u8]) -> wasmtime::Result<Re
     )
 }
 
-/// The row keys between which a guest's range lies.
-fn span(space: u32, range: &Range) -> (Vec<u8>, Vec<u8>) {
-    let prefix = space_prefix(space);
-    let mut start = prefix.to_vec();
-    start.extend_from_slice(&range.start);
-    let end = match &range.end {
-        Some(end) => [&prefix[..], end].concat(),
-        None => prefix_end(&prefix),
-    };
-    (start, end)
+/// The plugin's tables, if any key of the selected database has moved.
+fn layouts_if_moved(store: &Store<'_>) -> Option<Arc<Layouts>> {
+    let HostState { scope, layouts, .. } = store.data();
+    let database = scope.task.as_ref()?.databases.get();
+    (!database.moved.is_empty()).then(|| Arc::clone(layouts))
 }
 
 /// Gives `visit` the existing rows of a range, in order, until it has enough. Each costs fuel before it is given, and so
 /// does each removed row that is a step of the scan.
 fn visit_rows(
     scope: &Scope,
+    layouts: Option<&Layouts>,
     range: &Range,
     meter: &mut Meter,
     mut visit: impl FnMut(Key, Row) -> ControlFlow<()>,
 ) -> wasmtime::Result<()> {
-    let (task, writes) = scope.readable()?;
-    let (start, end) = span(task.databases.get().space, range);
-    let span = Span {
-        reverse: range.reverse,
-        keys_only: range.keys_only,
-        ..task.span(&start, &end)
-    };
-    let mut rows = task.layers.scan(writes, span)?;
     let mut left = match range.limit {
         0 => u32::MAX,
         limit => limit,
     };
-    while left > 0
-        && let Some(step) = rows.step()
-    {
+    let mut visit = |key, row| {
+        visit(key, row)?;
+        left -= 1;
+        if left == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    };
+    let (database, end) = (scope.readable()?.0.databases.get(), range.end.as_deref());
+    let Some(layouts) = layouts else {
+        let stored = stored_range(database.space, &range.start, end);
+        return visit_stored(scope, range, &stored, meter, &mut visit).map(drop);
+    };
+    let mut ranges = database.ranges(layouts, &range.start, end);
+    meter.take(ROW_FUEL * ranges.len().saturating_sub(1) as u64)?;
+    if range.reverse {
+        ranges.reverse();
+    }
+    for stored in &ranges {
+        if visit_stored(scope, range, stored, meter, &mut visit)?.is_break() {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// As [`visit_rows`], for the part of a range that one key space has.
+fn visit_stored(
+    scope: &Scope,
+    range: &Range,
+    (start, end): &StoredRange,
+    meter: &mut Meter,
+    visit: &mut impl FnMut(Key, Row) -> ControlFlow<()>,
+) -> wasmtime::Result<ControlFlow<()>> {
+    let (task, writes) = scope.readable()?;
+    let span = Span {
+        reverse: range.reverse,
+        keys_only: range.keys_only,
+        ..task.span(start, end)
+    };
+    let mut rows = task.layers.scan(writes, span)?;
+    while let Some(step) = rows.step() {
         let (key, row) = match step? {
             Step::Row(key, row) => (key, row),
             Step::Removed => {
@@ -187,19 +216,18 @@ fn visit_rows(
         // Rows in memory have their values at hand even where only keys are asked for.
         let value_bytes = if range.keys_only { 0 } else { row.value.len() };
         meter.take(ROW_FUEL + (key.len() + value_bytes) as u64)?;
-        left -= 1;
         scope.rows_read.set(scope.rows_read.get() + 1);
         if visit(key, row).is_break() {
-            break;
+            return Ok(ControlFlow::Break(()));
         }
     }
-    Ok(())
+    Ok(ControlFlow::Continue(()))
 }
 
-fn scan(scope: &Scope, range: &Range, meter: &mut Meter) -> wasmtime::Result<Vec<u8>> {
+fn scan(scope: &Scope, layouts: Option<&Layouts>, range: &Range, meter: &mut Meter) -> wasmtime::Result<Vec<u8>> {
     let prefix = space_prefix(scope.readable()?.0.databases.get().space).len();
     let mut buffer = Vec::new();
-    visit_rows(scope, range, meter, |key, row| {
+    visit_rows(scope, layouts, range, meter, |key, row| {
         let key = &key[prefix..];
         let value_bytes = if range.keys_only {
             0
@@ -218,7 +246,7 @@ fn scan(scope: &Scope, range: &Range, meter: &mut Meter) -> wasmtime::Result<Vec
     Ok(buffer)
 }
 
-fn delete_range(scope: &mut Scope, range: Range, meter: &mut Meter) -> wasmtime::Result<u64> {
+fn delete_range(scope: &mut Scope, layouts: Option<&Layouts>, range: Range, meter: &mut Meter) -> wasmtime::Result<u64> {
     scope.writable()?;
     let range = Range {
         reverse: false,
@@ -226,7 +254,7 @@ fn delete_range(scope: &mut Scope, range: Range, meter: &mut Meter) -> wasmtime:
         ..range
     };
     let mut keys = Vec::new();
-    visit_rows(scope, &range, meter, |key, _| {
+    visit_rows(scope, layouts, &range, meter, |key, _| {
         keys.push(key);
         ControlFlow::Continue(())
     })?;

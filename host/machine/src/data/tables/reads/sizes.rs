@@ -5,6 +5,7 @@ use hostd_protocol::{Rejection, RejectionCode, database};
 use hostd_store::{RangeCount, space_prefix};
 
 use crate::Fault;
+use crate::data::keyspace::databases::Database;
 use crate::view::View;
 
 impl View {
@@ -14,17 +15,18 @@ impl View {
     /// No such plugin runs, or it has no such database.
     pub fn table_sizes(&self, plugin: &str) -> Result<Vec<TableSize>, Rejection> {
         let schema = self.schema_named(plugin)?;
-        let found = self.catalogue.get(&schema.name).zip(self.key_space(plugin));
-        let (installed, space) = found.ok_or_else(|| {
+        let found = self.catalogue.get(&schema.name).zip(self.database_named(plugin));
+        let (installed, database) = found.ok_or_else(|| {
             let name = &schema.name;
             let message =
                 format!("{name} has no such database; `hostctl data {name}` reads its first one");
             Rejection::new(RejectionCode::NotFound, message)
         })?;
-        let size = |prefix: &[u8]| self.sizes.get(&[&space[..], prefix].concat());
         let layouts = installed.plugin.layouts();
         let tables = schema.tables.iter().filter_map(|table| {
             let (rows, indexes) = layouts.named(&table.name)?.orders.split_first()?;
+            let space = space_prefix(database.space_of(&rows.prefix));
+            let size = |prefix: &[u8]| self.sizes.get(&[&space[..], prefix].concat());
             let names = table.indexes.iter().map(|index| index.name.clone());
             let entries = indexes.iter().map(|index| size(&index.prefix));
             Some(TableSize {
@@ -38,7 +40,8 @@ impl View {
 
     /// Begins to count a table or an index of this plugin, unless all sizes are known.
     pub fn begin_count(&self, plugin: &str) -> Option<RangeCount> {
-        self.sizes.uncounted(&self.key_space(plugin)?)
+        let mut spaces = self.database_named(plugin)?.spaces();
+        spaces.find_map(|space| self.sizes.uncounted(&space_prefix(space)))
     }
 
     /// Goes on for some milliseconds with a count that this view has begun. Returns it unless it is complete.
@@ -46,11 +49,9 @@ impl View {
         self.sizes.count(&self.layers, count)
     }
 
-    fn key_space(&self, plugin: &str) -> Option<[u8; 5]> {
+    fn database_named(&self, plugin: &str) -> Option<&Database> {
         let installed = self.catalogue.get(&self.catalogue.schema(plugin)?.name)?;
         let number = database::split(plugin).1.unwrap_or(0);
-        Some(space_prefix(
-            installed.databases.get(number as usize)?.space,
-        ))
+        installed.databases.get(number as usize)
     }
 }

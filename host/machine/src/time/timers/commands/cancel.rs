@@ -44,7 +44,7 @@ impl Machine {
                 let problem = format!("{shown} is no job, and only jobs can be cancelled");
                 return refuse(RejectionCode::InvalidArgument, &problem);
             };
-            let key = in_space(installed.databases[database as usize].space, row);
+            let key = in_space(installed.databases[database as usize].space_of(row), row);
             // With another token, the job has ended and was started anew.
             let stored = layers.get_with(&writes, &key)?;
             if stored.is_some_and(|stored| stored.starts_with(token)) {

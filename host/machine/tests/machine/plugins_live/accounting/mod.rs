@@ -2,6 +2,7 @@
 
 mod cases;
 mod model;
+mod partial;
 pub(crate) mod plugin;
 
 use std::sync::Arc;

@@ -248,6 +248,7 @@ impl Model {
                 .map(|(name, fields)| table(*name, record(fields)))
                 .collect(),
             conversions: conversions.collect(),
+            converts_only_listed: !self.counter.is_multiple_of(3),
             rules,
             ..Version::default()
         };
@@ -466,12 +467,12 @@ fn names(findings: &Report, severity: Severity, table: char, field: &str) -> boo
 
 fn check_counts(report: &MigrationReport, sides: [&Rows; 2]) {
     for name in TABLES {
-        let table = report
-            .tables
-            .get(&name.to_string())
-            .cloned()
-            .unwrap_or_default();
         let rows = sides.map(|rows| rows.range((name, 0)..(name, u64::MAX)));
+        let Some(table) = report.tables.get(&name.to_string()) else {
+            let [before, after] = rows;
+            assert!(before.eq(after), "{name}");
+            continue;
+        };
         assert_eq!(
             [table.rows.before, table.rows.after],
             rows.clone().map(|rows| rows.count() as i64),

@@ -28,6 +28,7 @@ pub(crate) struct Version {
     pub(crate) state_version: u32,
     pub(crate) tables: Vec<Value>,
     pub(crate) conversions: Vec<Value>,
+    pub(crate) converts_only_listed: bool,
     /// Each of them traps.
     pub(crate) invariants: Vec<Value>,
     pub(crate) rules: Vec<Rule>,
@@ -90,7 +91,10 @@ impl Version {
         let migrates = by_key | u32::from(!self.writes.is_empty());
         let rest = [self.state_version, 0, 0, from, migrates, by_key, command, 1];
         let description = data.words(&[&name, &version, &name, &rest]);
-        let schema = json!({"tables": self.tables, "conversions": self.conversions, "invariants": self.invariants});
+        let mut schema = json!({"tables": self.tables, "conversions": self.conversions, "invariants": self.invariants});
+        if self.converts_only_listed {
+            schema["converts_only_listed"] = true.into();
+        }
         let schema = data.bytes(schema.to_string());
         let schema = data.words(&[&schema]);
         let token = data.words(&[&[1, 0, 0, 0]]);
