@@ -9,7 +9,7 @@ mod files;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use cluster_tests::{Tool, has};
+use cluster_tests::{Postgres, Tool, has};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -537,4 +537,61 @@ fn plugins_share_code_in_an_npm_workspace() {
     // The build notices that the root's packages are gone.
     author.shell("rm -r app/node_modules");
     author.done(&["plugin", "build", "app/plugins/likes"]);
+}
+
+#[test]
+fn a_database_has_the_same_tables_in_every_language() {
+    if !has(&[Tool::POSTGRESQL, Tool::GO, Tool::NODE]) {
+        return;
+    }
+    let (author, postgres) = (Author::new(), Postgres::start().unwrap());
+    postgres
+        .sql(include_str!("../../tests/cluster/stories/moving_in.sql"))
+        .unwrap();
+    let [rust, go, typescript] = ["rust", "go", "typescript"].map(|language| {
+        let made = author.done(&[
+            "plugin",
+            "new",
+            language,
+            "--name=club",
+            "--lang",
+            language,
+            "--from",
+            &postgres.url(),
+        ]);
+        for gap in [
+            "views are left out: sponsors",
+            "checks are left out: fee_check",
+            "partial indexes are left out: active",
+        ] {
+            assert!(made.contains(gap), "{made}");
+        }
+        author.done(&["plugin", "build", language, "--out", "club.wasm"]);
+        let mut schema: Value =
+            serde_json::from_str(&author.done(&["plugin", "schema", "./club.wasm"])).unwrap();
+        for table in schema["tables"].as_array_mut().unwrap() {
+            table["indexes"]
+                .as_array_mut()
+                .unwrap()
+                .sort_by_key(|it| it["name"].to_string());
+        }
+        // Comments, and the name of the enum, depend on the language.
+        let fields = schema["types"]["MemberRow"]["record"]
+            .as_array()
+            .unwrap()
+            .iter();
+        let fields = fields.map(|it| {
+            let ty = it["type"]["ref"]
+                .as_str()
+                .map_or(&it["type"], |name| &schema["types"][name]);
+            format!("{} {ty} {}", it["name"], it["default"])
+        });
+        (schema["tables"].clone(), fields.collect::<Vec<_>>())
+    });
+    author.done(&["plugin", "test", "rust"]);
+    assert_eq!(rust.1[8], r#""dues" {"decimal":2} "e204""#);
+    assert_eq!(rust.0[0]["references"][0]["on_delete"], "cascade");
+    assert_eq!(rust.0[3]["references"][0]["fields"], rust.0[0]["key"]);
+    assert_eq!(rust, go);
+    assert_eq!(rust, typescript);
 }

@@ -2,13 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use hostd_data::database::{self, Database, Design, Location};
 use hostd_plugin_build::Language;
-use hostd_project::new::Project;
+use hostd_project::new::{Project, Tables};
 use serde_json::json;
 
 use crate::args::{Format, Global};
 use crate::exit::Exit;
-use crate::output;
+use crate::output::{self, Page, progress::Terminal};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -17,6 +18,7 @@ Examples:
   hostctl plugin new ~/votes --lang go
   hostctl plugin new . --name votes
   hostctl plugin new ~/votes --sdk ~/src/hostd
+  hostctl plugin new ~/shop --from postgres://ada@db1/shop
 
 The plugin gets a copy of the SDK in DIR/hostd-sdk, so it builds wherever it is cloned. `hostctl plugin sdk` updates \
 that copy. In a workspace of Cargo, Go or npm, all plugins share one copy in its root, and the plugin is added to its \
@@ -41,6 +43,18 @@ pub(crate) struct New {
     /// Ignore a workspace that DIR is in
     #[arg(long)]
     standalone: bool,
+
+    /// Begin with the tables of FILE.sqlite or of a postgres:// URL
+    #[arg(long, value_name = "DATABASE")]
+    from: Option<PathBuf>,
+
+    /// The schema in PostgreSQL [default: the first of the search path]
+    #[arg(long, value_name = "NAME", requires = "from")]
+    schema: Option<String>,
+
+    /// File with the password for PostgreSQL [default: PGPASSWORD, then ~/.pgpass]
+    #[arg(long, value_name = "FILE", requires = "from")]
+    password_file: Option<PathBuf>,
 }
 
 /// The values of `--lang`.
@@ -61,26 +75,86 @@ pub(super) fn run(global: &Global, new: New) -> Result<(), Exit> {
         Lang::Typescript => Language::TypeScript,
     };
     let (name, checkout) = (new.name.as_deref(), new.sdk.as_deref());
-    let project = Project::create(&directory, name, language, checkout, new.standalone)?;
+    let design = new
+        .from
+        .as_deref()
+        .map(|from| crate::run_here(design(from, &new)))
+        .transpose()?;
+    let gaps = design.as_ref().map_or(Vec::new(), |it| it.gaps.lines());
+    let tables = design.as_ref().map(|it| Tables {
+        schema: &it.schema,
+        gaps: &gaps,
+    });
+    let project = Project::create(
+        &directory,
+        name,
+        language,
+        checkout,
+        new.standalone,
+        tables.as_ref(),
+    )?;
     for warning in &project.warnings {
         output::warn(warning);
     }
     if let Some(root) = project.workspace.as_deref().map(Path::display) {
         output::note(&format!("the plugin is in the workspace {root}"));
     }
-    match global.output {
-        Format::Json => output::json(&json!({
+    let mut document = json!({
             "directory": directory.to_string_lossy(),
             "name": project.name,
             "sdk": project.sdk.to_json(&directory, language),
             "files": project.files,
-        }))?,
-        Format::Text => output::lines(&next_steps(&new.directory, &project))?,
+    });
+    let (mut page, mut last_step) = (Page::default(), "call visit home".to_owned());
+    if let Some((design, from)) = design.zip(new.from) {
+        document["tables"] = design.schema.tables.iter().map(|it| &*it.name).collect();
+        document["differences"] = json!(design.gaps);
+        let found = output::counted(design.schema.tables.len() as u64, "table");
+        let heading = if gaps.is_empty() {
+            ""
+        } else {
+            "; these differences are also in README.md:"
+        };
+        page.line(&format!("found {found}{heading}"));
+        for gap in &gaps {
+            page.wrapped("  - ", gap);
+        }
+        page.line("");
+        // A URL may contain a password.
+        let from = if database::is_url(&from) {
+            "URL".into()
+        } else {
+            quoted(&std::path::absolute(from)?)
+        };
+        let schema = new.schema.map_or(String::new(), |it| {
+            format!(" --schema {}", quoted(it.as_ref()))
+        });
+        let zone = if design.needs_zone {
+            " --timezone ZONE"
+        } else {
+            ""
+        };
+        last_step = format!("table import {} {from}{schema}{zone}", project.name);
+    }
+    page.lines(&next_steps(&new.directory, &project, &last_step));
+    match global.output {
+        Format::Json => output::json(&document)?,
+        Format::Text => page.print()?,
     }
     Ok(())
 }
 
-fn next_steps(directory: &Path, project: &Project) -> String {
+async fn design(from: &Path, new: &New) -> Result<Design, Exit> {
+    let location = Location {
+        address: from.into(),
+        schema: new.schema.clone(),
+        password_file: new.password_file.clone(),
+    };
+    let database = Database::open(location, &Terminal).await?;
+    Ok(database.design(&Terminal).await?)
+}
+
+fn next_steps(directory: &Path, project: &Project, last_step: &str) -> String {
     let (name, sdk, files) = (&project.name, &project.sdk, &project.files);
     let shown = directory.display();
     let files: Vec<_> = files.iter().map(|file| format!("  {file}\n")).collect();
@@ -94,7 +168,7 @@ fn next_steps(directory: &Path, project: &Project) -> String {
          \x20 hostctl plugin test       build it, and run tests/scripts in the real machine\n\
          \x20 hostctl plugin build      build it into {built}\n\
          \x20 hostd --plugin {built}\n\
-         \x20 hostctl call visit home   from another terminal, in this directory",
+         \x20 hostctl {last_step}   from another terminal, in this directory",
         files = files.concat(),
         built = quoted(&project.component),
     )

@@ -54,6 +54,7 @@ mod lost_members;
 mod membership;
 mod mirror;
 mod monitoring;
+mod moving_in;
 mod no_sync;
 mod old_data;
 mod open_reads;

@@ -5,6 +5,7 @@
 //! `model` turns the schema into what all languages need. Each language has one file that turns the model into source,
 //! with the identifiers of `names` and the literals and comments of `text`. Conversions of values are not generated:
 //! they are in the part `typed` of each client library. `in_plugin` has the same for calls from another plugin.
+//! `tables` declares the tables of a new plugin.
 
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
@@ -16,6 +17,7 @@ mod model;
 mod names;
 mod python;
 mod rust;
+mod tables;
 mod text;
 mod typescript;
 
@@ -23,6 +25,7 @@ use hostd_schema::Schema;
 
 use model::Model;
 use names::Case;
+pub use tables::Declarations;
 
 /// The language of a client.
 #[derive(Clone, Copy, Debug, serde::Serialize)]
@@ -106,7 +109,7 @@ pub fn generate(
         Language::Python => ("py", python::source(&model)),
         Language::Typescript => ("ts", typescript::source(&model)),
     };
-    let (install, usage) = next_steps(language, &model, &module);
+    let (install, usage) = next_steps(language, &model, &module, &source);
     Ok(Generated {
         file_name: format!("{module}.{extension}"),
         source,
@@ -131,11 +134,16 @@ fn next_steps(
     language: Language,
     model: &Model,
     module: &str,
+    source: &str,
 ) -> (&'static [&'static str], String) {
     let class = model.client_name();
     match language {
         Language::Rust => (
-            &["cargo add hostd-client --path HOSTD/client"],
+            if source.contains("typed::Decimal") || source.contains("typed::Uuid") {
+                &["cargo add hostd-client --path HOSTD/client --features rust_decimal,uuid"]
+            } else {
+                &["cargo add hostd-client --path HOSTD/client"]
+            },
             format!("mod {module};  …  {module}::{class}::new(&client)"),
         ),
         Language::Go => (

@@ -6,6 +6,7 @@
 //! | [`sql`] | queries over these tables, run by SQLite |
 //! | [`files`] | writes tables to files, and loads files into tables |
 //! | [`postgres`] | keeps a copy of tables in PostgreSQL |
+//! | [`database`] | moves a database of SQLite or PostgreSQL into a plugin |
 //! | [`redis`] | copies keys from a running Redis into the plugin `kv` |
 //! | [`secrets`] | stores files as objects of the plugin `secrets`, and mirrors these to files |
 //! | [`input`], [`ca`], [`zones`] | read the files that an operator names |
@@ -17,6 +18,7 @@
 
 pub mod ca;
 mod cuts;
+pub mod database;
 mod error;
 pub mod files;
 pub mod input;

@@ -1,4 +1,4 @@
-//! `hostctl table import`: loads the rows of a file into a table.
+//! `hostctl table import`: loads the rows of a file into a table, or those of a database into all tables.
 
 use std::io;
 use std::path::PathBuf;
@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::builder::PossibleValue;
 use encoding_rs::Encoding;
 use hostd_client::write::Counts;
+use hostd_data::database::{self, Database, Location};
 use hostd_data::files::FileFormat;
 use hostd_data::files::load::{self, Existing, Input, Loaded};
 use hostd_data::files::read::{self, DateOrder, Decimal, Dialect, QuotedNull, Spelling, options};
@@ -21,24 +22,30 @@ Examples:
   hostctl table import shop orders orders.csv --dry-run
   hostctl table import shop orders orders.csv --date-order dmy --timezone UTC
   hostctl table import shop orders orders.csv --resume
+  hostctl table import shop orders orders.csv --replace
   hostctl table import shop orders prices.csv --existing update
   hostctl table import shop orders copy.txt --dialect postgres --columns id,sum
   hostctl table import shop orders shop.sqlite --existing skip
+  hostctl table import shop postgres://ada@db1/shop --ignore users.photo
 
-If the check finds a problem, nothing is written. No row is deleted, and a field that the file lacks keeps its stored value.";
+If the check finds a problem, nothing is written. Without --replace, no row is deleted, and a field that the file lacks keeps its stored value.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Load {
     /// The plugin that has the table
     plugin: String,
-    /// The table that gets the rows
+    /// The table that gets the rows of FILE; or FILE.sqlite or postgres://USER@HOST/DATABASE, to load all its tables
+    #[arg(value_name = "TABLE|DATABASE")]
     table: String,
     /// What to do if the table has a row with the same primary key
-    #[arg(long, value_name = "ACTION", default_value = "refuse", value_parser = actions())]
+    #[arg(long, value_name = "ACTION", default_value = "refuse", value_parser = actions(), requires = "file")]
     existing: Existing,
+    /// Replace all stored rows, at one revision
+    #[arg(long, conflicts_with_all = ["existing", "new_ids"])]
+    replace: bool,
     /// Also move the table's sequence to this id, or to the highest value of this field
-    #[arg(long, value_name = "N|FIELD")]
+    #[arg(long, value_name = "N|FIELD", requires = "file")]
     sequence: Option<String>,
     /// Check and count the rows, and write nothing
     #[arg(long)]
@@ -46,6 +53,12 @@ pub(crate) struct Load {
     /// Continue an interrupted import of the same rows
     #[arg(long)]
     resume: bool,
+    /// The schema in PostgreSQL [default: the first of the search path]
+    #[arg(long, value_name = "NAME", conflicts_with = "file")]
+    schema: Option<String>,
+    /// File with the password for PostgreSQL [default: PGPASSWORD, then ~/.pgpass]
+    #[arg(long, value_name = "FILE", conflicts_with = "file")]
+    password_file: Option<PathBuf>,
     #[command(flatten)]
     file: FileOptions,
 }
@@ -54,12 +67,12 @@ pub(crate) struct Load {
 #[group(skip)]
 struct FileOptions {
     /// CSV, a text dump of PostgreSQL or MySQL, JSONL or SQLite; - for standard input
-    file: PathBuf,
+    file: Option<PathBuf>,
     /// The format of the file [default: by its name or content]
-    #[arg(long, value_parser = file_formats())]
+    #[arg(long, value_parser = file_formats(), requires = "file")]
     format: Option<FileFormat>,
     /// The table in an SQLite file [default: TABLE]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", requires = "file")]
     from_table: Option<String>,
     /// Directory with space for a temporary copy of the rows [default: TMPDIR, or /tmp]
     #[arg(long, value_name = "DIR")]
@@ -78,10 +91,10 @@ struct ReadOptions {
     /// The names of the columns, for a file without a header
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     columns: Vec<String>,
-    /// Read this column into that field
+    /// Read this column into that field; in a database, TABLE=NAME or TABLE.COLUMN=FIELD
     #[arg(long, value_name = "COLUMN=FIELD", value_parser = options::renaming)]
     rename: Vec<(String, String)>,
-    /// Leave out the column with this name or number
+    /// Leave out the column with this name or number; in a database, TABLE or TABLE.COLUMN
     #[arg(long, value_name = "COLUMN")]
     ignore: Vec<String>,
     /// Leave out the lines with these numbers, such as totals
@@ -102,9 +115,15 @@ struct ReadOptions {
     /// Years with two digits are among the hundred that begin with this one
     #[arg(long, value_name = "YEAR")]
     years_from: Option<u16>,
-    /// The zone of timestamps that have none: UTC, or an offset such as +01:00
+    /// The zone of timestamps that have none: UTC, a name such as Europe/Berlin, or an offset such as +01:00
     #[arg(long, value_name = "ZONE", allow_hyphen_values = true, value_parser = options::zone)]
-    timezone: Option<i64>,
+    timezone: Option<read::Zone>,
+    /// Numbers in columns of times count this unit since 1970: s, ms, us or ns
+    #[arg(long, value_name = "UNIT", value_parser = options::time_unit)]
+    unix_time: Option<i128>,
+    /// The rows have no primary key, and get ids from the table's sequence
+    #[arg(long, requires = "file")]
+    new_ids: bool,
     /// A cell with this text and no quotes is absent, such as NULL or n/a
     #[arg(long, value_name = "TEXT")]
     null: Vec<String>,
@@ -188,7 +207,7 @@ impl From<FileOptions> for load::FileOptions {
     fn from(given: FileOptions) -> Self {
         let reading = given.reading;
         Self {
-            file: given.file,
+            file: given.file.unwrap_or_default(),
             format: given.format,
             from_table: given.from_table,
             scratch: given.scratch,
@@ -204,6 +223,8 @@ impl From<FileOptions> for load::FileOptions {
                 date_order: reading.date_order,
                 years_from: reading.years_from,
                 timezone: reading.timezone,
+                unix_time: reading.unix_time,
+                new_ids: reading.new_ids,
                 null: reading.null,
                 quoted_null: reading.quoted_null,
                 bytes: reading.bytes,
@@ -216,8 +237,23 @@ impl From<FileOptions> for load::FileOptions {
 }
 
 pub(super) async fn run(global: &Global, given: Load) -> Result<(), Exit> {
+    let Some(file) = &given.file.file else {
+        return Box::pin(whole_database(global, given)).await;
+    };
+    if database::is_url(file) || database::is_url(given.table.as_ref()) {
+        return Err(Exit::Usage("all tables of PostgreSQL are imported together; leave out TABLE, and use --ignore for the others".into()));
+    }
     let input = Input::open(given.file.into())?;
     let client = connect::builder(global)?.connect().await?;
+    if given.replace {
+        let mut replacement = load::Replacement::begin(&client, &given.plugin, &Terminal).await?;
+        if replacement.add(&given.table, &input, given.sequence.as_deref())? == 0 {
+            return Err(Exit::invalid("the file has no rows; `hostctl table truncate` empties a table"));
+        }
+        let options = load::ReplaceOptions { only_if_empty: false, dry_run: given.dry_run, resume: given.resume };
+        let replaced = replacement.finish(options, stop::stopped).await?;
+        return Ok(super::bulk::report(global, &given.plugin, &replaced)?);
+    }
     let options = load::Options {
         plugin: given.plugin,
         table: given.table,
@@ -230,11 +266,28 @@ pub(super) async fn run(global: &Global, given: Load) -> Result<(), Exit> {
     Ok(report(global, loaded, given.dry_run)?)
 }
 
+async fn whole_database(global: &Global, given: Load) -> Result<(), Exit> {
+    let address = PathBuf::from(given.table);
+    if !database::is_url(&address) && !address.exists() {
+        return Err(Exit::Usage("there is no such file; after the plugin, name TABLE and FILE, or FILE.sqlite, or a postgres:// URL".into()));
+    }
+    let location = Location { address, schema: given.schema, password_file: given.password_file };
+    let old = Database::open(location, &Terminal).await?;
+    let client = connect::builder(global)?.connect().await?;
+    let mut replacement = load::Replacement::begin(&client, &given.plugin, &Terminal).await?;
+    let load::FileOptions { reading, scratch, .. } = given.file.into();
+    database::stage(old, &mut replacement, reading, scratch.as_deref(), &Terminal).await?;
+    let options = load::ReplaceOptions { only_if_empty: !given.replace, dry_run: given.dry_run, resume: given.resume };
+    let replaced = replacement.finish(options, stop::stopped).await?;
+    Ok(super::bulk::report(global, &given.plugin, &replaced)?)
+}
+
 fn report(global: &Global, loaded: Loaded, dry_run: bool) -> io::Result<()> {
     let Loaded {
         table,
         counts,
         revision,
+        kept,
         sequence,
     } = loaded;
     let Counts {
@@ -253,7 +306,7 @@ fn report(global: &Global, loaded: Loaded, dry_run: bool) -> io::Result<()> {
         return output::json(&serde_json::json!({
             "plugin": plugin, "table": table, "dry_run": dry_run, "revision": revision.map(|it| it.to_string()),
             "rows": rows, "inserted": inserted, "updated": updated, "unchanged": unchanged, "skipped": skipped,
-            "sequence": sequence.map(|it| it.to_string()),
+            "sequence": sequence.map(|it| it.to_string()), "kept": kept.map(|it| it.to_string()),
         }));
     }
     output::line(&format!(
@@ -262,8 +315,9 @@ fn report(global: &Global, loaded: Loaded, dry_run: bool) -> io::Result<()> {
         super::rows(rows),
         super::sequence(sequence)
     ))?;
-    match revision {
-        Some(revision) if inserted + updated > 0 => output::line(&format!(
+    match (revision, kept) {
+        (Some(revision), Some(kept)) => output::line(&format!("last revision {revision}; {}", super::bulk::way_back(plugin, kept))),
+        (Some(revision), None) if inserted + updated > 0 => output::line(&format!(
             "last revision {revision}; `hostctl log show --command table-import` lists the batches, and \
              `hostctl table undo REVISION` takes one back"
         )),
@@ -295,7 +349,7 @@ mod tests {
             ignore_line: vec![3, 7],
             decimal: Some(Decimal::Comma),
             date_order: Some(DateOrder::Mdy),
-            timezone: Some(-18_000),
+            timezone: Some(read::Zone::Fixed(-18_000)),
             quoted_null: Some(QuotedNull::Absent),
             bytes: Some(Spelling::Hex),
             trim: true,

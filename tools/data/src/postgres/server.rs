@@ -155,7 +155,7 @@ impl Server {
         self.noted.call_once(|| {
             for name in rows.iter().filter_map(|row| row.try_get::<_, &str>(0).ok()) {
                 self.observer.note(&format!(
-                    "the export turns PostgreSQL's {name} off for its session; to have a limit, set PGOPTIONS='-c {name}=TIME'"
+                    "hostctl turns PostgreSQL's {name} off for its session; to have a limit, set PGOPTIONS='-c {name}=TIME'"
                 ));
             }
         });

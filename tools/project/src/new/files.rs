@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::name::type_name;
 use super::sdk::Sdk;
+use super::tables::Tables;
 use crate::{Error, write_file};
 
 /// A file's path in the plugin's directory, and its text.
@@ -70,6 +71,7 @@ pub(super) fn write(
     language: Language,
     sdk: &Sdk,
     is_member: bool,
+    tables: Option<&Tables<'_>>,
 ) -> Result<Vec<&'static str>, Error> {
     let path = sdk.path(language).to_string_lossy().into_owned();
     let rust_sdk = match sdk {
@@ -84,17 +86,21 @@ pub(super) fn write(
         Language::TypeScript => (TYPESCRIPT, path, "/target\n/data\nnode_modules\n"),
     };
     let guide = guide_line().unwrap_or_default();
-    let mut files = Vec::new();
-    for &(path, template) in [own, COMMON, &[(".gitignore", ignored)]]
-        .into_iter()
-        .flatten()
-    {
-        let text = template
+    let fill = |template: &str| {
+        template
             .replace("@NAME@", name)
             .replace("@TYPE@", &type_name(name))
             .replace("@SDK@", &dependency)
             .replace("@GUIDE@\n", &guide)
-            .replace("@WORKSPACE@\n", if is_member { "" } else { OWN_WORKSPACE });
+            .replace("@WORKSPACE@\n", if is_member { "" } else { OWN_WORKSPACE })
+    };
+    let templates = [own, COMMON, &[(".gitignore", ignored)]].concat();
+    let mut texts = templates.iter().map(|it| (it.0, fill(it.1))).collect();
+    if let Some(tables) = tables {
+        tables.replace_example(&mut texts, language, fill);
+    }
+    let mut files = Vec::new();
+    for (path, text) in texts {
         write_file(&directory.join(path), text.as_bytes())?;
         files.push(path);
     }

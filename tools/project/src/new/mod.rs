@@ -3,6 +3,7 @@
 mod files;
 mod name;
 mod sdk;
+mod tables;
 
 use std::path::{Path, PathBuf};
 
@@ -11,6 +12,7 @@ use hostd_plugin_build::Language;
 use super::sdk::{is_checkout, workspace};
 use crate::Error;
 pub use sdk::Sdk;
+pub use tables::Tables;
 
 /// A plugin that was just made.
 pub struct Project {
@@ -30,13 +32,14 @@ pub struct Project {
 
 impl Project {
     /// Fills a directory, whose path is absolute. By default the plugin has the directory's name, gets a copy of the SDK
-    /// instead of using a `checkout` of hostd, and joins a workspace above it.
+    /// instead of using a `checkout` of hostd, and joins a workspace above it. Without `tables`, it counts visits.
     pub fn create(
         directory: &Path,
         name: Option<&str>,
         language: Language,
         checkout: Option<&Path>,
         standalone: bool,
+        tables: Option<&Tables<'_>>,
     ) -> Result<Self, Error> {
         let of_directory = directory.file_name().unwrap_or_default().to_string_lossy();
         let name = name.unwrap_or(&of_directory);
@@ -53,7 +56,7 @@ impl Project {
         let root =
             workspace::above(&canonical, language).filter(|root| !standalone && !is_checkout(root));
         let sdk = checkout.map_or_else(|| Sdk::copy(&canonical, root, language), Ok)?;
-        let files = files::write(directory, name, language, &sdk, root.is_some())?;
+        let files = files::write(directory, name, language, &sdk, root.is_some(), tables)?;
         let shares_sdk = matches!(sdk, Sdk::Copy { .. });
         let joined = root.map(|root| workspace::join(root, &canonical, language, shares_sdk));
         Ok(Self {

@@ -1,5 +1,6 @@
 //! The file whose rows are loaded, and the temporary files beside it.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt as _;
@@ -25,12 +26,19 @@ pub struct FileOptions {
     pub reading: read::Options,
 }
 
-/// An open file, which can be read several times.
+/// An open file or a query, which can be read several times.
 pub struct Input {
     pub(super) options: FileOptions,
-    file: File,
-    format: FileFormat,
+    content: Content,
 }
+
+enum Content {
+    File(File, FileFormat),
+    Query(Reader),
+}
+
+/// Runs a query in an open database. Each run finds the same rows.
+pub(crate) type Reader = Box<dyn Fn(&mut Rows<'_>) -> Result<(), Stop>>;
 
 impl FileOptions {
     pub(super) fn name(&self) -> String {
@@ -115,14 +123,32 @@ impl Input {
         let (file, format) = options.open().map_err(|error| options.failure(&error))?;
         Ok(Self {
             options,
-            file,
-            format,
+            content: Content::File(file, format),
         })
+    }
+
+    /// The file of the options only names the rows in messages.
+    pub(crate) fn of_query(options: FileOptions, reader: Reader) -> Self {
+        Self {
+            options,
+            content: Content::Query(reader),
+        }
+    }
+
+    /// What progress calls it.
+    pub(super) fn subject(&self) -> String {
+        match self.content {
+            Content::File(..) => "the file".into(),
+            Content::Query(_) => self.options.name(),
+        }
     }
 
     /// What messages count.
     pub(super) fn unit(&self) -> &'static str {
-        if self.format == FileFormat::Sqlite {
+        if matches!(
+            self.content,
+            Content::File(_, FileFormat::Sqlite) | Content::Query(_)
+        ) {
             "row"
         } else {
             "line"
@@ -135,10 +161,16 @@ impl Input {
             file, from_table, ..
         } = &self.options;
         rows.unit = self.unit();
-        match self.format {
-            FileFormat::Csv => read::csv::read(&self.file, rows),
-            FileFormat::Jsonl => read::jsonl::read(&self.file, rows),
-            FileFormat::Sqlite => sqlite::read(file, from_table.as_deref().unwrap_or(table), rows),
+        match &self.content {
+            Content::Query(reader) => {
+                rows.column_problems = Some(BTreeMap::new());
+                reader(rows)
+            }
+            Content::File(open, FileFormat::Csv) => read::csv::read(open, rows),
+            Content::File(open, FileFormat::Jsonl) => read::jsonl::read(open, rows),
+            Content::File(_, FileFormat::Sqlite) => {
+                sqlite::read(file, from_table.as_deref().unwrap_or(table), rows)
+            }
         }?;
         rows.refuse_unused_options();
         Ok(())

@@ -63,6 +63,13 @@ pub(crate) fn read_query(
                 Target::Ignored => {}
             }
         }
+        rows.name_key(&targets, |position| match row.get_ref(position) {
+            Ok(ValueRef::Integer(number)) => number.to_string(),
+            Ok(ValueRef::Real(number)) => number.to_string(),
+            Ok(ValueRef::Text(text)) => String::from_utf8_lossy(text).into(),
+            Ok(ValueRef::Blob(bytes)) => hostd_protocol::hex(bytes),
+            _ => String::new(),
+        });
         rows.end()?;
     }
     Ok(())
@@ -87,6 +94,9 @@ fn set(
         }
         ValueRef::Integer(number) if matches!(column.ty, Type::Bool | Type::Text) => {
             set(Given::Text(&number.to_string()))
+        }
+        ValueRef::Real(number) if column.ty == Type::Text => {
+            set(Given::Text(&format!("{number:?}")))
         }
         ValueRef::Integer(number) if takes_number => set(Given::Number(&number.to_string())),
         // These are its shortest digits. A larger float may have lost some before its point.

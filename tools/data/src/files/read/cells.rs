@@ -184,7 +184,7 @@ impl<'a> Cells<'a> {
             } else {
                 "a timestamp such as 2025-01-31T12:00:00Z"
             };
-            let is_number = text.replace(',', ".").parse::<f64>().is_ok();
+            let is_number = text.replace(',', ".").parse().is_ok_and(f64::is_finite);
             let advice = if is_number {
                 ", not a serial number; in a spreadsheet, format the column as a date, and for times since 1970 use --unix-time"
             } else {

@@ -15,6 +15,8 @@ use super::notation::Notation;
 use super::options::Options;
 use crate::files::csv::without_apostrophe;
 
+const LISTED_PER_COLUMN: u64 = 2;
+
 /// What becomes of a column of the file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Target {
@@ -84,6 +86,8 @@ pub(crate) struct Rows<'a> {
     value: Vec<u8>,
     omitted: Vec<usize>,
     is_valid: bool,
+    /// In the import of a whole database: the number of problems at each position. Few are listed, so that no column hides another.
+    pub(crate) column_problems: Option<BTreeMap<usize, u64>>,
     /// The rows that have got a number in place of an id.
     numbered: u64,
 }
@@ -119,6 +123,7 @@ impl<'a> Rows<'a> {
             value: Vec::new(),
             omitted: Vec::new(),
             is_valid: true,
+            column_problems: None,
             numbered: 0,
         }
     }
@@ -448,8 +453,39 @@ impl<'a> Rows<'a> {
     pub(crate) fn problem(&mut self, position: usize, name: &str, text: &str) {
         let (unit, line) = (self.unit, self.cells.line);
         self.is_valid = false;
+        if let Some(counts) = &mut self.column_problems {
+            let count = counts.entry(position).or_default();
+            *count += 1;
+            if *count > LISTED_PER_COLUMN {
+                self.findings.problems += 1;
+                return;
+            }
+        }
         self.findings
             .problem(line, || located(unit, line, position, name, text));
+    }
+
+    /// Adds the primary key to the current row's problems, because a database has no line numbers. `show` gets a position.
+    pub(crate) fn name_key(&mut self, targets: &[Target], show: impl Fn(usize) -> String) {
+        if self.is_valid || self.column_problems.is_none() {
+            return;
+        }
+        let part =
+            |(position, target): (usize, &Target)| match *target {
+                Target::Field(field) if self.key.contains(&self.columns[field].name) => Some(
+                    format!("{} {}", self.columns[field].name, excerpt(&show(position))),
+                ),
+                _ => None,
+            };
+        let key: Vec<_> = targets.iter().enumerate().filter_map(part).collect();
+        for (_, text) in self
+            .findings
+            .listed
+            .iter_mut()
+            .filter(|it| it.0 == self.cells.line)
+        {
+            *text = text.replacen(',', &format!(" ({}),", key.join(", ")), 1);
+        }
     }
 
     pub(super) fn warn(&mut self, position: usize, field: usize, text: &'static str) {

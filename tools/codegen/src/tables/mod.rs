@@ -1,0 +1,173 @@
+//! Declares tables in the language of a plugin, for `hostctl plugin new --from`. Its author goes on editing this source.
+//!
+//! It takes what a relational database has: rows of scalars, ordered enums, options and lists.
+
+mod go;
+mod rust;
+mod typescript;
+
+use std::collections::BTreeMap;
+
+use hostd_schema::{Dates, Field, Schema, Table, Type};
+
+use crate::names::{Case, Name, Scope};
+
+/// The source of a plugin's tables.
+#[derive(Debug)]
+pub struct Declarations {
+    /// The content of their file.
+    pub source: String,
+    /// For each table, the identifier by which commands use it.
+    pub tables: Vec<String>,
+    /// For each table, the identifier of its rows' type.
+    pub rows: Vec<String>,
+    /// Whether it needs the language's library for decimals.
+    pub has_decimals: bool,
+    /// Whether it needs the language's library for UUIDs.
+    pub has_uuids: bool,
+}
+
+impl Declarations {
+    /// A module of Rust.
+    pub fn rust(schema: &Schema) -> Self {
+        let mut names = Names::new(schema, rust::RESERVED, Case::Pascal, Case::Camel);
+        names.tables.clone_from(&names.rows);
+        names.declare(rust::source)
+    }
+
+    /// A file of the package `main`.
+    pub fn go(schema: &Schema) -> Self {
+        Names::new(schema, "", Case::GoPascal, Case::GoCamel).declare(go::source)
+    }
+
+    /// A module of TypeScript.
+    pub fn typescript(schema: &Schema) -> Self {
+        Names::new(schema, typescript::RESERVED, Case::Pascal, Case::Camel)
+            .declare(typescript::source)
+    }
+}
+
+/// A schema with the identifiers of its tables and types.
+struct Names<'a> {
+    schema: &'a Schema,
+    scope: Scope,
+    tables: Vec<String>,
+    rows: Vec<String>,
+    enums: BTreeMap<&'a String, String>,
+}
+
+impl<'a> Names<'a> {
+    /// The suffixes keep tables such as `option` or `type` apart from the words of the language.
+    fn new(schema: &'a Schema, reserved: &'static str, types: Case, variables: Case) -> Self {
+        let mut scope = Scope::new(&[reserved]);
+        let each = |suffix| {
+            schema
+                .tables
+                .iter()
+                .map(move |it| Name::join(&it.name, suffix))
+        };
+        let (tables, rows) = (
+            scope.take_all(variables, each("table")),
+            scope.take_all(types, each("row")),
+        );
+        let enums = schema
+            .types
+            .keys()
+            .zip(scope.take_all(types, schema.types.keys()))
+            .collect();
+        Self {
+            schema,
+            scope,
+            tables,
+            rows,
+            enums,
+        }
+    }
+
+    fn declare(mut self, source: fn(&mut Self) -> String) -> Declarations {
+        Declarations {
+            source: source(&mut self),
+            has_decimals: self.fields().any(is_decimal),
+            has_uuids: self.has(&Type::Uuid),
+            tables: self.tables.clone(),
+            rows: self.rows.clone(),
+        }
+    }
+
+    fn fields(&self) -> impl Iterator<Item = &Field> {
+        self.schema
+            .tables
+            .iter()
+            .flat_map(|it| self.schema.row_fields(it))
+    }
+
+    fn has(&self, ty: &Type) -> bool {
+        self.fields().any(|it| scalar(&it.ty) == ty)
+    }
+
+    /// The identifier of each field, by its name.
+    fn members(
+        &self,
+        table: &'a Table,
+        case: Case,
+        reserved: &'static str,
+    ) -> BTreeMap<&'a String, String> {
+        let names = self.schema.row_fields(table).iter().map(|it| &it.name);
+        names
+            .clone()
+            .zip(Scope::new(&[reserved]).take_all(case, names))
+            .collect()
+    }
+
+    fn position(&self, table: &str) -> usize {
+        self.schema
+            .tables
+            .iter()
+            .position(|it| it.name == table)
+            .expect("a reference names a table of its schema")
+    }
+
+    fn variants(&self, name: &str) -> Vec<&'a str> {
+        match self.schema.types.get(name) {
+            Some(Type::Enum(variants)) => variants.iter().map(|it| &*it.name).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// The typed JSON of a field's default, without the quotes of a string. That of a list is always empty.
+    fn default(&self, field: &Field) -> Option<String> {
+        let hex = field.default.as_ref()?;
+        let bytes = (0..hex.len())
+            .step_by(2)
+            .map(|at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok());
+        let json = self
+            .schema
+            .value_json(
+                &field.ty,
+                &bytes.collect::<Option<Vec<_>>>()?,
+                Dates::default(),
+            )
+            .ok()?;
+        Some(json.as_str().map_or_else(|| json.to_string(), String::from))
+    }
+}
+
+/// The type inside all options and lists.
+fn scalar(ty: &Type) -> &Type {
+    match ty {
+        Type::Option(inner) | Type::List(inner) => scalar(inner),
+        _ => ty,
+    }
+}
+
+fn is_decimal(field: &Field) -> bool {
+    matches!(scalar(&field.ty), Type::Decimal(_))
+}
+
+/// Whether an SDK gets the name back from its identifier with capitals.
+fn is_plain(name: &str, identifier: &str) -> bool {
+    let is_word = |word: &str| word.len() > 1 && word.bytes().all(|it| it.is_ascii_lowercase());
+    name.split('_').all(is_word)
+        && !identifier.contains('_')
+        && Case::Snake.apply(identifier) == name
+}

@@ -1,0 +1,167 @@
+//! Tables in Rust: a struct with attributes for each.
+
+use hostd_schema::{Field, ForeignKey, OnDelete, Table, Type};
+
+use super::{Names, is_decimal, is_plain};
+use crate::names::{Case, Scope};
+use crate::rust::{KEYWORDS, comment, quote};
+use crate::text::emit;
+
+pub(super) const RESERVED: &str = "Date Decimal Option Record Self String Timestamp Uuid Vec";
+
+pub(super) fn source(names: &mut Names<'_>) -> String {
+    let defaults = || names.fields().filter(|it| it.default.is_some());
+    let imports = [
+        ("Date", names.has(&Type::Date)),
+        ("Decimal", names.fields().any(is_decimal)),
+        ("Record", true),
+        ("Timestamp", names.has(&Type::Timestamp)),
+        ("Uuid", names.has(&Type::Uuid)),
+        (
+            "decimal",
+            defaults().any(|it| matches!(it.ty, Type::Decimal(_))),
+        ),
+    ];
+    let imports: Vec<_> = imports.iter().filter(|it| it.1).map(|it| it.0).collect();
+    let mut out = format!(
+        "//! The plugin's tables.\n\nuse hostd_sdk::{};\n",
+        group(&imports, '{', '}')
+    );
+    for (name, identifier) in &names.enums {
+        emit!(
+            out,
+            "\n#[derive(Record, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]\n#[ordered]\npub enum {identifier} {{"
+        );
+        for (name, identifier) in variants(names, name) {
+            if !is_plain(name, &identifier) {
+                emit!(out, "    #[rename({})]", quote(name));
+            }
+            emit!(out, "    {identifier},");
+        }
+        emit!(out, "}}");
+    }
+    for (table, row) in names.schema.tables.iter().zip(&names.rows) {
+        structure(&mut out, names, table, row);
+    }
+    out
+}
+
+fn structure(out: &mut String, names: &Names<'_>, table: &Table, row: &str) {
+    let members = names.members(table, Case::Snake, KEYWORDS);
+    let tuple = |fields: &[String]| {
+        group(
+            &fields.iter().map(|it| &*members[it]).collect::<Vec<_>>(),
+            '(',
+            ')',
+        )
+    };
+    let attribute = |reference: &ForeignKey, fields: &str| {
+        let action = match reference.on_delete {
+            OnDelete::Refuse => "",
+            OnDelete::Cascade => ", on_delete = cascade",
+            OnDelete::Absent => ", on_delete = absent",
+        };
+        format!(
+            "#[references({}{fields}{action})]",
+            names.rows[names.position(&reference.table)]
+        )
+    };
+    emit!(
+        out,
+        "\n#[derive(Record)]\n#[table(name = {})]",
+        quote(&table.name)
+    );
+    for index in &table.indexes {
+        let (open, close) = if index.unique {
+            ("unique(", ")")
+        } else {
+            ("", "")
+        };
+        emit!(
+            out,
+            "#[index({open}{} = {}{close})]",
+            index.name,
+            tuple(&index.fields)
+        );
+    }
+    for reference in table.references.iter().filter(|it| it.fields.len() > 1) {
+        emit!(
+            out,
+            "{}",
+            attribute(
+                reference,
+                &format!(", fields = {}", tuple(&reference.fields))
+            )
+        );
+    }
+    emit!(out, "pub struct {row} {{");
+    for field in names.schema.row_fields(table) {
+        let identifier = &members[&field.name];
+        comment(out, "    ///", &field.summary);
+        if table.key.contains(&field.name) {
+            emit!(out, "    #[key]");
+        }
+        if *identifier != field.name {
+            emit!(out, "    #[rename({})]", quote(&field.name));
+        }
+        for reference in table
+            .references
+            .iter()
+            .filter(|it| it.fields == [&*field.name])
+        {
+            emit!(out, "    {}", attribute(reference, ""));
+        }
+        if let Some(value) = default(names, field) {
+            emit!(out, "    #[default_value({value})]");
+        }
+        emit!(out, "    pub {identifier}: {},", ty(names, &field.ty));
+    }
+    emit!(out, "}}");
+}
+
+/// One item alone, or several in brackets.
+fn group(items: &[&str], open: char, close: char) -> String {
+    match items {
+        [one] => (*one).into(),
+        _ => format!("{open}{}{close}", items.join(", ")),
+    }
+}
+
+/// The name and the identifier of each.
+fn variants<'a>(names: &Names<'a>, name: &str) -> impl Iterator<Item = (&'a str, String)> {
+    let variants = names.variants(name);
+    let identifiers = Scope::new(&[KEYWORDS]).take_all(Case::Pascal, &variants);
+    variants.into_iter().zip(identifiers)
+}
+
+fn default(names: &Names<'_>, field: &Field) -> Option<String> {
+    let text = names.default(field)?;
+    Some(match &field.ty {
+        Type::Text => quote(&text),
+        Type::Decimal(_) => format!("decimal!({text})"),
+        Type::F32 | Type::F64 => format!("{:?}", text.parse::<f64>().ok()?),
+        Type::Uuid => format!("hostd_sdk::uuid!({})", quote(&text)),
+        Type::Date | Type::Timestamp => format!("{}.parse().unwrap()", quote(&text)),
+        Type::List(_) => "Vec::new()".into(),
+        Type::Ref(name) => format!(
+            "{}::{}",
+            names.enums[name],
+            variants(names, name).find(|it| it.0 == text)?.1
+        ),
+        _ => text,
+    })
+}
+
+fn ty(names: &Names<'_>, of: &Type) -> String {
+    match of {
+        Type::Text => "String".into(),
+        Type::Bytes => "Vec<u8>".into(),
+        Type::Decimal(scale) => format!("Decimal<{scale}>"),
+        Type::Option(inner) => format!("Option<{}>", ty(names, inner)),
+        Type::List(item) => format!("Vec<{}>", ty(names, item)),
+        Type::Ref(name) => names.enums[name].clone(),
+        // The other types have the names of their variants.
+        Type::Date | Type::Timestamp | Type::Uuid => format!("{of:?}"),
+        _ => format!("{of:?}").to_lowercase(),
+    }
+}

@@ -1,0 +1,137 @@
+//! Tables in TypeScript: a record and a table for each.
+
+use hostd_schema::{Field, OnDelete, Table, Type};
+
+use super::{Names, is_decimal};
+use crate::text::{emit, list};
+use crate::typescript::{comment, quote};
+
+pub(super) const RESERVED: &str = "Big CalendarDate Object Timestamp";
+const STEP: &str = "  ";
+
+pub(super) fn source(names: &mut Names<'_>) -> String {
+    let mut out = String::from("// The plugin's tables.\n\nimport { ");
+    for (ty, class) in [
+        (Type::Date, "CalendarDate, "),
+        (Type::Timestamp, "Timestamp, "),
+    ] {
+        if names.fields().any(|it| it.ty == ty && it.default.is_some()) {
+            out.push_str(class);
+        }
+    }
+    emit!(out, "t, table }} from \"@hostd/sdk\";");
+    if names.fields().any(is_decimal) {
+        emit!(out, "import Big from \"big.js\";");
+    }
+    for (name, identifier) in &names.enums {
+        let variants: Vec<_> = names.variants(name).into_iter().map(quote).collect();
+        let open = format!("export const {identifier} = t.enum(\"{identifier}\", [");
+        emit!(
+            out,
+            "\n{}",
+            list("", STEP, &open, &variants, "], { ordered: true });")
+        );
+    }
+    for ((table, row), variable) in names
+        .schema
+        .tables
+        .iter()
+        .zip(&names.rows)
+        .zip(&names.tables)
+    {
+        emit!(out, "\nexport const {row} = t.record(\"{row}\", {{");
+        for field in names.schema.row_fields(table) {
+            let key = if field.name.is_ascii() {
+                field.name.clone()
+            } else {
+                quote(&field.name)
+            };
+            comment(&mut out, STEP, &field.summary);
+            emit!(
+                out,
+                "  {key}: {}{},",
+                ty(names, &field.ty),
+                default(names, field).unwrap_or_default()
+            );
+        }
+        emit!(
+            out,
+            "}});\n\nexport const {variable} = table({}, {row}, {{",
+            quote(&table.name)
+        );
+        options(&mut out, table);
+        emit!(out, "}});");
+    }
+    emit!(
+        out,
+        "\n{}",
+        list("", STEP, "export const tables = [", &names.tables, "];")
+    );
+    out
+}
+
+fn options(out: &mut String, table: &Table) {
+    let array = |fields: &[String]| {
+        format!(
+            "[{}]",
+            fields
+                .iter()
+                .map(|it| quote(it))
+                .collect::<Vec<_>>()
+                .join(", ")
+        )
+    };
+    let indexes = |unique| {
+        let indexes = table.indexes.iter().filter(|it| it.unique == unique);
+        indexes
+            .map(|it| format!("{}: {}", it.name, array(&it.fields)))
+            .collect::<Vec<_>>()
+    };
+    let references = table.references.iter().map(|it| {
+        let action = match it.on_delete {
+            OnDelete::Refuse => "",
+            OnDelete::Cascade => ", onDelete: \"cascade\"",
+            OnDelete::Absent => ", onDelete: \"absent\"",
+        };
+        format!(
+            "{{ fields: {}, table: {}{action} }}",
+            array(&it.fields),
+            quote(&it.table)
+        )
+    });
+    emit!(out, "  key: {},", array(&table.key));
+    for (open, items, close) in [
+        ("indexes: { ", indexes(false), " },"),
+        ("unique: { ", indexes(true), " },"),
+        ("references: [", references.collect(), "],"),
+    ] {
+        if !items.is_empty() {
+            emit!(out, "{}", list(STEP, STEP, open, &items, close));
+        }
+    }
+    emit!(out, "  strict: true,");
+}
+
+fn default(names: &Names<'_>, field: &Field) -> Option<String> {
+    let text = names.default(field)?;
+    let value = match field.ty {
+        Type::Text | Type::Uuid | Type::Ref(_) => quote(&text),
+        Type::I64 => format!("{text}n"),
+        Type::Decimal(_) => format!("Big({})", quote(&text)),
+        Type::Date => format!("CalendarDate.parse({})", quote(&text)),
+        Type::Timestamp => format!("Timestamp.parse({})", quote(&text)),
+        _ => text,
+    };
+    Some(format!(".default({value})"))
+}
+
+fn ty(names: &Names<'_>, of: &Type) -> String {
+    match of {
+        Type::Decimal(scale) => format!("t.decimal(Big, {scale})"),
+        Type::Option(inner) => format!("{}.optional()", ty(names, inner)),
+        Type::List(item) => format!("t.list({})", ty(names, item)),
+        Type::Ref(name) => names.enums[name].clone(),
+        // The other types have the names of their variants.
+        _ => format!("t.{of:?}").to_lowercase(),
+    }
+}

@@ -1,0 +1,237 @@
+//! Reads an SQLite file, all in one transaction.
+
+mod types;
+
+use std::path::Path;
+use std::rc::Rc;
+
+use rusqlite::{Connection, OpenFlags, Params, Row};
+
+use self::types::Seen;
+use super::catalog::{Catalog, Column, Gaps, Index, Reference, Selected, Table};
+use crate::files::load::{Reader, read_query};
+use crate::{DataError, quoted};
+
+pub(super) struct Sqlite(Rc<Connection>);
+
+impl Sqlite {
+    pub(super) fn open(path: &Path) -> Result<Self, DataError> {
+        let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+        let connection = Connection::open_with_flags(path, flags).map_err(unreadable)?;
+        connection
+            .execute_batch("PRAGMA trusted_schema = OFF; BEGIN")
+            .map_err(unreadable)?;
+        Ok(Self(Rc::new(connection)))
+    }
+
+    /// The rows of a query, as tuples.
+    fn all<T>(&self, query: &str, parameters: impl Params) -> Result<Vec<T>, DataError>
+    where
+        T: for<'a> TryFrom<&'a Row<'a>, Error = rusqlite::Error>,
+    {
+        let mut query = self.0.prepare(query).map_err(unreadable)?;
+        let rows = query.query_map(parameters, |row| T::try_from(row));
+        rows.and_then(Iterator::collect).map_err(unreadable)
+    }
+
+    pub(super) fn catalog(&self) -> Result<Catalog, DataError> {
+        let query = "SELECT s.name, coalesce(l.type, s.type), sql FROM sqlite_schema s
+            LEFT JOIN pragma_table_list l ON l.name = s.name AND s.type = 'table'
+            WHERE s.name NOT GLOB 'sqlite_*' ORDER BY 1";
+        let Catalog {
+            mut tables,
+            mut gaps,
+        } = Catalog::default();
+        for (name, kind, sql) in self.all::<(String, String, String)>(query, [])? {
+            match &*kind {
+                "table" => {
+                    note_clauses(&name, &sql, &mut gaps);
+                    tables.push(Table {
+                        path: quoted(&name),
+                        columns: self.columns(&name, &mut gaps)?,
+                        key: self.key(&name)?,
+                        indexes: self.indexes(&name, &mut gaps)?,
+                        references: self.references(&name)?,
+                        name,
+                    });
+                }
+                "view" | "trigger" => gaps.add(&format!("{kind}s are left out"), name),
+                "virtual" => gaps.add("virtual tables are left out, with their rows", name),
+                _ => {}
+            }
+        }
+        Ok(Catalog { tables, gaps })
+    }
+
+    fn columns(&self, table: &str, gaps: &mut Gaps) -> Result<Vec<Column>, DataError> {
+        let query = r#"SELECT name, lower(type), NOT "notnull", dflt_value, hidden FROM pragma_table_xinfo(?)"#;
+        let column =
+            |(name, ty, is_optional, default, is_generated): (String, String, _, _, bool)| {
+                if is_generated {
+                    gaps.add(
+                        "generated columns become plain fields",
+                        format!("{table}.{name}"),
+                    );
+                }
+                let (declared, size) = ty
+                    .trim_end_matches(')')
+                    .split_once('(')
+                    .unwrap_or((&ty, ""));
+                let (precision, scale) = size.split_once(',').unwrap_or((size, "0"));
+                let digits = precision.trim().parse().ok().zip(scale.trim().parse().ok());
+                Column {
+                    name,
+                    declared: declared.trim().into(),
+                    digits,
+                    is_optional,
+                    default,
+                    ..Column::default()
+                }
+            };
+        Ok(self.all(query, [table])?.into_iter().map(column).collect())
+    }
+
+    fn key(&self, table: &str) -> Result<Vec<String>, DataError> {
+        let names = self.all(
+            "SELECT name FROM pragma_table_xinfo(?) WHERE pk ORDER BY pk",
+            [table],
+        )?;
+        Ok(names.into_iter().map(|(name,)| name).collect())
+    }
+
+    fn indexes(&self, table: &str, gaps: &mut Gaps) -> Result<Vec<Index>, DataError> {
+        let query = r#"SELECT name, "unique", partial FROM pragma_index_list(?) WHERE origin <> 'pk' ORDER BY 1"#;
+        let mut indexes = Vec::new();
+        for (name, is_unique, is_partial) in self.all::<(String, bool, bool)>(query, [table])? {
+            let parts: Vec<(Option<String>, bool)> = self.all(
+                "SELECT name, upper(coll) <> 'BINARY' FROM pragma_index_xinfo(?) WHERE key",
+                [&name],
+            )?;
+            if parts.iter().any(|(_, has_collation)| *has_collation) {
+                gaps.add("collations are left out", table);
+            }
+            match parts.into_iter().map(|(column, _)| column).collect() {
+                _ if is_partial => gaps.add("partial indexes are left out", name),
+                None => gaps.add("indexes over expressions are left out", name),
+                Some(columns) => indexes.push(Index { columns, is_unique }),
+            }
+        }
+        Ok(indexes)
+    }
+
+    /// A foreign key may spell names in another case, leave out the other table's key, or name a table that is gone.
+    fn references(&self, table: &str) -> Result<Vec<Reference>, DataError> {
+        let query = r#"SELECT seq = 0, "from",
+            coalesce((SELECT name FROM sqlite_schema WHERE type = 'table' AND name = f."table" COLLATE NOCASE), ''),
+            coalesce((SELECT name FROM pragma_table_xinfo(f."table") WHERE coalesce(name = f."to" COLLATE NOCASE, pk = f.seq + 1)), ''),
+            on_delete, on_update NOT IN ('NO ACTION', 'RESTRICT')
+            FROM pragma_foreign_key_list(?) f ORDER BY id DESC, seq"#;
+        let mut references = Vec::<Reference>::new();
+        for (is_first, column, table, target, on_delete, acts_on_update) in
+            self.all(query, [table])?
+        {
+            if let (false, Some(last)) = (is_first, references.last_mut()) {
+                last.columns.push(column);
+                last.targets.push(target);
+            } else {
+                references.push(Reference {
+                    columns: vec![column],
+                    table,
+                    targets: vec![target],
+                    on_delete,
+                    acts_on_update,
+                });
+            }
+        }
+        Ok(references)
+    }
+
+    pub(super) fn choose_types(&self, table: &mut Table, gaps: &mut Gaps) -> Result<(), DataError> {
+        let mut seen: Vec<_> = table.columns.iter().map(Seen::new).collect();
+        let mut query = self
+            .0
+            .prepare(&format!("SELECT * FROM {}", table.path))
+            .map_err(unreadable)?;
+        let mut rows = query.raw_query();
+        while let Some(row) = rows.next().map_err(unreadable)? {
+            for (position, seen) in seen.iter_mut().enumerate() {
+                seen.add(row.get_ref(position).map_err(unreadable)?);
+            }
+        }
+        for (column, seen) in table.columns.iter_mut().zip(seen) {
+            let (ty, difference) = seen.choose(column);
+            if let Some(difference) = difference {
+                gaps.add(difference, format!("{}.{}", table.name, column.name));
+            }
+            // A primary key can have NULL in SQLite.
+            column.is_optional &= seen.has_null || !table.key.contains(&column.name);
+            column.needs_zone = ty == hostd_schema::Type::Timestamp && seen.lacks_zone;
+            column.ty = ty;
+        }
+        // SQLite enforces foreign keys only on request. Its check fails if one of them names no unique columns.
+        let query = "SELECT DISTINCT parent FROM pragma_foreign_key_check(?)";
+        for (parent,) in self
+            .all::<(String,)>(query, [&table.name])
+            .unwrap_or_default()
+        {
+            gaps.add("the import refuses references to missing rows; `PRAGMA foreign_key_check` lists them", format!("{} to {parent}", table.name));
+        }
+        Ok(())
+    }
+
+    pub(super) fn last_id(&self, table: &Table) -> Result<Option<i64>, DataError> {
+        if self
+            .all::<(bool,)>(
+                "SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'",
+                [],
+            )?
+            .is_empty()
+        {
+            return Ok(None);
+        }
+        let ids = self.all(
+            "SELECT CAST(seq AS INTEGER) FROM sqlite_sequence WHERE name = ?",
+            [&table.name],
+        )?;
+        Ok(ids.into_iter().filter_map(|(id,)| id).max())
+    }
+
+    pub(super) fn reader(&self, table: &Table, selected: &[Selected<'_>]) -> Reader {
+        // An application may know its rows by their rowid.
+        let has_rowid = table.key.is_empty() && table.column("_rowid_").is_none();
+        let number = if has_rowid {
+            "_rowid_"
+        } else {
+            "row_number() OVER ()"
+        };
+        let value = |(field, column): &Selected<'_>| {
+            format!(
+                "{} AS {}",
+                column.map_or(number.into(), |it| quoted(&it.name)),
+                quoted(field)
+            )
+        };
+        let values: Vec<_> = selected.iter().map(value).collect();
+        let (connection, query) = (
+            Rc::clone(&self.0),
+            format!("SELECT {} FROM {}", values.join(", "), table.path),
+        );
+        Box::new(move |rows| read_query(&connection, &query, rows))
+    }
+}
+
+/// No pragma lists these clauses. Their words are reserved, so outside of quotes they are never names.
+fn note_clauses(table: &str, sql: &str, gaps: &mut Gaps) {
+    for word in sql.split(|it: char| it.is_whitespace() || "(),".contains(it)) {
+        match &*word.to_ascii_lowercase() {
+            "check" => gaps.add("checks are left out", table),
+            "collate" => gaps.add("collations are left out", table),
+            _ => {}
+        }
+    }
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "it is given to `map_err`")]
+fn unreadable(error: rusqlite::Error) -> DataError {
+    DataError::Usage(format!("SQLite cannot read the file: {error}"))
+}

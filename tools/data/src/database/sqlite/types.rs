@@ -1,0 +1,169 @@
+//! Chooses the type of a column. SQLite stores any value in any column, so the declared type counts only if the values agree.
+
+use hostd_schema::calendar::spreadsheet::{self, Part};
+use hostd_schema::{Type, decimal};
+use rusqlite::types::ValueRef;
+
+use crate::database::catalog::{Column, SCALE_OF_VALUES};
+
+const INTEGER: u8 = 1;
+const REAL: u8 = 2;
+const NUMBERS: u8 = INTEGER | REAL;
+const TEXT: u8 = 4;
+const BLOB: u8 = 8;
+
+/// What the values of a column show.
+#[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
+pub(super) struct Seen {
+    /// `None` if the declaration names no known type. The scale of a decimal is chosen last.
+    declared: Option<Type>,
+    /// The storage classes that occur.
+    classes: u8,
+    /// Whether a value does not fit the declared type.
+    has_misfit: bool,
+    /// The most digits before the point, and the most after it.
+    digits: (usize, usize),
+    has_time_of_day: bool,
+    pub(super) has_null: bool,
+    pub(super) lacks_zone: bool,
+}
+
+impl Seen {
+    pub(super) fn new(column: &Column) -> Self {
+        let has = |parts: &[&str]| parts.iter().any(|it| column.declared.contains(it));
+        let declared = match &*column.declared {
+            "bool" | "boolean" => Some(Type::Bool),
+            "date" => Some(Type::Date),
+            "uuid" | "guid" => Some(Type::Uuid),
+            "decimal" | "numeric" | "money" => Some(Type::Decimal(0)),
+            _ if has(&["datetime", "timestamp"]) => Some(Type::Timestamp),
+            // SQLite's own rules: "Determination of Column Affinity".
+            _ if has(&["int"]) => Some(Type::I64),
+            _ if has(&["char", "clob", "text"]) => Some(Type::Text),
+            _ if has(&["blob"]) => Some(Type::Bytes),
+            _ if has(&["real", "floa", "doub"]) => Some(Type::F64),
+            _ => None,
+        };
+        Self {
+            declared,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn add(&mut self, value: ValueRef<'_>) {
+        use ValueRef::{Blob, Integer, Null, Real, Text};
+        self.classes |= match value {
+            Null => return self.has_null = true,
+            Integer(_) => INTEGER,
+            Real(_) => REAL,
+            Text(bytes) if str::from_utf8(bytes).is_ok() => TEXT,
+            Text(_) | Blob(_) => BLOB,
+        };
+        let Some(declared) = &self.declared else {
+            return;
+        };
+        let fits = match (declared, value) {
+            (Type::Bool, Integer(0 | 1) | Text(b"t" | b"f" | b"true" | b"false"))
+            | (Type::I64, Integer(_))
+            | (Type::Bytes, Blob(_)) => true,
+            (Type::Text, _) => value.as_str().is_ok(),
+            (Type::Uuid, Blob(bytes)) => bytes.len() == 16,
+            (Type::Uuid, Text(text)) => {
+                text.split(|it| *it == b'-')
+                    .map(<[u8]>::len)
+                    .eq([8, 4, 4, 4, 12])
+                    && text.iter().all(|it| *it == b'-' || it.is_ascii_hexdigit())
+            }
+            (Type::Decimal(_), Real(number)) if !number.is_finite() => false,
+            (Type::Decimal(_) | Type::F64, Real(number)) => {
+                return self.add_digits(&number.abs().to_string());
+            }
+            (Type::Decimal(_), Integer(number)) => {
+                return self.add_digits(&number.unsigned_abs().to_string());
+            }
+            (Type::Date | Type::Timestamp, _) => value.as_str().is_ok_and(|it| self.add_date(it)),
+            _ => false,
+        };
+        self.has_misfit |= !fits;
+    }
+
+    fn add_digits(&mut self, number: &str) {
+        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+        self.digits = (
+            self.digits.0.max(whole.len()),
+            self.digits.1.max(fraction.len()),
+        );
+    }
+
+    /// Returns whether the text begins with a day as SQLite's functions write it.
+    fn add_date(&mut self, text: &str) -> bool {
+        let Some(written) = spreadsheet::parse(text) else {
+            return false;
+        };
+        self.has_time_of_day |= written.time_ns != 0;
+        self.lacks_zone |= written.offset_seconds.is_none();
+        matches!(written.parts, [Part::Year(year), Part::Short(month), Part::Short(day)] if spreadsheet::days(year, month, day).is_some())
+    }
+
+    /// The type, and what the user must know about it.
+    pub(super) fn choose(&self, column: &Column) -> (Type, Option<&'static str>) {
+        const STORED: &str = "the values do not fit the declared type, so the field has their type";
+        const MIXED: &str = "the import refuses values of mixed types; correct them first, or name a placeholder with --null";
+        let stored = match self.classes {
+            INTEGER => Some(Type::I64),
+            REAL | NUMBERS => Some(Type::F64),
+            0 | TEXT => Some(Type::Text),
+            BLOB => Some(Type::Bytes),
+            _ => None,
+        };
+        let (declared, difference) = match &self.declared {
+            None if stored.is_none() && self.classes & BLOB == 0 => {
+                return (Type::Text, Some("numbers among text are kept as text"));
+            }
+            None => return stored.map_or((Type::Text, Some(MIXED)), |ty| (ty, None)),
+            Some(Type::Decimal(_)) => self.decimal(column),
+            Some(Type::Date) if self.has_time_of_day => (Type::Timestamp, Some(STORED)),
+            Some(Type::F64) if self.digits.1 == 2 => (
+                Type::F64,
+                Some("floats stay floats; for money, declare a decimal before the import"),
+            ),
+            Some(ty) => (ty.clone(), None),
+        };
+        match stored {
+            _ if !self.has_misfit => (declared, difference),
+            Some(Type::I64) if declared == Type::Timestamp => (
+                Type::I64,
+                Some(
+                    "times stay integers; to convert them, declare a timestamp and import with --unix-time",
+                ),
+            ),
+            Some(ty) => (ty, Some(STORED)),
+            None => (declared, Some(MIXED)),
+        }
+    }
+
+    fn decimal(&self, column: &Column) -> (Type, Option<&'static str>) {
+        let (whole, fraction) = self.digits;
+        let (scale, difference) = match column
+            .digits
+            .and_then(|(_, scale)| usize::try_from(scale).ok())
+        {
+            Some(scale) if fraction <= scale => (scale, None),
+            Some(scale) => (
+                scale,
+                Some(
+                    "the import refuses values with more decimals than declared; round them first, or raise the scale",
+                ),
+            ),
+            None => (fraction, Some(SCALE_OF_VALUES)),
+        };
+        if whole + scale > usize::from(decimal::DIGITS_MAX) {
+            return (
+                Type::F64,
+                Some("a decimal has too few digits, so floats stay floats"),
+            );
+        }
+        (Type::Decimal(scale as u8), difference)
+    }
+}

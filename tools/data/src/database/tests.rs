@@ -1,0 +1,163 @@
+//! Designs for SQLite files. The story `moving_in` has PostgreSQL, and imports.
+
+use serde_json::{Value, json};
+
+use super::{Database, Location};
+use crate::observer::Silent;
+
+async fn open(sql: &str) -> (Database, rusqlite::Connection, tempfile::TempDir) {
+    let directory = tempfile::tempdir().unwrap();
+    let address = directory.path().join("old.sqlite");
+    let writer = rusqlite::Connection::open(&address).unwrap();
+    writer
+        .execute_batch(&format!("PRAGMA synchronous = OFF; {sql}"))
+        .unwrap();
+    let location = Location {
+        address,
+        schema: None,
+        password_file: None,
+    };
+    (
+        Database::open(location, &Silent).await.unwrap(),
+        writer,
+        directory,
+    )
+}
+
+/// The tables as a schema's document has them, and the gaps.
+async fn design(sql: &str) -> (Value, String) {
+    let design = open(sql).await.0.design(&Silent).await.unwrap();
+    (json!(design.schema.tables), design.gaps.lines().join("\n"))
+}
+
+#[tokio::test]
+async fn declared_type_counts_if_the_values_agree() {
+    for (declared, values, ty, gap) in [
+        ("NUMERIC(10, 2)", "(0.1), (7)", json!({"decimal": 2}), ""),
+        (
+            "DECIMAL(10,2)",
+            "(0.1 + 0.2)",
+            json!({"decimal": 2}),
+            "round them",
+        ),
+        ("NUMERIC", "(1.125), (2)", json!({"decimal": 3}), "no scale"),
+        ("NUMERIC", "(1e40)", json!("f64"), "too few digits"),
+        ("REAL", "(4.99)", json!("f64"), "for money"),
+        ("UNSIGNED BIG INT", "(1)", json!("i64"), ""),
+        ("INT", "('one')", json!("text"), "their type"),
+        ("INT", "(1), ('')", json!("i64"), "mixed"),
+        ("BOOLEAN", "(0), ('t')", json!("bool"), ""),
+        ("BOOLEAN", "(2)", json!("i64"), "their type"),
+        ("DATE", "('2024-02-29')", json!("date"), ""),
+        ("DATE", "('0000-00-00')", json!("text"), "their type"),
+        (
+            "DATE",
+            "('2024-02-29 10:00:00')",
+            json!("timestamp"),
+            "their type",
+        ),
+        ("DATETIME", "(1700000000)", json!("i64"), "--unix-time"),
+        ("UUID", "(zeroblob(16))", json!("uuid"), ""),
+        (
+            "TEXT",
+            "(CAST(x'ff' AS TEXT))",
+            json!("bytes"),
+            "their type",
+        ),
+        ("", "(x'00')", json!("bytes"), ""),
+    ] {
+        let sql = format!(
+            "CREATE TABLE t (id INTEGER PRIMARY KEY, v {declared} NOT NULL); INSERT INTO t (v) VALUES {values}"
+        );
+        let (tables, gaps) = design(&sql).await;
+        assert_eq!(tables[0]["row"]["record"][1]["type"], ty, "{sql}");
+        assert!(
+            gaps.contains(gap) && gaps.is_empty() == gap.is_empty(),
+            "{sql}: {gaps}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn only_constants_are_defaults() {
+    for (column, default) in [
+        ("NUMERIC(4,2) DEFAULT 1.2", json!("78")),
+        ("NUMERIC(4,2) DEFAULT 1.234", Value::Null),
+        ("INT DEFAULT (-1)", json!("ff")),
+        ("TEXT DEFAULT 'a''::b'", json!("61273a3a62")),
+        ("TEXT DEFAULT ('a' || 'b')", Value::Null),
+        ("TEXT DEFAULT CURRENT_TIMESTAMP", Value::Null),
+    ] {
+        let (tables, gaps) = design(&format!(
+            "CREATE TABLE t (id INTEGER PRIMARY KEY, v {column} NOT NULL)"
+        ))
+        .await;
+        assert_eq!(
+            tables[0]["row"]["record"][1]["default"], default,
+            "{column}"
+        );
+        assert_eq!(gaps.ends_with(": t.v"), default.is_null(), "{column}");
+    }
+}
+
+#[tokio::test]
+async fn keys_and_references_are_found_however_they_are_spelt() {
+    let (tables, gaps) = design(
+        "CREATE TABLE Berth (No INT, PierId INT, Code TEXT UNIQUE COLLATE NOCASE, PRIMARY KEY (PierId, No)) WITHOUT ROWID;
+         CREATE TABLE [Boat Log] (a INT, b INT, [references] TEXT REFERENCES berth (code), row_id INT REFERENCES gone CHECK(a > 0),
+             FOREIGN KEY (A, B) REFERENCES BERTH ON DELETE CASCADE, FOREIGN KEY (a, b) REFERENCES berth (NO, pierid) ON DELETE SET NULL);
+         CREATE TABLE Kühl (name TEXT PRIMARY KEY, code INT NOT NULL UNIQUE); INSERT INTO Kühl VALUES (NULL, 1);
+         CREATE INDEX few ON Berth (Code) WHERE No > 1; CREATE INDEX low ON Berth (lower(Code)); CREATE INDEX again ON Berth (Code);
+         CREATE VIEW v AS SELECT 1; CREATE VIRTUAL TABLE words USING fts5(text)",
+    )
+    .await;
+    let keys: Vec<_> = tables
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|it| &it["key"])
+        .collect();
+    assert_eq!(
+        json!(keys),
+        json!([["pier_id", "no"], ["row_id_2"], ["code"]])
+    );
+    assert_eq!(
+        tables[0]["indexes"],
+        json!([{"name": "by_code", "fields": ["code"], "unique": true}])
+    );
+    assert_eq!(
+        tables[1]["references"],
+        json!([
+            {"fields": ["a", "b"], "table": "berth", "on_delete": "cascade"},
+            {"fields": ["b", "a"], "table": "berth", "on_delete": "absent"},
+        ])
+    );
+    assert_eq!(
+        gaps,
+        "checks are left out: Boat Log
+collations are left out: Berth
+foreign keys to anything but the primary key of one of these tables are left out: Boat Log.references, Boat Log.row_id
+indexes over expressions are left out: low
+partial indexes are left out: few
+renamed: Kühl to ku00fchl
+there is no usable primary key, so a unique index becomes it: Kühl.code
+there is no usable primary key, so the import numbers the rows: Boat Log.row_id_2
+views are left out: v
+virtual tables are left out, with their rows: words"
+    );
+}
+
+#[tokio::test]
+async fn sequence_counts_deleted_rows_but_no_later_writes() {
+    let (database, writer, _directory) =
+        open("PRAGMA journal_mode = WAL; CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO t VALUES (7); DELETE FROM t").await;
+    let catalog = database.catalog().await.unwrap();
+    writer.execute_batch("INSERT INTO t VALUES (8)").unwrap();
+    assert_eq!(database.last_id(&catalog.tables[0]).await.unwrap(), Some(7));
+}
+
+#[tokio::test]
+async fn orphans_are_announced() {
+    let sql = "PRAGMA foreign_keys = OFF; CREATE TABLE t (id INTEGER PRIMARY KEY, up INT REFERENCES t); INSERT INTO t VALUES (1, 2)";
+    assert!(design(sql).await.1.ends_with("lists them: t to t"));
+}
