@@ -52,6 +52,7 @@
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
 mod builder;
+pub mod bulk;
 mod catalogue;
 mod client;
 mod cluster;

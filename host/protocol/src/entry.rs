@@ -205,6 +205,13 @@ pub enum Command {
     /// The leader has checked the invariants on a migration's result. Its outcome is nil if that migration does not wait any
     /// more. Logged from cluster version 14 on.
     MigrationVerdict(MigrationVerdict),
+    /// An admin takes a step in a change of whole tables. Logged from cluster version 14 on.
+    Bulk {
+        /// Who asked.
+        principal: String,
+        /// What is changed.
+        change: Box<crate::rows::bulk::BulkChange>,
+    },
 }
 
 impl Command {

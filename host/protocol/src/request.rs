@@ -252,6 +252,11 @@ pub enum Request {
     CancelJobs(crate::timers::JobCancellation),
     /// Checks a plugin's invariants. Answered by [`Response::Audit`]. Nodes with cluster version 14 or later know it.
     Audit(Box<crate::invariants::AuditStep>),
+    /// Lists the rows that are kept beside tables. Answered by [`Response::KeptRows`]. Nodes with cluster version 14 or later
+    /// know it, and the next one.
+    KeptRows,
+    /// Takes a step in a change of whole tables. Answered by [`Response::Reply`]: a [`crate::rows::bulk::Stepped`].
+    Bulk(Box<crate::rows::bulk::BulkChange>),
 }
 
 /// Work that reads the whole state.
@@ -418,4 +423,6 @@ pub enum Response {
     },
     /// The result of a dry run, with what it has covered.
     Trial(Box<crate::trial::Trial>),
+    /// The rows that are kept beside tables.
+    KeptRows(Vec<crate::rows::bulk::Kept>),
 }

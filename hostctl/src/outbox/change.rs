@@ -1,7 +1,5 @@
 //! `hostctl outbox retry` and `drop`.
 
-use std::io::{self, IsTerminal as _};
-
 use hostd_client::{Client, Requests};
 use hostd_protocol::CallError;
 use hostd_protocol::outbox::{EndpointStatus, RequestId};
@@ -68,21 +66,15 @@ pub(super) async fn drop(
 
 /// Asks a person before pending requests are dropped: `hostctl timer drop --all` drops only what has failed.
 async fn confirm(status: &EndpointStatus) -> Result<(), Exit> {
-    if !io::stdin().is_terminal() || !output::notes_are_seen() {
-        return Ok(());
-    }
-    output::note(&format!(
-        "This also drops {} of {}; --failed drops only the failed ones. Continue? Type yes:",
+    let effect = format!(
+        "This also drops {} of {}; --failed drops only the failed ones.",
         counted(status.pending, "pending request"),
         status.endpoint.name
-    ));
-    // The connection needs this thread to stay alive.
-    let answer = tokio::task::spawn_blocking(|| io::stdin().lines().next());
-    let answer = answer.await.map_err(io::Error::other)?.transpose()?;
-    if answer.is_some_and(|answer| answer.trim().eq_ignore_ascii_case("yes")) {
-        return Ok(());
+    );
+    if crate::confirm::ask(&effect).await? == Some(false) {
+        return Err(Exit::Failed("nothing was dropped".to_owned()));
     }
-    Err(Exit::Failed("nothing was dropped".to_owned()))
+    Ok(())
 }
 
 impl Selected {

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use hostd_client::bulk::Kept;
 use hostd_client::{CallError, Client, MigrationReport};
 use hostd_protocol::backup::Target;
 use hostd_protocol::{Activated, Candidate, PluginChange, PluginDescription, RejectionCode, hex};
@@ -208,6 +209,7 @@ pub(super) async fn activate(
             engine.rules >= hostd_protocol::cluster_version::VERSION_ACCOUNTING
         });
     }
+    let kept = client.kept_rows().await.unwrap_or_default();
     let progress = Progress::start("the nodes compile the plugin");
     let activated = client
         .activate_with(digest, how.replace, options, |report| progress.set(report))
@@ -246,10 +248,21 @@ pub(super) async fn activate(
         followed?;
         activation.result = "migrated".into();
     }
+    warn_of_discarded(client, kept).await;
     if checked.is_some() && !matches!(&*activation.result, "migrating" | "unchanged") {
         crate::connect::schemas::warn(client, &activation.plugin).await;
     }
     print(&activation, checked, migration.as_ref(), format, digest)
+}
+
+/// Names the kept rows that an upgrade has deleted.
+async fn warn_of_discarded(client: &Client, before: Vec<Kept>) {
+    if !before.is_empty() && let Ok(after) = client.kept_rows().await {
+        for lost in before.iter().filter(|it| after.iter().all(|kept| kept.id != it.id)) {
+            let (tables, id) = (lost.tables.join(", "), lost.id);
+            output::warn(&format!("the kept rows of {tables} do not fit this version, so {id} cannot be reverted any more"));
+        }
+    }
 }
 
 /// Checks a version against the other plugins, and against the state of a removed one. If the plugin runs, the result does

@@ -176,6 +176,52 @@ fn an_import_is_resumed_and_survives_a_failover() {
         );
         assert!(table(cluster, "export orders orders --to - --secrets")?.ok()? == rows.trim_end());
         assert_eq!(hostctl.call(&["place", "ada", "1"])?, "12001");
+        table(cluster, "truncate orders orders --yes")?.ok()?;
+        assert_eq!(hostctl.call(&["place", "ada", "1"])?, "12002");
+        cluster.restart(leader)
+    });
+}
+
+#[test]
+fn replacements_truncations_and_imports_are_taken_back() {
+    story_with(&["sales"], 3, |cluster| {
+        let hostctl = cluster.hostctl().timeout("2m");
+        let customers = |cluster: &Cluster| table(cluster, "export sales customers --to -")?.ok();
+        let way_back = |printed: String| printed.split('`').nth(1).unwrap().replace("hostctl table ", "");
+        for (file, referrer) in [("early.csv", 2), ("late.csv", 2500)] {
+            let mut rows = String::from("id,name,tier,referrer\n");
+            for id in 2..=2500 {
+                writeln!(rows, "{id},n{id},gold,{referrer}")?;
+            }
+            fs::write(cluster.directory().join(file), rows)?;
+        }
+        hostctl.call(&["customer", "1", "bronze"])?;
+        hostctl.call(&["order", "7", "1", "9.50", "1"])?;
+        let before = customers(cluster)?;
+
+        let late = "import sales customers @/late.csv";
+        assert_has(&table(cluster, late)?.stderr, "customers/2500, which comes in a later batch");
+        let revert = way_back(table(cluster, "import sales customers @/early.csv")?.ok()?);
+        assert_has(&table(cluster, &revert)?.ok()?, "took back 2499 rows");
+        assert_eq!(customers(cluster)?, before);
+
+        assert_has(&table(cluster, &format!("{late} --replace"))?.stderr, "orders/7 -> customers/1");
+        assert_has(&table(cluster, "kept")?.ok()?, "staged 2499 of 2499 rows");
+        assert_eq!(table(cluster, "truncate sales orders lines")?.code, Some(2));
+        let refill = way_back(table(cluster, "truncate sales orders lines --yes")?.ok()?);
+        let leader = cluster.wait_leader()?;
+        cluster.node(leader)?.kill()?;
+        cluster.wait_leader()?;
+        let resumed = table(cluster, &format!("{late} --replace --resume"))?;
+        assert_has(&resumed.stderr, "resuming after 2499");
+        let revert = way_back(resumed.ok()?);
+        assert_eq!(hostctl.call(&["up-to", "gold"])?, "2499");
+
+        assert_has(&table(cluster, &refill)?.stderr, "orders/7 -> customers/1");
+        table(cluster, &revert)?.ok()?;
+        table(cluster, &refill)?.ok()?;
+        assert_eq!(customers(cluster)?, before);
+        assert_has(&hostctl.call(&["revenue"])?, "9.50");
         cluster.restart(leader)
     });
 }

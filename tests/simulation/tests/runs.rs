@@ -380,6 +380,25 @@ fn audits_and_verdicts_withstand_faults_and_the_planted_bugs_are_found() {
     }
 }
 
+#[test]
+fn references_and_sums_withstand_faults_and_the_planted_bugs_are_found() {
+    let run = ["--seed", "1", "--load", "references", "--only", "kill,transfer"];
+    let outcome = one(&run);
+    assert_eq!(outcome["violation"], Value::Null);
+    assert_eq!(outcome["counts"]["migrations with references"], 1);
+    assert!(outcome["counts"]["orphans prevented"].as_u64() > Some(10));
+    for (bug, finding) in [
+        ("overlook-orphans", "in spite of orphans"),
+        ("delete-referenced-row", "verify: sales: the reference"),
+        ("cascade-moved-row", "Renumber"),
+        ("keep-old-sum", "verify: sales: the totals"),
+    ] {
+        let outcome = one(&[&run[..], &["--plant", bug]].concat());
+        let violation = outcome["violation"].as_str().unwrap_or_default();
+        assert!(violation.contains(finding), "{bug}: {violation:?}");
+    }
+}
+
 /// Blocked clients and large scripts of kv, while nodes are killed and leaders change.
 const KV: [&str; 6] = [
     "--seed",
@@ -493,6 +512,8 @@ fn tables_withstand_faults_and_their_planted_bugs_are_found() {
     assert_eq!(outcome["violation"], Value::Null);
     for what in [
         "writes of operators refused",
+        "replacements taken back",
+        "imports taken back",
         "pages of the feed",
         "mirrors begun anew",
     ] {
@@ -503,6 +524,7 @@ fn tables_withstand_faults_and_their_planted_bugs_are_found() {
         ("ignore-row-revision", "lost or doubled a coin"),
         ("write-rows-twice", "against the answer"),
         ("forget-mirror", "against the answer"),
+        ("revert-loses-writes", "lost a later write"),
         ("scan-latest-view", "has a later row"),
         ("feed-misses-migration", "the mirror has"),
     ] {

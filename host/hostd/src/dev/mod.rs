@@ -207,7 +207,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     let environment =
         Environment::of_system(&config, engine, credentials.into(), doors, &directory).await?;
     let (views, is_copy) = (environment.machine.views(), copy.is_some());
-    let node = start(config.clone(), environment, is_copy).await?;
+    let node = Box::pin(start(config.clone(), environment, is_copy)).await?;
     let mut migrations = Migrations::default();
     let mut watched: Vec<_> = sources
         .iter()

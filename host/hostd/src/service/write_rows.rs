@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use hostd_gateway::Caller;
 use hostd_machine::{Fault, View};
+use hostd_protocol::rows::bulk::{BulkChange, Phase, Stepped};
 use hostd_protocol::rows::write::{Purpose, Step, Write, WriteRequest, WriteResponse, Written};
 use hostd_protocol::{
-    CallError, Command, FailureCode, Rejection, RejectionCode, codec, database, hex,
+    CallError, Command, FailureCode, Rejection, RejectionCode, Reply, Response, codec, database, hex,
 };
 use tokio::time::{Instant, sleep, timeout};
 
@@ -14,6 +15,7 @@ use super::{Service, TIMEOUT, failure};
 
 /// The size of a write. The largest row fits.
 const BYTES_MAX: usize = 33 << 20;
+const BULK_BYTES_MAX: usize = 1 << 20;
 
 /// Pause before a write is proposed again that waits for a migration.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -59,13 +61,34 @@ impl Service {
                 format!("a write has at most {BYTES_MAX} bytes; write fewer rows at once");
             return Err(Rejection::new(RejectionCode::TooLarge, message).into());
         }
-        let mut next = self.await_turn(&write).await;
+        let next = self.await_turn(&write).await;
         let command = Command::Rows {
             principal: caller.identity.to_string(),
             write: Box::new(write),
         };
+        let reply = self.log_until_decided(command, next).await?;
+        Written::from_reply(&reply).ok_or_else(|| {
+            failure(
+                FailureCode::Fault,
+                "the outcome is not that of a write of rows",
+            )
+        })
+    }
+
+    pub(super) async fn change_bulk(&self, principal: &str, change: Box<BulkChange>) -> Result<Response, CallError> {
+        if codec::encode(&change).len() > BULK_BYTES_MAX {
+            let message = "the names of the plugin and its tables are too long";
+            return Err(Rejection::new(RejectionCode::TooLarge, message).into());
+        }
+        let principal = principal.to_owned();
+        let command = Command::Bulk { principal, change };
+        Ok(Response::Reply(self.log_until_decided(command, None).await?))
+    }
+
+    /// Proposes a command again while it has to wait. The batch `next` of its import may follow its first proposal.
+    async fn log_until_decided(&self, command: Command, mut next: Option<Step>) -> Result<Reply, CallError> {
         let last_attempt = Instant::now() + TIMEOUT / 2;
-        let reply = loop {
+        loop {
             let proposal = self
                 .replica
                 .write(command.clone(), Instant::now() + TIMEOUT);
@@ -74,15 +97,9 @@ impl Service {
                 Err(refusal) if refusal.code.is_for_now() && Instant::now() < last_attempt => {
                     sleep(PAUSE).await;
                 }
-                outcome => break outcome?,
+                outcome => return Ok(outcome?),
             }
-        };
-        Written::from_reply(&reply).ok_or_else(|| {
-            failure(
-                FailureCode::Fault,
-                "the outcome is not that of a write of rows",
-            )
-        })
+        }
     }
 
     /// Puts the batches of an import back into their order: they come as requests of their own, and the machine refuses an
@@ -118,6 +135,11 @@ impl Service {
         let view = self.views.latest();
         Ok(self.read_in_turn(caller, move || read(&view)).await??)
     }
+}
+
+/// Whether a reply ends a change of whole tables. The audit log has one of the other steps a minute.
+pub(super) fn is_last_step(reply: &Reply) -> bool {
+    Stepped::from_reply(reply).is_some_and(|it| it.phase == Phase::Done)
 }
 
 /// Names the import of a batch that is not its last one. The audit log has one of those a minute.

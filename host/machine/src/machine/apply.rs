@@ -147,6 +147,7 @@ impl Machine {
             };
             if !Arc::ptr_eq(&plugins, &self.state.catalogue) {
                 let before = std::mem::replace(&mut plugins, Arc::clone(&self.state.catalogue));
+                self.review_kept(&moment, &before)?;
                 if self.collector.note_plugins(&before, &plugins) {
                     self.state.system.removals.note_all(position.index);
                 }
@@ -240,6 +241,7 @@ impl Machine {
                 self.change_migration(moment, principal.clone(), change.clone())
             }
             Command::Rows { principal, write } => self.write_rows(moment, principal, write),
+            Command::Bulk { principal, change } => self.change_bulk(moment, principal, change),
             Command::Zones { principal, data } => self.set_zones(moment, data, principal.is_some()),
             Command::Settings { principal, change } => {
                 self.change_settings(moment, principal, change)

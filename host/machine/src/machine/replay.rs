@@ -255,6 +255,7 @@ impl Replay {
             }
         }
         self.machine.turns = turns;
+        self.machine.review_kept(&moment, &Catalogue::default())?;
         if steps > 0 {
             self.has_migrated = true;
             self.report = self.view().migration_report(&name)?;
@@ -290,11 +291,11 @@ impl Replay {
         }))
     }
 
-    /// Begins to check a plugin's invariants, without those that the migration in [`Self::take_over`] does not check.
+    /// Begins to check a plugin's invariants, as far as the migration in [`Self::take_over`] does.
     pub fn audit_converted(&self, plugin: &str) -> Result<Audit, Rejection> {
         let audit = self.view().audit(plugin)?;
         Ok(match &self.conversion {
-            Some(it) => audit.without_unconverted(&it.old.plugin, &it.moving.row),
+            Some(it) => audit.sampling_unconverted(&it.old.plugin, &it.moving.row),
             None => audit,
         })
     }

@@ -171,6 +171,9 @@ impl Replay {
         let state = &mut self.machine.state;
         if follows_rows {
             state.failed.clone_from(&real.failed);
+            // Its key spaces for kept rows have other numbers than the real ones. It needs none: the rows of a revert
+            // come with the next call of this, and a swap ends the replay.
+            state.kept = Arc::default();
         }
         state.backoffs.clone_from(&real.backoffs);
         state.system.running.time = real.time;

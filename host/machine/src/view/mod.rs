@@ -34,6 +34,7 @@ use serde_bytes::ByteBuf;
 pub use query::{Budget, Dependencies, Query, QueryTime};
 
 use crate::access::policy;
+use crate::data::bulk::KeptRows;
 use crate::data::keyspace::usage::Usages;
 use crate::data::tables::indexes::Indexes;
 use crate::outbox::OutboxVersion;
@@ -67,6 +68,7 @@ pub struct View {
     pub(crate) limits: Arc<Limits>,
     pub(crate) policy: Arc<Policy>,
     pub(crate) migrations: Arc<Migrations>,
+    pub(crate) kept: Arc<KeptRows>,
     pub(crate) usage: Usages,
     pub(crate) sizes: hostd_store::Sizes,
     /// Whether rows of a removed state or of a dropped index are still to be deleted.
@@ -171,6 +173,7 @@ impl View {
             limits: Arc::clone(&state.limits),
             policy: Arc::clone(&state.policy),
             migrations: Arc::clone(&state.migrations),
+            kept: Arc::clone(&state.kept),
             sizes: state.sizes.clone(),
             usage: running.usage.clone(),
             dropping: !running.dropping.is_empty() || state.has_sweeps,
@@ -286,6 +289,7 @@ impl View {
                 plugin,
                 migrates,
                 accounts.then_some(options),
+                self.cluster_version(),
             )
         };
         // The operator has not chosen yet what becomes of removed values, so one way that works is enough.

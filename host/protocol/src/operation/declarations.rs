@@ -10,6 +10,7 @@ use crate::cluster_version as since;
 use crate::migration::{MigrationChange, MigrationRequest};
 use crate::outbox::{Delivery, OutboxChange};
 use crate::past::Question;
+use crate::rows::bulk::{BulkChange, STAGED};
 use crate::rows::read::ReadRequest;
 use crate::rows::write::{Action, Purpose, Write, WriteRequest};
 use crate::settings::SettingsChange;
@@ -93,6 +94,11 @@ const PROFILE: Feature = Feature {
 const PLUGIN_LOGS: Feature = Feature {
     version: since::VERSION_DIAGNOSTICS,
     lack: "does not gather the logs of plugins",
+};
+
+const BULK: Feature = Feature {
+    version: since::VERSION_TABLE_SPACES,
+    lack: "cannot replace tables, take imports back or reserve ids",
 };
 
 /// Operators see and cancel jobs, and see backoffs.
@@ -220,6 +226,8 @@ impl Request {
             Self::ChangeSettings(change) => settings(change),
             Self::ChangeTimers(change) => timers(change),
             Self::CancelJobs(jobs) => cancel_jobs(jobs),
+            Self::KeptRows => declare(Administer, Read, "table kept").since(BULK).unaudited(),
+            Self::Bulk(change) => bulk(change),
             Self::ChangeOutbox(change) => outbox(change),
             Self::Migration { request, .. } => match &**request {
                 MigrationRequest::Change(change) => migration(change),
@@ -248,6 +256,7 @@ impl Command {
             Self::Outbox { principal, change } => (principal, outbox(change)),
             Self::Migration { principal, change } => (principal, migration(change)),
             Self::Rows { principal, write } => (principal, rows(write)),
+            Self::Bulk { principal, change } => (principal, bulk(change)),
             Self::Settings { principal, change } => (principal, settings(change)),
             Self::Zones { principal, data } => match principal {
                 Some(principal) => (principal, zones(&data.version)),
@@ -371,7 +380,11 @@ fn write_rows(request: &WriteRequest) -> Operation {
 }
 
 fn rows(write: &Write) -> Operation {
-    let (verb, subject) = (write.verb(), write.subject());
+    let (verb, subject) = if matches!(write.purpose, Purpose::Import(it) if it.run == STAGED) {
+        ("stage", write.subject())
+    } else {
+        (write.verb(), write.subject())
+    };
     let is_recognised = write.once.is_some() || matches!(write.purpose, Purpose::Import(_));
     let retry = if is_recognised {
         Idempotent
@@ -385,6 +398,15 @@ fn rows(write: &Write) -> Operation {
         return operation.on_low_disk();
     }
     operation
+}
+
+/// None of them brings new rows, and they are the way back from an import that has filled the disk.
+fn bulk(change: &BulkChange) -> Operation {
+    let (verb, subject) = change.words();
+    declare(Administer, Idempotent, format!("table {verb} {subject}"))
+        .shown_as(format!("table-{verb}"), subject)
+        .since(BULK)
+        .on_low_disk()
 }
 
 fn member(change: &MemberChange) -> Operation {

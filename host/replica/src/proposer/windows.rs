@@ -74,6 +74,7 @@ impl<'a> Origin<'a> {
                 (principal.as_str(), "")
             }
             Command::Rows { principal, write } => (principal.as_str(), write.verb()),
+            Command::Bulk { principal, change } => (principal.as_str(), change.words().0),
             other => (other.begins_transaction()?.0, ""),
         };
         let identity = principal::split(principal).0;

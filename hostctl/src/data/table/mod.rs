@@ -1,5 +1,6 @@
 //! `hostctl table`: exports, imports and repairs the rows of tables. It must not know SQL queries.
 
+mod bulk;
 mod edit;
 mod export;
 mod load;
@@ -23,6 +24,14 @@ pub(crate) enum Command {
     Delete(Box<edit::Delete>),
     /// Put back the rows that one call has changed
     Undo(Box<undo::Undo>),
+    /// Delete all rows of tables
+    Truncate(bulk::Truncate),
+    /// Take back an import or a truncation
+    Revert(bulk::Revert),
+    /// List the imports and truncations for which rows are kept
+    Kept,
+    /// Delete kept rows now, and with them the way back
+    Discard(bulk::Which),
 }
 
 pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
@@ -33,6 +42,10 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
             connect::with(global, async |it| edit::put(global, it, *put).await).await
         }
         Command::Delete(delete) => edit::delete(global, *delete).await,
+        Command::Truncate(given) => connect::with(global, async |it| bulk::truncate(global, it, given).await).await,
+        Command::Revert(given) => connect::with(global, async |it| bulk::revert(global, it, given).await).await,
+        Command::Discard(given) => connect::with(global, async |it| bulk::discard(global, it, given).await).await,
+        Command::Kept => connect::with(global, async |it| bulk::kept(global, it).await).await,
         Command::Undo(undo) => {
             connect::with(global, async |it| undo::run(global, it, *undo).await).await
         }

@@ -46,11 +46,19 @@ pub(crate) struct Undo {
 pub(super) async fn run(global: &Global, client: &Client, options: Undo) -> Result<(), Exit> {
     let planned = past::with(global, options.source, async |past| {
         let (commands, effects) = find(past, client, options.revision, options.partial).await?;
+        let words = call_words(&effects.line.logged);
+        let is_swap = words.starts_with("[table-replace]") || words.starts_with("[table-revert]");
+        if is_swap && effects.rows.is_empty() && !effects.others.is_empty() {
+            let revision = commands.start();
+            return Err(Exit::invalid(format!(
+                "{revision} has replaced whole tables; `hostctl table revert PLUGIN {revision}` takes that back"
+            )));
+        }
         if effects.rows.is_empty() && effects.others.is_empty() {
             return Err(Exit::invalid(format!(
                 "{} ({}) has changed no row; `hostctl history` finds the call that has changed one",
                 commands.start(),
-                call_words(&effects.line.logged).trim_end()
+                words.trim_end()
             )));
         }
         Ok(Plan::new(past, client, commands, effects).await?)

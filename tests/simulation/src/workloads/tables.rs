@@ -1,15 +1,16 @@
 //! Tables: a plugin and operators move coins between purses, also during a migration. Each coin is in exactly one purse:
 //! in every read snapshot, in its index, and in a mirror that follows the feed. An operator's write takes effect as its
-//! answer says.
+//! answer says. One operator also replaces the purses and imports receipts, and takes both back.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use hostd_client::bulk::{Action, LaterWrites, Staged, first_step};
 use hostd_client::feed::{FeedPosition, FeedQuery};
 use hostd_client::read::{Contents, KeyRange, Open, ReadSnapshot, Scan};
-use hostd_client::write::{Expect, Part, Purpose};
+use hostd_client::write::{Expect, Part, Purpose, Step};
 use hostd_client::{CallError, Client, PluginChange, Reply};
 use hostd_protocol::Revision;
 use hostd_schema::{Dates, Schema, Table};
@@ -20,6 +21,7 @@ use crate::world::{CLIENTS, World};
 
 const CALLER: u64 = CLIENTS + 65;
 const FOLLOWER: u64 = CALLER + 1;
+const IMPORTER: u64 = CALLER + 3;
 /// The last two clients are operators.
 pub(super) const NUMBERS: RangeInclusive<u64> = CALLER..=CALLER + 3;
 
@@ -260,6 +262,56 @@ impl Tables {
         written.map(drop)
     }
 
+    /// Replaces the purses by one with all coins. Then takes that back, which needs force if a coin has moved since.
+    async fn replace(&self, user: &User, coin: u64, to: u64) -> Result<(), CallError> {
+        let client = &user.client;
+        let change = |action| client.change_tables(PURSES, action, drop);
+        let purse = json!({"id": to, "coins": (0..COINS).collect::<Vec<_>>()});
+        let part = self.read(client).await?.part(PURSES, &purse, Expect::Absent);
+        let tables = vec![Staged { table: PURSES.into(), sequence: None }];
+        let id = change(Action::Begin { tables, content: [0; 16], total: 1 }).await?.revision;
+        let mut importer = client.importer(first_step(id, 1));
+        importer.send(vec![part]).await?;
+        let staged = importer.finish().await?.revision;
+        let id = change(Action::Swap { id, only_if_empty: false }).await?.revision;
+        if coin.is_multiple_of(2) {
+            user.call("purses.give", &["0", &coin.to_string()], None).await;
+        }
+        let revisions = self.read(client).await?.revisions;
+        self.check(revisions.values().all(|it| *it == staged || *it > id), || format!("a purse has outlasted the swap at {id}"));
+        let revert = |later| change(Action::Revert { id, later });
+        if revert(LaterWrites::Refuse).await.is_ok() {
+            self.check(revisions.values().all(|it| *it == staged), || format!("the revert of {id} has lost a later write"));
+        } else {
+            revert(LaterWrites::Displace).await?;
+        }
+        user.counters.add("replacements taken back", 1);
+        let revisions = self.read(client).await?.revisions;
+        self.check(revisions.values().all(|it| *it != staged), || format!("a purse has outlasted the revert of {id}"));
+        Ok(())
+    }
+
+    /// Imports two receipts in a batch each, and takes them back.
+    async fn import(&self, user: &User) -> Result<(), CallError> {
+        let (client, state) = (&user.client, self.read(&user.client).await?);
+        let first = lock(&self.receipts).len();
+        lock(&self.receipts).extend([None; 2]);
+        let step = Step { id: (first as u128 + 1).to_le_bytes(), total: 2, ..Step::default() };
+        let mut importer = client.importer(step);
+        for id in first..first + 2 {
+            importer.send(vec![state.part("receipts", &json!({"id": id}), Expect::Absent)]).await?;
+        }
+        importer.finish().await?;
+        let kept = client.kept_rows().await?;
+        if let Some(id) = kept.iter().find(|it| it.import.id == step.id).map(|it| it.id) {
+            let revert = Action::Revert { id, later: LaterWrites::Refuse };
+            client.change_tables(PURSES, revert, drop).await?;
+            lock(&self.receipts)[first..first + 2].fill(Some(false));
+            user.counters.add("imports taken back", 1);
+        }
+        Ok(())
+    }
+
     /// Applies a page of the feed to the mirror, and returns that.
     async fn follow(&self, user: &User) -> Result<State, CallError> {
         let known = lock(&self.mirror).clone();
@@ -325,6 +377,8 @@ impl Workload for Tables {
                     user.call("purses.give", &words, None).await;
                 }
                 FOLLOWER => _ = self.compare(&user).await,
+                IMPORTER if user.done.is_multiple_of(6) => _ = self.replace(&user, coin, to).await,
+                IMPORTER if user.done % 6 == 3 => _ = self.import(&user).await,
                 _ => _ = self.operate(&user, coin, to).await,
             }
             user

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::VERSION_TABLE_SPACES;
+use hostd_protocol::rows::bulk::STAGED;
 use hostd_protocol::rows::write::{
     Mark, OUT_OF_ORDER, Purpose, Step, Write, Written, at_row, rejection,
 };
@@ -99,7 +101,12 @@ impl Machine {
             );
             return Ok(Err(rejection(OUT_OF_ORDER, message)));
         }
-        Ok(self.edit_rows(moment, principal, write)?.map(|written| {
+        let written = if step.run == STAGED && self.cluster_version() >= VERSION_TABLE_SPACES {
+            self.stage_rows(moment, write, step)?
+        } else {
+            self.edit_rows(moment, principal, write)?
+        };
+        Ok(written.map(|written| {
             (mark.next.from, mark.written.revision) = (end, written.revision);
             mark.written.counts += written.counts;
             marks.save_with(plugin, mark, &mut self.state.layers, moment.revision);
@@ -107,7 +114,7 @@ impl Machine {
         }))
     }
 
-    fn edit_rows(
+    pub(crate) fn edit_rows(
         &mut self,
         moment: &Moment<'_>,
         principal: &str,
@@ -133,6 +140,7 @@ impl Machine {
         self.state.system.running.fuel += fuel;
         let recorded = plugins.iter().filter(|_| self.recorder.is_some());
         let recorded: Vec<_> = recorded.map(|it| (*it, changes(it, &writes))).collect();
+        let overwritten = self.overwritten((write, &places), &writes, checked.counts)?;
         let committed = match (checked.refused.pop(), write.purpose) {
             (None, _) => self.commit_rows(moment, &plugins, writes)?,
             (Some((number, refusal)), Purpose::Import(step)) => {
@@ -142,6 +150,9 @@ impl Machine {
             (Some((number, refusal)), _) => Err(at_row(number, refusal)),
         };
         self.state.layers.forget_reads();
+        if let (Ok(()), Purpose::Import(step)) = (&committed, write.purpose) {
+            self.keep_overwritten(moment, (write, places[0]), step, overwritten)?;
+        }
         Ok(committed.map(|()| {
             let written = Written {
                 revision: moment.revision,

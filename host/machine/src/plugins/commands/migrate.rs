@@ -353,6 +353,7 @@ impl Machine {
         self.take_migration(moment, installed.id)?;
         let mut record = installed.record.clone();
         if let Some(partial) = &moving.row.partial {
+            self.migrate_kept(moment, installed, &moving)?;
             for (space, prefixes) in partial.left_behind(installed) {
                 self.drop_table_rows(moment, space, &prefixes)?;
             }

@@ -4,6 +4,7 @@ pub(crate) mod accounting;
 pub(crate) mod cluster;
 pub(crate) mod settings;
 
+mod bulk;
 mod calls;
 mod databases;
 mod deliveries;
@@ -12,6 +13,7 @@ mod jobs;
 mod migrations;
 mod outbox;
 mod quotas;
+mod relations;
 mod request_ids;
 mod schedules;
 mod schemas;

@@ -12,6 +12,7 @@ use super::input::Input;
 use super::spool::Spool;
 use crate::DataError;
 use crate::files::read::{Findings, Notation, Row, Rows, Stop};
+use crate::source::SourceTable;
 use crate::{Observer, Progress};
 
 /// What the rows must fit.
@@ -44,9 +45,26 @@ struct Pass<'a> {
     entry: Vec<u8>,
 }
 
-impl Check<'_> {
+impl Checked {
+    /// The names of the omitted fields, if there are any.
+    pub(super) fn omitted_names(&self, columns: &[Column]) -> Option<String> {
+        let names: Vec<_> = self.omitted.iter().map(|it| &*columns[*it].name).collect();
+        (!names.is_empty()).then(|| names.join(", "))
+    }
+}
+
+impl<'a> Check<'a> {
+    pub(super) fn of(table: &'a SourceTable, expect: Expect) -> Self {
+        Self {
+            layout: table.layout(),
+            columns: &table.columns,
+            limits: &table.limits,
+            expect,
+        }
+    }
+
     pub(super) fn run(&self, input: &Input, observer: &dyn Observer) -> Result<Checked, DataError> {
-        let (mut notation, progress) = (Notation::default(), observer.start("checking the file"));
+        let (mut notation, progress) = (Notation::default(), observer.start(&format!("checking {}", input.subject())));
         loop {
             match self
                 .pass(input, &mut notation, &*progress)
@@ -92,7 +110,7 @@ impl Check<'_> {
         let mut sink = |row: Row<'_>, findings: &mut Findings| {
             if row.line >= shown_at + 10_000 {
                 shown_at = row.line;
-                progress.set(&format!("checking the file: {unit} {shown_at}"));
+                progress.set(&format!("checking {}: {unit} {shown_at}", input.subject()));
             }
             match pass.add(&row) {
                 Err(Stop::Io(error)) => return Err(error),

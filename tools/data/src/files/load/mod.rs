@@ -2,7 +2,10 @@
 
 mod check;
 mod duplicates;
+mod ids;
 mod input;
+mod parents;
+mod replace;
 mod sequence;
 mod spool;
 mod sqlite;
@@ -14,12 +17,15 @@ use std::io;
 use std::sync::Arc;
 
 use hostd_client::Client;
-use hostd_client::write::{Counts, Expect, Step};
+use hostd_client::write::{Counts, Expect, Mark, Step};
 use hostd_protocol::Revision;
 use hostd_protocol::rows::read::KeyRange;
 
 use self::check::{Check, Checked};
+pub(crate) use self::input::Reader;
 pub use self::input::{FileOptions, Input};
+pub use self::replace::{ReplaceOptions, Replaced, Replacement};
+pub(crate) use self::sqlite::read_query;
 use self::upload::Upload;
 use crate::source::{Source, SourceTable};
 use crate::{DataError, Observer};
@@ -60,6 +66,8 @@ pub struct Loaded {
     pub counts: Counts,
     /// The revision of the last batch.
     pub revision: Option<Revision>,
+    /// The revision by which it can be taken back as a whole, if the cluster keeps what it has overwritten.
+    pub kept: Option<Revision>,
     /// Where the table's sequence stands now.
     pub sequence: Option<i64>,
 }
@@ -80,12 +88,8 @@ pub async fn run<F: Future<Output = ()>>(
         dry_run,
         resume,
     } = options;
-    let source = Source::live(
-        client,
-        &format!("table import {plugin} {table} (check)"),
-        false,
-    )
-    .await?;
+    let purpose = format!("table import {plugin} {table} (check)");
+    let source = Source::live(client, &purpose, false).await?;
     let read = async {
         let table = source.table(&plugin, &table)?;
         let checked = check_file(input, &table, existing, observer)?;
@@ -97,14 +101,7 @@ pub async fn run<F: Future<Output = ()>>(
     let (table, Checked { spool, .. }, needs_trial) = read?;
     let last_id = sequence::last_id(sequence.as_deref(), &table, &spool)?;
 
-    let upload = Upload {
-        client,
-        table: &table,
-        input,
-        spool: &spool,
-        last_id,
-        observer,
-    };
+    let upload = Upload { table: &table, unit: input.unit(), spool: &spool, last_id };
     let (id, total) = (upload.id(), spool.rows);
     let mark = client.import_mark(&table.plugin, id).await?;
     let anew = Step {
@@ -118,21 +115,22 @@ pub async fn run<F: Future<Output = ()>>(
         resumed.map_or(anew, |it| it.next),
         resumed.filter(|it| !it.is_finished()).map(|it| it.written),
     );
-    match resumed {
-        Some(mark) if mark.is_finished() => observer.note(&format!(
-            "an import of these rows has finished at revision {}; to write them again, leave out --resume",
-            mark.written.revision
-        )),
-        Some(_) => observer.note(&format!("resuming after {} of {total} rows", step.from)),
-        None if resume => {
-            observer.note("no import of these rows has begun; starting with the first row");
-        }
-        None => {}
+    if resume {
+        observer.note(&resumption(mark));
     }
+    let numbered = ids::assign(client, &table, input, &spool, step.from, dry_run).await?;
+    let spool = numbered.as_ref().unwrap_or(&spool);
+    let upload = Upload { spool, ..upload };
     if needs_trial {
-        let (mut counts, findings, mut advice) =
-            upload.try_out(step, existing == Existing::Refuse).await?;
-        if let Some(mark) = mark.filter(|it| !resume && !it.is_finished()) {
+        let (mut counts, mut findings, mut advice) =
+            upload.try_out(client, step, existing == Existing::Refuse, observer).await?;
+        if upload.refers_to_itself() {
+            let source = Source::live(client, &purpose, false).await?;
+            let checked = parents::check(&source, &upload, step.from, &mut findings).await;
+            source.close().await;
+            advice.extend(checked?);
+        }
+        if let Some(mark) = mark.filter(|it| !resume && (1..total).contains(&it.next.from)) {
             advice.push(format!("an import of these rows has stopped after {} of {total}; continue it with --resume", mark.next.from));
         }
         if findings.problems > 0 {
@@ -144,12 +142,13 @@ pub async fn run<F: Future<Output = ()>>(
                 table,
                 counts,
                 revision: None,
+                kept: None,
                 sequence: None,
             });
         }
     }
     if step.from < total {
-        written = Some(Box::pin(upload.write(step, interrupt()?)).await?);
+        written = Some(Box::pin(upload::write(client, &[upload], step, observer, interrupt()?)).await?);
     } else {
         sequence::advance(client, &table, last_id).await?;
     }
@@ -161,8 +160,27 @@ pub async fn run<F: Future<Output = ()>>(
         table,
         counts: written.unwrap_or_default().counts,
         revision: written.map(|it| it.revision),
+        kept: kept(client, step).await,
         sequence: sequence.unwrap_or_default(),
     })
+}
+
+/// A cluster before version 14 keeps nothing.
+async fn kept(client: &Client, step: Step) -> Option<Revision> {
+    let mut all = client.kept_rows().await.ok()?.into_iter();
+    let own = all.rfind(|it| (it.import.id, it.import.run) == (step.id, step.run));
+    Some(own?.id)
+}
+
+fn resumption(mark: Option<Mark>) -> String {
+    match mark {
+        Some(mark) if mark.is_finished() => format!(
+            "an import of these rows has finished at revision {}; to write them again, leave out --resume",
+            mark.written.revision
+        ),
+        Some(Mark { next, .. }) => format!("resuming after {} of {} rows", next.from, next.total),
+        None => "no import of these rows has begun; starting with the first row".into(),
+    }
 }
 
 fn check_file(
@@ -176,29 +194,15 @@ fn check_file(
         Existing::Update => Expect::Any,
         Existing::Skip => Expect::AbsentOrSkip,
     };
-    let check = Check {
-        layout: table.layout(),
-        columns: &table.columns,
-        limits: &table.limits,
-        expect,
-    };
-    let checked = check.run(input, observer)?;
+    let checked = Check::of(table, expect).run(input, observer)?;
     for warning in &checked.warnings {
         observer.warn(warning);
     }
     if checked.spool.rows == 0 {
         observer.warn("the file has no rows");
     }
-    let omitted: Vec<_> = checked
-        .omitted
-        .iter()
-        .map(|it| &*table.columns[*it].name)
-        .collect();
-    if !omitted.is_empty() {
-        observer.note(&format!(
-            "where the file lacks {}, stored values stay",
-            omitted.join(", ")
-        ));
+    if let Some(omitted) = checked.omitted_names(&table.columns) {
+        observer.note(&format!("where the file lacks {omitted}, stored values stay"));
     }
     Ok(checked)
 }
@@ -210,7 +214,7 @@ async fn may_conflict(
     checked: &Checked,
     existing: Existing,
 ) -> bool {
-    if checked.is_partial {
+    if checked.is_partial || !table.table().references.is_empty() {
         return true;
     }
     let mut scan = table.scan();

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use futures_util::{StreamExt as _, stream};
 use hostd_client::Client;
-use hostd_client::write::{Changes, Counts, Keep, Part, Purpose, Step, Written, refused_row};
+use hostd_client::bulk::STAGED;
+use hostd_client::write::{MISSING_REFERENCE, has_code, Changes, Counts, Keep, Part, Purpose, Step, Written, refused_row};
 
-use super::input::Input;
 use super::spool::{Batch, Spool};
 use crate::DataError;
 use crate::Observer;
@@ -17,13 +17,12 @@ use crate::source::SourceTable;
 const TRIALS: usize = 2;
 
 pub(super) struct Upload<'a> {
-    pub(super) client: &'a Client,
     pub(super) table: &'a SourceTable,
-    pub(super) input: &'a Input,
+    /// The word for a place in the file.
+    pub(super) unit: &'static str,
     pub(super) spool: &'a Spool,
     /// The first batch moves the sequence there, so that the plugin gives out none of the file's ids meanwhile.
     pub(super) last_id: Option<i64>,
-    pub(super) observer: &'a dyn Observer,
 }
 
 impl Upload<'_> {
@@ -38,14 +37,15 @@ impl Upload<'_> {
     /// Returns what would be written, what would be refused, and advice about that.
     pub(super) async fn try_out(
         &self,
+        client: &Client,
         step: Step,
         only_inserts: bool,
+        observer: &dyn Observer,
     ) -> Result<(Counts, Findings, Vec<String>), DataError> {
-        let progress = self.observer.start("comparing with the table");
+        let progress = observer.start("comparing with the table");
         let trials = stream::iter(self.spool.batches(step.from)).map(|batch| async move {
             let Batch { parts, lines } = batch?;
-            let checked = self
-                .client
+            let checked = client
                 .check_rows(Purpose::Import(step), self.parts(parts))
                 .await?;
             Ok::<_, DataError>((checked, lines))
@@ -61,9 +61,12 @@ impl Upload<'_> {
         while let Some((checked, lines)) = trials.next().await.transpose()? {
             counts += checked.counts;
             for (row, rejection) in checked.refused {
+                if self.refers_to_itself() && has_code(&rejection, MISSING_REFERENCE) {
+                    continue;
+                }
                 let line = lines.get(row as usize).copied().unwrap_or_default();
                 findings.problem(line, || {
-                    format!("{} {line}: {}", self.input.unit(), rejection.message)
+                    format!("{} {line}: {}", self.unit, rejection.message)
                 });
                 if only_inserts && rejection.message.contains("has a row with the key") {
                     advice.insert("for primary keys that the table has, use --existing update or --existing skip");
@@ -84,44 +87,10 @@ impl Upload<'_> {
         ))
     }
 
-    pub(super) async fn write(
-        &self,
-        step: Step,
-        stopped: impl Future<Output = ()>,
-    ) -> Result<Written, DataError> {
-        let progress = self.observer.start("importing");
-        let mut importer = self.client.importer(step);
-        let send = async {
-            for batch in self.spool.batches(step.from) {
-                importer.send(self.parts(batch?.parts)).await?;
-                progress.set(&format!(
-                    "importing: {} of {} rows",
-                    importer.done(),
-                    step.total
-                ));
-            }
-            Ok(importer.finish().await?)
-        };
-        let ended = tokio::select! {
-            ended = send => ended,
-            () = stopped => Err(DataError::Failed("interrupted".into())),
-        };
-        drop(progress);
-        ended.map_err(|error| {
-            let done = format!("{} of {} rows are imported", importer.done(), step.total);
-            if let DataError::Call(error) = &error
-                && let Some((row, cause)) = refused_row(error.message())
-                && let Some(line) = self.spool.line_of(row)
-            {
-                return DataError::Incomplete(format!(
-                    "{} {line}: {cause}; {done}. Repair the table and add --resume, or repair the file and use \
-                     --existing skip or update",
-                    self.input.unit()
-                ));
-            }
-            self.observer.note(&format!("at least {done}; the same command with --resume continues"));
-            error
-        })
+    /// Whether a trial cannot judge its references.
+    pub(super) fn refers_to_itself(&self) -> bool {
+        let mut references = self.table.table().references.iter();
+        references.any(|it| it.table == self.table.name)
     }
 
     fn parts(&self, parts: Vec<(Vec<usize>, Changes)>) -> Vec<Part> {
@@ -139,4 +108,54 @@ impl Upload<'_> {
         };
         parts.into_iter().map(part).collect()
     }
+}
+
+/// Writes or stages the rows of some tables as one import, from a step on.
+pub(super) async fn write(
+    client: &Client,
+    uploads: &[Upload<'_>],
+    step: Step,
+    observer: &dyn Observer,
+    stopped: impl Future<Output = ()>,
+) -> Result<Written, DataError> {
+    // Each with the number of its first row.
+    let mut numbered = uploads.iter().scan(0, |next, upload| {
+        *next += upload.spool.rows;
+        Some((*next - upload.spool.rows, upload))
+    });
+    let progress = observer.start("importing");
+    let mut importer = client.importer(step);
+    let send = async {
+        for (first, upload) in numbered.clone() {
+            for batch in upload.spool.batches(step.from.saturating_sub(first)) {
+                importer.send(upload.parts(batch?.parts)).await?;
+                progress.set(&format!("importing: {} of {} rows", importer.done(), step.total));
+            }
+        }
+        Ok(importer.finish().await?)
+    };
+    let ended = tokio::select! {
+        ended = send => ended,
+        () = stopped => Err(DataError::Failed("interrupted".into())),
+    };
+    drop(progress);
+    ended.map_err(|error| {
+        let verb = if step.run == STAGED { "staged" } else { "imported" };
+        let done = format!("{} of {} rows are {verb}", importer.done(), step.total);
+        if let DataError::Call(error) = &error
+            && let Some((row, cause)) = refused_row(error.message())
+            && let Some((first, upload)) = numbered.find(|(first, it)| row < first + it.spool.rows)
+            && let Some(line) = upload.spool.line_of(row - first)
+        {
+            let cause = format!("{} {line}: {cause}", upload.unit);
+            if step.run == STAGED {
+                return DataError::invalid(format!("{cause}; no table was changed"));
+            }
+            return DataError::Incomplete(format!(
+                "{cause}; {done}. Repair the table and add --resume, or repair the file and use --existing skip or update"
+            ));
+        }
+        observer.note(&format!("at least {done}; the same command with --resume continues"));
+        error
+    })
 }

@@ -1,0 +1,309 @@
+//! Applies the steps of an admin's [`BulkChange`], and discards kept rows that have expired or no longer fit their plugin.
+
+mod journal;
+mod reserve;
+mod swap;
+
+use std::sync::Arc;
+
+use hostd_protocol::rows::bulk::{Action, BulkChange, KEPT_HOURS, Kind, Phase, Stepped};
+use hostd_protocol::rows::write::Step;
+use hostd_protocol::text::shortened;
+use hostd_protocol::{Once, Outcome, Rejection, RejectionCode, Revision, TimeNs, database};
+use hostd_schema::Layout;
+use hostd_store::encode;
+
+use super::{Entry, Journal, KeptTable};
+use crate::Fault;
+use crate::data::keyspace::placement::prefixes_of;
+use crate::machine::Machine;
+use crate::plugins::catalogue::{Catalogue, Installed};
+use crate::plugins::migrations::Moving;
+use crate::sessions::{Admission, CallIdentity};
+use crate::state::system::Dropping;
+use crate::time::Moment;
+
+/// The entries of a cluster. Fixed by the cluster version.
+const ENTRIES_MAX: usize = 256;
+
+const KEPT_NS: TimeNs = KEPT_HOURS * 3_600_000_000_000;
+
+/// Why a step has ended early.
+enum Halt {
+    Refused(Rejection),
+    Fault(Fault),
+}
+
+impl From<Rejection> for Halt {
+    fn from(rejection: Rejection) -> Self {
+        Self::Refused(rejection)
+    }
+}
+
+impl From<Fault> for Halt {
+    fn from(fault: Fault) -> Self {
+        Self::Fault(fault)
+    }
+}
+
+fn outcome_of<T>(ended: Result<T, Halt>) -> Result<Result<T, Rejection>, Fault> {
+    match ended {
+        Ok(value) => Ok(Ok(value)),
+        Err(Halt::Refused(rejection)) => Ok(Err(rejection)),
+        Err(Halt::Fault(fault)) => Err(fault),
+    }
+}
+
+fn invalid(message: impl Into<String>) -> Halt {
+    Rejection::new(RejectionCode::InvalidArgument, message).into()
+}
+
+fn stepped(moment: &Moment<'_>, phase: Phase, rows: u64) -> Stepped {
+    Stepped {
+        phase,
+        revision: moment.revision,
+        rows,
+        left: 0,
+    }
+}
+
+impl Machine {
+    /// Only the end of an action is recorded under its key, so each attempt before that is a further step.
+    pub(crate) fn change_bulk(
+        &mut self,
+        moment: &Moment<'_>,
+        principal: &str,
+        change: &BulkChange,
+    ) -> Result<Outcome, Fault> {
+        let (once, content) = (Once::Key(change.once.clone()), [encode(change).into()]);
+        let identity = CallIdentity::new((None, ""), None, &content, self.cluster_version());
+        let steady = self.state.system.running.steady;
+        let (sessions, limits) = (&mut self.state.sessions, &self.state.limits);
+        match sessions.admit(&once, Some(identity), principal, steady, limits) {
+            Ok(Admission::Run) => {}
+            Ok(Admission::Replay(outcome)) => return Ok(outcome),
+            Err(rejection) => return Ok(Err(rejection)),
+        }
+        let stepped = outcome_of(self.step_bulk(moment, principal, change))?;
+        let has_ended = match &stepped {
+            Ok(stepped) => stepped.phase == Phase::Done,
+            Err(rejection) => !rejection.code.is_for_now(),
+        };
+        let outcome = stepped.map(Stepped::to_reply);
+        if has_ended {
+            let (sessions, limits) = (&mut self.state.sessions, &self.state.limits);
+            sessions.record(&once, Some(identity), principal, &outcome, steady, limits);
+        }
+        Ok(outcome)
+    }
+
+    fn step_bulk(
+        &mut self,
+        moment: &Moment<'_>,
+        principal: &str,
+        BulkChange { action, plugin, .. }: &BulkChange,
+    ) -> Result<Stepped, Halt> {
+        match *action {
+            Action::Begin {
+                ref tables,
+                content,
+                total,
+            } => {
+                let import = Step {
+                    id: content,
+                    total,
+                    ..Step::default()
+                };
+                self.begin_staging(moment, plugin, tables, import)
+            }
+            Action::Swap { id, only_if_empty } => {
+                let (installed, entry) = self.entry(plugin, id)?;
+                self.swap_staged(moment, &installed, entry, only_if_empty)
+            }
+            Action::Revert { id, later } => {
+                let (installed, entry) = self.entry(plugin, id)?;
+                match entry.kind {
+                    Kind::Replaced => self.revert_swap(moment, &installed, entry, later),
+                    Kind::Imported => {
+                        self.revert_import(moment, principal, &installed, entry, later)
+                    }
+                    Kind::Staged => Err(invalid(format!(
+                        "{id} has only staged rows; `hostctl table discard {plugin} {id}` deletes them"
+                    ))),
+                }
+            }
+            Action::Reserve {
+                ref table,
+                above,
+                count,
+            } => self.reserve_ids(moment, principal, (plugin, table), above, count),
+            Action::Discard(id) => {
+                self.discard_entry(moment, &self.entry(plugin, id)?.1)?;
+                Ok(stepped(moment, Phase::Done, 0))
+            }
+        }
+    }
+
+    fn entry(&self, plugin: &str, id: Revision) -> Result<(Arc<Installed>, Entry), Rejection> {
+        let name = database::split(plugin).0.to_ascii_lowercase();
+        let installed = self.state.catalogue.get(&name).cloned();
+        let found = installed.zip(self.state.kept.find(|it| it.id == id));
+        found.filter(|it| it.0.id == it.1.plugin).ok_or_else(|| {
+            let message = format!(
+                "{} keeps no rows for {id}; `hostctl table kept` lists what is kept. That ends with a revert, after \
+                 {KEPT_HOURS} hours, or with an upgrade that changes the table",
+                shortened(plugin, 64)
+            );
+            Rejection::new(RejectionCode::NotFound, message)
+        })
+    }
+
+    fn put_entry(&mut self, moment: &Moment<'_>, entry: Entry) {
+        let layers = &mut self.state.layers;
+        layers.set_value(entry.key(), &entry, moment.revision);
+        Arc::make_mut(&mut self.state.kept).insert(entry);
+    }
+
+    /// An entry without tables. If there are too many, the oldest goes: imports first, but those being reverted last.
+    fn new_entry(
+        &mut self,
+        moment: &Moment<'_>,
+        (installed, plugin): (&Installed, &str),
+        kind: Kind,
+        import: Step,
+    ) -> Result<Entry, Fault> {
+        let entries = &self.state.kept.entries;
+        let rank = |it: &&Arc<Entry>| (it.journal.passed > 0, it.kind != Kind::Imported, it.expires);
+        let oldest = entries.values().min_by_key(rank);
+        if let Some(oldest) = oldest.filter(|_| entries.len() >= ENTRIES_MAX).cloned() {
+            self.discard_entry(moment, &oldest)?;
+        }
+        let database = database::split(plugin).1.unwrap_or(0) as usize;
+        Ok(Entry {
+            id: moment.revision,
+            kind,
+            plugin: installed.id,
+            database,
+            origin: origin(installed, database),
+            tables: Vec::new(),
+            import,
+            expires: moment.now + KEPT_NS,
+            written: None,
+            check: None,
+            journal: Journal::default(),
+        })
+    }
+
+    fn remove_entry(&mut self, moment: &Moment<'_>, entry: &Entry) {
+        self.state.layers.set(entry.key(), None, moment.revision);
+        Arc::make_mut(&mut self.state.kept).remove(entry);
+    }
+
+    /// Removes an entry, and its rows in the background.
+    fn discard_entry(&mut self, moment: &Moment<'_>, entry: &Entry) -> Result<(), Fault> {
+        self.remove_entry(moment, entry);
+        let catalogue = Arc::clone(&self.state.catalogue);
+        for &KeptTable {
+            space, ref form, ..
+        } in &entry.tables
+        {
+            let mut in_use = catalogue.records().flat_map(|it| it.1.spaces());
+            if in_use.any(|it| it == space) || self.state.kept.tables_in(space) > 0 {
+                self.drop_table_rows(moment, space, &form.1)?;
+            } else if !self.is_dropped(space) {
+                let dropping = &mut self.state.system.running.dropping;
+                dropping.push(Dropping::new(space));
+            }
+        }
+        Ok(())
+    }
+
+    fn is_dropped(&self, space: u32) -> bool {
+        let dropping = &self.state.system.running.dropping;
+        dropping.iter().any(|it| it.space == space)
+    }
+
+    pub(crate) fn expire_kept(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
+        while let Some(entry) = self.state.kept.find(|it| it.expires <= moment.now) {
+            self.discard_entry(moment, &entry)?;
+        }
+        Ok(())
+    }
+
+    /// Follows a command that has changed the catalogue. A check begins again: references or their tables may be others.
+    pub(crate) fn review_kept(
+        &mut self,
+        moment: &Moment<'_>,
+        before: &Catalogue,
+    ) -> Result<(), Fault> {
+        let catalogue = Arc::clone(&self.state.catalogue);
+        let basis = |it: &Arc<Installed>| (it.record.active, Arc::clone(&it.databases));
+        for entry in Arc::clone(&self.state.kept).entries.values() {
+            let installed = catalogue.by_id(entry.plugin);
+            if !installed.is_some_and(|it| self.fits(entry, it)) {
+                self.discard_entry(moment, entry)?;
+            } else if entry.check.is_some()
+                && installed.map(basis) != before.by_id(entry.plugin).map(basis)
+            {
+                let mut entry = Entry::clone(entry);
+                entry.check = None;
+                self.put_entry(moment, entry);
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets the kept rows of tables that a migration leaves alone go on in the new version of the state.
+    pub(crate) fn migrate_kept(&mut self, moment: &Moment<'_>, installed: &Installed, moving: &Moving) -> Result<(), Fault> {
+        let is_converted = |it: &KeptTable| moving.row.replaces(it.layout(installed).prefix());
+        let kept = Arc::clone(&self.state.kept);
+        for entry in kept.entries.values().filter(|it| it.plugin == installed.id) {
+            if entry.tables.iter().any(is_converted) {
+                self.discard_entry(moment, entry)?;
+            } else {
+                let mut entry = Entry::clone(entry);
+                entry.origin.1 = moving.plugin.description().state_version;
+                self.put_entry(moment, entry);
+            }
+        }
+        Ok(())
+    }
+
+    fn fits(&self, entry: &Entry, installed: &Installed) -> bool {
+        let fits = |table: &KeptTable| {
+            let layout = installed.plugin.layouts().named(&table.name);
+            layout.is_some_and(|it| KeptTable::new(installed, it, 0).form == table.form)
+                && !self.is_dropped(table.space)
+        };
+        origin(installed, entry.database) == entry.origin
+            && (installed.plugin.has_host_tables || entry.kind == Kind::Imported)
+            && entry.tables.iter().all(fits)
+    }
+}
+
+fn origin(installed: &Installed, database: usize) -> (u32, u32) {
+    let space = installed.databases[database].space;
+    (space, installed.record.state_version)
+}
+
+impl KeptTable {
+    fn new(installed: &Installed, layout: &Layout, space: u32) -> Self {
+        let mut shapes = installed.plugin.shapes().iter();
+        let shape = shapes.find(|it| it.prefix == layout.prefix());
+        let mut prefixes = prefixes_of(layout);
+        prefixes.sort_unstable();
+        Self {
+            name: layout.table().name.clone(),
+            space,
+            successor: None,
+            form: (shape.map(|it| it.digest), prefixes),
+            writers: Vec::new(),
+            sequence: None,
+        }
+    }
+
+    fn layout<'a>(&self, installed: &'a Installed) -> &'a Layout {
+        let layout = installed.plugin.layouts().named(&self.name);
+        layout.expect("an entry is discarded with its table")
+    }
+}

@@ -1,0 +1,18 @@
+//! Asks before a command destroys something.
+
+use std::io::{self, IsTerminal as _};
+
+use crate::output;
+
+/// Whether the user agrees to an effect; `None` without a terminal.
+pub(crate) async fn ask(effect: &str) -> io::Result<Option<bool>> {
+    if !io::stdin().is_terminal() || !output::notes_are_seen() {
+        return Ok(None);
+    }
+    output::note(&format!("{effect} Continue? Type yes:"));
+    // The connection needs this thread to stay alive.
+    let answer = tokio::task::spawn_blocking(|| io::stdin().lines().next());
+    let answer = answer.await.map_err(io::Error::other)?.transpose()?;
+    let is_yes = |answer: String| answer.trim().eq_ignore_ascii_case("yes");
+    Ok(Some(answer.is_some_and(is_yes)))
+}
