@@ -12,7 +12,7 @@ pub fn escaped(mut error: Error) -> Error {
         .map(|(kind, of)| (kind, of.clone()))
         .collect();
     for (kind, typed) in context {
-        let escape = |text: &String| one_line(text).into_owned();
+        let escape = |text: &String| one_line(&without_password(text)).into_owned();
         let shown = match &typed {
             ContextValue::String(text) => ContextValue::String(escape(text)),
             ContextValue::Strings(texts) => {
@@ -27,4 +27,14 @@ pub fn escaped(mut error: Error) -> Error {
         }
     }
     error
+}
+
+/// Of a URL that may have a password, only the scheme.
+fn without_password(text: &str) -> String {
+    match text.split_once("://") {
+        Some((scheme, rest)) if rest.contains('@') || rest.contains("password=") => {
+            format!("{scheme}://…")
+        }
+        _ => text.into(),
+    }
 }

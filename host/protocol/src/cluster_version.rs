@@ -118,3 +118,7 @@ pub const VERSION_PENDING: u32 = 14;
 pub const VERSION_VERDICTS: u32 = 14;
 /// Endpoints can have rate limits.
 pub const VERSION_RATE_LIMITS: u32 = 14;
+/// Schemas can have decimals and UUIDs, and plugins can import `relations`.
+pub const VERSION_RELATIONS: u32 = 14;
+/// A table can have a key space of its own, so that a migration or an operator can replace it alone.
+pub const VERSION_TABLE_SPACES: u32 = 14;

@@ -40,6 +40,36 @@ pub struct VerifiedNode {
     pub differences: Vec<KeyDifference>,
 }
 
+/// The [table](KeyDifference::table) of a difference between a node's own rows and their totals or references.
+const RELATIONS: &str = "relations";
+
+impl VerifiedNode {
+    /// Notes that a plugin's rows do not match their totals or references.
+    pub fn add_table_problem(&mut self, plugin: String, problem: String) {
+        self.verdict = Verdict::Damaged;
+        self.differences.push(KeyDifference {
+            table: RELATIONS.into(),
+            plugin: Some(plugin),
+            key: problem.into_bytes().into(),
+            kind: DifferenceKind::Value,
+            here: None,
+            there: None,
+        });
+    }
+
+    /// What [`Self::add_table_problem`] has noted. The nodes with the same digest have these problems too.
+    pub fn table_problems(&self) -> impl Iterator<Item = String> {
+        let problems = self.differences.iter().filter(|it| it.table == RELATIONS);
+        problems.map(|it| {
+            format!(
+                "{}: {}",
+                it.plugin.as_deref().unwrap_or_default(),
+                String::from_utf8_lossy(&it.key)
+            )
+        })
+    }
+}
+
 /// The state of a member, compared with the majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -48,7 +78,7 @@ pub enum Verdict {
     Agrees,
     /// Its state differs, or there is no majority.
     Differs,
-    /// Rows on its disk cannot be read, or fail their checksums.
+    /// Rows on its disk cannot be read, fail their checksums, or do not match their totals and references.
     Damaged,
     /// It could be reached and has not answered in time.
     Silent,

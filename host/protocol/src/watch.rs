@@ -234,8 +234,10 @@ impl Watch {
         }
         // One table is renewed under the name `PLUGIN/TABLE/`. No watch includes that change.
         if let Some((plugin, table)) = change.plugin.split_once('/') {
-            let overlaps = |prefix: &[u8]| table.bytes().zip(prefix).all(|(one, other)| one == *other);
-            return self.is_of_plugin(plugin) && matches!(&self.subject, Subject::Keys(prefix) if overlaps(prefix));
+            let overlaps =
+                |prefix: &[u8]| table.bytes().zip(prefix).all(|(one, other)| one == *other);
+            return self.is_of_plugin(plugin)
+                && matches!(&self.subject, Subject::Keys(prefix) if overlaps(prefix));
         }
         let (plugin, database) = database::split(&change.plugin);
         let is_of_these_keys =

@@ -36,10 +36,17 @@ impl Schema {
             .position(|fields| fields.starts_with(&reference.fields) && !fields.iter().any(is_list))
     }
 
-    /// Whether a table has this reference, whatever it does on a deletion.
-    pub fn has_reference(&self, table: &str, reference: &ForeignKey) -> bool {
+    /// Whether the rows of this version certainly keep a reference of the next one. A new default lets rows refer to
+    /// something that have referred to nothing.
+    pub fn ensures(&self, next: &Schema, table: &str, reference: &ForeignKey) -> bool {
+        let default =
+            |schema: &Schema, name: &str| schema.field(schema.table(table)?, name)?.default.clone();
         let mut all = self.table(table).into_iter().flat_map(|it| &it.references);
         all.any(|own| own.is_like(reference))
+            && reference
+                .fields
+                .iter()
+                .all(|name| default(self, name) == default(next, name))
     }
 
     pub(crate) fn validate_relations(&self, table: &Table) -> Result<(), String> {

@@ -59,6 +59,8 @@ pub(crate) struct Fixtures {
     pub(crate) jwt: Option<JwtSettings>,
     /// The versions of the plugin `audited`, in runs with invariants.
     pub(crate) audited: Vec<Arc<[u8]>>,
+    /// The later versions of the plugin `sales`, in runs with references.
+    pub(crate) sales: Vec<Arc<[u8]>>,
     /// The versions of the plugin `beat`, in runs with webhooks and schedules.
     pub(crate) beats: Vec<Arc<[u8]>>,
     /// The directory of its secrets.
@@ -137,6 +139,7 @@ impl Fixtures {
             without_reuse: None,
             jwt: None,
             audited: Vec::new(),
+            sales: Vec::new(),
             beats: Vec::new(),
             webhook_secrets: None,
             directory: directory.to_owned(),

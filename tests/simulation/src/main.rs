@@ -278,6 +278,9 @@ fn run_one(arguments: OneArguments) -> Result<bool> {
     if load.contains(&Chosen::Invariants) {
         workloads::invariants::prepare(&mut fixtures, &arguments.common.plugins)?;
     }
+    if load.contains(&Chosen::References) {
+        workloads::references::prepare(&mut fixtures, &arguments.common.plugins)?;
+    }
     if load.contains(&Chosen::Resets) {
         fixtures.without_reuse = Some(fixtures.engine.with_new_instances().into());
     }

@@ -382,7 +382,14 @@ fn audits_and_verdicts_withstand_faults_and_the_planted_bugs_are_found() {
 
 #[test]
 fn references_and_sums_withstand_faults_and_the_planted_bugs_are_found() {
-    let run = ["--seed", "1", "--load", "references", "--only", "kill,transfer"];
+    let run = [
+        "--seed",
+        "1",
+        "--load",
+        "references",
+        "--only",
+        "kill,transfer",
+    ];
     let outcome = one(&run);
     assert_eq!(outcome["violation"], Value::Null);
     assert_eq!(outcome["counts"]["migrations with references"], 1);

@@ -69,7 +69,12 @@ impl History {
         })?;
         let plugins = present.catalogue();
         let dates = present.view().schema_dates();
-        let mut tally = Tally::begin(present, (&version, component), options, Replay::audit_converted)?;
+        let mut tally = Tally::begin(
+            present,
+            (&version, component),
+            options,
+            Replay::audit_converted,
+        )?;
         (tally.report.checkpoint, tally.report.available) = (checkpoint, available);
         let wanted = calls.len();
         // To repeat the calls, the other version takes over the state as it was before the first of them.

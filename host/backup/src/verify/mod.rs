@@ -100,12 +100,40 @@ impl Verification {
                     _ = join_all(members.iter().map(|it| it.poll(&self.read_by_all))), if !members.is_empty() => None,
                     compared = compared => compared,
                 };
-                if let Some(verified) = compared {
+                if let Some(mut verified) = compared {
+                    self.recount(&mut verified).await?;
                     return Ok(verified);
                 }
                 attempt += 1;
             }
         })
+    }
+
+    /// Checks totals and references against the rows. This node does that for all that agree with it.
+    async fn recount(&self, verified: &mut Verified) -> Result<(), Failure> {
+        let mut nodes = verified.nodes.iter_mut();
+        let Some(own) =
+            nodes.find(|it| it.id == self.replica.id() && it.verdict == Verdict::Agrees)
+        else {
+            return Ok(());
+        };
+        // The thread stops reading when this future is dropped.
+        let read = Arc::new(self.read_by_all.clone());
+        let (wanted, view) = (Arc::downgrade(&read), self.replica.views().latest());
+        let recount =
+            move || view.recount(&|rows| wanted.upgrade().inspect(|it| it.add(rows)).is_some());
+        let failure = |reason: String| {
+            Failure::new(
+                FailureCode::Fault,
+                format!("totals and references are not verified: {reason}"),
+            )
+        };
+        let found = self.replica.config().mode.beside(recount).await;
+        let found = found.ok_or_else(|| failure("the node stops".into()))?;
+        for (plugin, problem) in found.map_err(|fault| failure(fault.to_string()))? {
+            own.add_table_problem(plugin, problem);
+        }
+        Ok(())
     }
 
     async fn compare(

@@ -30,7 +30,11 @@ impl Service {
         let download = match &request {
             Request::Snapshot(SnapshotRequest::Read { id, .. }) => Some(id.clone()),
             Request::WriteRows(request) => super::write_rows::import_of(request),
-            Request::Bulk(change) => Some(format!("{} {}", operation.audit, hostd_protocol::text::shortened(&change.once, 64))),
+            Request::Bulk(change) => Some(format!(
+                "{} {}",
+                operation.audit,
+                hostd_protocol::text::shortened(&change.once, 64)
+            )),
             Request::Feed(query) => Some(query.audit()),
             Request::PluginLogs(_) | Request::PendingTimers { .. } | Request::Profile => {
                 Some(operation.audit.to_string())
@@ -50,7 +54,11 @@ impl Service {
             Err(error) if error.is_still_compiling() => false,
             Err(error) if audit::is_refusal(error) => true,
             Err(_) => operation.is_audited,
-            Ok(Response::Reply(reply)) if download.is_some() && super::write_rows::is_last_step(reply) => true,
+            Ok(Response::Reply(reply))
+                if download.is_some() && super::write_rows::is_last_step(reply) =>
+            {
+                true
+            }
             Ok(_) => {
                 operation.is_audited
                     && download.is_none_or(|id| self.audit.is_download_due(caller, id))

@@ -7,7 +7,8 @@ use hostd_machine::{Fault, View};
 use hostd_protocol::rows::bulk::{BulkChange, Phase, Stepped};
 use hostd_protocol::rows::write::{Purpose, Step, Write, WriteRequest, WriteResponse, Written};
 use hostd_protocol::{
-    CallError, Command, FailureCode, Rejection, RejectionCode, Reply, Response, codec, database, hex,
+    CallError, Command, FailureCode, Rejection, RejectionCode, Reply, Response, codec, database,
+    hex,
 };
 use tokio::time::{Instant, sleep, timeout};
 
@@ -75,18 +76,28 @@ impl Service {
         })
     }
 
-    pub(super) async fn change_bulk(&self, principal: &str, change: Box<BulkChange>) -> Result<Response, CallError> {
+    pub(super) async fn change_bulk(
+        &self,
+        principal: &str,
+        change: Box<BulkChange>,
+    ) -> Result<Response, CallError> {
         if codec::encode(&change).len() > BULK_BYTES_MAX {
             let message = "the names of the plugin and its tables are too long";
             return Err(Rejection::new(RejectionCode::TooLarge, message).into());
         }
         let principal = principal.to_owned();
         let command = Command::Bulk { principal, change };
-        Ok(Response::Reply(self.log_until_decided(command, None).await?))
+        Ok(Response::Reply(
+            self.log_until_decided(command, None).await?,
+        ))
     }
 
     /// Proposes a command again while it has to wait. The batch `next` of its import may follow its first proposal.
-    async fn log_until_decided(&self, command: Command, mut next: Option<Step>) -> Result<Reply, CallError> {
+    async fn log_until_decided(
+        &self,
+        command: Command,
+        mut next: Option<Step>,
+    ) -> Result<Reply, CallError> {
         let last_attempt = Instant::now() + TIMEOUT / 2;
         loop {
             let proposal = self

@@ -276,7 +276,10 @@ impl Machine {
 fn drop_cleared(parts: &[Part<'_>], writes: &mut Writes) {
     if parts.iter().any(|part| part.databases.is_some()) {
         let databases = parts.iter().flat_map(Part::databases);
-        let prefixes: Vec<_> = databases.flat_map(Database::spaces).map(space_prefix).collect();
+        let prefixes: Vec<_> = databases
+            .flat_map(Database::spaces)
+            .map(space_prefix)
+            .collect();
         writes.retain(|key, _| {
             key[0] != Table::Data as u8 || prefixes.iter().any(|prefix| key.starts_with(prefix))
         });

@@ -47,7 +47,10 @@ impl Conversion {
 
     /// Whether a stored key is in one of the new key spaces.
     pub(super) fn has_made(&self, key: &[u8]) -> bool {
-        self.moving.row.spaces().any(|it| key.starts_with(&space_prefix(it)))
+        self.moving
+            .row
+            .spaces()
+            .any(|it| key.starts_with(&space_prefix(it)))
     }
 
     /// Undoes the writes of `own` keys, and takes the rows that `source` has at the `real` ones, with their conversions. The
@@ -69,7 +72,9 @@ impl Conversion {
             let dropping = &mut state.system.running.dropping;
             dropping.retain(|it| old.record.spaces().all(|space| space != it.space));
             for (space, prefixes) in moving.row.partial.iter().flat_map(|it| it.left_behind(old)) {
-                let sweeps = prefixes.iter().map(|it| (indexes::sweep_key(space, it), None));
+                let sweeps = prefixes
+                    .iter()
+                    .map(|it| (indexes::sweep_key(space, it), None));
                 state.write(sweeps.collect(), Revision::default())?;
             }
             state.has_sweeps = indexes::has_sweeps(&state.layers)?;

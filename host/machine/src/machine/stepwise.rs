@@ -106,7 +106,8 @@ impl Replay {
         let both = (self.machine.state.catalogue.get(plugin)).zip(real.catalogue.get(plugin));
         both.is_some_and(|(own, real)| {
             let (one, other) = (&own.databases[0], &real.databases[0]);
-            (one.space, &one.moved) == (other.space, &other.moved) && own.plugin.reads_rows_of(&real.plugin)
+            (one.space, &one.moved) == (other.space, &other.moved)
+                && own.plugin.reads_rows_of(&real.plugin)
         })
     }
 
@@ -155,7 +156,11 @@ impl Replay {
             .collect();
         let is_shared = |key: &Key| !own.own_key(key).is_some_and(|it| is_entry(it.1));
         let followed = if let Some(conversion) = &mut self.conversion {
-            let own_keys = keys.iter().filter(|key| own.own_key(key).is_some()).cloned().collect();
+            let own_keys = keys
+                .iter()
+                .filter(|key| own.own_key(key).is_some())
+                .cloned()
+                .collect();
             keys.retain(|key| is_shared(key) && !conversion.has_made(key));
             conversion.replace(&mut self.machine, own_keys, (&real.layers, keys))
         } else {

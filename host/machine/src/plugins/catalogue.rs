@@ -16,7 +16,8 @@ use hostd_protocol::{
 };
 use hostd_schema::{CommandSpec, Dates, ResolvedCommand, Schema, UnknownFields};
 use hostd_store::{
-    Key, KeyHashes, Layers, Table, Value, decode_first, decode_with, encode, encode_with, prefix_end, space_prefix,
+    Key, KeyHashes, Layers, Table, Value, decode_first, decode_with, encode, encode_with,
+    prefix_end, space_prefix,
 };
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
@@ -218,7 +219,13 @@ impl Record {
         let databases = Some(&self.databases).filter(|all| !all.is_empty());
         let mut row = encode_with(self, databases);
         if self.databases.iter().any(|it| !it.moved.is_empty()) {
-            row.extend(encode(&self.databases.iter().map(|it| &it.moved).collect::<Vec<_>>()));
+            row.extend(encode(
+                &self
+                    .databases
+                    .iter()
+                    .map(|it| &it.moved)
+                    .collect::<Vec<_>>(),
+            ));
         }
         (Table::Catalogue.key(&[name.as_bytes()]), Some(row.into()))
     }
@@ -286,7 +293,10 @@ impl Record {
         for database in self.databases() {
             sum.timers += of(database.timers).timers;
             for space in database.spaces() {
-                sum += Usage { timers: 0, ..of(space) };
+                sum += Usage {
+                    timers: 0,
+                    ..of(space)
+                };
             }
         }
         sum

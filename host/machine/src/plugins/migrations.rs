@@ -77,14 +77,29 @@ impl Partial {
         for one in conversions.filter(|it| transition.from.is_some_and(|from| it.converts(from))) {
             // A table that is joined and goes on is only read.
             let old = one.table.iter().chain(&one.tables);
-            tables.extend(old.filter(|name| transition.is_converted(name)).chain(&one.into));
-            prefixes.extend(one.job.clone().map(|name| Job { name, ..Job::default() }.prefix()));
+            tables.extend(
+                old.filter(|name| transition.is_converted(name))
+                    .chain(&one.into),
+            );
+            prefixes.extend(one.job.clone().map(|name| {
+                Job {
+                    name,
+                    ..Job::default()
+                }
+                .prefix()
+            }));
         }
         for name in tables {
-            let table = hostd_schema::Table { name: name.clone(), ..Default::default() };
+            let table = hostd_schema::Table {
+                name: name.clone(),
+                ..Default::default()
+            };
             prefixes.extend([table.prefix(), table.sequence_key()]);
         }
-        Some(Self { prefixes, is_filling: false })
+        Some(Self {
+            prefixes,
+            is_filling: false,
+        })
     }
 
     /// The key spaces and prefixes of the rows and index entries that it replaces.
@@ -93,7 +108,12 @@ impl Partial {
         for prefix in &self.prefixes {
             let table = installed.plugin.layouts().of_key(prefix);
             let prefixes = table.map_or_else(|| vec![prefix.clone()], |it| prefixes_of(it.0));
-            all.extend(installed.databases.iter().map(|it| (it.space_of(prefix), prefixes.clone())));
+            all.extend(
+                installed
+                    .databases
+                    .iter()
+                    .map(|it| (it.space_of(prefix), prefixes.clone())),
+            );
         }
         all
     }
@@ -180,7 +200,9 @@ impl Migration {
     #[hostd_planted::site("forget-while-checked")]
     pub(crate) fn has_passed(&self, database: usize, key: &[u8]) -> bool {
         let passed = (self.others.database, self.passed.as_deref());
-        self.awaits_verdict() || self.references.is_some() || (!self.is_filling() && (database, Some(key)) <= passed)
+        self.awaits_verdict()
+            || self.references.is_some()
+            || (!self.is_filling() && (database, Some(key)) <= passed)
     }
 
     /// Whether its steps fill the indexes of tables that stay where they are.
@@ -212,7 +234,12 @@ impl Migration {
             return old.to_vec();
         }
         let all = old.iter().zip(self.spaces());
-        all.map(|(old, space)| Database { space, moved: BTreeMap::new(), ..*old }).collect()
+        all.map(|(old, space)| Database {
+            space,
+            moved: BTreeMap::new(),
+            ..*old
+        })
+        .collect()
     }
 
     /// A plugin's databases if the migration ends with the log entry at `index`.
@@ -223,14 +250,17 @@ impl Migration {
         let mut all = old.to_vec();
         for (database, space) in all.iter_mut().zip(self.spaces()) {
             let prefixes = partial.prefixes.iter().cloned();
-            database.moved.extend(prefixes.map(|it| (it, Moved { space, index })));
+            database
+                .moved
+                .extend(prefixes.map(|it| (it, Moved { space, index })));
         }
         all
     }
 
     pub(crate) fn to_row(&self) -> Vec<u8> {
         if let Some(accounting) = &self.accounting {
-            let rest = (self.gate.is_some() || self.partial.is_some() || self.references.is_some()).then_some((self.gate, &self.partial, &self.references));
+            let rest = (self.gate.is_some() || self.partial.is_some() || self.references.is_some())
+                .then_some((self.gate, &self.partial, &self.references));
             return encode_with(&(self, &self.others, accounting), rest.as_ref());
         }
         let others = Some(&self.others).filter(|others| !others.spaces.is_empty());

@@ -71,11 +71,7 @@ pub(crate) fn note(
             continue;
         };
         let is_noted = last.is_some_and(|last| own.starts_with(&last.prefix));
-        let is_own = || {
-            databases
-                .iter()
-                .any(|one| one.own_key(key).is_some())
-        };
+        let is_own = || databases.iter().any(|one| one.own_key(key).is_some());
         if matches!(own, [ROW_TAG | JOB_TAG, ..])
             && !is_noted
             && is_own()
@@ -95,7 +91,12 @@ pub(crate) fn note(
 
 /// Adds the row for the running version's shape of the table with this prefix.
 pub(crate) fn note_table(installed: &Installed, prefix: &[u8], writes: &mut Writes) {
-    for shape in installed.plugin.shapes().iter().filter(|it| it.prefix == prefix) {
+    for shape in installed
+        .plugin
+        .shapes()
+        .iter()
+        .filter(|it| it.prefix == prefix)
+    {
         writes.insert(row_key(installed.id, shape), Some(shape.json.clone()));
     }
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::{
-    VERSION_DATABASES, VERSION_PENDING, VERSION_RELATIONS, VERSION_SCHEMA, VERSION_SETTINGS, VERSION_TABLES,
-    VERSION_TIMESTAMPS,
+    VERSION_DATABASES, VERSION_PENDING, VERSION_RELATIONS, VERSION_SCHEMA, VERSION_SETTINGS,
+    VERSION_TABLES, VERSION_TIMESTAMPS,
 };
 use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::{PluginDescription, codec};
@@ -349,7 +349,9 @@ fn without_relations(exported: &str) -> Option<String> {
         has_any |= property.and_then(|name| object.remove(name)).is_some();
         for (name, value) in object {
             match value {
-                Value::Array(items) => pending.extend(items.iter_mut().map(|it| (name.as_str(), it))),
+                Value::Array(items) => {
+                    pending.extend(items.iter_mut().map(|it| (name.as_str(), it)));
+                }
                 value => pending.push(("", value)),
             }
         }

@@ -9,10 +9,10 @@ use hostd_protocol::outbox::{self, HttpResponse};
 use hostd_protocol::{Access, Outcome, PluginDescription, Rejection, RejectionCode, Reply};
 use hostd_store::{Layers, Writes};
 use serde_bytes::ByteBuf;
-use wasmtime::Store;
 use wasmtime::component::{
     self, ComponentNamedList, InstancePre, Lift, Lower, TypedFunc, WasmList,
 };
+use wasmtime::{AsContextMut as _, Store};
 
 use super::errors::{is_recoverable, loses_fuel, sort, sorted};
 use super::host::{
@@ -30,6 +30,7 @@ use crate::Fault;
 use crate::data::keyspace::databases::Selection;
 use crate::data::keyspace::prefetch::KeyPatterns;
 use crate::data::tables::Scratch;
+use crate::data::tables::imports::follow_references;
 use crate::outbox::imports::{Response, Undelivered};
 
 /// Bytes that may be copied out of a guest for one call, so that a list whose items all point at
@@ -66,8 +67,8 @@ pub(crate) struct Finished {
     /// With that of its callees.
     pub(crate) fuel: u64,
     pub(super) callees_fuel: u64,
-    /// With those of its callees. Only profiles use it.
-    pub(super) rows_read: u64,
+    /// With those of its callees. No outcome depends on it.
+    pub(crate) rows_read: u64,
     /// Whether it has failed in a way that ends the whole command, if it is a nested call.
     pub(super) is_fatal: bool,
     /// The task's, after its nested calls.
@@ -430,7 +431,7 @@ impl Instance {
             .set_fuel(fuel_max.saturating_sub(handed.bytes as u64))
             .expect("the engine consumes fuel");
         let has_started = started.is_ok();
-        let result = started.and_then(|()| {
+        let mut result = started.and_then(|()| {
             let Some(mut image) = self.image.take_if(|_| !handed.is_shared) else {
                 self.attach_buffer(cluster_version)?;
                 return call(self);
@@ -439,6 +440,13 @@ impl Instance {
             self.image = Some(image);
             result
         });
+        if !self.store.data().layouts.links().is_empty() && matches!(result, Ok(Ok(_))) {
+            result = match follow_references(self.store.as_context_mut()) {
+                Ok(Ok(())) => result,
+                Ok(Err(rejection)) => Ok(Err(rejection)),
+                Err(error) => Err(error),
+            };
+        }
         let left = match &result {
             _ if !has_started => 0,
             Err(error) if cluster_version >= VERSION_TRAP_FUEL && loses_fuel(error) => 0,
@@ -447,6 +455,9 @@ impl Instance {
         let mut fuel = fuel_max - left;
 
         let HostState { scope, scratch, .. } = self.store.data_mut();
+        if !scratch.moved.is_empty() {
+            scratch.moved.clear();
+        }
         let rows_read = scope.rows_read.take() + std::mem::take(&mut scratch.rows_read);
         let task = scope
             .task

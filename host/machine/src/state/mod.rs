@@ -273,15 +273,16 @@ impl State {
         let counts_moved = !self.has_sweeps;
         let shared = databases.map(|all| {
             move |number, usage| {
-                all.iter()
-                    .find_map(|one: &Database| {
-                        let moved = || (counts_moved && one.has_space(number)).then_some(usage);
-                        one.share(number, usage).or_else(moved)
-                    })
+                all.iter().find_map(|one: &Database| {
+                    let moved = || (counts_moved && one.has_space(number)).then_some(usage);
+                    one.share(number, usage).or_else(moved)
+                })
             }
         });
         // A single database has a quota for each of its numbers.
-        let is_shared = databases[0].len() > 1 || !databases[0][0].moved.is_empty() || databases[0] != databases[1];
+        let is_shared = databases[0].len() > 1
+            || !databases[0][0].moved.is_empty()
+            || databases[0] != databases[1];
         let shared = is_shared.then_some(shared);
         usage::over_quota(&self.system.running.usage, &counted.usage, shared, limits)
     }
@@ -340,7 +341,10 @@ impl State {
             let tables = installed.plugin.schema().tables.iter();
             let layouts = tables.filter_map(|table| installed.plugin.layouts().named(&table.name));
             for (layout, order) in layouts.flat_map(|it| std::iter::repeat(it).zip(&it.orders)) {
-                let spaces = installed.databases.iter().map(|it| it.space_of(layout.prefix()).to_be_bytes());
+                let spaces = installed
+                    .databases
+                    .iter()
+                    .map(|it| it.space_of(layout.prefix()).to_be_bytes());
                 prefixes.extend(spaces.map(|space| Table::Data.key(&[&space, &order.prefix])));
             }
         }

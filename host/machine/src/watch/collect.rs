@@ -191,9 +191,17 @@ impl Collector {
                 renewed = true;
                 self.running.push(&installed.name, Written::Renewed);
             } else if let Some(now) = now {
-                for part in now.plugin.watched().iter().filter(|it| has_moved(&it.prefix, installed, now)) {
+                for part in now
+                    .plugin
+                    .watched()
+                    .iter()
+                    .filter(|it| has_moved(&it.prefix, installed, now))
+                {
                     renewed = true;
-                    let table = part.rows.as_ref().and_then(|_| str::from_utf8(&part.shown).ok());
+                    let table = part
+                        .rows
+                        .as_ref()
+                        .and_then(|_| str::from_utf8(&part.shown).ok());
                     let name = format!("{}/{}", now.name, table.unwrap_or_default());
                     self.running.push(&name.into(), Written::Renewed);
                 }
@@ -273,10 +281,15 @@ impl Collector {
 /// Whether any keys with the prefix `shown` have got another key space.
 fn has_moved(shown: &[u8], before: &Installed, now: &Installed) -> bool {
     let is_shown = |prefix: &[u8]| shown.starts_with(prefix) || prefix.starts_with(shown);
-    before.databases.iter().zip(&*now.databases).any(|(old, new)| {
-        let mut moved = new.moved.iter();
-        old.space == new.space && moved.any(|(prefix, to)| old.moved.get(prefix) != Some(to) && is_shown(prefix))
-    })
+    before
+        .databases
+        .iter()
+        .zip(&*now.databases)
+        .any(|(old, new)| {
+            let mut moved = new.moved.iter();
+            old.space == new.space
+                && moved.any(|(prefix, to)| old.moved.get(prefix) != Some(to) && is_shown(prefix))
+        })
 }
 
 impl Unsaved {

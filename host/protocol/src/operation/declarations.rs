@@ -226,7 +226,9 @@ impl Request {
             Self::ChangeSettings(change) => settings(change),
             Self::ChangeTimers(change) => timers(change),
             Self::CancelJobs(jobs) => cancel_jobs(jobs),
-            Self::KeptRows => declare(Administer, Read, "table kept").since(BULK).unaudited(),
+            Self::KeptRows => declare(Administer, Read, "table kept")
+                .since(BULK)
+                .unaudited(),
             Self::Bulk(change) => bulk(change),
             Self::ChangeOutbox(change) => outbox(change),
             Self::Migration { request, .. } => match &**request {

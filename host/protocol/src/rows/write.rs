@@ -17,6 +17,10 @@ pub const PARTS_MAX: usize = 4096;
 pub const ROW_CHANGED: &str = "row_changed";
 /// The code for a key, or for values of a unique index, that another row has.
 pub const DUPLICATE: &str = "duplicate";
+/// The code for a row that refers to one that does not exist.
+pub const MISSING_REFERENCE: &str = "missing_reference";
+/// The code for a row that cannot be deleted, because another one refers to it.
+pub const STILL_REFERENCED: &str = "still_referenced";
 /// The code for rows that were encoded for another type of their table.
 pub const TABLE_CHANGED: &str = "table_changed";
 /// The code for a batch of an import that has overtaken an earlier one.

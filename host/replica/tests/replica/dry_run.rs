@@ -72,7 +72,12 @@ async fn a_dry_run_leaves_out_the_calls_from_before_duplicates_were_repaired() {
         component: fixture("orders"),
     };
     replica.write(install, soon()).await.unwrap().unwrap();
-    for line in ["place ada 1 a@x", "place bob 2 a@x", "remove-order 2", "note later"] {
+    for line in [
+        "place ada 1 a@x",
+        "place bob 2 a@x",
+        "remove-order 2",
+        "note later",
+    ] {
         let words: Vec<_> = line.split(' ').collect();
         call(&replica, words[0], &words[1..]).await.unwrap();
     }
@@ -80,5 +85,9 @@ async fn a_dry_run_leaves_out_the_calls_from_before_duplicates_were_repaired() {
     let trial = replays.with_history(move |it| it.dry_run(&next, 2, UpgradeOptions::default()));
     let run = trial.await.unwrap().run.calls.unwrap();
     assert_eq!((run.calls, run.available, run.differing), (1, 4, 0));
-    assert!(run.takes_over.ends_with("leaves out 1 of the calls"), "{}", run.takes_over);
+    assert!(
+        run.takes_over.ends_with("leaves out 1 of the calls"),
+        "{}",
+        run.takes_over
+    );
 }

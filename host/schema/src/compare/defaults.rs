@@ -3,7 +3,7 @@
 use super::difference::{Difference, Encoding, differences};
 use super::{Report, Severity, Upgrade};
 use crate::paths::Typed;
-use crate::{Schema, Table, Type};
+use crate::{Schema, Table, Type, Variant};
 
 /// The paths of the fields that a writer may have left out, and for which the running version has defaults.
 pub(super) fn defaulted(written: Typed<'_>, running: Typed<'_>) -> Vec<String> {
@@ -54,6 +54,41 @@ impl Upgrade<'_> {
         Some((last, &last.table(&table.name)?.row))
     }
 
+    /// A variant of a field's enum to which the next version gives another rank.
+    fn reordered<'s>(
+        &self,
+        schema: &'s Schema,
+        [table, next]: [&'s Table; 2],
+        name: &str,
+    ) -> Option<&'s Variant> {
+        let old = schema.without_option(&schema.field(table, name)?.ty).0;
+        let new = self.next.without_option(&self.next.field(next, name)?.ty).0;
+        let (Type::Enum(old), Type::Enum(new)) = (old, new) else {
+            return None;
+        };
+        old.iter().find(|old| {
+            new.iter()
+                .any(|it| it.name == old.name && it.rank != old.rank)
+        })
+    }
+
+    /// Outside the primary key, another order changes only the results of queries.
+    pub(super) fn compare_orders(
+        &self,
+        running: &Schema,
+        tables: [&Table; 2],
+        report: &mut Report,
+    ) {
+        for field in running.row_fields(tables[0]) {
+            if !tables[0].key.contains(&field.name)
+                && self.reordered(running, tables, &field.name).is_some()
+            {
+                let place = format!("table {}, field {}", tables[0].name, field.name);
+                report.add(Severity::Safe, place, "sorts in another way", "");
+            }
+        }
+    }
+
     /// Rows are stored under the ranks of their primary keys.
     pub(super) fn compare_ranks(
         &self,
@@ -63,15 +98,8 @@ impl Upgrade<'_> {
         report: &mut Report,
     ) {
         for name in &table.key {
-            if let Some((old, new)) = writer.field(table, name).zip(self.next.field(next, name))
-                && let Type::Enum(old) = writer.resolve(&old.ty)
-                && let Type::Enum(new) = self.next.resolve(&new.ty)
-                && (old.iter()).any(|old| {
-                    new.iter()
-                        .any(|it| it.name == old.name && it.rank != old.rank)
-                })
-            {
-                let keep = match old[0].rank {
+            if let Some(old) = self.reordered(writer, [table, next], name) {
+                let keep = match old.rank {
                     Some(_) => "keep the order of its variants, with new ones at the end",
                     None => self.language.sort_by_name(),
                 };

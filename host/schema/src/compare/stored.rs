@@ -282,6 +282,7 @@ impl Upgrade<'_> {
                 continue;
             };
             compare_relations([before, table], report);
+            self.compare_orders(running, [before, table], report);
             let changes = [
                 (table, before, "is new, and is filled while writes go on"),
                 (before, table, "is removed, and its entries are deleted"),

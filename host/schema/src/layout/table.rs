@@ -262,6 +262,28 @@ impl Layout {
         row.into()
     }
 
+    /// Adds to the [projected](project) row at `start` the defaults of the wanted fields that it lacks. Returns the steps that
+    /// this took: about one for each instruction.
+    pub fn complete(&self, tags: &[u8], out: &mut Vec<u8>, start: usize) -> Result<usize, Invalid> {
+        if !self.has_defaults {
+            return Ok(0);
+        }
+        let (mut fields, end) = (Fields::default(), out.len());
+        self.split(&out[start..], &mut fields)?;
+        for (member, place) in self.members().iter().zip(fields.0) {
+            if let (Some(default), None) = (&member.default, place)
+                && tags.as_chunks().0.contains(&member.tag)
+            {
+                out.extend(member.tag);
+                value::push_child(out, |out| {
+                    out.extend_from_slice(default);
+                    Ok(())
+                })?;
+            }
+        }
+        Ok(self.columns.len() * tags.len() + out.len() - end)
+    }
+
     /// Finds the fields of a row.
     pub fn split(&self, row: &[u8], fields: &mut Fields) -> Result<(), Invalid> {
         let members = self.members();

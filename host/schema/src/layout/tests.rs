@@ -127,12 +127,38 @@ fn a_cursor_without_an_index_is_still_taken() {
 /// A table `t` with these further properties.
 fn related(mut table: Value) -> Result<Schema, String> {
     let fields = json!({"id": "u8", "text": {"option": "text"}, "items": {"list": "u8"}, "amount": {"option": "i8"}});
-    let fields = fields.as_object().unwrap().iter().map(|(name, ty)| json!({"name": name, "type": ty}));
+    let fields = fields
+        .as_object()
+        .unwrap()
+        .iter()
+        .map(|(name, ty)| json!({"name": name, "type": ty}));
     table["row"] = json!({"record": fields.collect::<Value>()});
     (table["name"], table["key"]) = (json!("t"), json!(["id"]));
-    let mut schema: Schema = serde_json::from_value(json!({"declared": true, "tables": [table]})).unwrap();
+    let mut schema: Schema =
+        serde_json::from_value(json!({"declared": true, "tables": [table]})).unwrap();
     schema.index_references();
     schema.with_host_tables()
+}
+
+#[test]
+fn a_new_default_is_projected_and_its_reference_is_checked_again() {
+    let old = related(json!({"references": [{"fields": ["amount"], "table": "t"}]})).unwrap();
+    let json = serde_json::to_string(&old)
+        .unwrap()
+        .replace(r#"{"option":"i8"}"#, r#""i8","default":"07""#);
+    let new: Arc<Schema> = Arc::new(serde_json::from_str(&json).unwrap());
+    let reference = &old.tables[0].references[0];
+    assert!(new.ensures(&new, "t", reference) && !old.ensures(&new, "t", reference));
+    let (layouts, [id, amount]) = (Layouts::new(&new), ["id", "amount"].map(crate::value::tag));
+    let field = |value| [&amount[..], &[1, value]].concat();
+    for (tags, mut row, expected) in [
+        (id, vec![], vec![]),
+        (amount, vec![], field(7)),
+        (amount, field(1), field(1)),
+    ] {
+        layouts.all()[0].complete(&tags, &mut row, 0).unwrap();
+        assert_eq!(row, expected);
+    }
 }
 
 #[test]
@@ -143,8 +169,14 @@ fn mistaken_references_and_totals_are_explained() {
         (reference(json!(["amount"]), "u", "refuse"), "no table `u`"),
         (reference(json!([]), "t", "refuse"), "one field for each"),
         (reference(json!(["x"]), "t", "refuse"), "no field `x`"),
-        (reference(json!(["items"]), "t", "refuse"), "the type of `id`"),
-        (reference(json!(["id"]), "t", "absent"), "cannot become absent"),
+        (
+            reference(json!(["items"]), "t", "refuse"),
+            "the type of `id`",
+        ),
+        (
+            reference(json!(["id"]), "t", "absent"),
+            "cannot become absent",
+        ),
         (totals(json!({"depth": 2})), "at most 1"),
         (totals(json!({"sums": ["text"]})), "cannot sum `text`"),
     ] {
@@ -154,7 +186,10 @@ fn mistaken_references_and_totals_are_explained() {
     let mut table = reference(json!(["amount"]), "t", "absent");
     for (last, indexes) in [("text", 1), ("items", 2)] {
         table["indexes"] = json!([{"name": "i", "fields": ["amount", last]}]);
-        assert_eq!(related(table.clone()).unwrap().tables[0].indexes.len(), indexes);
+        assert_eq!(
+            related(table.clone()).unwrap().tables[0].indexes.len(),
+            indexes
+        );
     }
 }
 

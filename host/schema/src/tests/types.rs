@@ -172,6 +172,16 @@ fn a_primary_key_takes_new_variants_only_at_the_end() {
 }
 
 #[test]
+fn another_order_of_variants_is_reported() {
+    let [old, new] = ["ab", "ba"].map(|names| table(ordered(names)));
+    let found = lines(&upgrade(&old, &new, &parts(&[&old])));
+    assert!(
+        found.contains(&"Safe: table t, field x sorts in another way".into()),
+        "{found:?}"
+    );
+}
+
+#[test]
 fn a_default_stays_while_rows_may_lack_its_field() {
     let (none, five, seven) = (table(Value::Null), cents("05"), cents("07"));
     let required = table(json!({"type": {"decimal": 2}}));

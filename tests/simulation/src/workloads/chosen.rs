@@ -10,7 +10,7 @@ use clap::ValueEnum;
 
 use super::{
     Workload, billing, calls, declared_limits, end_users, floods, handovers, invariants, live,
-    outbox, resets, runaways, settings, tables, timers, transactions, triggers,
+    outbox, references, resets, runaways, settings, tables, timers, transactions, triggers,
 };
 use crate::world::{CLIENTS, World};
 
@@ -49,6 +49,8 @@ pub(crate) enum Chosen {
     Billing,
     /// Audits, and migrations that keep or break an invariant
     Invariants,
+    /// References, counts and sums beside a model, over an upgrade and a migration
+    References,
 }
 
 impl Chosen {
@@ -90,6 +92,7 @@ impl Chosen {
             Self::Runaways => "runaways",
             Self::Billing => "billing",
             Self::Invariants => "invariants",
+            Self::References => "references",
         }
     }
 
@@ -100,6 +103,7 @@ impl Chosen {
             Self::Outbox => Ok(vec![plugins.join("sender.wasm")]),
             Self::Billing => Ok(vec![plugins.join("billing.wasm")]),
             Self::Tables => Ok(vec![plugins.join("purses.wasm")]),
+            Self::References => Ok(vec![plugins.join("sales-loose.wasm")]),
             Self::Settings => Ok(vec![plugins.join("tariff.wasm")]),
             Self::Floods
             | Self::Live
@@ -153,6 +157,10 @@ impl Chosen {
             Self::Invariants => (
                 Arc::new(invariants::Invariants::new(world)),
                 invariants::OPERATOR..=invariants::OPERATOR + 1,
+            ),
+            Self::References => (
+                Arc::new(references::References::new(world)),
+                references::WRITER..=references::WRITER + 1,
             ),
             Self::Live => (Arc::new(live::Live::new(world)), live::WRITERS),
             Self::Handovers => (

@@ -46,7 +46,7 @@ pub(super) struct Invariants {
 }
 
 /// Repeats a request until the cluster has decided it.
-async fn insist<T, F>(mut request: impl FnMut() -> F) -> Result<T, CallError>
+pub(super) async fn insist<T, F>(mut request: impl FnMut() -> F) -> Result<T, CallError>
 where
     F: Future<Output = Result<T, CallError>>,
 {

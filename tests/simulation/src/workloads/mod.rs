@@ -19,6 +19,7 @@ mod locks;
 mod mirrors;
 mod outbox;
 mod pipelines;
+pub(crate) mod references;
 mod registers;
 mod resets;
 pub(crate) mod resp;

@@ -267,27 +267,52 @@ impl Tables {
         let client = &user.client;
         let change = |action| client.change_tables(PURSES, action, drop);
         let purse = json!({"id": to, "coins": (0..COINS).collect::<Vec<_>>()});
-        let part = self.read(client).await?.part(PURSES, &purse, Expect::Absent);
-        let tables = vec![Staged { table: PURSES.into(), sequence: None }];
-        let id = change(Action::Begin { tables, content: [0; 16], total: 1 }).await?.revision;
+        let part = self
+            .read(client)
+            .await?
+            .part(PURSES, &purse, Expect::Absent);
+        let tables = vec![Staged {
+            table: PURSES.into(),
+            sequence: None,
+        }];
+        let id = change(Action::Begin {
+            tables,
+            content: [0; 16],
+            total: 1,
+        })
+        .await?
+        .revision;
         let mut importer = client.importer(first_step(id, 1));
         importer.send(vec![part]).await?;
         let staged = importer.finish().await?.revision;
-        let id = change(Action::Swap { id, only_if_empty: false }).await?.revision;
+        let id = change(Action::Swap {
+            id,
+            only_if_empty: false,
+        })
+        .await?
+        .revision;
         if coin.is_multiple_of(2) {
-            user.call("purses.give", &["0", &coin.to_string()], None).await;
+            user.call("purses.give", &["0", &coin.to_string()], None)
+                .await;
         }
         let revisions = self.read(client).await?.revisions;
-        self.check(revisions.values().all(|it| *it == staged || *it > id), || format!("a purse has outlasted the swap at {id}"));
+        self.check(
+            revisions.values().all(|it| *it == staged || *it > id),
+            || format!("a purse has outlasted the swap at {id}"),
+        );
         let revert = |later| change(Action::Revert { id, later });
         if revert(LaterWrites::Refuse).await.is_ok() {
-            self.check(revisions.values().all(|it| *it == staged), || format!("the revert of {id} has lost a later write"));
+            self.check(revisions.values().all(|it| *it == staged), || {
+                format!("the revert of {id} has lost a later write")
+            });
         } else {
             revert(LaterWrites::Displace).await?;
         }
         user.counters.add("replacements taken back", 1);
         let revisions = self.read(client).await?.revisions;
-        self.check(revisions.values().all(|it| *it != staged), || format!("a purse has outlasted the revert of {id}"));
+        self.check(revisions.values().all(|it| *it != staged), || {
+            format!("a purse has outlasted the revert of {id}")
+        });
         Ok(())
     }
 
@@ -296,15 +321,32 @@ impl Tables {
         let (client, state) = (&user.client, self.read(&user.client).await?);
         let first = lock(&self.receipts).len();
         lock(&self.receipts).extend([None; 2]);
-        let step = Step { id: (first as u128 + 1).to_le_bytes(), total: 2, ..Step::default() };
+        let step = Step {
+            id: (first as u128 + 1).to_le_bytes(),
+            total: 2,
+            ..Step::default()
+        };
         let mut importer = client.importer(step);
         for id in first..first + 2 {
-            importer.send(vec![state.part("receipts", &json!({"id": id}), Expect::Absent)]).await?;
+            importer
+                .send(vec![state.part(
+                    "receipts",
+                    &json!({"id": id}),
+                    Expect::Absent,
+                )])
+                .await?;
         }
         importer.finish().await?;
         let kept = client.kept_rows().await?;
-        if let Some(id) = kept.iter().find(|it| it.import.id == step.id).map(|it| it.id) {
-            let revert = Action::Revert { id, later: LaterWrites::Refuse };
+        if let Some(id) = kept
+            .iter()
+            .find(|it| it.import.id == step.id)
+            .map(|it| it.id)
+        {
+            let revert = Action::Revert {
+                id,
+                later: LaterWrites::Refuse,
+            };
             client.change_tables(PURSES, revert, drop).await?;
             lock(&self.receipts)[first..first + 2].fill(Some(false));
             user.counters.add("imports taken back", 1);

@@ -98,7 +98,9 @@ impl Inquiry<'_> {
         self.source
             .announce("trying the upgrade on the newest state");
         let mut shadowing = Shadowing {
-            tally: Tally::begin(newest, (&candidate, component), options, |it, name| it.view().audit(name))?,
+            tally: Tally::begin(newest, (&candidate, component), options, |it, name| {
+                it.view().audit(name)
+            })?,
             inquiry: self,
             components: [&present, component],
             running,

@@ -251,7 +251,9 @@ impl<'a, 'b> Tracker<'a, 'b> {
     /// The row in a state.
     fn read(&mut self, view: &View) -> Result<State> {
         let (plugins, query) = (self.inquiry.hiding(view.shared_catalogue()), self.query);
-        let Some(rows) = plugins.stored_key(&self.plugin, &hostd_schema::table_prefix(&query.table)) else {
+        let Some(rows) =
+            plugins.stored_key(&self.plugin, &hostd_schema::table_prefix(&query.table))
+        else {
             return Ok(State::default());
         };
         // A removed plugin keeps its rows.

@@ -81,17 +81,32 @@ impl Database {
     }
 
     /// Where the keys from `start` on and before `end` are stored, in their order.
-    pub(crate) fn ranges(&self, layouts: &Layouts, start: &[u8], end: Option<&[u8]>) -> Vec<StoredRange> {
+    pub(crate) fn ranges(
+        &self,
+        layouts: &Layouts,
+        start: &[u8],
+        end: Option<&[u8]>,
+    ) -> Vec<StoredRange> {
         let is_before_end = |key: &[u8]| end.is_none_or(|end| key < end);
         let mut moved: Vec<(&[u8], u32)> = Vec::new();
         if start.first() <= Some(&SEQUENCE_TAG) && is_before_end(&[JOB_TAG]) {
-            moved.extend(self.moved.iter().map(|(prefix, it)| (&prefix[..], it.space)));
+            moved.extend(
+                self.moved
+                    .iter()
+                    .map(|(prefix, it)| (&prefix[..], it.space)),
+            );
             for table in layouts.all() {
                 if let Some(it) = self.moved.get(table.prefix()) {
-                    moved.extend(table.orders[1..].iter().map(|index| (&index.prefix[..], it.space)));
+                    moved.extend(
+                        table.orders[1..]
+                            .iter()
+                            .map(|index| (&index.prefix[..], it.space)),
+                    );
                 }
             }
-            moved.retain(|(prefix, _)| is_before_end(prefix) && (start < *prefix || start.starts_with(prefix)));
+            moved.retain(|(prefix, _)| {
+                is_before_end(prefix) && (start < *prefix || start.starts_with(prefix))
+            });
             moved.sort_unstable();
         }
         let (mut ranges, mut next) = (Vec::new(), start.to_vec());
@@ -131,8 +146,15 @@ mod tests {
     #[test]
     fn ranges_have_each_key_once_in_order_and_nothing_that_was_left_behind() {
         let mut database = Database::new(2);
-        for (prefix, space) in [(b"\x05j\0\0", 1), (b"\x06a\0\0", 3), (b"\x06c\0\0", 2), (b"\x08a\0\0", 3)] {
-            database.moved.insert(prefix.to_vec(), Moved { space, index: 0 });
+        for (prefix, space) in [
+            (b"\x05j\0\0", 1),
+            (b"\x06a\0\0", 3),
+            (b"\x06c\0\0", 2),
+            (b"\x08a\0\0", 3),
+        ] {
+            database
+                .moved
+                .insert(prefix.to_vec(), Moved { space, index: 0 });
         }
         let keys: [(&[u8], u32); 9] = [
             (b"", 2),
@@ -146,14 +168,25 @@ mod tests {
             (b"\xff", 2),
         ];
         let stored = |(key, space): (&[u8], u32)| [&space_prefix(space), key].concat();
-        let all: Vec<_> = (1..=3).flat_map(|space| keys.map(|it| stored((it.0, space)))).collect();
+        let all: Vec<_> = (1..=3)
+            .flat_map(|space| keys.map(|it| stored((it.0, space))))
+            .collect();
         for key in &all {
-            assert_eq!(database.own_key(key).is_some(), keys.map(stored).contains(key));
+            assert_eq!(
+                database.own_key(key).is_some(),
+                keys.map(stored).contains(key)
+            );
         }
         for first in 0..keys.len() {
             for end in 0..=keys.len() {
-                let ranges = database.ranges(&Layouts::default(), keys[first].0, keys.get(end).map(|it| it.0));
-                let found = ranges.iter().flat_map(|(start, end)| all.iter().filter(move |it| (start..end).contains(it)));
+                let ranges = database.ranges(
+                    &Layouts::default(),
+                    keys[first].0,
+                    keys.get(end).map(|it| it.0),
+                );
+                let found = ranges.iter().flat_map(|(start, end)| {
+                    all.iter().filter(move |it| (start..end).contains(it))
+                });
                 let expected = keys.into_iter().take(end).skip(first).map(stored);
                 assert!(found.cloned().eq(expected), "{first}..{end}");
             }

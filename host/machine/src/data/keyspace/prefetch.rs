@@ -59,7 +59,11 @@ impl KeyPatterns {
                 let number = &mut [0; 8];
                 let argument = arguments.get(pattern.argument);
                 if let Some(part) = argument.and_then(|it| in_key(it, pattern.is_binary, number)) {
-                    data_key(&mut key, database.space_of(&pattern.prefix), &pattern.prefix);
+                    data_key(
+                        &mut key,
+                        database.space_of(&pattern.prefix),
+                        &pattern.prefix,
+                    );
                     pattern.fit_prefix(&mut key, part.len());
                     key.extend_from_slice(part);
                     key.extend_from_slice(&pattern.suffix);
@@ -133,7 +137,11 @@ mod tests {
         let keys: Vec<Key> = keys.iter().copied().map(Key::from).collect();
         patterns.learn(&words(call), &keys);
         let [mut predicted, mut rows] = [0; 2].map(KeyHashes::with_capacity);
-        patterns.predict(&Database::new(3), [&words(next)[..]].into_iter(), &mut predicted);
+        patterns.predict(
+            &Database::new(3),
+            [&words(next)[..]].into_iter(),
+            &mut predicted,
+        );
         for key in expected {
             let mut row = Vec::new();
             data_key(&mut row, 3, key);

@@ -1,5 +1,7 @@
 //! What one operation on tables works on, and its reads by key.
 
+use std::collections::BTreeSet;
+
 use hostd_protocol::{Limits, Rejection};
 use hostd_schema::{Fields, Layout};
 use hostd_store::{Key, KeyHashes, Layers, Value, Writes};
@@ -9,6 +11,9 @@ use crate::Fault;
 
 /// Fuel of finding or writing one key, on top of the bytes of key and value. Fixed by the cluster version.
 pub(super) const KEY_FUEL: usize = 300;
+/// Fuel of each key of a range, on top of its bytes, and of stepping over a removed one.
+pub(super) const STEP_FUEL: usize = 64;
+pub(super) const REMOVED_FUEL: usize = 16;
 
 /// More rows would push each other out of the processor's cache.
 const PREFETCHED_MAX: usize = 256;
@@ -34,6 +39,8 @@ pub(crate) struct Scratch {
     pub(super) removed: Vec<Key>,
     /// Each with the number of its index, if no other row may have it.
     pub(super) added: Vec<(Key, Option<usize>)>,
+    /// The former keys of the rows that the running command has given new ones.
+    pub(crate) moved: BTreeSet<Key>,
     /// The first rows of the running query.
     pub(super) scanned: Vec<(Key, Value)>,
     /// Rows that were asked for by key or passed by queries, for the usage metrics.

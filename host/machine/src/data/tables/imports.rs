@@ -1,11 +1,11 @@
-//! The import `wit/tables.wit`: rows, indexes and sequences.
+//! The imports `wit/tables.wit` and `wit/relations.wit`: rows, indexes, sequences and references.
 
 use std::sync::Arc;
 
 use hostd_protocol::Access::{self, Read, Write};
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::Layout;
-use hostd_store::{Value, space_prefix};
+use hostd_store::Value;
 use wasmtime::component::{ComponentType, Lift, WasmList};
 
 use crate::data::tables::{Mode, Stop, Tables};
@@ -36,6 +36,21 @@ pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
     add_reads(interface)?;
     add_queries(interface)?;
     add_writes(interface)
+}
+
+/// Links `wit/relations.wit`.
+pub(crate) fn add_relations(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
+    interface.func_wrap("require", |mut store, (): ()| charge(&mut store, 0))?;
+    interface.func_wrap("sum", |mut store, query: (u32, u32, Bytes, Bytes)| {
+        let (table, index, conditions, field) = query;
+        let lists = [conditions, field];
+        run(&mut store, Read, table, lists, |tables, table, lists| {
+            let ([conditions, field], mut sum) = (lists, Vec::new());
+            let selection = tables.select(table, index, conditions, &[])?;
+            hostd_schema::push_integer(tables.sum(&selection, field)?, &mut sum);
+            Ok(sum)
+        })
+    })
 }
 
 fn add_reads(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
@@ -168,6 +183,44 @@ fn add_writes(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
             Ok(tables.advance_sequence(table, |last| last.checked_add(1))? as u64)
         })
     })
+}
+
+/// Ends a call that has succeeded: adds its cascades to its writes, and rejects it if those would leave an orphan.
+pub(crate) fn follow_references(mut store: Store<'_>) -> wasmtime::Result<Result<(), Rejection>> {
+    let fuel = store.get_fuel()?;
+    let HostState {
+        scope,
+        layouts,
+        scratch,
+        ..
+    } = store.data_mut();
+    // A migration's rows are checked when all are written.
+    let Some(task) =
+        (scope.task.as_deref_mut()).filter(|it| !it.migrating && !scope.writes.is_empty())
+    else {
+        return Ok(Ok(()));
+    };
+    let mut tables = Tables {
+        space: [0; 5],
+        layers: &mut task.layers,
+        writes: &mut scope.writes,
+        limits: &task.limits,
+        fuel,
+        scratch,
+    };
+    let followed = task.databases.all.iter().try_for_each(|database| {
+        let space_of = |table: &Layout| database.table_space(table);
+        tables.cascade(layouts, &space_of)?;
+        let broken = tables.broken(layouts, &space_of, 1)?.pop();
+        broken.map_or(Ok(()), |it| Err(Stop::Refused(it.refusal)))
+    });
+    let fuel = tables.fuel;
+    store.set_fuel(fuel)?;
+    match followed {
+        Ok(()) => Ok(Ok(())),
+        Err(Stop::Refused(rejection)) => Ok(Err(rejection)),
+        Err(stop) => Err(ends_command(stop)),
+    }
 }
 
 /// Reads a row. The lists are its key and the wanted fields.
@@ -321,7 +374,7 @@ fn run<T, L: List, const N: usize>(
         .by_id(table)
         .ok_or_else(|| trapped("the plugin used a table that its schema does not list"))?;
     let mut tables = Tables {
-        space: space_prefix(task.databases.get().space),
+        space: task.databases.get().table_space(table),
         layers: &mut task.layers,
         writes: &mut scope.writes,
         limits: &task.limits,

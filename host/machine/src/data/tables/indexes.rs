@@ -5,11 +5,12 @@
 //!
 //! It must not know: migrations, and when a version takes over.
 
-use hostd_schema::{Dates, INDEX_TAG, Index, Layouts, Schema};
+use hostd_schema::{Dates, Fields, INDEX_TAG, Index, Layouts, Schema};
 use hostd_store::{
     Key, Layers, Span, Table, Value, Writes, decode, encode, prefix_end, space_prefix,
 };
 
+use super::totals::{self, Deltas};
 use crate::Fault;
 
 /// Entries that one step of a sweep deletes. Fixed by the cluster version.
@@ -40,6 +41,12 @@ impl<'a> Indexes<'a> {
     pub(crate) fn without(mut self, others: &[Prefix]) -> Self {
         self.all
             .retain(|(table, index)| !others.contains(&table.index_prefix(index)));
+        self
+    }
+
+    /// Those of some tables.
+    pub(crate) fn of_tables(mut self, is_wanted: impl Fn(&hostd_schema::Table) -> bool) -> Self {
+        self.all.retain(|(table, _)| is_wanted(table));
         self
     }
 
@@ -77,10 +84,11 @@ impl<'a> Indexes<'a> {
         bounds: (u32, u64),
         rows: &Writes,
     ) -> Result<Result<Writes, String>, Fault> {
-        // A row's old entry is its new one. Removing it first only decides in which order an error names two duplicates.
-        let is_unique = self.all.iter().any(|(_, index)| index.unique);
+        // A row's old entry is its new one. Removing it first only decides in which order an error names two duplicates,
+        // and keeps a row that was written meanwhile from counting twice.
+        let removes = (self.all.iter()).any(|(_, index)| index.unique || index.totals.is_some());
         self.changes((layers, layouts), bounds, rows, |key| {
-            Ok(is_unique.then(|| rows.get(key)?.clone()).flatten())
+            Ok(removes.then(|| rows.get(key)?.clone()).flatten())
         })
     }
 
@@ -98,6 +106,7 @@ impl<'a> Indexes<'a> {
         let space = space_prefix(space);
         // Added last, because one command can exchange the unique values of two rows.
         let mut added = Vec::new();
+        let (mut deltas, mut fields) = (Deltas::default(), Fields::default());
         for (key, write) in writes {
             let own = key.strip_prefix(&space);
             let Some((table, primary)) = own.and_then(|own| self.schema.table_of(own)) else {
@@ -112,10 +121,19 @@ impl<'a> Indexes<'a> {
                 let keys = |row: &[u8]| layout.index_keys(order, primary, row);
                 let in_space = |entry: &[u8]| Key::from(&[&space, entry].concat()[..]);
                 // An entry may be missing or another row's while the index is filled.
+                let mut counted = None;
                 for old in before.iter().flat_map(|row| keys(row)).flatten() {
                     let old = in_space(&old);
                     if layers.get(&old)?.is_some_and(|row| *row.value == *primary) {
                         entries.insert(old, None);
+                        counted = before.as_deref();
+                    }
+                }
+                for (row, times) in [(counted, -1), (write.as_deref(), 1)] {
+                    if let Some(row) = row.filter(|row| {
+                        order.depth.is_some() && layout.split(row, &mut fields).is_ok()
+                    }) {
+                        deltas.add((layout, order), &space, (row, &fields), times);
                     }
                 }
                 let problem = match write.as_deref().map(keys) {
@@ -153,6 +171,10 @@ impl<'a> Indexes<'a> {
             }
             entries.insert(key, Some(primary.into()));
         }
+        for (key, delta) in deltas.into_changes() {
+            let stored = layers.get(&key)?.map(|row| row.value);
+            entries.insert(key, totals::changed(stored.as_deref(), &delta));
+        }
         Ok(Ok(entries))
     }
 }
@@ -180,19 +202,19 @@ pub(crate) fn row_name(schema: &Schema, table: &hostd_schema::Table, primary: &[
 }
 
 /// The row of a sweep has the last key that it has deleted, so that the next step need not pass the deleted rows again.
-fn sweep_key(space: u32, prefix: &[u8]) -> Key {
+pub(crate) fn sweep_key(space: u32, prefix: &[u8]) -> Key {
     Table::Sweep.key(&[&space.to_be_bytes(), prefix])
 }
 
-/// Begins to delete the entries of indexes, in the key spaces that have any.
+/// Begins to delete the entries of indexes, or what a table has left behind, in the key spaces that have any.
 pub(crate) fn sweep(
     layers: &Layers,
     spaces: impl Iterator<Item = u32>,
-    prefixes: &[Prefix],
+    prefixes: &[impl AsRef<[u8]>],
     writes: &mut Writes,
 ) -> Result<(), Fault> {
     for space in spaces {
-        for prefix in prefixes {
+        for prefix in prefixes.iter().map(AsRef::as_ref) {
             let first = [&space_prefix(space)[..], prefix].concat();
             if layers.has_rows(&first, &prefix_end(&first))? {
                 writes.insert(sweep_key(space, prefix), Some(first.into()));

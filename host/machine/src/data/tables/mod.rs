@@ -10,7 +10,9 @@ pub(crate) mod imports;
 pub(crate) mod indexes;
 mod query;
 pub(crate) mod reads;
+pub(crate) mod references;
 pub(crate) mod refusals;
+mod totals;
 mod write;
 
 pub(crate) use access::{Scratch, Stop, Tables};

@@ -1,17 +1,14 @@
 //! Reads rows in the order of an index, and packs them as in `wit/tables.wit`.
 
 use hostd_protocol::{Rejection, RejectionCode};
-use hostd_schema::{Layout, Selection, project};
+use hostd_schema::{Fields, Layout, Selection, project};
 use hostd_store::{Key, Layers, Scan, Span, Step, Value, Writes};
 
-use super::access::{KEY_FUEL, Scratch, Stop, Tables, spend};
+use super::access::{KEY_FUEL, REMOVED_FUEL, STEP_FUEL, Scratch, Stop, Tables, spend};
 use super::refusals;
 
 /// Size from which a batch of a query is handed over. Fixed by the cluster version, as the fuel is.
 const BATCH_BYTES: usize = 64 << 10;
-/// Fuel of each key of a range, on top of its bytes, and of stepping over a removed one.
-const STEP_FUEL: usize = 64;
-const REMOVED_FUEL: usize = 16;
 
 /// A command often changes the rows that it has queried, so this many of each batch are remembered.
 const NOTED_MAX: usize = 32;
@@ -85,12 +82,20 @@ impl Walk<'_> {
         Ok(row)
     }
 
+    /// The next row, after its key in the index.
+    #[inline]
+    fn next_row(&mut self) -> Result<Option<(Key, Value)>, Stop> {
+        Ok(match self.next()? {
+            None => None,
+            Some((key, Found::Row(row))) => Some((key, row)),
+            Some((key, Found::PrimaryKey(primary_key))) => Some((key, self.row(&primary_key)?)),
+        })
+    }
+
     /// Packs the next row, and returns its key in the index.
     fn pack_next(&mut self, out: &mut Packer<'_>) -> Result<Option<Key>, Stop> {
-        let (key, row) = match self.next()? {
-            None => return Ok(None),
-            Some((key, Found::Row(row))) => (key, row),
-            Some((key, Found::PrimaryKey(primary_key))) => (key, self.row(&primary_key)?),
+        let Some((key, row)) = self.next_row()? else {
+            return Ok(None);
         };
         out.push(Some(&row), self.fuel)?;
         Ok(Some(key))
@@ -114,9 +119,13 @@ impl Packer<'_> {
         if self.fields.is_empty() {
             self.bytes.extend_from_slice(row);
         } else {
-            let count = project(row, self.fields, &mut self.bytes);
-            let count = count.map_err(|invalid| refusals::misuse(self.table, "a row", &invalid))?;
-            spend(fuel, count * self.fields.len())?;
+            let misuse = |invalid| refusals::misuse(self.table, "a row", &invalid);
+            let count = project(row, self.fields, &mut self.bytes).map_err(misuse)?;
+            let steps = self
+                .table
+                .complete(self.fields, &mut self.bytes, start)
+                .map_err(misuse)?;
+            spend(fuel, count * self.fields.len() + steps)?;
         }
         let length = (self.bytes.len() - start) as u32;
         self.bytes[start - 4..start].copy_from_slice(&length.to_le_bytes());
@@ -203,12 +212,38 @@ impl Tables<'_> {
     }
 
     pub(crate) fn count(&mut self, selection: &Selection<'_>, limit: u32) -> Result<u32, Stop> {
+        if let Some(groups) = selection.groups() {
+            return Ok(self.total(groups, 0, limit.into())?.clamp(0, limit.into()) as u32);
+        }
         let mut walk = self.walk(selection, !selection.filters())?;
         let mut count = 0;
         while count < limit && walk.next()?.is_some() {
             count += 1;
         }
         Ok(count)
+    }
+
+    /// The sum of the field with this tag.
+    pub(crate) fn sum(&mut self, selection: &Selection<'_>, tag: &[u8]) -> Result<i128, Stop> {
+        let table = selection.layout;
+        let field = table.summable(tag).ok_or_else(|| {
+            let name = &table.table().name;
+            let message =
+                format!("only integers, decimals and durations of the table '{name}' have sums");
+            Rejection::new(RejectionCode::Trapped, message)
+        })?;
+        if let Some((groups, place)) = selection.groups().zip(selection.order.place_of_sum(field)) {
+            return self.total(groups, place, i128::MAX);
+        }
+        let (mut walk, mut fields, mut sum) =
+            (self.walk(selection, false)?, Fields::default(), 0i128);
+        while let Some((_, row)) = walk.next_row()? {
+            let amount = (table.split(&row, &mut fields))
+                .and_then(|()| table.amount((&row, &fields), field))
+                .map_err(|invalid| refusals::misuse(table, "a row", &invalid))?;
+            sum = sum.wrapping_add(amount);
+        }
+        Ok(sum)
     }
 
     /// The position at which the query goes on, and a batch of rows.

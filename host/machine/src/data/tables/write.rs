@@ -87,6 +87,7 @@ impl Tables<'_> {
             && self.read(moved, true)?.is_some()
         {
             self.set(moved.clone(), None)?;
+            self.scratch.moved.insert(moved.clone());
         }
         self.set(key.clone(), value)?;
         Ok(key)
@@ -183,6 +184,9 @@ impl Tables<'_> {
             }
         }
         (self.scratch.removed, self.scratch.added) = (removed, added);
+        if table.orders.iter().any(|order| order.depth.is_some()) {
+            self.update_totals(table, old.map(|it| it.1), new.map(|it| it.1))?;
+        }
         Ok(())
     }
 

@@ -87,7 +87,9 @@ impl Machine {
         };
         let transition = moving.transition(installed);
         let mut report = transition.report();
-        report.tables.retain(|name, _| moving.row.replaces(&table_prefix(name)));
+        report
+            .tables
+            .retain(|name, _| moving.row.replaces(&table_prefix(name)));
         if accounting
             .rewritten
             .iter()

@@ -163,7 +163,9 @@ impl<'a> Converter<'a> {
             }
         }
         self.add(added)?;
-        let entries = self.machine.new_entries(self.installed, self.moving, writes)?;
+        let entries = self
+            .machine
+            .new_entries(self.installed, self.moving, writes)?;
         let mut all = self.finish()?;
         all.extend(entries);
         Ok(all)

@@ -21,7 +21,9 @@ use crate::machine::commit::Ran;
 use crate::machine::logs::Cause;
 use crate::machine::turns::Work;
 use crate::plugins::catalogue::{Installed, Record};
-use crate::plugins::migrations::{Accounting, Gate, Migration, Moving, Others, Partial, Phase, row_key};
+use crate::plugins::migrations::{
+    Accounting, Gate, Migration, Moving, Others, Partial, Phase, row_key,
+};
 use crate::sandbox::{Finished, Instance, Plugin, Task};
 use crate::state::backoffs::TURN_FUEL;
 use crate::state::system::Dropping;
@@ -361,7 +363,11 @@ impl Machine {
             let dropping = &mut self.state.system.running.dropping;
             dropping.extend(record.spaces().map(Dropping::new));
         }
-        record.set_databases(moving.row.databases_after(&installed.databases, moment.revision.index));
+        record.set_databases(
+            moving
+                .row
+                .databases_after(&installed.databases, moment.revision.index),
+        );
         self.switch_schema(moment, &record, &moving.plugin, Some((installed, &moving)))?;
         Ok(self.run_version(moment, record, moving.plugin, moving.row.principal)?)
     }
@@ -451,13 +457,20 @@ impl Machine {
 /// Where the keys are that a migration has still to convert in its present database.
 fn left_to_pass(installed: &Installed, row: &Migration) -> Vec<StoredRange> {
     let database = &installed.databases[row.others.database];
-    let next = row.passed.as_ref().map(|passed| [&passed[..], &[0]].concat());
+    let next = row
+        .passed
+        .as_ref()
+        .map(|passed| [&passed[..], &[0]].concat());
     let next = next.unwrap_or_default();
     let Some(partial) = &row.partial else {
         return database.ranges(installed.plugin.layouts(), &next, None);
     };
     let ranges = partial.prefixes.iter().map(|prefix| {
-        stored_range(database.space_of(prefix), prefix.max(&next), Some(&prefix_end(prefix)))
+        stored_range(
+            database.space_of(prefix),
+            prefix.max(&next),
+            Some(&prefix_end(prefix)),
+        )
     });
     ranges.filter(|(start, end)| start < end).collect()
 }

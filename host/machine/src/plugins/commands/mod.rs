@@ -6,12 +6,14 @@
 mod account;
 pub(crate) mod convert;
 mod migrate;
+mod references;
 mod schemas;
+mod spaces;
 
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::{
-    VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_SCHEMA, VERSION_VERDICTS,
+    VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_SCHEMA, VERSION_TABLES, VERSION_VERDICTS,
 };
 use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
 use hostd_protocol::{Activated, Limits, Outcome, PluginChange, Rejection, RejectionCode, Reply};
@@ -194,6 +196,14 @@ impl Machine {
             Ok(plugin) if self.engine.accepts(&plugin, self.cluster_version()) => {
                 return Ok(Ok(plugin));
             }
+            // As on an older node, which looks at the imports first.
+            Ok(plugin) if plugin.has_imports_of_14 => PluginError::UNKNOWN_IMPORT,
+            Ok(plugin)
+                if plugin.schema().needs_version_14()
+                    && (!plugin.is_application || self.cluster_version() >= VERSION_TABLES) =>
+            {
+                PluginError::UNUSABLE_SCHEMA
+            }
             Ok(plugin) if plugin.schema().needs_version_13() && !plugin.is_application => {
                 PluginError::UNUSABLE_SCHEMA
             }
@@ -318,7 +328,8 @@ impl Machine {
                 reason,
             );
         }
-        let fills = reads && self.lacks_indexes(&record, &plugin)?;
+        let checks = reads && self.adds_references(&record, &plugin)?;
+        let fills = checks || reads && self.lacks_indexes(&record, &plugin)?;
         let mut rewrites = false;
         for table in accounting.iter().flat_map(|it| &it.rewritten) {
             // An empty table can get rows while an index is filled.
@@ -343,6 +354,8 @@ impl Machine {
         if record.active.is_none() {
             let work = if rewrites {
                 "finds old values, which are erased"
+            } else if checks {
+                "has new references, which are checked"
             } else {
                 "has new indexes, which are filled"
             };

@@ -83,7 +83,11 @@ impl Machine {
         moving: &'a Moving,
     ) -> Result<Option<Indexes<'a>>, Fault> {
         let new = moving.new_indexes(installed);
-        let waits = indexes::is_swept(&self.state.layers, installed.record.spaces(), &new.prefixes())?;
+        let waits = indexes::is_swept(
+            &self.state.layers,
+            installed.record.spaces(),
+            &new.prefixes(),
+        )?;
         Ok((!waits).then_some(new))
     }
 
@@ -176,7 +180,10 @@ impl Machine {
         writes: &Writes,
     ) -> Result<Writes, Halt> {
         let mut all = Writes::new();
-        let new = moving.row.spaces().filter(|_| moving.row.phase != Phase::Indexes);
+        let new = moving
+            .row
+            .spaces()
+            .filter(|_| moving.row.phase != Phase::Indexes);
         for space in new.chain(installed.record.spaces()) {
             let bounds = (space, installed.limits.key_bytes_max);
             all.extend(indexes.entries(
@@ -266,7 +273,11 @@ impl Machine {
         Ok(())
     }
 
-    pub(crate) fn put_schema_rows(&mut self, moment: &Moment<'_>, writes: Writes) -> Result<(), Fault> {
+    pub(crate) fn put_schema_rows(
+        &mut self,
+        moment: &Moment<'_>,
+        writes: Writes,
+    ) -> Result<(), Fault> {
         if !writes.is_empty() {
             self.state.write(writes, moment.revision)?;
             self.state.has_sweeps = indexes::has_sweeps(&self.state.layers)?;

@@ -27,7 +27,9 @@ impl Machine {
         for &(table, space) in tables {
             let index = moment.revision.index;
             for prefix in [table.prefix().to_vec(), table.table().sequence_key()] {
-                databases[database].moved.insert(prefix, Moved { space, index });
+                databases[database]
+                    .moved
+                    .insert(prefix, Moved { space, index });
             }
             writers::note_table(installed, table.prefix(), &mut shapes);
         }
@@ -47,7 +49,12 @@ impl Machine {
         prefixes: &[Vec<u8>],
     ) -> Result<(), Fault> {
         let mut writes = Writes::new();
-        indexes::sweep(&self.state.layers, [space].into_iter(), prefixes, &mut writes)?;
+        indexes::sweep(
+            &self.state.layers,
+            [space].into_iter(),
+            prefixes,
+            &mut writes,
+        )?;
         self.put_schema_rows(moment, writes)
     }
 }

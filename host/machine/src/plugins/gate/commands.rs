@@ -11,13 +11,17 @@ use crate::plugins::migrations::{Gate, Moving};
 use crate::time::Moment;
 
 impl Machine {
-    /// All rows are converted: the new version takes over, unless its invariants must be checked first.
+    /// All rows are converted: the new version takes over, unless its references or invariants must be checked first.
     pub(crate) fn reach_gate(
         &mut self,
         moment: &Moment<'_>,
         installed: &Installed,
         mut moving: Moving,
     ) -> Result<(), Halt> {
+        if !self.check_references(installed, &mut moving)?? {
+            self.put_migration(moment, installed.id, moving);
+            return Ok(());
+        }
         if moving.row.gate.is_none() {
             return self.finish_migration(moment, installed, None);
         }

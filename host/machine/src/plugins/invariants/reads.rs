@@ -40,6 +40,8 @@ pub struct Audit {
     invariants: Vec<Invariant>,
     /// One for each of them.
     checked: Vec<Checked>,
+    /// The commands of those that end after one step, unless that reads other rows.
+    sampled: Vec<String>,
     /// Where the next step begins: an invariant, a database, and a primary key.
     next: (usize, usize, Vec<u8>),
     time: TimeNs,
@@ -94,7 +96,7 @@ impl View {
         let mut record = installed.record.clone();
         record.set_databases(moving.row.databases_after(&installed.databases, 0));
         let audit = self.audit_as(record, Arc::clone(&moving.plugin));
-        Ok(audit.without_unconverted(&installed.plugin, &moving.row))
+        Ok(audit.sampling_unconverted(&installed.plugin, &moving.row))
     }
 
     fn audit_as(self: &Arc<Self>, record: Record, version: Arc<Plugin>) -> Audit {
@@ -133,6 +135,7 @@ impl Audit {
             view: Arc::clone(view),
             checked: invariants.iter().map(unchecked).collect(),
             invariants,
+            sampled: Vec::new(),
             next: Default::default(),
             time: view.time,
             pending: Arc::new(Pending::new(&installed.name, installed.id)),
@@ -167,14 +170,21 @@ impl Audit {
         Ok(self)
     }
 
-    /// Leaves out the invariants of rows that a partial migration does not convert, if the old version has them too.
-    pub(crate) fn without_unconverted(mut self, old: &Plugin, migration: &Migration) -> Self {
-        self.invariants.retain(|new| {
-            migration.partial.is_none()
-                || new.table.as_ref().is_none_or(|it| migration.replaces(&table_prefix(it)))
-                || !old.invariants().iter().any(|old| old.name == new.name && old.table == new.table)
+    /// Checks only the first rows of the tables that a partial migration does not convert. That is enough for an invariant
+    /// that the old version has too, and that reads nothing but its own row.
+    pub(crate) fn sampling_unconverted(mut self, old: &Plugin, migration: &Migration) -> Self {
+        let sampled = self.invariants.iter().filter(|new| {
+            migration.partial.is_some()
+                && new
+                    .table
+                    .as_ref()
+                    .is_some_and(|it| !migration.replaces(&table_prefix(it)))
+                && old
+                    .invariants()
+                    .iter()
+                    .any(|old| old.name == new.name && old.table == new.table)
         });
-        self.checked.retain(|it| self.invariants.iter().any(|kept| kept.name == it.name));
+        self.sampled = sampled.map(Invariant::command).collect();
         self
     }
 
@@ -235,7 +245,7 @@ impl Audit {
             self.pool.put(instance, self.view.pool_checkpoint());
         }
         let (invariant, database, _) = self.next;
-        self.next = match rest {
+        self.next = match rest.filter(|_| !self.sampled.contains(&command)) {
             Some(key) => (invariant, database, key),
             None if database + 1 < installed.database_count() as usize => {
                 (invariant, database + 1, Vec::new())
@@ -318,6 +328,9 @@ impl Audit {
         task.pending = Some(Arc::clone(&self.pending));
         let finished = instance.call(task, command, arguments, &self.patterns);
         *kept = Some(instance).filter(|it| it.is_reusable());
+        if finished.rows_read > 0 {
+            self.sampled.retain(|it| it != command);
+        }
         self.layers = Some(finished.layers);
         self.has_read_clock |= finished.time_use.has_read_clock;
         self.deadline = (self.deadline.into_iter().chain(finished.time_use.deadline)).min();

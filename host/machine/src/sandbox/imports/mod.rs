@@ -26,6 +26,10 @@ const INTERFACES: &[(&str, Option<Add>)] = &[
     ("outbox", Some(crate::outbox::imports::add)),
     ("pending", Some(crate::outbox::pending::imports::add)),
     ("random", Some(random::add)),
+    (
+        "relations",
+        Some(crate::data::tables::imports::add_relations),
+    ),
     ("settings", Some(crate::data::settings::imports::add)),
     ("state", Some(state::add)),
     ("tables", Some(crate::data::tables::imports::add)),

@@ -104,7 +104,10 @@ impl View {
 #[hostd_planted::site("feed-misses-migration")]
 fn has_replaced_table(database: &Database, schema: &Schema, query: &FeedQuery) -> bool {
     let unseen = query.from.index.max(query.from.written_before);
-    let mut tables = schema.tables.iter().filter(|it| query.table.as_ref().is_none_or(|name| *name == it.name));
+    let mut tables = schema
+        .tables
+        .iter()
+        .filter(|it| query.table.as_ref().is_none_or(|name| *name == it.name));
     tables.any(|it| database.moved_at(&it.prefix()) >= Some(unseen))
 }
 

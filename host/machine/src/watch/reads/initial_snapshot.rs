@@ -78,8 +78,14 @@ impl View {
             };
             let has_end = state_prefix.iter().any(|byte| *byte < u8::MAX);
             let end = has_end.then(|| prefix_end(&state_prefix));
-            let ranges = installed.databases[database].ranges(installed.plugin.layouts(), &start, end.as_deref());
-            let scans = ranges.iter().map(|(start, end)| self.layers.rows(Span::new(start, end)));
+            let ranges = installed.databases[database].ranges(
+                installed.plugin.layouts(),
+                &start,
+                end.as_deref(),
+            );
+            let scans = ranges
+                .iter()
+                .map(|(start, end)| self.layers.rows(Span::new(start, end)));
             for item in scans.collect::<Result<Vec<_>, _>>()?.into_iter().flatten() {
                 let (row_key, row) = item?;
                 let state_key = &row_key[space_prefix(0).len()..];

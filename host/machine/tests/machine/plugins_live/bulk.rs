@@ -5,7 +5,9 @@ use std::ops::Range;
 use hostd_machine::{Input, Replay, WriteSet};
 use hostd_protocol::migration::UpgradeOptions;
 use hostd_protocol::rows::bulk::LaterWrites::{self, Displace, Leave, Refuse};
-use hostd_protocol::rows::bulk::{Action, BulkChange, KEPT_HOURS, Kept, Phase, Staged, Stepped, first_step};
+use hostd_protocol::rows::bulk::{
+    Action, BulkChange, KEPT_HOURS, Kept, Phase, Staged, Stepped, first_step,
+};
 use hostd_protocol::rows::write::{Expect, Part, Purpose, Step, Write};
 use hostd_protocol::{Command, Entry, Outcome, PluginChange, Rejection, Revision, TableQuery};
 use hostd_schema::Dates;
@@ -30,8 +32,15 @@ impl Sales {
     }
 
     fn step(&mut self, action: &Action, key: u64) -> Result<Stepped, Rejection> {
-        let change = Box::new(BulkChange { action: action.clone(), plugin: "sales".into(), once: key.to_string() });
-        let reply = self.0.one(Command::Bulk { principal: "admin".into(), change })?;
+        let change = Box::new(BulkChange {
+            action: action.clone(),
+            plugin: "sales".into(),
+            once: key.to_string(),
+        });
+        let reply = self.0.one(Command::Bulk {
+            principal: "admin".into(),
+            change,
+        })?;
         Ok(Stepped::from_reply(&reply).unwrap())
     }
 
@@ -48,13 +57,23 @@ impl Sales {
     }
 
     fn begin(&mut self, tables: &[&str], total: u64) -> Revision {
-        let tables = tables.iter().map(|it| Staged { table: (*it).into(), sequence: None });
-        self.run(&Action::Begin { tables: tables.collect(), content: [0; 16], total }).unwrap().revision
+        let tables = tables.iter().map(|it| Staged {
+            table: (*it).into(),
+            sequence: None,
+        });
+        self.run(&Action::Begin {
+            tables: tables.collect(),
+            content: [0; 16],
+            total,
+        })
+        .unwrap()
+        .revision
     }
 
     /// Sends gold customers as a batch, twice. Each refers to the one before it, and the first to itself.
     fn batch(&mut self, step: Step, ids: Range<u64>) -> Outcome {
-        let row = |id: u64| json!({"id": id, "name": "", "tier": "gold", "referrer": (id - 1).max(2)});
+        let row =
+            |id: u64| json!({"id": id, "name": "", "tier": "gold", "referrer": (id - 1).max(2)});
         self.import(step, "customers", ids.map(row).collect())
     }
 
@@ -62,12 +81,29 @@ impl Sales {
         let view = self.0.rig.machine.views().latest();
         let schema = view.schema_named("sales").unwrap();
         let table = schema.table(table).unwrap();
-        let mut part = Part { plugin: "sales".into(), table: table.name.clone(), row_type: schema.row_type(table), ..Part::default() };
+        let mut part = Part {
+            plugin: "sales".into(),
+            table: table.name.clone(),
+            row_type: schema.row_type(table),
+            ..Part::default()
+        };
         for row in rows {
-            part.rows.put(&schema.encode_json(&table.row, &row, Dates::default()).unwrap(), Expect::Any);
+            part.rows.put(
+                &schema
+                    .encode_json(&table.row, &row, Dates::default())
+                    .unwrap(),
+                Expect::Any,
+            );
         }
-        let write = Box::new(Write { purpose: Purpose::Import(step), once: None, parts: vec![part] });
-        let command = Command::Rows { principal: "admin".into(), write };
+        let write = Box::new(Write {
+            purpose: Purpose::Import(step),
+            once: None,
+            parts: vec![part],
+        });
+        let command = Command::Rows {
+            principal: "admin".into(),
+            write,
+        };
         let mut outcomes = self.0.batch(vec![command; 2]);
         assert_eq!(outcomes[0], outcomes[1]);
         outcomes.remove(0)
@@ -98,14 +134,22 @@ impl Sales {
     }
 
     fn customers(&self) -> Vec<String> {
-        let query = TableQuery { plugin: "sales".into(), table: "customers".into(), limit: 100, ..TableQuery::default() };
+        let query = TableQuery {
+            plugin: "sales".into(),
+            table: "customers".into(),
+            limit: 100,
+            ..TableQuery::default()
+        };
         let view = self.0.rig.machine.views().latest();
         view.table_page_unchecked(&query).unwrap().unwrap().rows
     }
 }
 
 fn swap(id: Revision) -> Action {
-    Action::Swap { id, only_if_empty: false }
+    Action::Swap {
+        id,
+        only_if_empty: false,
+    }
 }
 
 #[track_caller]
@@ -118,7 +162,13 @@ fn refused<T: std::fmt::Debug>(outcome: Result<T, Rejection>, words: &str) {
 fn a_swap_is_taken_back_without_losing_later_writes() {
     let mut sales = Sales::new();
     let (before, id) = (sales.customers(), sales.stage(5));
-    refused(sales.run(&Action::Swap { id, only_if_empty: true }), "has rows");
+    refused(
+        sales.run(&Action::Swap {
+            id,
+            only_if_empty: true,
+        }),
+        "has rows",
+    );
     assert_eq!(sales.customers(), before);
     let replaced = sales.run(&swap(id)).unwrap().revision;
     let truncated = sales.truncate(&["customers"]).unwrap();
@@ -138,7 +188,11 @@ fn a_swap_is_taken_back_without_losing_later_writes() {
 #[test]
 fn a_swap_leaves_no_orphan_of_a_write_during_its_check() {
     let mut sales = Sales::new();
-    sales.0.batch((10..2510).map(|id| call(&format!("order {id} 1 1.00 1"))).collect());
+    sales.0.batch(
+        (10..2510)
+            .map(|id| call(&format!("order {id} 1 1.00 1")))
+            .collect(),
+    );
     sales.call("order 2 2 1.00 0");
     refused(sales.truncate(&["orders"]), "2500 orphans");
     let id = sales.truncate(&["orders", "lines"]).unwrap();
@@ -166,14 +220,21 @@ fn a_swap_leaves_no_orphan_of_a_write_during_its_check() {
 fn an_import_is_taken_back_except_for_what_later_writes_need() {
     let mut sales = Sales::new();
     let before = sales.customers();
-    let step = |from| Step { from, total: 9, ..Step::default() };
+    let step = |from| Step {
+        from,
+        total: 9,
+        ..Step::default()
+    };
     sales.batch(step(0), 2..5).unwrap();
     sales.batch(step(3), 5..8).unwrap();
     let id = sales.kept()[0].id;
     sales.call("order 1 4 1.00 0");
     refused(sales.revert(id, Refuse), "orders/1 refers");
     sales.call("customer 6 silver");
-    refused(sales.revert(id, Refuse), "'6' of the table 'customers' was written");
+    refused(
+        sales.revert(id, Refuse),
+        "'6' of the table 'customers' was written",
+    );
     assert_eq!(sales.count(), 7);
     sales.0.checkpoint();
     // 6 has changed, 4 has an order, and 4 refers to 3.
@@ -212,7 +273,10 @@ fn kept_rows_end_with_a_discard_their_time_or_a_migration() {
     sales.call("order 1 2 1.00 1");
     let unconverted = sales.truncate(&["lines"]).unwrap();
     let id = sales.stage(4);
-    sales.0.upgrade(&component("tests/fixtures/sales-next")).unwrap();
+    sales
+        .0
+        .upgrade(&component("tests/fixtures/sales-next"))
+        .unwrap();
     refused(sales.run(&swap(id)), "being upgraded");
     sales.0.work();
     assert_eq!((sales.kept().len(), sales.count()), (1, 3));
@@ -222,7 +286,10 @@ fn kept_rows_end_with_a_discard_their_time_or_a_migration() {
 #[test]
 fn staged_rows_must_fit_the_quota() {
     let mut sales = Sales::new();
-    let limit = PluginChange::Limit { plugin: None, values: vec![("keys_max".into(), Some(1000))] };
+    let limit = PluginChange::Limit {
+        plugin: None,
+        values: vec![("keys_max".into(), Some(1000))],
+    };
     sales.0.one(change(limit)).unwrap();
     let id = sales.stage(500);
     refused(sales.run(&swap(id)), "may have 1000 keys");
@@ -231,12 +298,19 @@ fn staged_rows_must_fit_the_quota() {
 #[test]
 fn a_revert_that_stops_says_how_far_it_is_and_keeps_its_journal_longer() {
     let mut sales = Sales::new();
-    let step = |from| Step { from, total: 6, ..Step::default() };
+    let step = |from| Step {
+        from,
+        total: 6,
+        ..Step::default()
+    };
     sales.batch(step(0), 2..5).unwrap();
     sales.batch(step(3), 5..8).unwrap();
     sales.call("customer 9 gold 3");
     let kept = sales.kept().remove(0);
-    refused(sales.revert(kept.id, Refuse), "3 of the rows are taken back already");
+    refused(
+        sales.revert(kept.id, Refuse),
+        "3 of the rows are taken back already",
+    );
     assert!(sales.kept()[0].expires > kept.expires);
 }
 
@@ -247,14 +321,28 @@ fn the_shadow_of_a_dry_run_follows_an_import_and_its_revert() {
     let (source, start) = (sales.0.rig.machine.replay_source(), sales.0.log.0.len());
     let [mut real, mut shadow] = [(); 2].map(|()| source.begin(u64::MAX).unwrap());
     let order = json!({"id": 1, "customer": 1, "total": "1.00"});
-    sales.import(Step { total: 1, ..Step::default() }, "orders", vec![order]).unwrap();
+    sales
+        .import(
+            Step {
+                total: 1,
+                ..Step::default()
+            },
+            "orders",
+            vec![order],
+        )
+        .unwrap();
     sales.revert(sales.kept()[0].id, Refuse).unwrap();
     let next = component("tests/fixtures/sales-next");
-    shadow.take_over(&next, UpgradeOptions::default()).unwrap().unwrap();
+    shadow
+        .take_over(&next, UpgradeOptions::default())
+        .unwrap()
+        .unwrap();
     let all = [&WriteSet::All; 2];
     shadow.follow(&real.view(), "sales", all).unwrap().unwrap();
     for entry in &sales.0.log.0[start..] {
-        let Entry::Batch(batch) = entry else { unreachable!() };
+        let Entry::Batch(batch) = entry else {
+            unreachable!()
+        };
         let mut position = real.position().unwrap();
         position.index += 1;
         let [one, other] = [&mut real, &mut shadow].map(|replay| {
@@ -262,10 +350,23 @@ fn the_shadow_of_a_dry_run_follows_an_import_and_its_revert() {
             replay.apply(position, Input::Blank).unwrap();
             part.unwrap().written
         });
-        shadow.follow(&real.view(), "sales", [&one, &other]).unwrap().unwrap();
+        shadow
+            .follow(&real.view(), "sales", [&one, &other])
+            .unwrap()
+            .unwrap();
         let count = |it: &Replay| {
-            let query = TableQuery { plugin: "sales".into(), table: "orders".into(), limit: 9, ..TableQuery::default() };
-            it.view().table_page_unchecked(&query).unwrap().unwrap().rows.len()
+            let query = TableQuery {
+                plugin: "sales".into(),
+                table: "orders".into(),
+                limit: 9,
+                ..TableQuery::default()
+            };
+            it.view()
+                .table_page_unchecked(&query)
+                .unwrap()
+                .unwrap()
+                .rows
+                .len()
         };
         assert_eq!(count(&shadow), count(&real));
     }

@@ -55,6 +55,7 @@ pub(super) fn record() -> Vec<Step> {
         webhooks,
         settings,
         verdicts,
+        relations,
         access_rules,
     ] {
         part(&mut log);
@@ -504,6 +505,19 @@ fn settings(log: &mut Recorder) {
     log.work();
     log.calls("tariff.migrated");
     log.remove("tariff", true);
+}
+
+fn relations(log: &mut Recorder) {
+    log.install("sales-loose");
+    log.calls("sales.customer 1 gold 2; sales.order 1 1 9.99 3; sales.order 2 1 -0.5 1; sales.order 3 1 0.001 0");
+    // The first upgrade finds an orphan.
+    for version in ["sales", "sales", "sales-next"] {
+        log.install(version);
+        log.work();
+        log.calls("sales.customer 2 bronze; sales.token 2; sales.reorder 1");
+    }
+    log.calls("sales.order 3 7 1 0; sales.drop-customer 1; sales.drop-customer 2; sales.renumber 1 5; sales.drop-order 1");
+    log.remove("sales", true);
 }
 
 fn webhooks(log: &mut Recorder) {

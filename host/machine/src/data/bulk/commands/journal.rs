@@ -8,8 +8,8 @@ use std::sync::Arc;
 use hostd_protocol::cluster_version::VERSION_TABLE_SPACES;
 use hostd_protocol::rows::bulk::{Kind, LaterWrites, Phase, Stepped};
 use hostd_protocol::rows::write::{
-    Counts, DUPLICATE, has_code, Expect, Mark, Part, Purpose, ROW_CHANGED, STILL_REFERENCED, Step, Write, refused_row,
-    rejection,
+    Counts, DUPLICATE, Expect, Mark, Part, Purpose, ROW_CHANGED, STILL_REFERENCED, Step, Write,
+    has_code, refused_row, rejection,
 };
 use hostd_protocol::text::shortened;
 use hostd_protocol::{Rejection, RejectionCode};
@@ -157,13 +157,19 @@ impl Machine {
                     message,
                 })) => {
                     let done = match entry.journal {
-                        Journal { is_checked: true, rows: rows @ 1.., .. } => format!("{rows} of the rows are taken back already"),
+                        Journal {
+                            is_checked: true,
+                            rows: rows @ 1..,
+                            ..
+                        } => format!("{rows} of the rows are taken back already"),
                         _ => "nothing was changed".into(),
                     };
                     entry.journal.rewind();
                     self.put_entry(moment, entry);
                     let cause = refused_row(&message).map_or(&*message, |it| it.1);
-                    let message = format!("{cause}; {done}. Repair that row and repeat the command, or leave it with --partial");
+                    let message = format!(
+                        "{cause}; {done}. Repair that row and repeat the command, or leave it with --partial"
+                    );
                     return Err(Rejection::new(code, message).into());
                 }
                 passed => passed?,
@@ -205,23 +211,23 @@ impl Machine {
         let (plugin, table) = (&installed.names[entry.database], &entry.tables[0].name);
         let place = Place::find(&catalogue, plugin, table)?;
         let (rows, left) = self.revertible(place, entry, leaves)?;
-            let mut part = Part {
-                plugin: plugin.to_string(),
-                table: table.clone(),
-                row_type: installed.plugin.schema().row_type(place.layout.table()),
-                ..Part::default()
-            };
-            for (_, row) in &rows {
-                match &row.old {
-                    Some(old) => part.rows.put(old, Expect::Any),
-                    None => part.rows.delete(&row.primary_key, Expect::Any),
-                }
+        let mut part = Part {
+            plugin: plugin.to_string(),
+            table: table.clone(),
+            row_type: installed.plugin.schema().row_type(place.layout.table()),
+            ..Part::default()
+        };
+        for (_, row) in &rows {
+            match &row.old {
+                Some(old) => part.rows.put(old, Expect::Any),
+                None => part.rows.delete(&row.primary_key, Expect::Any),
             }
-            let write = Write {
-                purpose: Purpose::Undo(entry.id),
-                once: None,
-                parts: vec![part],
-            };
+        }
+        let write = Write {
+            purpose: Purpose::Undo(entry.id),
+            once: None,
+            parts: vec![part],
+        };
         if entry.journal.is_checked {
             if leaves {
                 let tried = Edited::new(&mut self.state.layers, &write, &[place], usize::MAX)?;
@@ -291,7 +297,12 @@ impl Machine {
         let tried = Edited::new(&mut self.state.layers, write, &[place], usize::MAX)?;
         self.state.layers.forget_reads();
         // A row whose unique value a later batch has taken would seem to be deleted.
-        if tried.checked.refused.iter().any(|it| has_code(&it.1, DUPLICATE)) {
+        if tried
+            .checked
+            .refused
+            .iter()
+            .any(|it| has_code(&it.1, DUPLICATE))
+        {
             return Ok(());
         }
         let check = Check {

@@ -173,7 +173,8 @@ impl Machine {
         import: Step,
     ) -> Result<Entry, Fault> {
         let entries = &self.state.kept.entries;
-        let rank = |it: &&Arc<Entry>| (it.journal.passed > 0, it.kind != Kind::Imported, it.expires);
+        let rank =
+            |it: &&Arc<Entry>| (it.journal.passed > 0, it.kind != Kind::Imported, it.expires);
         let oldest = entries.values().min_by_key(rank);
         if let Some(oldest) = oldest.filter(|_| entries.len() >= ENTRIES_MAX).cloned() {
             self.discard_entry(moment, &oldest)?;
@@ -254,7 +255,12 @@ impl Machine {
     }
 
     /// Lets the kept rows of tables that a migration leaves alone go on in the new version of the state.
-    pub(crate) fn migrate_kept(&mut self, moment: &Moment<'_>, installed: &Installed, moving: &Moving) -> Result<(), Fault> {
+    pub(crate) fn migrate_kept(
+        &mut self,
+        moment: &Moment<'_>,
+        installed: &Installed,
+        moving: &Moving,
+    ) -> Result<(), Fault> {
         let is_converted = |it: &KeptTable| moving.row.replaces(it.layout(installed).prefix());
         let kept = Arc::clone(&self.state.kept);
         for entry in kept.entries.values().filter(|it| it.plugin == installed.id) {

@@ -76,13 +76,17 @@ pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
     interface.func_wrap("scan", |mut store, (range,): (Range,)| {
         charge(&mut store, range.bytes())?;
         let layouts = layouts_if_moved(&store);
-        let buffer = metered(&mut store, |scope, meter| scan(scope, layouts.as_deref(), &range, meter))?;
+        let buffer = metered(&mut store, |scope, meter| {
+            scan(scope, layouts.as_deref(), &range, meter)
+        })?;
         Ok((buffer,))
     })?;
     interface.func_wrap("delete-range", |mut store, (range,): (Range,)| {
         charge(&mut store, range.bytes())?;
         let layouts = layouts_if_moved(&store);
-        let removed = metered(&mut store, |scope, meter| delete_range(scope, layouts.as_deref(), range, meter))?;
+        let removed = metered(&mut store, |scope, meter| {
+            delete_range(scope, layouts.as_deref(), range, meter)
+        })?;
         Ok((removed,))
     })
 }
@@ -170,7 +174,11 @@ fn visit_rows(
     let mut visit = |key, row| {
         visit(key, row)?;
         left -= 1;
-        if left == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if left == 0 {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
     };
     let (database, end) = (scope.readable()?.0.databases.get(), range.end.as_deref());
     let Some(layouts) = layouts else {
@@ -224,7 +232,12 @@ fn visit_stored(
     Ok(ControlFlow::Continue(()))
 }
 
-fn scan(scope: &Scope, layouts: Option<&Layouts>, range: &Range, meter: &mut Meter) -> wasmtime::Result<Vec<u8>> {
+fn scan(
+    scope: &Scope,
+    layouts: Option<&Layouts>,
+    range: &Range,
+    meter: &mut Meter,
+) -> wasmtime::Result<Vec<u8>> {
     let prefix = space_prefix(scope.readable()?.0.databases.get().space).len();
     let mut buffer = Vec::new();
     visit_rows(scope, layouts, range, meter, |key, row| {
@@ -246,7 +259,12 @@ fn scan(scope: &Scope, layouts: Option<&Layouts>, range: &Range, meter: &mut Met
     Ok(buffer)
 }
 
-fn delete_range(scope: &mut Scope, layouts: Option<&Layouts>, range: Range, meter: &mut Meter) -> wasmtime::Result<u64> {
+fn delete_range(
+    scope: &mut Scope,
+    layouts: Option<&Layouts>,
+    range: Range,
+    meter: &mut Meter,
+) -> wasmtime::Result<u64> {
     scope.writable()?;
     let range = Range {
         reverse: false,

@@ -45,8 +45,8 @@ impl View {
             };
             let mut databases = Vec::new();
             for database in installed.databases.iter() {
-                let space = space_prefix(database.space);
                 let tables = schema.tables.iter().map(|table| {
+                    let space = space_prefix(database.space_of(&table.prefix()));
                     let key = [&space[..], &table.sequence_key()].concat();
                     let last = self.layers.get(&key)?;
                     Ok(TableState {
@@ -113,8 +113,11 @@ impl<'a> Reader<'a> {
         let schema = view.schema_named(&scan.plugin)?;
         let found = view.catalogue.get(&schema.name).and_then(|installed| {
             let number = database::split(&scan.plugin).1.unwrap_or(0);
-            let space = installed.databases.get(number as usize)?.space;
             let layout = installed.plugin.layouts().named(&scan.table)?;
+            let space = installed
+                .databases
+                .get(number as usize)?
+                .space_of(layout.prefix());
             let order = layout.orders.get(usize::from(scan.order))?;
             // In a state of the past, only the schema has the secrets of today, and not the layout.
             Some((space, schema.table(&scan.table)?, layout, order))

@@ -2,6 +2,8 @@
 //!
 //! It must not know: who asks, and whether the changes are committed.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use hostd_protocol::rows::write::{
     Change, Checked, Counts, DUPLICATE, Expect, Mark, PARTS_MAX, Part, Purpose, ROW_CHANGED,
     ROWS_MAX, TABLE_CHANGED, Write, rejection,
@@ -9,7 +11,7 @@ use hostd_protocol::rows::write::{
 use hostd_protocol::text::shortened;
 use hostd_protocol::{Rejection, RejectionCode, Revision, database};
 use hostd_schema::{Fields, IdField, Invalid, Layout};
-use hostd_store::{Key, Layers, Table, Writes, space_prefix};
+use hostd_store::{Key, Layers, Table, Writes};
 use serde::{Deserialize, Serialize};
 
 use crate::Fault;
@@ -58,7 +60,7 @@ impl<'a> Place<'a> {
         Ok(Self {
             installed,
             layout,
-            space: space_prefix(database.space),
+            space: database.table_space(layout),
         })
     }
 
@@ -108,6 +110,8 @@ pub(crate) struct Edited {
     pub(crate) checked: Checked,
     pub(crate) fuel: u64,
     scratch: Scratch,
+    /// The number of each row in the write, by its key, if its plugin has references.
+    numbers: BTreeMap<Key, u64>,
 }
 
 impl Edited {
@@ -143,6 +147,10 @@ impl Edited {
                 if edited.checked.refused.len() >= refused_max {
                     return Ok(edited);
                 }
+                if !place.installed.plugin.layouts().links().is_empty() {
+                    let key = [&place.space, place.layout.prefix(), &editor.key].concat();
+                    edited.numbers.insert(key.into(), number);
+                }
                 number += 1;
             }
             let last_id = editor
@@ -163,9 +171,49 @@ impl Edited {
                 Ok(())
             })?;
         }
+        // A refused row would seem to be missing.
+        if edited.checked.refused.is_empty() && !edited.numbers.is_empty() {
+            edited.follow_references(layers, write.purpose, places, refused_max)?;
+        }
         edited.checked.refused.sort_by_key(|(number, _)| *number);
         edited.checked.refused.truncate(refused_max);
         Ok(edited)
+    }
+
+    /// Refuses the rows that would leave orphans. An import or an undo changes only the rows that it names, so neither cascades.
+    fn follow_references(
+        &mut self,
+        layers: &mut Layers,
+        purpose: Purpose,
+        places: &[Place<'_>],
+        refused_max: usize,
+    ) -> Result<(), Fault> {
+        let (mut followed, mut broken) = (BTreeSet::new(), Vec::new());
+        for &place in places {
+            // Staged rows are in no database yet. They are checked before they get there.
+            let database = (place.installed.databases.iter())
+                .find(|it| it.table_space(place.layout) == place.space);
+            let Some(database) = database.filter(|it| followed.insert(it.space)) else {
+                continue;
+            };
+            let (layouts, space_of) = (place.installed.plugin.layouts(), |it: &Layout| {
+                database.table_space(it)
+            });
+            self.attempt(layers, place, 0, |tables, counts| {
+                if matches!(purpose, Purpose::Put | Purpose::Delete) {
+                    let cascaded = tables.cascade(layouts, &space_of)?;
+                    counts.deleted += cascaded.deleted as u64;
+                    counts.updated += cascaded.updated.len() as u64;
+                }
+                broken.extend(tables.broken(layouts, &space_of, refused_max)?);
+                Ok(())
+            })?;
+        }
+        let number = |row: &Key| self.numbers.get(row).copied().unwrap_or(0);
+        self.checked
+            .refused
+            .extend(broken.into_iter().map(|it| (number(&it.row), it.refusal)));
+        Ok(())
     }
 
     /// Does the work for one row, and notes if that is refused.
@@ -265,8 +313,12 @@ impl Editor<'_> {
                 schema.keeping(layout.table(), keep, [old, change.bytes])
             });
         let kept = kept.transpose().map_err(|it| place.unfit(&it))?;
-        let row = kept.as_deref().unwrap_or(change.bytes);
-        if old.as_deref() == Some(row) {
+        // Upgrades rely on each version writing the fields for which it has defaults.
+        let row = &*layout.with_defaults(kept.as_deref().unwrap_or(change.bytes));
+        if old
+            .as_ref()
+            .is_some_and(|old| layout.with_defaults(old) == row)
+        {
             counts.unchanged += 1;
             return Ok(None);
         }

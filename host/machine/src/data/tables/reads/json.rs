@@ -3,7 +3,7 @@
 use hostd_protocol::text::{one_line, shortened};
 use hostd_protocol::{Rejection, RejectionCode, TablePage, TableQuery, database, hex};
 use hostd_schema::{Dates, Index, Layout, Order, Schema, Table, Type};
-use hostd_store::{Row, Span, space_prefix};
+use hostd_store::{Row, Span};
 
 use crate::Fault;
 use crate::access::policy::{self, Action};
@@ -137,7 +137,7 @@ impl<'a> Scan<'a> {
             schema,
             table,
             index,
-            space: space_prefix(database.space),
+            space: database.table_space(layout),
             dates: view.schema_dates(),
         })
     }

@@ -4,5 +4,6 @@
 mod batches;
 pub(crate) mod edits;
 mod json;
+mod recount;
 mod sizes;
 mod trial;

@@ -15,7 +15,10 @@ impl View {
     /// No such plugin runs, or it has no such database.
     pub fn table_sizes(&self, plugin: &str) -> Result<Vec<TableSize>, Rejection> {
         let schema = self.schema_named(plugin)?;
-        let found = self.catalogue.get(&schema.name).zip(self.database_named(plugin));
+        let found = self
+            .catalogue
+            .get(&schema.name)
+            .zip(self.database_named(plugin));
         let (installed, database) = found.ok_or_else(|| {
             let name = &schema.name;
             let message =

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use hostd_protocol::rows::write::{
-    Action, Changes, Checked, Edit, Input, Keep, Mark, Part, Preview, Purpose, Write,
+    Action, Changes, Checked, Edit, FieldChange, Input, Keep, Mark, Part, Preview, Purpose, Write,
 };
 use hostd_protocol::text::shortened;
 use hostd_protocol::{Rejection, RejectionCode, database};
@@ -72,13 +72,29 @@ impl View {
             })
         });
         let [old, new] = rows.map(|row| row.map(|row| row.json(dates).to_string()));
+        let (mut fields, counts) = (changed_fields(rows, dates), edited.checked.counts);
+        let cascades = [
+            ("deleted", counts.deleted.saturating_sub(1)),
+            ("changed", counts.updated),
+        ];
+        for (what, count) in cascades
+            .into_iter()
+            .filter(|it| edit.action == Action::Delete && it.1 > 0)
+        {
+            fields.push(FieldChange {
+                name: format!("(referring rows that are {what})"),
+                old: Some(count.to_string()),
+                new: None,
+                is_secret: false,
+            });
+        }
         Ok(Ok(Preview {
             key: schema
                 .key_words(table, &primary_key, dates)
                 .unwrap_or_default(),
             before: before.as_ref().map(|it| it.revision).zip(old),
             after: new,
-            fields: changed_fields(rows, dates),
+            fields,
         }))
     }
 

@@ -163,7 +163,8 @@ impl Monitor {
             Ok::<_, Fault>(())
         };
         let databases = installed.databases[..installed.database_count() as usize].iter();
-        let mut spaces = databases.map(|it| space_prefix(it.space_of(layout.map_or(&[], Layout::prefix))));
+        let mut spaces =
+            databases.map(|it| space_prefix(it.space_of(layout.map_or(&[], Layout::prefix))));
         match (layout, &self.stale) {
             (None, _) => spaces.try_for_each(|space| run(&space[..].into(), None))?,
             (Some(_), Some(stale)) => {

@@ -1,6 +1,7 @@
 ;; The code that all versions of the plugin `app` share. `plugin.rs` adds their data, $convert and $new-tag.
 (import "hostd:plugin/state@0.1.0" "put" (func $put (param i32 i32 i32 i32)))
 (import "hostd:plugin/state@0.1.0" "delete" (func $delete (param i32 i32)))
+(import "hostd:plugin/state@0.1.0" "get" (func $get (param i32 i32 i32)))
 (import "hostd:plugin/random@0.1.0" "next" (func $random (result i64)))
 (import "hostd:plugin/typed@0.1.0" "require" (func))
 (memory (export "memory") 32)
@@ -32,8 +33,11 @@
     (else (call $delete (local.get $key) (i32.load (local.get $at))))))
 
 ;; The only command is `write KEY VALUE`.
-(func (export "call-packed") (param i32) (param $call i32) (param i32) (result i32)
-  (call $write (i32.add (local.get $call) (i32.const 9)))
+(func (export "call-packed") (param $writes i32) (param $call i32) (param i32) (result i32)
+  (if (local.get $writes)
+    (then (call $write (i32.add (local.get $call) (i32.const 9))))
+    (else (if (i32.eq (i32.load8_u offset=14 (local.get $call)) (i32.const 0x72))
+      (then (call $get (i32.const 0) (i32.const 1) (i32.const 64))))))
   (global.get $ok))
 
 (func $append (param $from i32) (param $size i32)

@@ -1,0 +1,137 @@
+//! Deletes or changes the rows that refer to those that a command has deleted.
+
+use std::collections::BTreeSet;
+
+use hostd_protocol::{Rejection, RejectionCode};
+use hostd_schema::{End, Layouts, Link, OnDelete};
+use hostd_store::Key;
+
+use super::check::{Broken, Check, SpaceOf, links_at, name};
+use crate::data::tables::access::{Stop, Tables};
+use crate::data::tables::refusals;
+use crate::data::tables::write::Mode;
+
+/// The most rows that the cascades of one command change, however much fuel it has. So an undo can put them back. Fixed by
+/// the cluster version.
+const ROWS_MAX: usize = 50_000;
+
+/// What cascades have done.
+#[derive(Default)]
+pub(crate) struct Cascaded {
+    pub(crate) deleted: usize,
+    /// The rows that have lost a reference, and still exist.
+    pub(crate) updated: BTreeSet<Key>,
+}
+
+impl Tables<'_> {
+    /// Adds the cascades of all deletions in one database to the writes.
+    #[hostd_planted::site("cascade-moved-row")]
+    pub(crate) fn cascade(
+        &mut self,
+        layouts: &Layouts,
+        space_of: SpaceOf<'_>,
+    ) -> Result<Cascaded, Stop> {
+        // A row with a new key is not gone, so its children must not be lost.
+        let is_deleted = |key: &Key| !self.scratch.moved.contains(key);
+        let removed = self.writes.iter().filter(|(_, write)| write.is_none());
+        let mut pending: Vec<_> = (removed.map(|(key, _)| key))
+            .filter(|key| cascading(layouts, space_of, key).next().is_some() && is_deleted(key))
+            .cloned()
+            .collect();
+        let mut done = Cascaded::default();
+        while let Some(key) = pending.pop() {
+            for (link, parent) in cascading(layouts, space_of, &key) {
+                match self.follow((layouts, space_of), link, parent, &mut done) {
+                    Ok(deleted) => pending.extend(deleted),
+                    Err(Stop::OutOfFuel) => return Err(too_large(layouts, link, parent).into()),
+                    Err(stop) => return Err(stop),
+                }
+            }
+        }
+        Ok(done)
+    }
+
+    /// Deletes or changes the children of one row. Returns the keys of those that it has deleted.
+    fn follow(
+        &mut self,
+        (layouts, space_of): (&Layouts, SpaceOf<'_>),
+        link: &Link,
+        parent: &[u8],
+        done: &mut Cascaded,
+    ) -> Result<Vec<Key>, Stop> {
+        let left = ROWS_MAX - done.deleted - done.updated.len();
+        let check = Check {
+            layers: self.layers,
+            layouts,
+            space_of,
+            is_wanted: &|_| true,
+        };
+        let children = check.children(link, parent, self.writes, &mut self.fuel, left + 1)?;
+        if children.len() > left {
+            return Err(Stop::OutOfFuel);
+        }
+        let ([table, _], mut deleted) = (layouts.ends(link), Vec::new());
+        self.space = space_of(table);
+        for child in children {
+            let key = self.key(table, &child)?;
+            if link.declared.on_delete == OnDelete::Cascade {
+                self.delete(table, &key)?;
+                done.deleted += 1;
+                done.updated.remove(&key);
+                deleted.push(key);
+            } else if let Some(row) = self.get(&key)? {
+                let row = link
+                    .cleared(&row)
+                    .map_err(|it| refusals::unreadable(table, &it))?;
+                self.write(table, &row, Mode::Put)?;
+                done.updated.insert(key);
+            }
+        }
+        Ok(deleted)
+    }
+
+    /// The first writes to one database that would leave an orphan.
+    pub(crate) fn broken(
+        &mut self,
+        layouts: &Layouts,
+        space_of: SpaceOf<'_>,
+        count_max: usize,
+    ) -> Result<Vec<Broken>, Stop> {
+        let check = Check {
+            layers: self.layers,
+            layouts,
+            space_of,
+            is_wanted: &|_| true,
+        };
+        let mut broken = check.broken(self.writes, &mut self.fuel, count_max)?;
+        for moved in broken
+            .iter_mut()
+            .filter(|it| self.scratch.moved.contains(&it.row))
+        {
+            moved.refusal.message += "; a new key never cascades, so change the referring rows too";
+        }
+        Ok(broken)
+    }
+}
+
+/// The references that follow the deletion of a row, each with that row's primary key.
+fn cascading<'a, 'k>(
+    layouts: &'a Layouts,
+    space_of: SpaceOf<'a>,
+    key: &'k [u8],
+) -> impl Iterator<Item = (&'a Link, &'k [u8])> {
+    links_at(layouts, space_of, key)
+        .filter(|(link, end, _)| *end == End::Parent && link.declared.on_delete != OnDelete::Refuse)
+        .map(|(link, _, parent)| (link, parent))
+}
+
+fn too_large(layouts: &Layouts, link: &Link, parent: &[u8]) -> Rejection {
+    let message = format!(
+        "the cascade from {} to the table {} is too large: a command can change {ROWS_MAX} rows in this way, as far as its \
+         fuel goes. Delete in steps: first the rows that refer to it by `{}`, a thousand in each command or step of a job",
+        name(layouts.ends(link)[1], parent),
+        link.child_name(),
+        link.declared.fields.join(", "),
+    );
+    Rejection::new(RejectionCode::Rejected("cascade_too_large".into()), message)
+}
