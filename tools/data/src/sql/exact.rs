@@ -96,11 +96,11 @@ impl Enums {
     }
 }
 
-fn refusal(text: &str) -> Error {
+pub(super) fn refusal(text: &str) -> Error {
     Error::UserFunctionError(text.into())
 }
 
-fn number(value: ValueRef<'_>) -> Result<Decimal> {
+pub(super) fn number(value: ValueRef<'_>) -> Result<Decimal> {
     let number = match value {
         ValueRef::Integer(number) => Decimal::new(number.into(), 0),
         ValueRef::Blob(blob) => {

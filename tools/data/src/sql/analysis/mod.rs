@@ -12,7 +12,8 @@ mod walk;
 use fallible_iterator::FallibleIterator as _;
 use hostd_schema::{Schema, Type};
 use sqlite3_parser::ast::{Cmd, Stmt};
-use sqlite3_parser::lexer::sql::Parser;
+use sqlite3_parser::lexer::Scanner;
+use sqlite3_parser::lexer::sql::{Parser, TokenType, Tokenizer};
 
 use self::meaning::Checked;
 use self::rewrite::Rewriter;
@@ -51,7 +52,11 @@ fn analyse(shared: &Shared, width: usize) -> Checked<Analysis> {
         enums: Enums::of(&shared.source),
     };
     let (mut walk, mut analysis) = (Walk::new(&rewriter), Analysis::default());
-    if let Ok(Some(original)) = Parser::new(shared.query.text().as_bytes()).next() {
+    let mut text = shared.query.text();
+    while let Some(changed) = with_offset(&text) {
+        text = changed;
+    }
+    if let Ok(Some(original)) = Parser::new(text.as_bytes()).next() {
         let mut command = original.clone();
         match &mut command {
             Cmd::Stmt(Stmt::Select(select)) => {
@@ -79,6 +84,36 @@ fn analyse(shared: &Shared, width: usize) -> Checked<Analysis> {
     }
 }
 
+/// The query with one `LIMIT skipped, count` written with `OFFSET`, if it has any. The parser exchanges these two numbers.
+fn with_offset(query: &str) -> Option<String> {
+    use TokenType::{TK_COMMA, TK_LIMIT, TK_LP, TK_RP, TK_SEMI};
+    // Within each pair of parentheses: where `LIMIT` ends, and where its comma is.
+    let (mut open, mut last) = (vec![(None, None)], 0);
+    let mut scanner = Scanner::new(Tokenizer::new());
+    loop {
+        let (start, token, end) = scanner.scan(query.as_bytes()).ok()?;
+        match token.map(|it| it.1) {
+            Some(TK_LP) => open.push((None, None)),
+            Some(TK_LIMIT) => *open.last_mut()? = (Some(end), None),
+            Some(TK_COMMA) => open.last_mut()?.1 = Some(start),
+            // A query may begin with a semicolon.
+            Some(TK_SEMI) if open == [(None, None)] => {}
+            Some(TK_RP | TK_SEMI) | None => {
+                if let (Some(limit), Some(comma)) = open.pop()? {
+                    let (skipped, count) = (&query[limit..comma], &query[comma + 1..last]);
+                    return Some(format!(
+                        "{} {count} OFFSET {skipped}{}",
+                        &query[..limit],
+                        &query[last..]
+                    ));
+                }
+            }
+            Some(_) => {}
+        }
+        last = end;
+    }
+}
+
 /// Returns whether the query may have values of exact types, and warns of decimals that it takes out of JSON.
 fn survey(rewriter: &Rewriter<'_>) -> bool {
     let Shared { query, source, .. } = rewriter.shared;
@@ -86,6 +121,7 @@ fn survey(rewriter: &Rewriter<'_>) -> bool {
     let opens_json = ["->", "_extract", "_each", "_tree"]
         .iter()
         .any(|it| text.contains(it));
+    let makes_json = ["_array(", "_object("].iter().any(|it| text.contains(it));
     let (reads_all, mut is_exact) = (query.has_star() || query.has(&["natural"]), converts);
     for table in source
         .all_tables()
@@ -98,11 +134,11 @@ fn survey(rewriter: &Rewriter<'_>) -> bool {
             if is_named
                 && opens_json
                 && !converts
-                && column.is_json()
+                && (column.is_json() || makes_json)
                 && has_decimal(&table.schema, &column.ty)
             {
                 rewriter.warn(&format!(
-                    "the decimals inside {} are text; write decimal(x ->> 'name') to compare or compute exactly",
+                    "the decimals of {} are text inside JSON; write decimal(x ->> 'name') to compare or compute exactly",
                     column.name
                 ));
             }

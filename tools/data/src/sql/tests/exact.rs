@@ -83,6 +83,8 @@ fn decimals_stay_exact() {
     assert_answers(
         &[
             "SELECT id FROM t ORDER BY price + 0 => 5 3 4 1 2 6",
+            "SELECT id FROM t ORDER BY price + 0, id LIMIT 1, 3 -- a, b => 3 4 1",
+            "SELECT * FROM (SELECT id FROM t WHERE price > 0 ORDER BY 1 LIMIT min(1, 9),2) LIMIT 0, 1; => 2",
             "SELECT sum(price), min(price), sum(price * id), sum(credit) FROM t => 100000000000000000000000037.15,-0.10,600000000000000000000000064.17,30.00",
             "SELECT id FROM t WHERE price > 99999999999999999999999999.98 => 6",
             "SELECT sum(rate) = 0.3, avg(price), sum(price * rate) FROM t WHERE id < 3 => 1,18.63,6.453000",
@@ -191,5 +193,5 @@ fn what_cannot_be_exact_is_refused() {
         Style::Csv,
     )
     .unwrap();
-    assert!(report.notes.first().unwrap().contains("inside fees"));
+    assert!(report.notes.first().unwrap().contains("decimals of fees"));
 }
