@@ -81,8 +81,9 @@ func decode(parsed any, target reflect.Value) *mismatch {
 		*known, err = time.ParseDuration(text)
 		return unless(err == nil, target)
 	case encoding.TextUnmarshaler:
-		// A decimal or a UUID.
-		return unless(isText && known.UnmarshalText([]byte(text)) == nil, target)
+		if isDecimalOrUUID(target.Type()) {
+			return unless(isText && known.UnmarshalText([]byte(text)) == nil, target)
+		}
 	}
 	kind := target.Kind()
 	if parsed == nil && (kind == reflect.Pointer || kind == reflect.Slice || kind == reflect.Map) {

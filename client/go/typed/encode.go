@@ -36,8 +36,7 @@ func encode(value reflect.Value, depth int) (any, error) {
 		}
 		return fmt.Sprintf("%ds%dns", known/time.Second, known%time.Second), nil
 	case encoding.TextMarshaler:
-		// A decimal or a UUID. Only generated code that has them imports their packages.
-		if value.Kind() != reflect.Pointer {
+		if isDecimalOrUUID(value.Type()) {
 			text, err := known.MarshalText()
 			return string(text), err
 		}
@@ -148,4 +147,10 @@ func encodeUnion(value reflect.Value, depth int) (any, error) {
 		return nil, fmt.Errorf("has a value of the type %s with %d variants; set exactly one", value.Type().Name(), len(set))
 	}
 	return set[0], nil
+}
+
+// isDecimalOrUUID goes by name, because only generated code that has these types imports their packages. A MarshalText that
+// someone adds to a generated type must not change how that is sent.
+func isDecimalOrUUID(t reflect.Type) bool {
+	return t.PkgPath() == "github.com/shopspring/decimal" || t.PkgPath() == "github.com/google/uuid"
 }

@@ -79,6 +79,10 @@ fn add_details(page: &mut Page, verified: &Verified) {
             page.line("");
             page.line(&format!("node {id}: {}", node.reason));
         }
+        for problem in node.table_problems() {
+            page.line("");
+            page.line(&problem);
+        }
         let Some(against) = node.against else {
             continue;
         };
@@ -150,6 +154,14 @@ fn conclude(verified: &Verified) -> Result<(), Exit> {
     let wrong = of(&[Verdict::Differs, Verdict::Damaged]);
     let unknown = of(&[Verdict::Silent, Verdict::Unreachable]);
     let checkpoint = verified.checkpoint;
+    if verified
+        .nodes
+        .iter()
+        .any(|node| node.table_problems().next().is_some())
+    {
+        let message = "totals or references, from the rows, on all nodes with this digest";
+        return Err(Exit::Differs(message.into()));
+    }
     if !wrong.is_empty() {
         let nodes = nodes(&wrong);
         return Err(Exit::Differs(if verified.majority {

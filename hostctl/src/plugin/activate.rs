@@ -257,10 +257,17 @@ pub(super) async fn activate(
 
 /// Names the kept rows that an upgrade has deleted.
 async fn warn_of_discarded(client: &Client, before: Vec<Kept>) {
-    if !before.is_empty() && let Ok(after) = client.kept_rows().await {
-        for lost in before.iter().filter(|it| after.iter().all(|kept| kept.id != it.id)) {
+    if !before.is_empty()
+        && let Ok(after) = client.kept_rows().await
+    {
+        for lost in before
+            .iter()
+            .filter(|it| after.iter().all(|kept| kept.id != it.id))
+        {
             let (tables, id) = (lost.tables.join(", "), lost.id);
-            output::warn(&format!("the kept rows of {tables} do not fit this version, so {id} cannot be reverted any more"));
+            output::warn(&format!(
+                "the kept rows of {tables} do not fit this version, so {id} cannot be reverted any more"
+            ));
         }
     }
 }

@@ -52,6 +52,8 @@ fn a_database_comes_out_as_it_went_in() {
         refuses(&[&url], "visit: row 2 (row_id '2'), column 3 (at)")?;
         refuses(&[&url], "visit: and 1 more")?;
         refuses(&["member", &url], "leave out TABLE")?;
+        refuses(&["member", &url[1..]], "only a postgres://")?;
+        refuses(&["member", "-", &url], "unexpected argument")?;
         refuses(&[&url[1..]], "no such file")?;
         postgres.sql("CREATE TABLE later (); ALTER TABLE visit RENAME paid TO price; ALTER TABLE visit ENABLE ROW LEVEL SECURITY")?;
         refuses(&[&url], "--ignore 'later'")?;

@@ -187,7 +187,13 @@ fn replacements_truncations_and_imports_are_taken_back() {
     story_with(&["sales"], 3, |cluster| {
         let hostctl = cluster.hostctl().timeout("2m");
         let customers = |cluster: &Cluster| table(cluster, "export sales customers --to -")?.ok();
-        let way_back = |printed: String| printed.split('`').nth(1).unwrap().replace("hostctl table ", "");
+        let way_back = |printed: String| {
+            printed
+                .split('`')
+                .nth(1)
+                .unwrap()
+                .replace("hostctl table ", "")
+        };
         for (file, referrer) in [("early.csv", 2), ("late.csv", 2500)] {
             let mut rows = String::from("id,name,tier,referrer\n");
             for id in 2..=2500 {
@@ -200,12 +206,18 @@ fn replacements_truncations_and_imports_are_taken_back() {
         let before = customers(cluster)?;
 
         let late = "import sales customers @/late.csv";
-        assert_has(&table(cluster, late)?.stderr, "customers/2500, which comes in a later batch");
+        assert_has(
+            &table(cluster, late)?.stderr,
+            "customers/2500, which comes in a later batch",
+        );
         let revert = way_back(table(cluster, "import sales customers @/early.csv")?.ok()?);
         assert_has(&table(cluster, &revert)?.ok()?, "took back 2499 rows");
         assert_eq!(customers(cluster)?, before);
 
-        assert_has(&table(cluster, &format!("{late} --replace"))?.stderr, "orders/7 -> customers/1");
+        assert_has(
+            &table(cluster, &format!("{late} --replace"))?.stderr,
+            "orders/7 -> customers/1",
+        );
         assert_has(&table(cluster, "kept")?.ok()?, "staged 2499 of 2499 rows");
         assert_eq!(table(cluster, "truncate sales orders lines")?.code, Some(2));
         let refill = way_back(table(cluster, "truncate sales orders lines --yes")?.ok()?);

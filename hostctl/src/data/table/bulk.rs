@@ -77,7 +77,10 @@ pub(super) async fn truncate(
         replacement.add_empty(table)?;
     }
     if !given.yes {
-        let effect = format!("deletes all rows of {} in {plugin}", given.tables.join(", "));
+        let effect = format!(
+            "deletes all rows of {} in {plugin}",
+            given.tables.join(", ")
+        );
         match confirm::ask(&format!("This {effect}.")).await? {
             Some(true) => {}
             Some(false) => return Err(Exit::Failed("nothing was deleted".into())),

@@ -240,17 +240,24 @@ pub(super) async fn run(global: &Global, given: Load) -> Result<(), Exit> {
     let Some(file) = &given.file.file else {
         return Box::pin(whole_database(global, given)).await;
     };
-    if database::is_url(file) || database::is_url(given.table.as_ref()) {
-        return Err(Exit::Usage("all tables of PostgreSQL are imported together; leave out TABLE, and use --ignore for the others".into()));
+    // No message may quote a URL, which can have a password.
+    if given.table.contains("://") || file.to_string_lossy().contains("://") && !file.exists() {
+        return Err(Exit::Usage("only a postgres:// URL can be imported, with all its tables together; leave out TABLE, and use --ignore for the others".into()));
     }
     let input = Input::open(given.file.into())?;
     let client = connect::builder(global)?.connect().await?;
     if given.replace {
         let mut replacement = load::Replacement::begin(&client, &given.plugin, &Terminal).await?;
         if replacement.add(&given.table, &input, given.sequence.as_deref())? == 0 {
-            return Err(Exit::invalid("the file has no rows; `hostctl table truncate` empties a table"));
+            return Err(Exit::invalid(
+                "the file has no rows; `hostctl table truncate` empties a table",
+            ));
         }
-        let options = load::ReplaceOptions { only_if_empty: false, dry_run: given.dry_run, resume: given.resume };
+        let options = load::ReplaceOptions {
+            only_if_empty: false,
+            dry_run: given.dry_run,
+            resume: given.resume,
+        };
         let replaced = replacement.finish(options, stop::stopped).await?;
         return Ok(super::bulk::report(global, &given.plugin, &replaced)?);
     }
@@ -271,13 +278,30 @@ async fn whole_database(global: &Global, given: Load) -> Result<(), Exit> {
     if !database::is_url(&address) && !address.exists() {
         return Err(Exit::Usage("there is no such file; after the plugin, name TABLE and FILE, or FILE.sqlite, or a postgres:// URL".into()));
     }
-    let location = Location { address, schema: given.schema, password_file: given.password_file };
+    let location = Location {
+        address,
+        schema: given.schema,
+        password_file: given.password_file,
+    };
     let old = Database::open(location, &Terminal).await?;
     let client = connect::builder(global)?.connect().await?;
     let mut replacement = load::Replacement::begin(&client, &given.plugin, &Terminal).await?;
-    let load::FileOptions { reading, scratch, .. } = given.file.into();
-    database::stage(old, &mut replacement, reading, scratch.as_deref(), &Terminal).await?;
-    let options = load::ReplaceOptions { only_if_empty: !given.replace, dry_run: given.dry_run, resume: given.resume };
+    let load::FileOptions {
+        reading, scratch, ..
+    } = given.file.into();
+    database::stage(
+        old,
+        &mut replacement,
+        reading,
+        scratch.as_deref(),
+        &Terminal,
+    )
+    .await?;
+    let options = load::ReplaceOptions {
+        only_if_empty: !given.replace,
+        dry_run: given.dry_run,
+        resume: given.resume,
+    };
     let replaced = replacement.finish(options, stop::stopped).await?;
     Ok(super::bulk::report(global, &given.plugin, &replaced)?)
 }
@@ -316,7 +340,10 @@ fn report(global: &Global, loaded: Loaded, dry_run: bool) -> io::Result<()> {
         super::sequence(sequence)
     ))?;
     match (revision, kept) {
-        (Some(revision), Some(kept)) => output::line(&format!("last revision {revision}; {}", super::bulk::way_back(plugin, kept))),
+        (Some(revision), Some(kept)) => output::line(&format!(
+            "last revision {revision}; {}",
+            super::bulk::way_back(plugin, kept)
+        )),
         (Some(revision), None) if inserted + updated > 0 => output::line(&format!(
             "last revision {revision}; `hostctl log show --command table-import` lists the batches, and \
              `hostctl table undo REVISION` takes one back"

@@ -42,9 +42,15 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
             connect::with(global, async |it| edit::put(global, it, *put).await).await
         }
         Command::Delete(delete) => edit::delete(global, *delete).await,
-        Command::Truncate(given) => connect::with(global, async |it| bulk::truncate(global, it, given).await).await,
-        Command::Revert(given) => connect::with(global, async |it| bulk::revert(global, it, given).await).await,
-        Command::Discard(given) => connect::with(global, async |it| bulk::discard(global, it, given).await).await,
+        Command::Truncate(given) => {
+            connect::with(global, async |it| bulk::truncate(global, it, given).await).await
+        }
+        Command::Revert(given) => {
+            connect::with(global, async |it| bulk::revert(global, it, given).await).await
+        }
+        Command::Discard(given) => {
+            connect::with(global, async |it| bulk::discard(global, it, given).await).await
+        }
         Command::Kept => connect::with(global, async |it| bulk::kept(global, it).await).await,
         Command::Undo(undo) => {
             connect::with(global, async |it| undo::run(global, it, *undo).await).await

@@ -178,7 +178,9 @@ fn the_dashboard_follows_references_and_keeps_decimals_exact() {
         see(browser, "#rows", "Edit")?;
         browser.run("press('Edit')")?;
         see(browser, "#editor", "decimal(2)")?;
-        browser.run(&format!("enter('total', '{exact}'); press('Save', '#editor')"))?;
+        browser.run(&format!(
+            "enter('total', '{exact}'); press('Save', '#editor')"
+        ))?;
         see(browser, "#rows td", exact)?;
         browser.run("named('[data-column=customer] a', '1').click()")?;
         see(browser, "#rows td", "gold")?;

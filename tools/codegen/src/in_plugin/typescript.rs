@@ -13,7 +13,8 @@ use crate::typescript::{KEYWORDS, comment, quote};
 const STEP: &str = "  ";
 
 /// No name of a plugin's type can have a `$`.
-const IMPORT_BIG: &str = "// Decimals need `npm install big.js @types/big.js`.\nimport $Big from \"big.js\";\n";
+const IMPORT_BIG: &str =
+    "// Decimals need `npm install big.js @types/big.js`.\nimport $Big from \"big.js\";\n";
 
 struct TypeScript<'a> {
     model: &'a Model,
@@ -46,7 +47,11 @@ pub(crate) fn source(model: &Model) -> String {
     for (command, name) in model.commands.iter().zip(&functions) {
         typescript.command(&mut out, name, command);
     }
-    let big = if typescript.has_decimals.get() { IMPORT_BIG } else { "" };
+    let big = if typescript.has_decimals.get() {
+        IMPORT_BIG
+    } else {
+        ""
+    };
     format!("// {MARKER}\n\nimport * as sdk from \"@hostd/sdk\";\n{big}\n{out}")
 }
 

@@ -79,6 +79,18 @@ impl Gaps {
             .insert(object.into());
     }
 
+    /// Only those that leave out whole tables.
+    pub(super) fn of_tables(mut self) -> Self {
+        let kinds = [
+            "virtual tables",
+            "foreign tables",
+            "tables of other schemas",
+        ];
+        self.0
+            .retain(|difference, _| kinds.iter().any(|it| difference.starts_with(it)));
+        self
+    }
+
     /// One line for each difference.
     pub fn lines(&self) -> Vec<String> {
         let line = |(difference, objects): (_, &BTreeSet<String>)| {

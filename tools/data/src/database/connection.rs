@@ -113,10 +113,14 @@ impl Database {
     }
 
     /// The last id that a table has given out, also to a row that is gone.
-    pub(super) async fn last_id(&self, table: &Table) -> Result<Option<i64>, DataError> {
+    pub(super) async fn last_id(
+        &self,
+        table: &Table,
+        selected: &[Selected<'_>],
+    ) -> Result<Option<i64>, DataError> {
         match &self.engine {
             Engine::Sqlite(it) => it.last_id(table),
-            Engine::Postgres(it) => it.last_id(table).await,
+            Engine::Postgres(it) => it.last_id(selected).await,
         }
     }
 

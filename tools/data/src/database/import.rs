@@ -29,6 +29,9 @@ pub async fn stage(
         ));
     }
     let catalog = database.catalog().await?;
+    for line in catalog.gaps.of_tables().lines() {
+        observer.warn(&line);
+    }
     let ignored = take(&mut reading.ignore).into_iter().map(|it| (it, None));
     let renamed = take(&mut reading.rename)
         .into_iter()
@@ -58,7 +61,7 @@ pub async fn stage(
         .await?;
     for Pair { from, to, selected } in pairs {
         let last_id = database
-            .last_id(from)
+            .last_id(from, &selected)
             .await?
             .filter(|it| *it > 0)
             .map(|it| it.to_string());
@@ -77,6 +80,12 @@ pub async fn stage(
             // One run shows the problems of all tables.
             Err(DataError::Invalid(_, found)) => {
                 problems.extend(found.iter().map(|it| format!("{}: {it}", from.name)));
+            }
+            Err(DataError::Usage(problem)) if problem.starts_with("--sequence") => {
+                problems.push(format!(
+                    "{}: its sequence is beyond the range of its primary key; declare a wider key",
+                    from.name
+                ));
             }
             Err(error) => return Err(error),
         }

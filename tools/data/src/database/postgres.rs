@@ -173,9 +173,12 @@ impl Postgres {
         self.client.batch_execute(&begin).await.map_err(failed)
     }
 
-    pub(super) async fn last_id(&self, table: &Table) -> Result<Option<i64>, DataError> {
+    pub(super) async fn last_id(
+        &self,
+        selected: &[Selected<'_>],
+    ) -> Result<Option<i64>, DataError> {
         let mut highest = None;
-        for sequence in table.columns.iter().filter_map(|it| it.sequence.as_ref()) {
+        for sequence in selected.iter().filter_map(|it| it.1?.sequence.as_ref()) {
             let query =
                 format!("SELECT greatest(last_value, 0) - (NOT is_called)::int FROM {sequence}");
             highest = highest.max(self.value(&query).await?);

@@ -137,7 +137,14 @@ pub(super) async fn forget_replaced(
     kept: &mut Kept,
 ) -> Result<(), Stop> {
     let is_replaced = |table| async {
-        match client.feed(FeedQuery { table, ..query.clone() }).await.map_err(Stop::from) {
+        match client
+            .feed(FeedQuery {
+                table,
+                ..query.clone()
+            })
+            .await
+            .map_err(Stop::from)
+        {
             Err(Stop::Reshaped(_)) => Ok(true),
             other => other.map(|_| false),
         }

@@ -85,7 +85,9 @@ impl From<tokio_postgres::Error> for Stop {
 impl From<CallError> for Stop {
     fn from(error: CallError) -> Self {
         match error.code() {
-            "compacted" if error.message() == TABLE_REPLACED => Self::Reshaped(TABLE_REPLACED.into()),
+            "compacted" if error.message() == TABLE_REPLACED => {
+                Self::Reshaped(TABLE_REPLACED.into())
+            }
             "compacted" => Self::Reload(error.message().into()),
             _ => Self::Other(error.into()),
         }

@@ -64,7 +64,10 @@ impl<'a> Check<'a> {
     }
 
     pub(super) fn run(&self, input: &Input, observer: &dyn Observer) -> Result<Checked, DataError> {
-        let (mut notation, progress) = (Notation::default(), observer.start(&format!("checking {}", input.subject())));
+        let (mut notation, progress) = (
+            Notation::default(),
+            observer.start(&format!("checking {}", input.subject())),
+        );
         loop {
             match self
                 .pass(input, &mut notation, &*progress)

@@ -101,7 +101,12 @@ pub async fn run<F: Future<Output = ()>>(
     let (table, Checked { spool, .. }, needs_trial) = read?;
     let last_id = sequence::last_id(sequence.as_deref(), &table, &spool)?;
 
-    let upload = Upload { table: &table, unit: input.unit(), spool: &spool, last_id };
+    let upload = Upload {
+        table: &table,
+        unit: input.unit(),
+        spool: &spool,
+        last_id,
+    };
     let (id, total) = (upload.id(), spool.rows);
     let mark = client.import_mark(&table.plugin, id).await?;
     let anew = Step {
@@ -122,8 +127,9 @@ pub async fn run<F: Future<Output = ()>>(
     let spool = numbered.as_ref().unwrap_or(&spool);
     let upload = Upload { spool, ..upload };
     if needs_trial {
-        let (mut counts, mut findings, mut advice) =
-            upload.try_out(client, step, existing == Existing::Refuse, observer).await?;
+        let (mut counts, mut findings, mut advice) = upload
+            .try_out(client, step, existing == Existing::Refuse, observer)
+            .await?;
         if upload.refers_to_itself() {
             let source = Source::live(client, &purpose, false).await?;
             let checked = parents::check(&source, &upload, step.from, &mut findings).await;
@@ -148,7 +154,16 @@ pub async fn run<F: Future<Output = ()>>(
         }
     }
     if step.from < total {
-        written = Some(Box::pin(upload::write(client, &[upload], step, observer, interrupt()?)).await?);
+        written = Some(
+            Box::pin(upload::write(
+                client,
+                &[upload],
+                step,
+                observer,
+                interrupt()?,
+            ))
+            .await?,
+        );
     } else {
         sequence::advance(client, &table, last_id).await?;
     }
@@ -202,7 +217,9 @@ fn check_file(
         observer.warn("the file has no rows");
     }
     if let Some(omitted) = checked.omitted_names(&table.columns) {
-        observer.note(&format!("where the file lacks {omitted}, stored values stay"));
+        observer.note(&format!(
+            "where the file lacks {omitted}, stored values stay"
+        ));
     }
     Ok(checked)
 }

@@ -18,7 +18,11 @@ pub(super) fn last_id(
 ) -> Result<Option<i64>, DataError> {
     let is_id = |name: &&str| IdField::named(&table.schema, table.table(), name).is_some();
     let key = table.table().key.last().map(String::as_str).filter(is_id);
-    let mut words = key.into_iter().chain(option);
+    // The key of a table that was partitioned has its id first, and then a date.
+    let first = table.table().key.first().map(String::as_str).filter(is_id);
+    let first =
+        first.filter(|name| table.sequence.is_some() && name.rsplit('_').next() == Some("id"));
+    let mut words = key.or(first).into_iter().chain(option);
     words.try_fold(None, |highest, word| {
         Ok(wanted(word, table, spool)?.max(highest))
     })

@@ -101,7 +101,13 @@ fn set(
         ValueRef::Integer(number) if takes_number => set(Given::Number(&number.to_string())),
         // These are its shortest digits. A larger float may have lost some before its point.
         ValueRef::Real(number) if takes_number && number.abs() < EXACT_MAX as f64 => {
-            set(Given::Number(&number.to_string()))
+            set(Given::Number(&number.to_string()))?;
+            if matches!(column.ty, Type::Decimal(_))
+                && format!("{number:.14e}").parse() != Ok(number)
+            {
+                rows.warn(position, field, "SQLite has stored this decimal as a float, so digits after the 15th may not be those that were written");
+            }
+            Ok(())
         }
         ValueRef::Integer(number) => set(Given::Json(&number.into())),
         ValueRef::Real(number) if number.is_infinite() => set(Given::Text(&number.to_string())),

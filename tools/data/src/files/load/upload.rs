@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use futures_util::{StreamExt as _, stream};
 use hostd_client::Client;
 use hostd_client::bulk::STAGED;
-use hostd_client::write::{MISSING_REFERENCE, has_code, Changes, Counts, Keep, Part, Purpose, Step, Written, refused_row};
+use hostd_client::write::{
+    Changes, Counts, Keep, MISSING_REFERENCE, Part, Purpose, Step, Written, has_code, refused_row,
+};
 
 use super::spool::{Batch, Spool};
 use crate::DataError;
@@ -129,7 +131,11 @@ pub(super) async fn write(
         for (first, upload) in numbered.clone() {
             for batch in upload.spool.batches(step.from.saturating_sub(first)) {
                 importer.send(upload.parts(batch?.parts)).await?;
-                progress.set(&format!("importing: {} of {} rows", importer.done(), step.total));
+                progress.set(&format!(
+                    "importing: {} of {} rows",
+                    importer.done(),
+                    step.total
+                ));
             }
         }
         Ok(importer.finish().await?)

@@ -488,7 +488,7 @@ impl<'a> Rows<'a> {
         }
     }
 
-    pub(super) fn warn(&mut self, position: usize, field: usize, text: &'static str) {
+    pub(crate) fn warn(&mut self, position: usize, field: usize, text: &'static str) {
         let name = &self.columns[field].name;
         self.findings.warn(text, || {
             located(self.unit, self.cells.line, position, name, text)
