@@ -117,7 +117,7 @@ impl Model {
     fn after(mut self, write: Write) -> Result<Self, &'static str> {
         match write {
             Write::Customer { id, tier, referrer } => {
-                drop(self.customers.insert(id, (tier, referrer)))
+                self.customers.insert(id, (tier, referrer));
             }
             Write::Order {
                 id,
@@ -216,7 +216,7 @@ impl Shop<'_> {
         match after {
             Ok(after) => self.model = after,
             Err("missing_reference" | "still_referenced") => {
-                self.user.counters.add("orphans prevented", 1)
+                self.user.counters.add("orphans prevented", 1);
             }
             Err(_) => {}
         }

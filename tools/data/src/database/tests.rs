@@ -153,7 +153,10 @@ async fn sequence_counts_deleted_rows_but_no_later_writes() {
         open("PRAGMA journal_mode = WAL; CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO t VALUES (7); DELETE FROM t").await;
     let catalog = database.catalog().await.unwrap();
     writer.execute_batch("INSERT INTO t VALUES (8)").unwrap();
-    assert_eq!(database.last_id(&catalog.tables[0]).await.unwrap(), Some(7));
+    assert_eq!(
+        database.last_id(&catalog.tables[0], &[]).await.unwrap(),
+        Some(7)
+    );
 }
 
 #[tokio::test]
