@@ -48,12 +48,15 @@ struct KeptTable {
     space: u32,
     /// The key space that has replaced it.
     successor: Option<u32>,
-    /// The digest of its shape, and the prefixes of its keys. The entry does not outlast them.
-    form: (Option<[u8; 16]>, Vec<Vec<u8>>),
+    /// The entry does not outlast it.
+    form: Form,
     /// The rows about the shapes in which it was written. An upgrade removes them while the table is empty.
     writers: Vec<(Vec<u8>, Vec<u8>)>,
     sequence: Option<i64>,
 }
+
+/// The digest of a table's shape, and the prefixes of its keys.
+type Form = (Option<[u8; 16]>, Vec<Vec<u8>>);
 
 /// The length of an import's journal, and how far its revert is.
 #[derive(Clone, Default, Serialize, Deserialize)]

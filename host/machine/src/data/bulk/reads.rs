@@ -1,9 +1,22 @@
-//! Lists the kept rows.
+//! Lists the kept rows, and those that an upgrade would delete.
 
 use hostd_protocol::TimeNs;
-use hostd_protocol::rows::bulk::Kept;
+use hostd_protocol::rows::bulk::{Kept, Kind};
+use hostd_schema::{Finding, Layout, Severity, table_prefix};
+use hostd_store::{prefix_end, space_prefix};
 
+use super::{Form, KeptTable};
+use crate::Fault;
+use crate::data::keyspace::placement::prefixes_of;
+use crate::sandbox::Plugin;
 use crate::view::View;
+
+pub(super) fn form_of(plugin: &Plugin, layout: &Layout) -> Form {
+    let shape = plugin.shapes().iter().find(|it| it.prefix == layout.prefix());
+    let mut prefixes = prefixes_of(layout);
+    prefixes.sort_unstable();
+    (shape.map(|it| it.digest), prefixes)
+}
 
 impl View {
     /// The rows that are kept beside tables, the oldest first.
@@ -27,6 +40,40 @@ impl View {
             })
         });
         all.collect()
+    }
+
+    /// The replaced tables that could not be brought back under this version. They may be the only copy of their rows.
+    pub(crate) fn endangered_by(&self, next: &Plugin, migrates: bool) -> Result<Vec<Finding>, Fault> {
+        let (name, mut findings) = (&next.description().name, Vec::new());
+        let Some(record) = self.catalogue.record(name) else {
+            return Ok(findings);
+        };
+        let is_changed = |table: &KeptTable| {
+            let conversions = next.schema().conversions.iter().filter(|it| it.converts(record.state_version));
+            let mut converted = conversions.flat_map(|it| it.table.iter().chain(&it.tables).chain(&it.into));
+            let is_spared = migrates && next.converts_only_listed && converted.all(|it| *it != table.name);
+            (next.layouts().named(&table.name)).is_none_or(|it| form_of(next, it) != table.form)
+                || next.description().state_version != record.state_version && !is_spared
+        };
+        for entry in self.kept.entries.values() {
+            if (entry.plugin, entry.kind) != (record.id, Kind::Replaced) || !entry.tables.iter().any(is_changed) {
+                continue;
+            }
+            for table in &entry.tables {
+                let start = [&space_prefix(table.space)[..], &table_prefix(&table.name)].concat();
+                if self.layers.has_rows(&start, &prefix_end(&start))? {
+                    let id = entry.id;
+                    findings.push(Finding {
+                        severity: Severity::Breaks,
+                        place: format!("table {}", table.name),
+                        change: format!("loses the rows that are kept from before {id}"),
+                        advice: format!("`hostctl table revert {name} {id}` brings them back, and `table discard` deletes them"),
+                        callers: Vec::new(),
+                    });
+                }
+            }
+        }
+        Ok(findings)
     }
 
     /// Whether [`hostd_protocol::Command::Work`] would discard kept rows at this time.

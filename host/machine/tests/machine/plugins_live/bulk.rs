@@ -10,11 +10,11 @@ use hostd_protocol::rows::bulk::{
 };
 use hostd_protocol::rows::write::{Expect, Part, Purpose, Step, Write};
 use hostd_protocol::{Command, Entry, Outcome, PluginChange, Rejection, Revision, TableQuery};
-use hostd_schema::Dates;
+use hostd_schema::{Dates, Severity};
 use serde_json::{Value, json};
 
 use super::cluster::{Cluster, change};
-use crate::common::{call, component, integer};
+use crate::common::{built, call, component, integer};
 
 struct Sales(Cluster);
 
@@ -273,6 +273,10 @@ fn kept_rows_end_with_a_discard_their_time_or_a_migration() {
     sales.call("order 1 2 1.00 1");
     let unconverted = sales.truncate(&["lines"]).unwrap();
     let id = sales.stage(4);
+    let view = sales.0.rig.machine.views().latest();
+    let report = view.check_upgrade(&built("tests/fixtures/sales-next").1).unwrap();
+    let lost: Vec<_> = report.of(Severity::Breaks).map(|it| &it.place).collect();
+    assert_eq!(lost, ["table orders", "table lines"]);
     sales
         .0
         .upgrade(&component("tests/fixtures/sales-next"))

@@ -13,9 +13,9 @@ use hostd_protocol::{Once, Outcome, Rejection, RejectionCode, Revision, TimeNs, 
 use hostd_schema::Layout;
 use hostd_store::encode;
 
+use super::reads::form_of;
 use super::{Entry, Journal, KeptTable};
 use crate::Fault;
-use crate::data::keyspace::placement::prefixes_of;
 use crate::machine::Machine;
 use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::plugins::migrations::Moving;
@@ -278,7 +278,7 @@ impl Machine {
     fn fits(&self, entry: &Entry, installed: &Installed) -> bool {
         let fits = |table: &KeptTable| {
             let layout = installed.plugin.layouts().named(&table.name);
-            layout.is_some_and(|it| KeptTable::new(installed, it, 0).form == table.form)
+            layout.is_some_and(|it| form_of(&installed.plugin, it) == table.form)
                 && !self.is_dropped(table.space)
         };
         origin(installed, entry.database) == entry.origin
@@ -294,15 +294,11 @@ fn origin(installed: &Installed, database: usize) -> (u32, u32) {
 
 impl KeptTable {
     fn new(installed: &Installed, layout: &Layout, space: u32) -> Self {
-        let mut shapes = installed.plugin.shapes().iter();
-        let shape = shapes.find(|it| it.prefix == layout.prefix());
-        let mut prefixes = prefixes_of(layout);
-        prefixes.sort_unstable();
         Self {
             name: layout.table().name.clone(),
             space,
             successor: None,
-            form: (shape.map(|it| it.digest), prefixes),
+            form: form_of(&installed.plugin, layout),
             writers: Vec::new(),
             sequence: None,
         }
