@@ -210,9 +210,7 @@ pub(crate) fn follow_references(mut store: Store<'_>) -> wasmtime::Result<Result
     };
     let followed = task.databases.all.iter().try_for_each(|database| {
         let space_of = |table: &Layout| database.table_space(table);
-        tables.cascade(layouts, &space_of)?;
-        let broken = tables.broken(layouts, &space_of, 1)?.pop();
-        broken.map_or(Ok(()), |it| Err(Stop::Refused(it.refusal)))
+        tables.enforce_references(layouts, &space_of)
     });
     let fuel = tables.fuel;
     store.set_fuel(fuel)?;

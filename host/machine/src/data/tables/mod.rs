@@ -12,6 +12,8 @@ mod query;
 pub(crate) mod reads;
 pub(crate) mod references;
 pub(crate) mod refusals;
+#[cfg(test)]
+mod tests;
 mod totals;
 mod write;
 

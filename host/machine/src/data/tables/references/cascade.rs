@@ -17,38 +17,86 @@ const ROWS_MAX: usize = 50_000;
 
 /// What cascades have done.
 #[derive(Default)]
-pub(crate) struct Cascaded {
+pub(crate) struct Cascaded<'a> {
     pub(crate) deleted: usize,
     /// The rows that have lost a reference, and still exist.
     pub(crate) updated: BTreeSet<Key>,
+    /// Where the last cascade began: its first reference, and the primary key of the row that the command has deleted.
+    origin: Option<(&'a Link, Vec<u8>)>,
+}
+
+impl Cascaded<'_> {
+    fn rows(&self) -> usize {
+        self.deleted + self.updated.len()
+    }
+
+    /// Blames a lack of fuel on the last cascade, if there was one.
+    fn explain(&self, layouts: &Layouts, stop: Stop) -> Stop {
+        match (stop, &self.origin) {
+            (Stop::OutOfFuel, Some((link, parent))) => too_large(layouts, link, parent).into(),
+            (stop, _) => stop,
+        }
+    }
 }
 
 impl Tables<'_> {
-    /// Adds the cascades of all deletions in one database to the writes.
-    #[hostd_planted::site("cascade-moved-row")]
-    pub(crate) fn cascade(
+    /// Completes a command's writes to one database by their cascades, and refuses them if they would leave an orphan.
+    pub(crate) fn enforce_references(
         &mut self,
         layouts: &Layouts,
         space_of: SpaceOf<'_>,
-    ) -> Result<Cascaded, Stop> {
+    ) -> Result<(), Stop> {
+        let cascaded = self.cascade(layouts, space_of)?;
+        let broken = self.broken(layouts, space_of, 1);
+        let first = broken
+            .map_err(|stop| cascaded.explain(layouts, stop))?
+            .pop();
+        first.map_or(Ok(()), |it| Err(Stop::Refused(it.refusal)))
+    }
+
+    /// Adds the cascades of all deletions in one database to the writes.
+    #[hostd_planted::site("cascade-moved-row")]
+    pub(crate) fn cascade<'l>(
+        &mut self,
+        layouts: &'l Layouts,
+        space_of: SpaceOf<'l>,
+    ) -> Result<Cascaded<'l>, Stop> {
         // A row with a new key is not gone, so its children must not be lost.
         let is_deleted = |key: &Key| !self.scratch.moved.contains(key);
         let removed = self.writes.iter().filter(|(_, write)| write.is_none());
-        let mut pending: Vec<_> = (removed.map(|(key, _)| key))
+        let origins: Vec<_> = (removed.map(|(key, _)| key))
             .filter(|key| cascading(layouts, space_of, key).next().is_some() && is_deleted(key))
             .cloned()
             .collect();
         let mut done = Cascaded::default();
-        while let Some(key) = pending.pop() {
-            for (link, parent) in cascading(layouts, space_of, &key) {
-                match self.follow((layouts, space_of), link, parent, &mut done) {
-                    Ok(deleted) => pending.extend(deleted),
-                    Err(Stop::OutOfFuel) => return Err(too_large(layouts, link, parent).into()),
-                    Err(stop) => return Err(stop),
+        for key in &origins {
+            for (link, parent) in cascading(layouts, space_of, key) {
+                let before = done.rows();
+                let followed = self.follow_all((layouts, space_of), link, parent, &mut done);
+                if followed.is_err() || done.rows() > before {
+                    done.origin = Some((link, parent.to_vec()));
                 }
+                followed.map_err(|stop| done.explain(layouts, stop))?;
             }
         }
         Ok(done)
+    }
+
+    /// As [`Self::follow`], and goes on from the rows that it deletes.
+    fn follow_all(
+        &mut self,
+        (layouts, space_of): (&Layouts, SpaceOf<'_>),
+        link: &Link,
+        parent: &[u8],
+        done: &mut Cascaded<'_>,
+    ) -> Result<(), Stop> {
+        let mut pending = self.follow((layouts, space_of), link, parent, done)?;
+        while let Some(key) = pending.pop() {
+            for (link, parent) in cascading(layouts, space_of, &key) {
+                pending.extend(self.follow((layouts, space_of), link, parent, done)?);
+            }
+        }
+        Ok(())
     }
 
     /// Deletes or changes the children of one row. Returns the keys of those that it has deleted.
@@ -57,9 +105,9 @@ impl Tables<'_> {
         (layouts, space_of): (&Layouts, SpaceOf<'_>),
         link: &Link,
         parent: &[u8],
-        done: &mut Cascaded,
+        done: &mut Cascaded<'_>,
     ) -> Result<Vec<Key>, Stop> {
-        let left = ROWS_MAX - done.deleted - done.updated.len();
+        let left = ROWS_MAX - done.rows();
         let check = Check {
             layers: self.layers,
             layouts,

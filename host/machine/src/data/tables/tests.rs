@@ -1,0 +1,95 @@
+//! Cascades and totals, in schemas that no fixture has.
+
+use std::sync::Arc;
+
+use hostd_protocol::Limits;
+use hostd_schema::{Dates, Layout, Layouts, Schema};
+use hostd_store::{Layers, Store, Writes, space_prefix};
+use serde_json::{Value, json};
+
+use super::{Mode, Scratch, Stop, Tables};
+
+/// A table with the fields `x`, `y` and `items`, and with `z` unless it is optional. It cascades from its parents.
+fn table(name: &str, key: &[&str], parents: &[(&str, &[&str])]) -> Value {
+    let z = if key.contains(&"z") {
+        json!("u8")
+    } else {
+        json!({"option": "u8"})
+    };
+    let fields = json!([
+        {"name": "x", "type": "u8"},
+        {"name": "y", "type": "u8"},
+        {"name": "z", "type": z},
+        {"name": "items", "type": {"list": "u8"}}
+    ]);
+    let references: Vec<_> = parents
+        .iter()
+        .map(|(table, fields)| json!({"table": table, "fields": fields, "on_delete": "cascade"}))
+        .collect();
+    json!({"name": name, "row": {"record": fields}, "key": key, "references": references})
+}
+
+fn schema(tables: &[Value]) -> Arc<Schema> {
+    let schema: Schema =
+        serde_json::from_value(json!({"declared": true, "tables": tables})).unwrap();
+    Arc::new(schema.with_host_tables().unwrap())
+}
+
+/// Runs a command on an empty state, with plenty of fuel.
+fn command<T>(schema: &Arc<Schema>, run: impl FnOnce(&mut Tables<'_>, &Layouts) -> T) -> T {
+    let store = Store::in_memory();
+    let (mut layers, mut writes) = (Layers::new(store.base()), Writes::new());
+    let (limits, mut scratch) = (Limits::default(), Scratch::default());
+    let mut tables = Tables {
+        layers: &mut layers,
+        writes: &mut writes,
+        space: space_prefix(1),
+        limits: &limits,
+        fuel: u64::MAX,
+        scratch: &mut scratch,
+    };
+    run(&mut tables, &Layouts::new(schema))
+}
+
+fn put(tables: &mut Tables<'_>, schema: &Schema, table: &Layout, row: &Value) {
+    let row = schema.encode_json(&table.table().row, row, Dates::default());
+    tables.write(table, &row.unwrap(), Mode::Put).unwrap();
+}
+
+/// Ends a command that has so much fuel left, and returns what it has then.
+fn end(tables: &mut Tables<'_>, layouts: &Layouts, fuel: u64) -> Result<u64, Stop> {
+    tables.fuel = fuel;
+    tables.enforce_references(layouts, &|_: &Layout| space_prefix(1))?;
+    Ok(tables.fuel)
+}
+
+#[test]
+fn a_large_cascade_names_the_deleted_row_wherever_its_fuel_ends() {
+    let schema = schema(&[
+        table("a", &["x"], &[]),
+        table("b", &["x", "y"], &[("a", &["x"])]),
+        table("c", &["x", "y", "z"], &[("b", &["x", "y"])]),
+    ]);
+    let delete = |fuel: u64| {
+        command(&schema, |tables, layouts| {
+            for table in layouts.all() {
+                for number in 0..9 {
+                    let row = json!({"x": 1, "y": number / 3, "z": number % 3, "items": []});
+                    put(tables, &schema, table, &row);
+                }
+            }
+            let root = layouts.named("a").unwrap();
+            let key = tables.key(root, &[0x15, 1]).unwrap();
+            tables.delete(root, &key).unwrap().unwrap();
+            end(tables, layouts, fuel)
+        })
+    };
+    let needed = u64::MAX - delete(u64::MAX).unwrap();
+    for fuel in (500..needed).step_by(250) {
+        let Err(Stop::Refused(refusal)) = delete(fuel) else {
+            panic!("no advice with {fuel} of {needed} units");
+        };
+        let message = refusal.message;
+        assert!(message.contains("from a/1 to the table b"), "{message}");
+    }
+}
