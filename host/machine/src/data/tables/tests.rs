@@ -93,3 +93,18 @@ fn a_large_cascade_names_the_deleted_row_wherever_its_fuel_ends() {
         assert!(message.contains("from a/1 to the table b"), "{message}");
     }
 }
+
+#[test]
+fn a_write_pays_for_each_reference_to_its_table() {
+    let used = |children: usize| {
+        let mut all = vec![table("a", &["x"], &[])];
+        all.extend((0..children).map(|it| table(&format!("b{it}"), &["x"], &[("a", &["x"])])));
+        let schema = schema(&all);
+        command(&schema, |tables, layouts| {
+            let row = json!({"x": 1, "y": 0, "items": []});
+            put(tables, &schema, layouts.named("a").unwrap(), &row);
+            u64::MAX - end(tables, layouts, u64::MAX).unwrap()
+        })
+    };
+    assert!(used(20) >= 10 * used(1).max(1));
+}

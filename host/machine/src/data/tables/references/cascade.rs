@@ -6,7 +6,7 @@ use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::{End, Layouts, Link, OnDelete};
 use hostd_store::Key;
 
-use super::check::{Broken, Check, SpaceOf, links_at, name};
+use super::check::{Broken, Check, SpaceOf, links_at, name, pay_for_links};
 use crate::data::tables::access::{Stop, Tables};
 use crate::data::tables::refusals;
 use crate::data::tables::write::Mode;
@@ -61,13 +61,16 @@ impl Tables<'_> {
         layouts: &'l Layouts,
         space_of: SpaceOf<'l>,
     ) -> Result<Cascaded<'l>, Stop> {
-        // A row with a new key is not gone, so its children must not be lost.
-        let is_deleted = |key: &Key| !self.scratch.moved.contains(key);
-        let removed = self.writes.iter().filter(|(_, write)| write.is_none());
-        let origins: Vec<_> = (removed.map(|(key, _)| key))
-            .filter(|key| cascading(layouts, space_of, key).next().is_some() && is_deleted(key))
-            .cloned()
-            .collect();
+        let mut origins = Vec::new();
+        for (key, _) in self.writes.iter().filter(|(_, write)| write.is_none()) {
+            pay_for_links(&mut self.fuel, layouts, key)?;
+            // A row with a new key is not gone, so its children must not be lost.
+            if cascading(layouts, space_of, key).next().is_some()
+                && !self.scratch.moved.contains(key)
+            {
+                origins.push(key.clone());
+            }
+        }
         let mut done = Cascaded::default();
         for key in &origins {
             for (link, parent) in cascading(layouts, space_of, key) {
@@ -92,6 +95,7 @@ impl Tables<'_> {
     ) -> Result<(), Stop> {
         let mut pending = self.follow((layouts, space_of), link, parent, done)?;
         while let Some(key) = pending.pop() {
+            pay_for_links(&mut self.fuel, layouts, &key)?;
             for (link, parent) in cascading(layouts, space_of, &key) {
                 pending.extend(self.follow((layouts, space_of), link, parent, done)?);
             }

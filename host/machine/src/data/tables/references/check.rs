@@ -17,6 +17,8 @@ const NAMED_MAX: usize = 10;
 /// After so many children of one parent, a check skips the others. So a small table can be migrated quickly, however many
 /// rows refer to it.
 const SIBLINGS_MAX: usize = 16;
+/// Fuel of finding the references at a key, and of each one that is found. Fixed by the cluster version.
+const LINK_FUEL: usize = 16;
 
 /// Gives the key space of each table of one database.
 pub(crate) type SpaceOf<'a> = &'a dyn Fn(&Layout) -> [u8; 5];
@@ -121,6 +123,7 @@ impl Check<'_> {
     ) -> Result<Vec<Broken>, Stop> {
         let mut broken = Vec::new();
         for (key, write) in writes {
+            pay_for_links(fuel, self.layouts, key)?;
             for (link, end, parts) in self.links_at(key) {
                 broken.extend(match (end, write) {
                     (End::Child, Some(value)) if !parts.starts_with(&[TOTALS_TAG]) => {
@@ -262,6 +265,12 @@ impl Progress {
             self.named.join(", ")
         )
     }
+}
+
+/// Pays for [`links_at`]. Thousands of references can lead to one table, and each database goes through all of them.
+pub(super) fn pay_for_links(fuel: &mut u64, layouts: &Layouts, key: &[u8]) -> Result<(), Stop> {
+    let links = layouts.links_at(key.get(5..).unwrap_or_default()).count();
+    spend(fuel, LINK_FUEL * (1 + links))
 }
 
 /// As [`Layouts::links_at`], for any key of the machine.
