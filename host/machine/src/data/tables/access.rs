@@ -14,6 +14,8 @@ pub(super) const KEY_FUEL: usize = 300;
 /// Fuel of each key of a range, on top of its bytes, and of stepping over a removed one.
 pub(super) const STEP_FUEL: usize = 64;
 pub(super) const REMOVED_FUEL: usize = 16;
+/// Fuel of computing an entry, on top of its bytes.
+pub(super) const ENTRY_FUEL: usize = 32;
 
 /// More rows would push each other out of the processor's cache.
 const PREFETCHED_MAX: usize = 256;

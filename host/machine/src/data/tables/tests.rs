@@ -108,3 +108,19 @@ fn a_write_pays_for_each_reference_to_its_table() {
     };
     assert!(used(20) >= 10 * used(1).max(1));
 }
+
+#[test]
+fn the_groups_of_a_list_cost_fuel_although_no_total_changes() {
+    let mut tagged = table("a", &["x"], &[]);
+    tagged["indexes"] = json!([{"name": "i", "fields": ["items"], "totals": {"sums": ["z"]}}]);
+    let schema = schema(&[tagged]);
+    command(&schema, |tables, layouts| {
+        let items = vec![7; 1_000];
+        for z in [None, Some(0)] {
+            tables.fuel = u64::MAX;
+            let row = json!({"x": 1, "y": 0, "z": z, "items": items});
+            put(tables, &schema, layouts.named("a").unwrap(), &row);
+        }
+        assert!(u64::MAX - tables.fuel > 100_000);
+    });
+}

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use hostd_schema::{Fields, Groups, Layout, Order, Total};
 use hostd_store::{Key, Span, Step, Value};
 
-use super::access::{KEY_FUEL, REMOVED_FUEL, STEP_FUEL, Stop, Tables, spend};
+use super::access::{ENTRY_FUEL, KEY_FUEL, REMOVED_FUEL, STEP_FUEL, Stop, Tables, spend};
 
 /// What some writes add to totals, by the keys of those.
 #[derive(Default)]
@@ -46,6 +46,17 @@ pub(super) fn decode(stored: &[u8]) -> Total {
     Total::decode(stored).unwrap_or_default()
 }
 
+/// Fuel of finding a row's groups in an index over a list. Each item has its own, also where no total changes in the end.
+fn list_fuel((table, order): (&Layout, &Order), row: (&[u8], &Fields)) -> usize {
+    let mut fuel = 0;
+    if let Some(depth) = order.depth.filter(|_| order.has_list()) {
+        let _ = table.entries(order, row, &[], &mut Vec::new(), |entry, _| {
+            fuel += (depth + 1) * (ENTRY_FUEL + entry.len());
+        });
+    }
+    fuel
+}
+
 impl Tables<'_> {
     /// Replaces one row by another in the totals. The positions of the new row's fields are in the scratch memory.
     #[hostd_planted::site("keep-old-sum")]
@@ -70,6 +81,7 @@ impl Tables<'_> {
             }
             for (row, times) in [(old, -1), (new, 1)] {
                 if let Some(row) = row {
+                    spend(&mut self.fuel, list_fuel((table, order), row))?;
                     deltas.add((table, order), &self.space, row, times);
                 }
             }

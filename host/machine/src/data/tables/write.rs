@@ -4,13 +4,11 @@ use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::Layout;
 use hostd_store::{Key, Value};
 
-use super::access::{KEY_FUEL, Scratch, Stop, Tables, spend};
+use super::access::{ENTRY_FUEL, KEY_FUEL, Scratch, Stop, Tables, spend};
 use super::refusals;
 
 /// So many steps of a row's check cost one unit of fuel. Fixed by the cluster version.
 const STEPS_PER_FUEL: usize = 8;
-/// Fuel of computing an entry, on top of its bytes. Fixed by the cluster version.
-const ENTRY_FUEL: usize = 32;
 
 /// Which row a new one may replace.
 #[derive(Clone, Copy)]
