@@ -131,6 +131,16 @@ pub(crate) fn part_bytes(key: &[u8]) -> Option<usize> {
     (bytes <= key.len()).then_some(bytes)
 }
 
+/// As [`part_bytes`], as nodes compute it that know no decimals and UUIDs. A plugin can give any bytes as a part.
+pub(crate) fn part_bytes_before_14(key: &[u8]) -> Option<usize> {
+    const LONG_BYTES: usize = 2 + LONG as usize;
+    match *key.first()? {
+        UUID => None,
+        code if code.abs_diff(ZERO) == LONG => (LONG_BYTES <= key.len()).then_some(LONG_BYTES),
+        _ => part_bytes(key),
+    }
+}
+
 /// The number of bytes of a long integer, from the byte after its code. A decimal has at most 12.
 fn long_length(code: u8, stored: u8) -> Option<u8> {
     Some(if code < ZERO { !stored } else { stored }).filter(|length| (LONG..=12).contains(length))

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::links::{End, Link, Links};
 use super::types::{Glance, Member, Node, Place, Types, split};
 use crate::value::{self, Codec, Tag, VALUE_STEPS, malformed, take_child, take_field};
-use crate::{Dates, Index, Invalid, Schema, Table, key};
+use crate::{Dates, Index, Invalid, Schema, Table, Type, key};
 
 /// The most items of an indexed list, and the most bytes of their entries. Fixed by the cluster version.
 const ITEMS_MAX: usize = 10_000;
@@ -410,7 +410,13 @@ impl Layout {
             *given = rest;
             self.push_value(part, take_child(given)?, out)?;
         } else {
-            let encoded = key::part_bytes(given).and_then(|bytes| given.split_off(..bytes));
+            let bytes = match &self.types.nodes[part.ty] {
+                Node::Integer(Type::Decimal(_)) | Node::Simple(Type::Uuid) => {
+                    key::part_bytes(given)
+                }
+                _ => key::part_bytes_before_14(given),
+            };
+            let encoded = bytes.and_then(|bytes| given.split_off(..bytes));
             out.extend_from_slice(encoded.ok_or_else(malformed)?);
         }
         order.normalize(&mut out[start..]);

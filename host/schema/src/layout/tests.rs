@@ -98,6 +98,24 @@ fn only_floats_and_lists_get_the_newer_encoding() {
 }
 
 #[test]
+fn parts_of_decimals_and_uuids_stay_malformed_for_other_fields() {
+    let is_taken = |ty: &Value, conditions: &[u8]| {
+        let layouts = Layouts::new(&schema(ty, true));
+        let layout = layouts.named("t").unwrap();
+        Selection::new(layout, &layout.orders[1], &[], conditions).is_ok()
+    };
+    for (json, ty, value) in [
+        (json!("uuid"), Type::Uuid, &[1; 16][..]),
+        (json!({"decimal": 2}), Type::Decimal(2), &[1; 11][..]),
+    ] {
+        let mut conditions = vec![b'='];
+        key::push(&ty, value, &mut conditions).unwrap();
+        assert!(is_taken(&json, &conditions));
+        assert!(!is_taken(&json!("u64"), &conditions));
+    }
+}
+
+#[test]
 fn a_cursor_without_an_index_is_still_taken() {
     use base64::Engine as _;
     let position = [0x15, 7, 0];
