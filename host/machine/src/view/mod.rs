@@ -261,7 +261,11 @@ impl View {
                 .tables()
                 .is_empty()
                 || plugin.layouts().links().iter().any(|link| {
-                    !(installed.plugin.schema()).ensures(plugin.schema(), link.child_name(), &link.declared)
+                    !(installed.plugin.schema()).ensures(
+                        plugin.schema(),
+                        link.child_name(),
+                        &link.declared,
+                    )
                 });
             // A version that has to migrate the state, fill an index or check a reference runs beside the current one.
             let runs_beside = if record.is_read_by(next, &self.usage) {
@@ -300,7 +304,9 @@ impl View {
         if report.has(hostd_schema::Severity::Misreads) {
             report = check(false)?;
         }
-        report.findings.extend(self.endangered_by(plugin, migrates)?);
+        report
+            .findings
+            .extend(self.endangered_by(plugin, migrates)?);
         report.findings.sort_by_key(|finding| finding.severity);
         self.with_plugins(|plugins| plugins.check(plugin.schema(), &mut report));
         Ok(report)

@@ -12,7 +12,10 @@ use crate::sandbox::Plugin;
 use crate::view::View;
 
 pub(super) fn form_of(plugin: &Plugin, layout: &Layout) -> Form {
-    let shape = plugin.shapes().iter().find(|it| it.prefix == layout.prefix());
+    let shape = plugin
+        .shapes()
+        .iter()
+        .find(|it| it.prefix == layout.prefix());
     let mut prefixes = prefixes_of(layout);
     prefixes.sort_unstable();
     (shape.map(|it| it.digest), prefixes)
@@ -43,20 +46,33 @@ impl View {
     }
 
     /// The replaced tables that could not be brought back under this version. They may be the only copy of their rows.
-    pub(crate) fn endangered_by(&self, next: &Plugin, migrates: bool) -> Result<Vec<Finding>, Fault> {
+    pub(crate) fn endangered_by(
+        &self,
+        next: &Plugin,
+        migrates: bool,
+    ) -> Result<Vec<Finding>, Fault> {
         let (name, mut findings) = (&next.description().name, Vec::new());
         let Some(record) = self.catalogue.record(name) else {
             return Ok(findings);
         };
+        let is_partial =
+            migrates && next.description().migrates_by_key && next.converts_only_listed;
         let is_changed = |table: &KeptTable| {
-            let conversions = next.schema().conversions.iter().filter(|it| it.converts(record.state_version));
-            let mut converted = conversions.flat_map(|it| it.table.iter().chain(&it.tables).chain(&it.into));
-            let is_spared = migrates && next.converts_only_listed && converted.all(|it| *it != table.name);
+            let conversions = next
+                .schema()
+                .conversions
+                .iter()
+                .filter(|it| it.converts(record.state_version));
+            let mut converted =
+                conversions.flat_map(|it| it.table.iter().chain(&it.tables).chain(&it.into));
+            let is_spared = is_partial && converted.all(|it| *it != table.name);
             (next.layouts().named(&table.name)).is_none_or(|it| form_of(next, it) != table.form)
                 || next.description().state_version != record.state_version && !is_spared
         };
         for entry in self.kept.entries.values() {
-            if (entry.plugin, entry.kind) != (record.id, Kind::Replaced) || !entry.tables.iter().any(is_changed) {
+            if (entry.plugin, entry.kind) != (record.id, Kind::Replaced)
+                || !entry.tables.iter().any(is_changed)
+            {
                 continue;
             }
             for table in &entry.tables {

@@ -274,7 +274,9 @@ fn kept_rows_end_with_a_discard_their_time_or_a_migration() {
     let unconverted = sales.truncate(&["lines"]).unwrap();
     let id = sales.stage(4);
     let view = sales.0.rig.machine.views().latest();
-    let report = view.check_upgrade(&built("tests/fixtures/sales-next").1).unwrap();
+    let report = view
+        .check_upgrade(&built("tests/fixtures/sales-next").1)
+        .unwrap();
     let lost: Vec<_> = report.of(Severity::Breaks).map(|it| &it.place).collect();
     assert_eq!(lost, ["table orders", "table lines"]);
     sales
