@@ -1,7 +1,7 @@
 //! Lists the kept rows, and those that an upgrade would delete.
 
-use hostd_protocol::TimeNs;
 use hostd_protocol::rows::bulk::{Kept, Kind};
+use hostd_protocol::{TimeNs, database};
 use hostd_schema::{Finding, Layout, Severity, table_prefix};
 use hostd_store::{prefix_end, space_prefix};
 
@@ -25,17 +25,20 @@ impl View {
     /// The rows that are kept beside tables, the oldest first.
     pub fn kept_rows(&self) -> Vec<Kept> {
         let all = self.kept.entries.values().filter_map(|entry| {
-            let installed = self.catalogue.by_id(entry.plugin)?;
+            let (name, record) = self
+                .catalogue
+                .records()
+                .find(|it| it.1.id == entry.plugin)?;
             // Only whole key spaces are counted.
             let sizes = entry.tables.iter().map(|table| {
-                let is_shared = installed.databases[entry.database].has_space(table.space)
+                let is_shared = record.spaces().any(|it| it == table.space)
                     || self.kept.tables_in(table.space) > 1;
                 (!is_shared).then(|| self.usage.get(&table.space).map_or(0, |it| it.bytes))
             });
             Some(Kept {
                 id: entry.id,
                 kind: entry.kind,
-                plugin: installed.names[entry.database].to_string(),
+                plugin: database::name(name, entry.database as u32),
                 tables: entry.tables.iter().map(|it| it.name.clone()).collect(),
                 import: entry.import,
                 bytes: sizes.sum(),

@@ -290,6 +290,42 @@ fn kept_rows_end_with_a_discard_their_time_or_a_migration() {
 }
 
 #[test]
+fn kept_rows_outlast_a_removal_but_not_a_purge() {
+    let mut sales = Sales::new();
+    let remove = |purge| {
+        change(PluginChange::Remove {
+            plugin: "sales".into(),
+            purge,
+        })
+    };
+    let staged = sales.begin(&["lines"], 1);
+    let id = sales.truncate(&["customers"]).unwrap();
+    sales.0.one(remove(false)).unwrap();
+    sales.run(&Action::Discard(staged)).unwrap();
+    sales.0.work();
+    assert_eq!(sales.kept().len(), 1);
+    refused(sales.revert(id, Refuse), "install it again");
+    sales.0.upgrade(&component("tests/fixtures/sales")).unwrap();
+    sales.revert(id, Refuse).unwrap();
+    assert_eq!(sales.count(), 2);
+
+    let id = sales.kept()[0].id;
+    sales.0.one(remove(false)).unwrap();
+    sales.0.one(remove(true)).unwrap();
+    sales.0.work();
+    refused(sales.run(&Action::Discard(id)), "keeps no rows");
+    assert!(
+        !sales
+            .0
+            .rig
+            .machine
+            .views()
+            .latest()
+            .has_expired_rows(u64::MAX)
+    );
+}
+
+#[test]
 fn staged_rows_must_fit_the_quota() {
     let mut sales = Sales::new();
     let limit = PluginChange::Limit {

@@ -117,11 +117,11 @@ impl Machine {
                 self.begin_staging(moment, plugin, tables, import)
             }
             Action::Swap { id, only_if_empty } => {
-                let (installed, entry) = self.entry(plugin, id)?;
+                let (installed, entry) = self.entry_of_running(plugin, id)?;
                 self.swap_staged(moment, &installed, entry, only_if_empty)
             }
             Action::Revert { id, later } => {
-                let (installed, entry) = self.entry(plugin, id)?;
+                let (installed, entry) = self.entry_of_running(plugin, id)?;
                 match entry.kind {
                     Kind::Replaced => self.revert_swap(moment, &installed, entry, later),
                     Kind::Imported => {
@@ -138,17 +138,34 @@ impl Machine {
                 count,
             } => self.reserve_ids(moment, principal, (plugin, table), above, count),
             Action::Discard(id) => {
-                self.discard_entry(moment, &self.entry(plugin, id)?.1)?;
+                let entry = self.entry(plugin, id)?;
+                self.discard_entry(moment, &entry)?;
                 Ok(stepped(moment, Phase::Done, 0))
             }
         }
     }
 
-    fn entry(&self, plugin: &str, id: Revision) -> Result<(Arc<Installed>, Entry), Rejection> {
+    fn entry_of_running(
+        &self,
+        plugin: &str,
+        id: Revision,
+    ) -> Result<(Arc<Installed>, Entry), Rejection> {
+        let entry = self.entry(plugin, id)?;
+        let installed = self.state.catalogue.by_id(entry.plugin).ok_or_else(|| {
+            let message = format!(
+                "{} was removed; install it again first",
+                shortened(plugin, 64)
+            );
+            Rejection::new(RejectionCode::NotFound, message)
+        })?;
+        Ok((Arc::clone(installed), entry))
+    }
+
+    fn entry(&self, plugin: &str, id: Revision) -> Result<Entry, Rejection> {
         let name = database::split(plugin).0.to_ascii_lowercase();
-        let installed = self.state.catalogue.get(&name).cloned();
-        let found = installed.zip(self.state.kept.find(|it| it.id == id));
-        found.filter(|it| it.0.id == it.1.plugin).ok_or_else(|| {
+        let owner = self.state.catalogue.record(&name).map(|it| it.id);
+        let found = self.state.kept.find(|it| it.id == id);
+        found.filter(|it| owner == Some(it.plugin)).ok_or_else(|| {
             let message = format!(
                 "{} keeps no rows for {id}; `hostctl table kept` lists what is kept. That ends with a revert, after \
                  {KEPT_HOURS} hours, or with an upgrade that changes the table",
@@ -241,7 +258,12 @@ impl Machine {
         let basis = |it: &Arc<Installed>| (it.record.active, Arc::clone(&it.databases));
         for entry in Arc::clone(&self.state.kept).entries.values() {
             let installed = catalogue.by_id(entry.plugin);
-            if !installed.is_some_and(|it| self.fits(entry, it)) {
+            let stays = match installed {
+                Some(installed) => self.fits(entry, installed),
+                // A plugin that is removed without a purge keeps all its rows.
+                None => catalogue.records().any(|it| it.1.id == entry.plugin),
+            };
+            if !stays {
                 self.discard_entry(moment, entry)?;
             } else if entry.check.is_some()
                 && installed.map(basis) != before.by_id(entry.plugin).map(basis)
