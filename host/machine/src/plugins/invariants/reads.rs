@@ -321,17 +321,22 @@ impl Audit {
             }
         };
         let time = CommandTime::new(self.time, self.time, view.dates);
-        let layers = self.layers.take().expect("each run gives them back");
+        let mut layers = self.layers.take().expect("each run gives them back");
+        let is_sampled = self.sampled.iter().any(|it| it == command);
+        if is_sampled {
+            layers.reads = Some(Box::default());
+        }
         let callees = (!installed.plugin.schema().calls.is_empty())
             .then(|| QueryInstances::new(Arc::clone(&view.engine), view.pool_checkpoint()));
         let mut task = view.read_task((installed, self.next.1 as u32), (time, 0), layers, callees);
         task.pending = Some(Arc::clone(&self.pending));
         let finished = instance.call(task, command, arguments, &self.patterns);
         *kept = Some(instance).filter(|it| it.is_reusable());
-        if finished.rows_read > 0 {
+        self.layers = Some(finished.layers);
+        // A query that finds nothing for this row may find converted rows for a later one.
+        if is_sampled && !self.dependencies().reads.is_empty() {
             self.sampled.retain(|it| it != command);
         }
-        self.layers = Some(finished.layers);
         self.has_read_clock |= finished.time_use.has_read_clock;
         self.deadline = (self.deadline.into_iter().chain(finished.time_use.deadline)).min();
         if let Err(rejection) = finished.outcome? {

@@ -130,14 +130,14 @@ fn an_invariant_checks_all_rows_of_another_table_only_if_it_is_new_or_reads_othe
             .collect(),
         ..version(number)
     };
-    let mut app = App::new(&with(2, &["old", "reads"]));
+    let mut app = App::new(&with(2, &["old", "reads", "queries"]));
     app.0.batch(
         (0..1_010)
             .map(|id| write(app.encode('b', &row(id))))
             .collect(),
     );
     app.begin(
-        &with(3, &["old", "reads", "new"]).component(),
+        &with(3, &["old", "reads", "queries", "new"]).component(),
         UpgradeOptions::default(),
     )
     .unwrap();
@@ -145,7 +145,7 @@ fn an_invariant_checks_all_rows_of_another_table_only_if_it_is_new_or_reads_othe
     let checked = app.view().audit_migration("app").unwrap().finish().unwrap();
     assert_eq!(
         checked.iter().map(|it| it.runs).collect::<Vec<_>>(),
-        [1_000, 1_010, 1_010]
+        [1_000, 1_010, 1_010, 1_010]
     );
 }
 

@@ -2,6 +2,7 @@
 (import "hostd:plugin/state@0.1.0" "put" (func $put (param i32 i32 i32 i32)))
 (import "hostd:plugin/state@0.1.0" "delete" (func $delete (param i32 i32)))
 (import "hostd:plugin/state@0.1.0" "get" (func $get (param i32 i32 i32)))
+(import "hostd:plugin/state@0.1.0" "scan" (func $scan (param i32 i32 i32 i32 i32 i32 i32 i32 i32)))
 (import "hostd:plugin/random@0.1.0" "next" (func $random (result i64)))
 (import "hostd:plugin/typed@0.1.0" "require" (func))
 (memory (export "memory") 32)
@@ -32,12 +33,15 @@
     (then (call $put (local.get $key) (i32.load (local.get $at)) (i32.add (local.get $value) (i32.const 4)) (i32.load (local.get $value))))
     (else (call $delete (local.get $key) (i32.load (local.get $at))))))
 
-;; The only command is `write KEY VALUE`.
+;; The only command is `write KEY VALUE`. The invariant `reads` gets a key, and `queries` scans an empty range.
 (func (export "call-packed") (param $writes i32) (param $call i32) (param i32) (result i32)
   (if (local.get $writes)
     (then (call $write (i32.add (local.get $call) (i32.const 9))))
     (else (if (i32.eq (i32.load8_u offset=14 (local.get $call)) (i32.const 0x72))
-      (then (call $get (i32.const 0) (i32.const 1) (i32.const 64))))))
+      (then (call $get (i32.const 0) (i32.const 1) (i32.const 64))))
+      (if (i32.eq (i32.load8_u offset=14 (local.get $call)) (i32.const 0x71))
+        (then (call $scan (i32.const 0) (i32.const 1) (i32.const 1) (i32.const 0) (i32.const 2)
+          (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 64))))))
   (global.get $ok))
 
 (func $append (param $from i32) (param $size i32)
