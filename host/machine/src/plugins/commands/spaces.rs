@@ -15,7 +15,7 @@ use crate::time::Moment;
 
 impl Machine {
     /// Gives tables the rows that other key spaces have in the running version's shapes. Watchers, the feed and live queries
-    /// learn of it from the changed catalogue.
+    /// learn of it from the changed catalogue. The plugin must have no migration.
     pub(crate) fn move_tables(
         &mut self,
         moment: &Moment<'_>,
@@ -37,8 +37,7 @@ impl Machine {
         let mut record = installed.record.clone();
         record.set_databases(databases);
         self.put_record(moment, record, Arc::clone(&installed.plugin));
-        let moved = self.state.catalogue.get(&installed.name).cloned();
-        self.restart_migration(moment, &moved.expect("the record was just set"))
+        Ok(())
     }
 
     /// Deletes the keys with these prefixes in the background. Their table must not return to this key space.
