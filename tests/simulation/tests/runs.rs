@@ -532,6 +532,8 @@ fn tables_withstand_faults_and_their_planted_bugs_are_found() {
         ("write-rows-twice", "against the answer"),
         ("forget-mirror", "against the answer"),
         ("revert-loses-writes", "lost a later write"),
+        ("swap-keeps-rows", "outlasted the swap"),
+        ("journal-misses-batch", "against the answer"),
         ("scan-latest-view", "has a later row"),
         ("feed-misses-migration", "the mirror has"),
     ] {

@@ -86,6 +86,7 @@ impl Machine {
     }
 
     /// Adds a committed batch to the journal of its import. A journal has all batches so far, or does not exist.
+    #[hostd_planted::site("journal-misses-batch")]
     pub(crate) fn keep_overwritten(
         &mut self,
         moment: &Moment<'_>,

@@ -199,6 +199,7 @@ impl Machine {
     }
 
     /// Brings the tables of an entry in, and keeps the present ones in a new entry.
+    #[hostd_planted::site("swap-keeps-rows")]
     fn swap(
         &mut self,
         moment: &Moment<'_>,
