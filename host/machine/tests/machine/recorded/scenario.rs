@@ -3,6 +3,7 @@
 use hostd_machine::Engine;
 use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
 use hostd_protocol::outbox::{Delivery, Endpoint, HttpResponse, OutboxChange, Selection};
+use hostd_protocol::rows::bulk::{self, Action, BulkChange, LaterWrites, Phase, Staged, Stepped};
 use hostd_protocol::rows::write::{self, Expect, Keep, Part, Purpose, Write};
 use hostd_protocol::{
     Batch, Command, EngineIdentity, Entry, Limits, Once, Outcome, PluginChange, PolicyChange,
@@ -56,6 +57,7 @@ pub(super) fn record() -> Vec<Step> {
         settings,
         verdicts,
         relations,
+        whole_tables,
         access_rules,
     ] {
         part(&mut log);
@@ -520,6 +522,55 @@ fn relations(log: &mut Recorder) {
     log.remove("sales", true);
 }
 
+fn whole_tables(log: &mut Recorder) {
+    let customers = ["sales", "customers"];
+    let row = |id: u64| json!({"id": id, "name": "", "tier": "gold"});
+    let newest = |log: &Recorder| {
+        let kept = log.rig.machine.views().latest().kept_rows();
+        kept.last().unwrap().id
+    };
+    log.install("sales");
+    log.calls("sales.customer 1 gold; sales.order 1 1 9.99 3");
+    // The first staging lacks the customer of the order.
+    for first in [2, 1] {
+        let (table, sequence) = ("customers".into(), Some(9));
+        log.bulk(Action::Begin {
+            tables: vec![Staged { table, sequence }],
+            content: [first as u8; 16],
+            total: 2,
+        });
+        let id = newest(log);
+        let staged = Purpose::Import(bulk::first_step(id, 2));
+        log.write_rows(customers, staged, Expect::Any, [first, 3].map(row));
+        for only_if_empty in [true, false] {
+            log.bulk(Action::Swap { id, only_if_empty });
+        }
+    }
+    log.calls("sales.customer 4 bronze");
+    let id = newest(log);
+    for later in [LaterWrites::Refuse, LaterWrites::Displace] {
+        log.bulk(Action::Revert { id, later });
+    }
+    log.bulk(Action::Discard(newest(log)));
+    log.bulk(Action::Reserve {
+        table: "customers".into(),
+        above: 20,
+        count: 2,
+    });
+    let import = Purpose::Import(write::Step {
+        total: 3,
+        ..write::Step::default()
+    });
+    log.write_rows(customers, import, Expect::Any, [1, 21, 22].map(row));
+    log.calls("sales.customer 22 bronze");
+    let id = newest(log);
+    for later in [LaterWrites::Refuse, LaterWrites::Leave] {
+        log.bulk(Action::Revert { id, later });
+    }
+    log.calls("sales.token 1; sales.token 21; sales.token 22");
+    log.remove("sales", true);
+}
+
 fn webhooks(log: &mut Recorder) {
     let deliver = |log: &mut Recorder, style: &str, body: &str| {
         let mut command = call(&format!("{style} {body}"));
@@ -662,6 +713,21 @@ impl Recorder {
             }),
         };
         self.batch(vec![command; 2]);
+    }
+
+    /// Repeats the step of an action until it is done or refused.
+    fn bulk(&mut self, action: Action) {
+        let command = Command::Bulk {
+            principal: "admin".into(),
+            change: Box::new(BulkChange {
+                action,
+                plugin: "sales".into(),
+                once: self.time.to_string(),
+            }),
+        };
+        while let Ok(reply) = self.one(command.clone())
+            && Stepped::from_reply(reply).unwrap().phase != Phase::Done
+        {}
     }
 
     fn outbox(&mut self, change: OutboxChange) {
