@@ -46,6 +46,8 @@ async fn declared_type_counts_if_the_values_agree() {
         ("UNSIGNED BIG INT", "(1)", json!("i64"), ""),
         ("INT", "('one')", json!("text"), "their type"),
         ("INT", "(1), ('')", json!("i64"), "mixed"),
+        ("INT", "(1 << 53), (0.5)", json!("f64"), "their type"),
+        ("", "((1 << 53) + 1), (0.5)", json!("text"), "would round"),
         ("BOOLEAN", "(0), ('t')", json!("bool"), ""),
         ("BOOLEAN", "(2)", json!("i64"), "their type"),
         ("DATE", "('2024-02-29')", json!("date"), ""),

@@ -24,6 +24,8 @@ pub(super) struct Seen {
     has_misfit: bool,
     /// The most digits before the point, and the most after it.
     digits: (usize, usize),
+    /// Whether an integer has more digits than a float keeps.
+    has_long_integer: bool,
     has_time_of_day: bool,
     pub(super) has_null: bool,
     pub(super) lacks_zone: bool,
@@ -60,6 +62,9 @@ impl Seen {
             Text(bytes) if str::from_utf8(bytes).is_ok() => TEXT,
             Text(_) | Blob(_) => BLOB,
         };
+        if let Integer(number) = value {
+            self.has_long_integer |= number as f64 as i128 != i128::from(number);
+        }
         let Some(declared) = &self.declared else {
             return;
         };
@@ -108,6 +113,16 @@ impl Seen {
 
     /// The type, and what the user must know about it.
     pub(super) fn choose(&self, column: &Column) -> (Type, Option<&'static str>) {
+        match self.closest(column) {
+            (Type::F64, _) if self.has_long_integer => (
+                Type::Text,
+                Some("a float would round some integers, so the numbers are kept as text"),
+            ),
+            chosen => chosen,
+        }
+    }
+
+    fn closest(&self, column: &Column) -> (Type, Option<&'static str>) {
         const STORED: &str = "the values do not fit the declared type, so the field has their type";
         const MIXED: &str = "the import refuses values of mixed types; correct them first, or name a placeholder with --null";
         let stored = match self.classes {
