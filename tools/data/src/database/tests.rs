@@ -58,6 +58,12 @@ async fn declared_type_counts_if_the_values_agree() {
             json!("timestamp"),
             "their type",
         ),
+        (
+            "DATE",
+            "('2024-02-29 00:00+05:00')",
+            json!("timestamp"),
+            "their type",
+        ),
         ("DATETIME", "(1700000000)", json!("i64"), "--unix-time"),
         ("UUID", "(zeroblob(16))", json!("uuid"), ""),
         (

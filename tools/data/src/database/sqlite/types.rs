@@ -106,7 +106,8 @@ impl Seen {
         let Some(written) = spreadsheet::parse(text) else {
             return false;
         };
-        self.has_time_of_day |= written.time_ns != 0;
+        // Midnight with an offset is another time of day in UTC.
+        self.has_time_of_day |= written.time_ns != 0 || written.offset_seconds.unwrap_or(0) != 0;
         self.lacks_zone |= written.offset_seconds.is_none();
         matches!(written.parts, [Part::Year(year), Part::Short(month), Part::Short(day)] if spreadsheet::days(year, month, day).is_some())
     }
