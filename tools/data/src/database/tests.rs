@@ -151,8 +151,19 @@ renamed: Kühl to ku00fchl
 there is no usable primary key, so a unique index becomes it: Kühl.code
 there is no usable primary key, so the import numbers the rows: Boat Log.row_id_2
 views are left out: v
-virtual tables are left out, with their rows: words"
+virtual tables are left out, with their rows: words
+virtual tables' content tables are left out: words_content"
     );
+}
+
+#[tokio::test]
+async fn import_names_a_table_that_sqlite_takes_for_a_shadow_table() {
+    let (database, _writer, _directory) = open(
+        "CREATE TABLE t (a); CREATE TABLE notes_content (body); CREATE VIRTUAL TABLE notes USING fts5(body, content = notes_content)",
+    )
+    .await;
+    let warnings = database.catalog().await.unwrap().gaps.of_tables().lines();
+    assert!(warnings.iter().any(|it| it.ends_with(": notes_content")));
 }
 
 #[tokio::test]

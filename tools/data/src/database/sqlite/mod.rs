@@ -57,6 +57,10 @@ impl Sqlite {
                 }
                 "view" | "trigger" => gaps.add(&format!("{kind}s are left out"), name),
                 "virtual" => gaps.add("virtual tables are left out, with their rows", name),
+                // SQLite goes by the name, so this may be the user's own table, which a full-text index only reads.
+                "shadow" if name.ends_with("_content") => {
+                    gaps.add("virtual tables' content tables are left out", name);
+                }
                 _ => {}
             }
         }
