@@ -70,7 +70,7 @@ fn a_database_comes_out_as_it_went_in() {
 
         let is_unchanged = || {
             hostctl.ok(["table", "export", "club", "--to", &postgres.url()])?;
-            let same = "id, type, full_name, größe, card, dues, sponsor, joined, seen, is_active, to_jsonb(tags), notes, boat";
+            let same = "id, type, full_name, größe, card, dues, sponsor, joined, seen, is_active, to_jsonb(tags), notes, boat, address";
             let old = postgres.sql(&format!(
                 r#"SELECT {same}, "Full Name", "2nd_line_1", constructor FROM member ORDER BY id"#
             ))?;

@@ -18,7 +18,8 @@ CREATE TABLE member (
     tags text[] NOT NULL DEFAULT '{}',
     grid numeric[],
     notes jsonb,
-    boat char(5)
+    boat char(5),
+    address inet
 );
 COMMENT ON COLUMN member.dues IS 'Per year. */';
 CREATE INDEX ON member ("type", dues) INCLUDE (joined);
@@ -33,7 +34,7 @@ CREATE VIEW sponsors AS SELECT sponsor FROM member;
 
 INSERT INTO member DEFAULT VALUES;
 INSERT INTO member VALUES (DEFAULT, 'old "salt"', E' \\N\t\n', '', 0.1, 9223372036854775807, '\x00ff', md5('')::uuid, 0.1, 1, '0001-01-01',
-    '1880-01-01 00:00:00.000001Z', false, '{"a,b","NULL",""}', '{{1.125,NULL},{3,4}}', '{"n": 1.10}', 'Ark');
+    '1880-01-01 00:00:00.000001Z', false, '{"a,b","NULL",""}', '{{1.125,NULL},{3,4}}', '{"n": 1.10}', 'Ark', '192.0.2.1');
 SELECT setval('member_id_seq', 40);
 INSERT INTO "Berth" VALUES (1, md5('')::uuid, 1), (11, md5('')::uuid, 2);
 INSERT INTO visit SELECT 11, md5('')::uuid, '2024-07-01 12:00', 1000.1 FROM generate_series(1, 3);

@@ -226,6 +226,8 @@ fn text_of(column: Option<&Column>) -> String {
     let cast = match (&*column.declared, column.is_array) {
         // A cast would remove the padding.
         ("character", false) => return format!("textin(bpcharout({}))", quoted(&column.name)),
+        // A cast would add `/32` to the address of a host.
+        ("inet", false) => return format!("abbrev({})", quoted(&column.name)),
         // The text of money depends on the locale.
         ("money", false) => "::numeric",
         ("money", true) => "::numeric[]",
