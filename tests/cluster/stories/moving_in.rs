@@ -34,6 +34,14 @@ fn a_database_comes_out_as_it_went_in() {
             made.contains("--timezone") && !made.contains("hunter2"),
             "{made}"
         );
+        for gap in [
+            "flag.area",
+            "flag_place_seq",
+            "flag_place_key",
+            "flag_owner_fkey",
+        ] {
+            ensure!(made.contains(gap), "{made}");
+        }
         hostctl.ok(["plugin", "build", &project, "--out", &plugin])?;
         hostctl.ok(["plugin", "install", &plugin])?;
 

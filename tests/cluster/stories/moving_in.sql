@@ -29,7 +29,8 @@ CREATE TABLE "Berth" (number int, pier uuid, owner int NOT NULL REFERENCES membe
 CREATE TABLE inner_berth PARTITION OF "Berth" FOR VALUES FROM (0) TO (10);
 CREATE TABLE outer_berth PARTITION OF "Berth" DEFAULT;
 CREATE TABLE visit (number int, pier uuid, at timestamp DEFAULT now(), paid money, FOREIGN KEY (number, pier) REFERENCES "Berth" (number, pier));
-CREATE TABLE flag (id uuid PRIMARY KEY);
+CREATE TABLE flag (id uuid PRIMARY KEY, area numeric(38, 18), place int GENERATED ALWAYS AS IDENTITY (INCREMENT 10) UNIQUE DEFERRABLE, owner int);
+ALTER TABLE flag ADD FOREIGN KEY (owner) REFERENCES member NOT VALID;
 CREATE VIEW sponsors AS SELECT sponsor FROM member;
 
 INSERT INTO member DEFAULT VALUES;

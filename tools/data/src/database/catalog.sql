@@ -66,6 +66,11 @@ WITH RECURSIVE space AS (
         GROUP BY relname HAVING count(DISTINCT sequence) > 1
     UNION ALL SELECT 'each table gets its own copy of a shared sequence', sequence FROM columns WHERE sequence IS NOT NULL
         GROUP BY sequence HAVING count(DISTINCT attrelid) > 1
+    UNION ALL SELECT 'sequences count up by 1, and never cycle', sequence FROM columns JOIN pg_sequence ON seqrelid = sequence::regclass
+        WHERE seqincrement <> 1 OR seqcycle
+    UNION ALL SELECT 'DEFERRABLE is left out, so each write must be unique', relname FROM indexes WHERE NOT indimmediate
+    UNION ALL SELECT 'the import refuses references to missing rows, also if they are NOT VALID', conname FROM pg_constraint
+        JOIN tables t ON t.oid = conrelid WHERE contype = 'f' AND NOT convalidated
     UNION ALL SELECT 'NULLS NOT DISTINCT is left out', relname FROM indexes WHERE has_equal_nulls
     UNION ALL SELECT 'MATCH FULL is left out', conname FROM pg_constraint JOIN tables t ON t.oid = conrelid
         WHERE confmatchtype = 'f' AND cardinality(conkey) > 1

@@ -96,6 +96,9 @@ impl Postgres {
                 {
                     gaps.add(SCALE_OF_VALUES, &place);
                 }
+                Some(Type::Decimal(_)) if column.digits.is_some_and(is_wide) => {
+                    gaps.add("the decimal has fewer digits than are declared", &place);
+                }
                 Some(_) => {}
             }
             let mut ty = ty.unwrap_or(Type::Text);
@@ -199,6 +202,11 @@ impl Postgres {
             block_in_place(|| Handle::current().block_on(read(&client, &query, &fields, rows)))
         })
     }
+}
+
+/// Whether a `numeric` with this precision and scale can have values that no decimal holds.
+fn is_wide((precision, scale): (i32, i32)) -> bool {
+    precision - scale.min(0) > i32::from(decimal::DIGITS_MAX)
 }
 
 fn scalar(column: &Column) -> Option<Type> {
