@@ -114,7 +114,7 @@ fn with_offset(query: &str) -> Option<String> {
     }
 }
 
-/// Returns whether the query may have values of exact types, and warns of decimals that it takes out of JSON.
+/// Returns whether the query may have values of exact types, and warns of those that it takes out of JSON.
 fn survey(rewriter: &Rewriter<'_>) -> bool {
     let Shared { query, source, .. } = rewriter.shared;
     let (text, converts) = (query.text().to_ascii_lowercase(), query.calls("decimal"));
@@ -135,10 +135,22 @@ fn survey(rewriter: &Rewriter<'_>) -> bool {
                 && opens_json
                 && !converts
                 && (column.is_json() || makes_json)
-                && has_decimal(&table.schema, &column.ty)
+                && contains(&table.schema, &column.ty, |it| {
+                    matches!(it, Type::Decimal(_))
+                })
             {
                 rewriter.warn(&format!(
                     "the decimals of {} are text inside JSON; write decimal(x ->> 'name') to compare or compute exactly",
+                    column.name
+                ));
+            }
+            if is_named
+                && opens_json
+                && column.is_json()
+                && contains(&table.schema, &column.ty, Type::is_ordered_enum)
+            {
+                rewriter.warn(&format!(
+                    "the ordered enums of {} are text inside JSON, so they compare and sort by name",
                     column.name
                 ));
             }
@@ -147,7 +159,7 @@ fn survey(rewriter: &Rewriter<'_>) -> bool {
     is_exact
 }
 
-fn has_decimal(schema: &Schema, ty: &Type) -> bool {
+fn contains(schema: &Schema, ty: &Type, is_wanted: fn(&Type) -> bool) -> bool {
     let (mut open, mut seen) = (vec![ty], Vec::new());
     while let Some(ty) = open.pop().map(|it| schema.resolve(it)) {
         if !seen.contains(&ty) {
@@ -155,5 +167,5 @@ fn has_decimal(schema: &Schema, ty: &Type) -> bool {
             open.extend(ty.children());
         }
     }
-    seen.iter().any(|it| matches!(it, Type::Decimal(_)))
+    seen.into_iter().any(is_wanted)
 }

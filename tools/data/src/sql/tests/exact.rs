@@ -195,3 +195,10 @@ fn what_cannot_be_exact_is_refused() {
     .unwrap();
     assert!(report.notes.first().unwrap().contains("decimals of fees"));
 }
+
+#[test]
+fn ordered_enum_inside_json_causes_a_warning() {
+    let query = "SELECT value FROM t, json_each(cuts) WHERE value <= 'PG-13'";
+    let (_, report) = print(session(&FILMS, query, false), Style::Csv).unwrap();
+    assert!(report.notes.iter().any(|it| it.contains("enums of cuts")));
+}
