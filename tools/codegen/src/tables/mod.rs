@@ -8,7 +8,7 @@ mod typescript;
 
 use std::collections::BTreeMap;
 
-use hostd_schema::{Dates, Field, Schema, Table, Type};
+use hostd_schema::{Field, Schema, Table, Type};
 
 use crate::names::{Case, Name, Scope};
 
@@ -136,18 +136,7 @@ impl<'a> Names<'a> {
 
     /// The typed JSON of a field's default, without the quotes of a string. That of a list is always empty.
     fn default(&self, field: &Field) -> Option<String> {
-        let hex = field.default.as_ref()?;
-        let bytes = (0..hex.len())
-            .step_by(2)
-            .map(|at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok());
-        let json = self
-            .schema
-            .value_json(
-                &field.ty,
-                &bytes.collect::<Option<Vec<_>>>()?,
-                Dates::default(),
-            )
-            .ok()?;
+        let json = self.schema.default_json(field)?;
         Some(json.as_str().map_or_else(|| json.to_string(), String::from))
     }
 }

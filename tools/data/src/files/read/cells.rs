@@ -152,7 +152,7 @@ impl<'a> Cells<'a> {
         let is_usual =
             is_float && self.expects_point && text.contains('.') && !evidence.is(Decimal::Comma);
         let decimal = match (self.options.decimal, with_point, with_comma) {
-(_, true, _) if self.is_postgres => Decimal::Point,
+            (_, true, _) if self.is_postgres => Decimal::Point,
             (_, false, false) if is_float => return Err("must be a number such as -12.5".into()),
             (_, false, false) => return Err("must be an integer".into()),
             (Some(Decimal::Point), false, _) | (Some(Decimal::Comma), _, false) => {
