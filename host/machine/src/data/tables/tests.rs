@@ -124,3 +124,35 @@ fn the_groups_of_a_list_cost_fuel_although_no_total_changes() {
         assert!(u64::MAX - tables.fuel > 100_000);
     });
 }
+
+#[test]
+fn the_children_of_one_parent_pay_for_it_once() {
+    let schema = schema(&[
+        table("a", &["x"], &[]),
+        table("b", &["x", "y"], &[("a", &["x"])]),
+    ]);
+    command(&schema, |tables, layouts| {
+        let large = json!({"x": 1, "y": 0, "items": vec![7; 50_000]});
+        put(tables, &schema, layouts.named("a").unwrap(), &large);
+        let children = layouts.named("b").unwrap();
+        for y in 0..100 {
+            put(
+                tables,
+                &schema,
+                children,
+                &json!({"x": 1, "y": y, "items": []}),
+            );
+        }
+        assert!(end(tables, layouts, 500_000).is_ok());
+        put(
+            tables,
+            &schema,
+            children,
+            &json!({"x": 2, "y": 0, "items": []}),
+        );
+        assert!(matches!(
+            end(tables, layouts, 500_000),
+            Err(Stop::Refused(_))
+        ));
+    });
+}

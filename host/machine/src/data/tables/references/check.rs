@@ -121,13 +121,13 @@ impl Check<'_> {
         fuel: &mut u64,
         count_max: usize,
     ) -> Result<Vec<Broken>, Stop> {
-        let mut broken = Vec::new();
+        let (mut broken, mut found) = (Vec::new(), None);
         for (key, write) in writes {
             pay_for_links(fuel, self.layouts, key)?;
             for (link, end, parts) in self.links_at(key) {
                 broken.extend(match (end, write) {
                     (End::Child, Some(value)) if !parts.starts_with(&[TOTALS_TAG]) => {
-                        self.without_parent(link, (parts, value), writes, fuel)?
+                        self.without_parent(link, (parts, value), writes, fuel, &mut found)?
                     }
                     (End::Parent, None) => self.with_child(link, parts, writes, fuel)?,
                     _ => None,
@@ -140,23 +140,27 @@ impl Check<'_> {
         Ok(broken)
     }
 
+    /// Children of one parent follow each other, so the parent that was `found` last is not read again.
     fn without_parent(
         &self,
         link: &Link,
         (parts, value): (&[u8], &[u8]),
         writes: &Writes,
         fuel: &mut u64,
+        found: &mut Option<Key>,
     ) -> Result<Option<Broken>, Stop> {
         let [child, parent] = self.layouts.ends(link);
         let (wanted, true) = link.parent_key(parts) else {
             return Ok(None);
         };
         let key = self.row_key(parent, wanted);
+        spend(fuel, key.len())?;
+        if found.as_ref() == Some(&key) {
+            return Ok(None);
+        }
         let row = self.layers.get_with(writes, &key)?;
-        spend(
-            fuel,
-            KEY_FUEL + key.len() + row.as_ref().map_or(0, |row| row.len()),
-        )?;
+        spend(fuel, KEY_FUEL + row.as_ref().map_or(0, |row| row.len()))?;
+        *found = row.is_some().then_some(key);
         Ok(row.is_none().then(|| {
             let own = primary_key(link, parts, value);
             let message = format!(
