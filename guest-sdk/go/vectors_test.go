@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"unsafe"
 
 	"hostd.local/sdk/internal/codec"
+	"hostd.local/sdk/internal/host"
 )
 
 type status string
@@ -273,6 +275,18 @@ func TestMapsAreEncodedInTheOrderOfTheirKeys(t *testing.T) {
 	} {
 		plan, p := codec.Copy(reflect.ValueOf(value))
 		checkHex(t, value, plan.Append(nil, p), want)
+	}
+}
+
+func TestOrderedEnumsSortAsDeclaredInMaps(t *testing.T) {
+	var keys []string
+	for _, token := range tokensOf(map[tier]int{"gold": 1, "bronze": 1, "silver": 1}) {
+		if token.Kind == host.Text {
+			keys = append(keys, string(token.Content()))
+		}
+	}
+	if !slices.Equal(keys, tier("").Variants()) {
+		t.Error(keys)
 	}
 }
 

@@ -140,11 +140,19 @@ type entry struct{ key, value unsafe.Pointer }
 
 // compare orders two scalars as hostd orders keys.
 func (t *Type) compare(a, b unsafe.Pointer) int {
+	if t.isOrdered {
+		return cmp.Compare(t.position(t.content(a)), t.position(t.content(b)))
+	}
 	if t.Kind >= Text {
 		return cmp.Compare(t.content(a), t.content(b))
 	}
 	x, y := t.rank(a), t.rank(b)
 	return cmp.Or(cmp.Compare(x.high, y.high), cmp.Compare(x.low, y.low))
+}
+
+// position returns the place of a variant in the declared order, or -1.
+func (t *Type) position(variant string) int {
+	return slices.IndexFunc(t.Fields, func(f Field) bool { return f.Name == variant })
 }
 
 // rank returns an integer that sorts as a number, a bool or a date does.

@@ -130,8 +130,7 @@ func (s *Types) define(t *Type) string {
 		return Object("enum", Array(t.Fields, func(f Field) string {
 			if t.isOrdered {
 				s.NeedsRelations = t
-				rank := slices.IndexFunc(t.Fields, func(other Field) bool { return other.tag == f.tag })
-				return Object("name", Quote(f.Name), "rank", strconv.Itoa(rank))
+				return Object("name", Quote(f.Name), "rank", strconv.Itoa(t.position(f.Name)))
 			}
 			if f.Type == nil || f.Type.Kind == Bool {
 				return Object("name", Quote(f.Name))
