@@ -363,6 +363,13 @@ impl<'a> Rows<'a> {
             Given::Text(text) if matches!(column.ty, Type::List(_)) && text.starts_with('{') => {
                 column.push_json(&array::read(&mut self.cells, column, text)?, out)
             }
+            // Many applications store 0 for no time, which `--unix-time` would read as 1970.
+            Given::Number(number)
+                if matches!(column.ty, Type::Timestamp | Type::Date)
+                    && self.options.null.iter().any(|it| it == number) =>
+            {
+                column.push(&Cell::Absent, out)
+            }
             Given::Number(number) => column.push(&self.cells.digits(column, number)?, out),
             Given::Bytes(bytes) if column.ty == Type::Uuid => column.push(
                 &Cell::Uuid(bytes.try_into().map_err(|_| "must be a UUID of 16 bytes")?),

@@ -131,6 +131,7 @@ fn values_are_read_exactly() {
         json!("2023-11-14T22:13:20.123456789Z"),
     );
     check(sqlite, "day", "86400", "--unix-time s", json!("1970-01-02"));
+    check(sqlite, "at", "0", "--unix-time s --null 0", Value::Null);
     check(
         csv,
         "words",
