@@ -153,6 +153,9 @@ impl<'a> Cells<'a> {
             is_float && self.expects_point && text.contains('.') && !evidence.is(Decimal::Comma);
         let decimal = match (self.options.decimal, with_point, with_comma) {
             (_, true, _) if self.is_postgres => Decimal::Point,
+            (_, false, false) if text.contains(['$', '€', '£', '¥']) => {
+                return Err("must be a number without a currency; in PostgreSQL, select COLUMN::numeric, and in a spreadsheet, format the column as a number".into());
+            }
             (_, false, false) if is_float => return Err("must be a number such as -12.5".into()),
             (_, false, false) => return Err("must be an integer".into()),
             (Some(Decimal::Point), false, _) | (Some(Decimal::Comma), _, false) => {

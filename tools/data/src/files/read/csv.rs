@@ -183,15 +183,24 @@ fn read_row(header: &Header, record: &Record, rows: &mut Rows<'_>) -> Result<(),
     let quotes_count = !header.is_quoted || rows.options.quoted_null == Some(QuotedNull::Text);
     let is_blank =
         |(text, is_quoted): (&str, bool)| text.trim().is_empty() && !(is_quoted && quotes_count);
-    if record.cells().all(is_blank) {
-        return Ok(());
-    }
     let (count, width, line, options) = (
         record.cells().len(),
         header.width,
         record.line,
         rows.options,
     );
+    if record.cells().all(is_blank) {
+        // Without a key, a database writes a row of NULLs just as a spreadsheet fills its empty lines.
+        if !options.new_ids || count < width {
+            return Ok(());
+        }
+        if options.dialect.is_none() {
+            rows.findings.warn("blank", || {
+                format!("empty rows are left out, first in line {line}; --dialect csv imports them without values")
+            });
+            return Ok(());
+        }
+    }
     let may_be_dump = header.delimiter == b'\t' || !options.columns.is_empty();
     let is_dumped =
         |(text, _): (&str, bool)| has_escape(text) || (text == "NULL" && options.null.is_empty());

@@ -171,6 +171,7 @@ fn what_would_be_rounded_or_guessed_is_refused() {
         (csv("total", "0.995"), "", "rounds nothing"),
         (csv("total", &"9".repeat(27)), "", "26 digits"),
         (csv("total", "1.23E+15"), "", "exponent"),
+        (csv("total", "$12,000.50"), "", "COLUMN::numeric"),
         (csv("rate", "1.234"), "", "--decimal"),
         (
             jsonl("total", "0.10000000000000000001"),
@@ -201,4 +202,15 @@ fn rows_need_neither_ids_nor_fields_with_defaults() {
     table.assert_reads(file, "--new-ids", "id", &json!([1, 2]));
     table.assert_reads(file, "--new-ids", "credit", &json!(["5.00", "5.00"]));
     assert!(!table.check(file, "--new-ids").unwrap().is_partial);
+}
+
+#[test]
+fn row_without_id_and_values_is_imported_or_reported() {
+    let table = table();
+    for file in [&b"name,count\na,1\n,\n\nb,2\n"[..], b"name\na\n\nb\n"] {
+        let names = json!(["a", null, "b"]);
+        table.assert_reads(file, "--new-ids --dialect csv", "name", &names);
+        let warnings = table.check(file, "--new-ids").unwrap().warnings;
+        assert!(format!("{warnings:?}").contains("left out, first in line 3"));
+    }
 }
