@@ -526,11 +526,17 @@ fn compare_relations([old, new]: [&Table; 2], report: &mut Report) {
         }
     }
     for index in &new.indexes {
-        if (old.indexes.iter()).any(|it| it.name == index.name && it.totals != index.totals) {
-            add(
-                format!("index {}", index.name),
-                "has other totals, and is rebuilt while writes go on",
-            );
+        // The name does not identify an index: a declared one can replace the one that hostd added for a reference.
+        let alike: Vec<_> = (old.indexes.iter())
+            .filter(|it| it.fields == index.fields && it.unique == index.unique)
+            .collect();
+        if !alike.is_empty() && alike.iter().all(|it| it.totals != index.totals) {
+            let change = if alike.iter().any(|it| it.name == index.name) {
+                "has other totals, and is rebuilt while writes go on"
+            } else {
+                "is new, and is filled while writes go on"
+            };
+            add(format!("index {}", index.name), change);
         }
     }
 }

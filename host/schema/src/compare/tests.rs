@@ -71,6 +71,26 @@ fn found(running: &Schema, next: &Schema) -> Vec<String> {
 }
 
 #[test]
+fn new_totals_are_listed_whatever_the_name_of_their_index() {
+    let indexed = |name: &str, totals: Value| {
+        let mut schema = table("1", &[("x", json!("u64"))]);
+        let indexes = json!([{"name": name, "fields": ["x"], "totals": totals}]);
+        schema.tables[0].indexes = serde_json::from_value(indexes).unwrap();
+        schema
+    };
+    let old = indexed("x_reference", Value::Null);
+    assert!(found(&old, &indexed("by_x", Value::Null)).is_empty());
+    assert_eq!(
+        found(&old, &indexed("by_x", json!({}))),
+        ["Safe: table t, index by_x is new, and is filled while writes go on"]
+    );
+    assert_eq!(
+        found(&old, &indexed("x_reference", json!({}))),
+        ["Safe: table t, index x_reference has other totals, and is rebuilt while writes go on"]
+    );
+}
+
+#[test]
 fn a_field_changes_only_in_ways_that_read_old_rows() {
     let option = |ty: &str| json!({"option": ty});
     let status = |names: &[&str]| variants("enum", names);
