@@ -289,10 +289,13 @@ async fn follow(client: &Client, activation: &Activated, digest: [u8; 32]) -> Re
     }
     let progress = Progress::start("migrating");
     let to = hex(&digest);
+    // The plugin's later counts include the index entries that the migration has written.
+    let mut keys_at_start = None;
     loop {
         let plugin = find(client, &activation.plugin).await?;
         if let Some(migration) = &plugin.migration {
-            let (done, all) = (migration.keys, plugin.keys);
+            let done = migration.keys;
+            let all = done.max(*keys_at_start.get_or_insert(plugin.keys));
             // An older cluster has no such phase.
             progress.set(&match client.migration_awaits_verdict(&plugin.name).await {
                 Ok(true) => format!("checking the invariants on {done} migrated keys"),
