@@ -219,6 +219,8 @@ fn replacements_truncations_and_imports_are_taken_back() {
             "orders/7 -> customers/1",
         );
         assert_has(&table(cluster, "kept")?.ok()?, "staged 2499 of 2499 rows");
+        assert_has(&table(cluster, "kept sales")?.ok()?, "staged 2499");
+        assert_has(&table(cluster, "kept other")?.ok()?, "no rows are kept");
         assert_eq!(table(cluster, "truncate sales orders lines")?.code, Some(2));
         let refill = way_back(table(cluster, "truncate sales orders lines --yes")?.ok()?);
         let leader = cluster.wait_leader()?;

@@ -7,7 +7,7 @@ use hostd_client::Client;
 use hostd_client::bulk::{Action, KEPT_HOURS, Kept, Kind, LaterWrites, Phase};
 use hostd_data::Observer as _;
 use hostd_data::files::load::{ReplaceOptions, Replaced, Replacement};
-use hostd_protocol::Revision;
+use hostd_protocol::{Revision, database};
 use serde_json::json;
 
 use super::rows;
@@ -32,6 +32,12 @@ pub(crate) struct Truncate {
     /// Do not ask first. Required without a terminal
     #[arg(long)]
     yes: bool,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Filter {
+    /// List only those of this plugin
+    plugin: Option<String>,
 }
 
 #[derive(Debug, clap::Args)]
@@ -171,8 +177,17 @@ pub(super) async fn discard(global: &Global, client: &Client, which: Which) -> R
     Ok(output::result(global.output, &json, &text)?)
 }
 
-pub(super) async fn kept(global: &Global, client: &Client) -> Result<(), Exit> {
-    let all = client.kept_rows().await?;
+pub(super) async fn kept(global: &Global, client: &Client, given: Filter) -> Result<(), Exit> {
+    let mut all = client.kept_rows().await?;
+    if let Some(plugin) = given.plugin {
+        // A name without a database stands for all databases of the plugin.
+        let (name, number) = database::split(&plugin);
+        all.retain(|it| {
+            let (owner, own_number) = database::split(&it.plugin);
+            owner.eq_ignore_ascii_case(name)
+                && number.is_none_or(|wanted| wanted == own_number.unwrap_or(0))
+        });
+    }
     let kind = |kept: &Kept| match kept.kind {
         Kind::Staged => "staged",
         Kind::Replaced => "replaced",

@@ -29,7 +29,7 @@ pub(crate) enum Command {
     /// Take back an import or a truncation
     Revert(bulk::Revert),
     /// List the imports and truncations for which rows are kept
-    Kept,
+    Kept(bulk::Filter),
     /// Delete kept rows now, and with them the way back
     Discard(bulk::Which),
 }
@@ -51,7 +51,9 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
         Command::Discard(given) => {
             connect::with(global, async |it| bulk::discard(global, it, given).await).await
         }
-        Command::Kept => connect::with(global, async |it| bulk::kept(global, it).await).await,
+        Command::Kept(given) => {
+            connect::with(global, async |it| bulk::kept(global, it, given).await).await
+        }
         Command::Undo(undo) => {
             connect::with(global, async |it| undo::run(global, it, *undo).await).await
         }
