@@ -206,6 +206,8 @@ fn replacements_truncations_and_imports_are_taken_back() {
         let before = customers(cluster)?;
 
         let late = "import sales customers @/late.csv";
+        let both = table(cluster, &format!("{late} --replace --new-ids"))?;
+        assert_has(&both.stderr, "table truncate");
         assert_has(
             &table(cluster, late)?.stderr,
             "customers/2500, which comes in a later batch",

@@ -42,7 +42,7 @@ pub(crate) struct Load {
     #[arg(long, value_name = "ACTION", default_value = "refuse", value_parser = actions(), requires = "file")]
     existing: Existing,
     /// Replace all stored rows, at one revision
-    #[arg(long, conflicts_with_all = ["existing", "new_ids"])]
+    #[arg(long, conflicts_with = "existing")]
     replace: bool,
     /// Also move the table's sequence to this id, or to the highest value of this field
     #[arg(long, value_name = "N|FIELD", requires = "file")]
@@ -237,6 +237,9 @@ impl From<FileOptions> for load::FileOptions {
 }
 
 pub(super) async fn run(global: &Global, given: Load) -> Result<(), Exit> {
+    if given.replace && given.file.reading.new_ids {
+        return Err(Exit::Usage("--replace needs rows with ids; run `hostctl table truncate` first, then import with --new-ids alone".into()));
+    }
     let Some(file) = &given.file.file else {
         return Box::pin(whole_database(global, given)).await;
     };
