@@ -217,9 +217,12 @@ fn check_file(
         observer.warn("the file has no rows");
     }
     if let Some(omitted) = checked.omitted_names(&table.columns) {
-        observer.note(&format!(
-            "where the file lacks {omitted}, stored values stay"
-        ));
+        let effect = if input.options.reading.new_ids {
+            "each gets its default or is absent"
+        } else {
+            "stored values stay"
+        };
+        observer.note(&format!("where the file lacks {omitted}, {effect}"));
     }
     Ok(checked)
 }

@@ -92,7 +92,11 @@ pub fn zone(text: &str) -> Result<Zone, &'static str> {
     spreadsheet::offset_seconds(text)
         .map(Zone::Fixed)
         .or_else(named)
-        .ok_or("expected UTC, a name such as Europe/Berlin, or an offset such as +01:00")
+        .ok_or(if text.contains('/') {
+            "no time zone has this name; names are those of the IANA database, such as America/New_York"
+        } else {
+            "expected UTC, a name such as Europe/Berlin, or an offset such as +01:00"
+        })
 }
 
 /// Parses a unit of time, into nanoseconds.

@@ -166,6 +166,8 @@ fn values_are_read_exactly() {
 
 #[test]
 fn what_would_be_rounded_or_guessed_is_refused() {
+    let unknown = options::zone("America/NewYork").unwrap_err();
+    assert!(unknown.contains("no time zone has this name"));
     let (table, berlin) = (table(), "--timezone Europe/Berlin");
     for (file, options, reason) in [
         (csv("total", "0.995"), "", "rounds nothing"),
