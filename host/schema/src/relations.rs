@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use crate::compare::type_name;
 use crate::{ForeignKey, Index, OnDelete, Schema, Table, Totals, Type};
 
 /// The most references of a table, and the most sums of an index.
@@ -92,8 +93,10 @@ impl Schema {
             // Integers of all widths have the same keys.
             if own != wanted && own.integers().zip(wanted.integers()).is_none() {
                 return Err(format!(
-                    "field `{name}` must have the type of `{key}` in `{}`, or be an option of it",
-                    parent.name
+                    "field `{name}` is {}, but must have the type of `{key}` in `{}`, which is {}, or be an option of it",
+                    type_name(own),
+                    parent.name,
+                    type_name(wanted)
                 ));
             }
             if self.field(table, name).is_some_and(|field| field.secret) {

@@ -310,7 +310,7 @@ fn widens(old: &Type, new: &Type) -> bool {
 }
 
 /// A type's name for people.
-pub(super) fn name(ty: &Type) -> String {
+pub(crate) fn name(ty: &Type) -> String {
     let word = match ty {
         Type::Any => "any",
         Type::Unit => "nothing",

@@ -17,6 +17,7 @@ use crate::{Language, Schema};
 use callers::Callers;
 pub use calls::Plugins;
 use difference::Difference;
+pub(crate) use difference::name as type_name;
 
 /// A report has at most so many findings of each severity.
 const FINDINGS_MAX: usize = 200;

@@ -189,7 +189,7 @@ fn mistaken_references_and_totals_are_explained() {
         (reference(json!(["x"]), "t", "refuse"), "no field `x`"),
         (
             reference(json!(["items"]), "t", "refuse"),
-            "the type of `id`",
+            ">, but must have the type of `id` in `t`, which is ",
         ),
         (
             reference(json!(["id"]), "t", "absent"),
