@@ -233,7 +233,9 @@ fn replacements_truncations_and_imports_are_taken_back() {
         let revert = way_back(resumed.ok()?);
         assert_eq!(hostctl.call(&["up-to", "gold"])?, "2499");
 
-        assert_has(&table(cluster, &refill)?.stderr, "orders/7 -> customers/1");
+        let refused = table(cluster, &refill)?.stderr;
+        assert_has(&refused, "orders/7 -> customers/1");
+        assert_has(&refused, "add the missing rows");
         table(cluster, &revert)?.ok()?;
         table(cluster, &refill)?.ok()?;
         assert_eq!(customers(cluster)?, before);

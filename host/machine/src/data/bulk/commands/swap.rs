@@ -189,10 +189,14 @@ impl Machine {
                 Ok(stepped(moment, Phase::Checking, rows))
             }
             Err(orphans) => {
+                let advice = if entry.kind == Kind::Replaced {
+                    "add the missing rows first, or change or delete these if they are not among the kept rows"
+                } else {
+                    "repair or delete these rows first"
+                };
                 self.put_entry(moment, entry);
-                let message = format!(
-                    "no table was changed, because afterwards {orphans}; repair or delete these rows first"
-                );
+                let message =
+                    format!("no table was changed, because afterwards {orphans}; {advice}");
                 Err(rejection(MISSING_REFERENCE, message).into())
             }
         }
