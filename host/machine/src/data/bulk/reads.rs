@@ -48,7 +48,8 @@ impl View {
         all.collect()
     }
 
-    /// The replaced tables that could not be brought back under this version. They may be the only copy of their rows.
+    /// The swaps and imports that could not be reverted under this version. Replaced tables may be the only copy of their
+    /// rows, so their loss needs the operator's consent.
     pub(crate) fn endangered_by(
         &self,
         next: &Plugin,
@@ -73,20 +74,38 @@ impl View {
                 || next.description().state_version != record.state_version && !is_spared
         };
         for entry in self.kept.entries.values() {
-            if (entry.plugin, entry.kind) != (record.id, Kind::Replaced)
+            if entry.plugin != record.id
+                || entry.kind == Kind::Staged
                 || !entry.tables.iter().any(is_changed)
             {
                 continue;
             }
+            let id = entry.id;
+            let force = entry.written.map_or("", |_| " --force");
+            let revert = format!("`hostctl table revert {name} {id}{force}`");
             for table in &entry.tables {
+                if entry.kind == Kind::Imported {
+                    findings.push(Finding {
+                        severity: Severity::Warning,
+                        place: format!("table {}", table.name),
+                        change: format!("loses the way back from the import {id}"),
+                        advice: format!("to take the import back, run {revert} before the upgrade"),
+                        callers: Vec::new(),
+                    });
+                    continue;
+                }
                 let start = [&space_prefix(table.space)[..], &table_prefix(&table.name)].concat();
                 if self.layers.has_rows(&start, &prefix_end(&start))? {
-                    let id = entry.id;
+                    let cost = entry
+                        .written
+                        .map_or("", |_| " in place of all later writes");
                     findings.push(Finding {
                         severity: Severity::Breaks,
                         place: format!("table {}", table.name),
                         change: format!("loses the rows that are kept from before {id}"),
-                        advice: format!("`hostctl table revert {name} {id}` brings them back, and `table discard` deletes them"),
+                        advice: format!(
+                            "{revert} brings them back{cost}, and `table discard` deletes them"
+                        ),
                         callers: Vec::new(),
                     });
                 }

@@ -228,6 +228,15 @@ fn an_import_is_taken_back_except_for_what_later_writes_need() {
     sales.batch(step(0), 2..5).unwrap();
     sales.batch(step(3), 5..8).unwrap();
     let id = sales.kept()[0].id;
+    let view = sales.0.rig.machine.views().latest();
+    let report = view.check_upgrade(&built("tests/fixtures/sales-next").1);
+    drop(view);
+    let (report, lost) = (report.unwrap(), format!("from the import {id}"));
+    assert!(
+        report
+            .of(Severity::Warning)
+            .any(|it| it.change.ends_with(&lost))
+    );
     sales.call("order 1 4 1.00 0");
     refused(sales.revert(id, Refuse), "orders/1 refers");
     sales.call("customer 6 silver");
@@ -279,6 +288,11 @@ fn kept_rows_end_with_a_discard_their_time_or_a_migration() {
         .unwrap();
     let lost: Vec<_> = report.of(Severity::Breaks).map(|it| &it.place).collect();
     assert_eq!(lost, ["table orders", "table lines"]);
+    assert!(
+        report
+            .of(Severity::Breaks)
+            .all(|it| it.advice.contains("--force"))
+    );
     sales
         .0
         .upgrade(&component("tests/fixtures/sales-next"))
