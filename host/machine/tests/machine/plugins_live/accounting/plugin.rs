@@ -29,7 +29,7 @@ pub(crate) struct Version {
     pub(crate) tables: Vec<Value>,
     pub(crate) conversions: Vec<Value>,
     pub(crate) converts_only_listed: bool,
-    /// All of them hold. One whose name begins with `r` reads a key.
+    /// All but `never` hold. `plugin.wat` says what each reads.
     pub(crate) invariants: Vec<Value>,
     pub(crate) rules: Vec<Rule>,
     /// What a migration as a whole writes.

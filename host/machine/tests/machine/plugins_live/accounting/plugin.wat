@@ -33,12 +33,13 @@
     (then (call $put (local.get $key) (i32.load (local.get $at)) (i32.add (local.get $value) (i32.const 4)) (i32.load (local.get $value))))
     (else (call $delete (local.get $key) (i32.load (local.get $at))))))
 
-;; The only command is `write KEY VALUE`. The invariant `reads` gets a key, and `queries` scans an empty range.
+;; The only command is `write KEY VALUE`. The invariant `reads` gets a key, `queries` scans an empty range, and `never` traps.
 (func (export "call-packed") (param $writes i32) (param $call i32) (param i32) (result i32)
   (if (local.get $writes)
     (then (call $write (i32.add (local.get $call) (i32.const 9))))
     (else (if (i32.eq (i32.load8_u offset=14 (local.get $call)) (i32.const 0x72))
       (then (call $get (i32.const 0) (i32.const 1) (i32.const 64))))
+      (if (i32.eq (i32.load8_u offset=16 (local.get $call)) (i32.const 0x76)) (then unreachable))
       (if (i32.eq (i32.load8_u offset=14 (local.get $call)) (i32.const 0x71))
         (then (call $scan (i32.const 0) (i32.const 1) (i32.const 1) (i32.const 0) (i32.const 2)
           (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 64))))))
