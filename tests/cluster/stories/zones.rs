@@ -3,6 +3,7 @@
 use std::fs;
 
 use anyhow::ensure;
+use cluster_tests::{WAIT_TIMEOUT, wait_for};
 
 use crate::support::story_with;
 
@@ -33,8 +34,11 @@ fn time_zones_come_with_a_plugin_and_can_be_updated() {
         ensure!(hostctl.json(&update)?["version"] == "2999a");
         ensure!(local("Europe/Berlin")?.contains("T12:00:00+05:00"));
         ensure!(local("Asia/Tokyo")?.contains("T16:00:00+09:00"));
-        let pending = hostctl.ok(["timer", "list", "--pending"])?;
-        ensure!(pending.contains("09:00:00+05:00"), "{pending}");
+        // From 04:00 UTC until nine in Berlin, the update moves today's run into the past. That run comes first.
+        wait_for("a run at nine in the new zone", WAIT_TIMEOUT, || {
+            let pending = hostctl.ok(["timer", "list", "--pending"]);
+            pending.is_ok_and(|it| it.contains("09:00:00+05:00"))
+        })?;
 
         // Old names have no files. One is linked through another, and one to itself.
         let links = "# version 2999b\nL Europe/Berlin Poland\nL Poland CET\nL Japan Japan\n";
