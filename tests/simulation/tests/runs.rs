@@ -621,7 +621,7 @@ fn moments_are_restored_after_failovers_cuts_and_failed_uploads() {
 fn an_archive_survives_a_wrong_clock_lost_objects_and_a_clone() {
     let outcome = with_backup(
         [
-            "10",
+            "11",
             "wrong-clock-at-start,slow-verify,lost-objects,cloned-node",
         ],
         &[],
