@@ -3,11 +3,14 @@
 import { Buffer } from "node:buffer";
 import process from "node:process";
 
-import { fillArenas, makeImmortal } from "./heap.mjs";
+import { addShortArenas, fillArenas, makeImmortal } from "./heap.mjs";
 import { hashesWhileLoading } from "./imports.mjs";
 import { BuildError } from "./tools.mjs";
 
+const PAGE_BYTES = 4 << 10;
+const COMMAND_BUCKETS = 64;
 const ARENA_BYTES = 16 << 10;
+const FIRST_OUTPUT_BYTES = 1 << 10;
 const SHARED_BUFFER_BYTES = 8 << 10;
 
 /** Stack for JavaScript. The engine throws a RangeError beyond it, before hostd's own limit ends the command with a trap. */
@@ -32,7 +35,8 @@ const EXCEPTION = 6n << 32n;
  *   & Record<"_initialize" | "qjs_init" | "qjs_get_context_ptr" | "qjs_get_runtime_ptr" | "calloc" | "free" | "js_malloc_rt"
  *     | "JS_SetMaxStackSize" | "JS_SetHostPromiseRejectionTracker" | "JS_SetPropertyStr" | "JS_ToCStringLen2" | "JS_FreeCString"
  *     | "JS_FreeValue" | "JS_ComputeMemoryUsage" | "qjs_set_interrupt_handler", (...values: (number | bigint)[]) => number>
- *   & Record<"JS_Eval" | "JS_GetException" | "JS_NewCFunction2", (...values: (number | bigint)[]) => bigint>} Exports
+ *   & Record<"JS_Eval" | "JS_GetException" | "JS_NewCFunction2" | "JS_NewObject" | "JS_NewStringLen",
+ *     (...values: (number | bigint)[]) => bigint>} Exports
  */
 
 /** An instance of the engine, with the glue's functions in the global `__native`. */
@@ -42,7 +46,6 @@ export class Engine {
   #context;
   #runtime;
   #tracker = 0;
-  #isFinishing = false;
   #isPreparing = false;
   /** @type {(what: "clock" | "random") => void} */
   #onUse = () => {};
@@ -57,7 +60,6 @@ export class Engine {
     const clock = (_clock, _precision, at) => (this.#onUse("clock"), this.memory.fill(0, at, at + 8), 0);
     let polls = 0;
     const poll = () => {
-      if (this.#isFinishing) return 1;
       if (++polls < POLLS_MAX) return 0;
       throw new BuildError("the plugin does not finish loading; look for an endless loop at the top level of a module");
     };
@@ -73,19 +75,31 @@ export class Engine {
     );
 
     engine._initialize();
+    // Each call writes the runtime, which is allocated next. This keeps it within one page.
+    this.allocate(PAGE_BYTES - (this.allocate(1) % PAGE_BYTES));
     engine.qjs_init();
     engine.qjs_set_interrupt_handler(1);
     this.#context = engine.qjs_get_context_ptr();
     this.#runtime = engine.qjs_get_runtime_ptr();
     engine.JS_SetMaxStackSize(this.#runtime, STACK_BYTES);
+    // A small call uses the end of the arena, and the beginnings of the output and of the buffer's two areas: two pages in all.
+    const arena = this.#allocatePages(ARENA_BYTES + SHARED_BUFFER_BYTES + PAGE_BYTES) + PAGE_BYTES / 4;
+    const returned = arena + ARENA_BYTES;
+    const output = returned + 64;
     this.set({
       context: this.#context,
       runtime: this.#runtime,
-      returned: this.allocate(32),
-      result: this.allocate(32),
-      buffer: this.allocate(SHARED_BUFFER_BYTES + 8),
-      arena: this.allocate(ARENA_BYTES + 8),
+      commands: this.allocate(4 * COMMAND_BUCKETS),
+      arena,
       arenaSize: ARENA_BYTES,
+      arenaLeft: ARENA_BYTES,
+      returned,
+      result: returned + 32,
+      output,
+      firstOutput: output,
+      capacity: FIRST_OUTPUT_BYTES,
+      buffer: output + FIRST_OUTPUT_BYTES + 8,
+      emptyObject: Number(BigInt.asUintN(32, engine.JS_NewObject(this.#context))),
     });
     this.#addNatives();
   }
@@ -98,6 +112,11 @@ export class Engine {
   /** @param {number} size */
   allocate(size) {
     return this.#engine.calloc(1, size);
+  }
+
+  /** @param {number} size */
+  #allocatePages(size) {
+    return Math.ceil(this.allocate(size + PAGE_BYTES) / PAGE_BYTES) * PAGE_BYTES;
   }
 
   /**
@@ -155,17 +174,17 @@ export class Engine {
   snapshot(isReset) {
     const address = (/** @type {string} */ code) => Number(BigInt.asUintN(32, this.evaluate(code)));
     this.set({ dispatch: address("__sdk.dispatch"), sample: address("__sdk.sample") });
-    // This runs up to the next poll, so that each call begins with a whole interval.
-    this.#isFinishing = true;
-    const loop = "for (;;);";
-    this.#engine.JS_Eval(this.#context, this.store(Buffer.from(loop)), loop.length, this.store(Buffer.from("")), 0);
-    this.#engine.JS_FreeValue(this.#context, this.#engine.JS_GetException(this.#context));
     this.evaluate("__sdk = undefined; __native.collect(); delete globalThis.__native");
     if (isReset) {
       fillArenas(this, this.#runtime, (bytes) => this.#engine.js_malloc_rt(this.#runtime, bytes));
       // The threshold for a collection must count those blocks.
       /** @type {(...values: (number | bigint)[]) => unknown} */ (this.#glue["native:collect"])(0, 0n, 0, 0);
       makeImmortal(this.memory, this.#runtime);
+      const page = this.#allocatePages(PAGE_BYTES);
+      addShortArenas(this.memory, this.#runtime, page);
+      // The engine links each new object and string to the last one, so these are in that page too.
+      this.#engine.JS_NewObject(this.#context);
+      this.#engine.JS_NewStringLen(this.#context, this.store(Buffer.from("last")), 4);
     }
     /** @type {Record<string, number>} */
     const globals = {};

@@ -1,7 +1,12 @@
 // Prepares the heap of a snapshot, so that a call writes few pages: hostd copies each of them back afterwards. The offsets are
 // those of the engine's version that package.json pins.
 
-import { IMMORTAL } from "./patches.mjs";
+/**
+ * The reference count of an immortal object, which does not change, as in Python (PEP 683). hostd copies back the pages that a
+ * call has written, and with ordinary counts those are all pages with a function, string or shape that it has used. No other
+ * count comes near this one, so it does no harm where the engine still changes it.
+ */
+export const IMMORTAL = 0x3a5c_7e11;
 
 /** @typedef {import("node:buffer").Buffer} Buffer */
 
@@ -30,6 +35,39 @@ export function fillArenas(engine, runtime, allocate) {
     while (!links(engine.memory, runtime + ARENAS_WITH_ROOM + 8 * index).next().done) allocate(size - HEADER_BYTES);
     // This begins a new arena, and keeps the engine from freeing it.
     allocate(size - HEADER_BYTES);
+  }
+}
+
+/**
+ * Divides a page into short arenas for the smallest sizes, which the engine uses first. A small call then writes this one page,
+ * instead of one for each size.
+ *
+ * An arena has: 0 its link among those with a free block, 16 the index of its size, 18 the number of used blocks, 20 that of all,
+ * 22 the index of the first free one, 24 the blocks. A block has: 0 its index, or that of the next free one, 2 the index of its size.
+ *
+ * @param {Buffer} memory
+ * @param {number} runtime
+ * @param {number} page
+ */
+export function addShortArenas(memory, runtime, page) {
+  // Objects have blocks of 48 bytes.
+  const counts = [8, 16, 12, 12, 24, 6, 6, 4, 4];
+  let arena = page;
+  for (const [index, count] of counts.entries()) {
+    const head = runtime + ARENAS_WITH_ROOM + 8 * index;
+    const next = memory.readUint32LE(head + 4);
+    memory.writeUint32LE(head, arena);
+    memory.writeUint32LE(next, arena + 4);
+    for (const link of [head + 4, next]) memory.writeUint32LE(arena, link);
+    memory.writeUint8(index, arena + 16);
+    // One more block counts as used, so that the engine never frees the arena.
+    memory.writeUint16LE(1, arena + 18);
+    memory.writeUint16LE(count + 1, arena + 20);
+    arena += 24;
+    for (let block = 1; block <= count; block++, arena += 16 + 8 * index) {
+      memory.writeUint16LE(block < count ? block : 0xffff, arena);
+      memory.writeUint8(index, arena + 2);
+    }
   }
 }
 

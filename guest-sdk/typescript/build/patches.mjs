@@ -4,22 +4,24 @@
 
 import { Buffer } from "node:buffer";
 
+import { TYPES, assemble, leb128 } from "./assemble.mjs";
+import { FAST_PATHS, POLL_COUNTER } from "./fast-paths.mjs";
+import { IMMORTAL } from "./heap.mjs";
 import { BuildError } from "./tools.mjs";
 
-/**
- * The reference count of an immortal object, which does not change, as in Python (PEP 683). hostd copies back the pages that a
- * call has written, and with ordinary counts those are all pages with a function, string or shape that it has used. No other
- * count comes near this one, so it does no harm where the engine still changes it.
- */
-export const IMMORTAL = 0x3a5c_7e11;
-
 /** Instructions of WebAssembly, as text with one character for each byte. */
-const [IF, ELSE, END, RETURN, GET, SET, TEE, CONST] = ["\x04\x40", "\x05", "\x0b", "\x0f", "\x20", "\x21", "\x22", "\x41"];
-const [LOAD, STORE, EQZ, NE, GT, SUB, WRAP] = ["\x28\x02", "\x36\x02", "\x45", "\x47", "\x4a", "\x6b", "\xa7"];
+const [IF, ELSE, END, GET, SET, TEE, CONST] = ["\x04\x40", "\x05", "\x0b", "\x20", "\x21", "\x22", "\x41"];
+const [LOAD, EQZ, NE, SUB, DROP] = ["\x28\x02", "\x45", "\x47", "\x6b", "\x1a"];
+
+/** The same byte before a load is the local or the offset 16. */
+const CALL = /\x10(?!\x28\x02[^\x40\x7e\x7f])/;
 
 /** From an object to its count, which is in the header of its block. */
 const TO_COUNT = `${CONST}\x04${SUB}`;
 const THE_IMMORTAL = CONST + leb128(IMMORTAL);
+
+const IMPORTED_FUNCTIONS = 12;
+const POLL_INTERVAL = 10_000;
 
 /** @type {{ pattern: RegExp, places: number, replace: (all: string, ...groups: (string | undefined)[]) => string }[]} */
 const REPLACEMENTS = [
@@ -41,20 +43,19 @@ const REPLACEMENTS = [
     replace: (_all, deletion, shape) =>
       `${deletion}${shape}${LOAD}\x1c${EQZ}${IF}${CONST}\0${SET}\x09${CONST}\x2c${SET}\x0a${END}${shape}`,
   },
+  // After each opcode, the interpreter tests a flag of the runtime for printing it. Nothing sets that flag.
+  {
+    pattern: /((?:\x20\x0e|\x20\x07\x41\x08\x6a)\x28\x02\0)?\x2d\0\xf9\x05\x41\x80\x01\x71\x04\x40\x20\x07\x20[\x06\x08]\x20\x0b\x41\0\x10\x62\x0b/g,
+    places: 222,
+    replace: (_all, runtime) => (runtime ? "" : DROP),
+  },
+  // A poll restarts the counter of fast-paths.mjs, and the context's own stays expired.
+  {
+    pattern: /\x41\x90\xce\0(?=\x36\x02\xa4\x02)/g,
+    places: 1,
+    replace: () => assemble(`(global.set ${POLL_COUNTER} ${POLL_INTERVAL}) 0`, {}),
+  },
 ];
-
-/**
- * The beginning of a function that releases the value in its second parameter. It returns unless the value is to be freed. The
- * engine is compiled for size, and takes two calls and a frame to find that out.
- */
-const RELEASE = (() => {
-  const address = `${GET}\x01${WRAP}${TO_COUNT}`;
-  const count = `${address}${LOAD}\0`;
-  // Only values with a tag from -9 to -1 have a count.
-  const hasNone = `${GET}\x01\x42\x80\x80\x80\x80\xf0\x7e\x54`;
-  const decrement = `${count}${THE_IMMORTAL}${NE}${IF}${address}${count}${CONST}\x01${SUB}${STORE}\0${END}`;
-  return `${hasNone}${IF}${RETURN}${END}${count}${CONST}\x01${GT}${IF}${decrement}${RETURN}${END}`;
-})();
 
 /**
  * Returns the patched module.
@@ -62,29 +63,21 @@ const RELEASE = (() => {
  * @param {Buffer} engine
  */
 export function patchEngine(engine) {
-  const [EXPORTS, CODE] = [7, 10];
+  const [GLOBALS, CODE] = [6, 10];
   const module = new Reader(engine.toString("latin1"));
-  const imported = WebAssembly.Module.imports(new WebAssembly.Module(new Uint8Array(engine))).length;
-  /** @type {number[]} */
-  const releasing = [];
   let patched = module.take(8);
   while (!module.isAtEnd) {
     const id = module.number();
     let content = module.sized();
     const section = new Reader(content);
-    if (id === EXPORTS) {
-      for (let left = section.number(); left > 0; left--) {
-        const [name, , index] = [section.sized(), section.number(), section.number()];
-        if (name === "JS_FreeValue" || name === "JS_FreeValueRT") releasing.push(index - imported);
-      }
+    if (id === GLOBALS) {
+      expect(section.number() === POLL_COUNTER);
+      content = `${leb128(POLL_COUNTER + 1)}${section.rest()}${TYPES.i32}\x01${CONST}${leb128(POLL_INTERVAL)}${END}`;
     } else if (id === CODE) {
-      const found = REPLACEMENTS.every(({ pattern, places }) => content.match(pattern)?.length === places);
-      if (!found || releasing.length !== 2) {
-        throw new BuildError("quickjs.wasm is not the engine that this SDK knows; remove node_modules, and build again");
-      }
-      const bodies = Array.from({ length: section.number() }, (_, index) => {
+      expect(REPLACEMENTS.every(({ pattern, places }) => content.match(pattern)?.length === places));
+      const bodies = Array.from({ length: section.number() }, (_, position) => {
         const body = REPLACEMENTS.reduce((code, { pattern, replace }) => code.replace(pattern, replace), section.sized());
-        return sized(releasing.includes(index) ? prepend(body, RELEASE) : body);
+        return sized(addFastPaths(IMPORTED_FUNCTIONS + position, body));
       });
       content = leb128(bodies.length) + bodies.join("");
     }
@@ -93,15 +86,54 @@ export function patchEngine(engine) {
   return Buffer.from(patched, "latin1");
 }
 
+/** @param {boolean} holds */
+function expect(holds) {
+  if (!holds) throw new BuildError("quickjs.wasm is not the engine that this SDK knows; remove node_modules, and build again");
+}
+
 /**
- * @param {string} body
- * @param {string} code
+ * Begins a function with its own fast path, and inlines those of its callees.
+ *
+ * @param {number} index
+ * @param {string} bytes
  */
-function prepend(body, code) {
-  const rest = new Reader(body);
+function addFastPaths(index, bytes) {
+  for (const path of Object.values(FAST_PATHS)) {
+    if (path.index !== index && path.inlined?.index !== index) continue;
+    const [parameters, locals] = [path.parameters.split(" "), path.locals?.split(" ") ?? []];
+    const around = (/** @type {string} */ slow) =>
+      `(block $done ${path.result ?? "none"} (block $slow none ${path.code} (br $done)) ${slow})`;
+    if (path.inlined?.index === index) {
+      const { head, code, indexes } = addLocals(bytes, path.inlined.parameters, [...parameters, ...locals]);
+      const parts = code.split(new RegExp(`${CALL.source}\\x${path.index.toString(16)}`));
+      expect(parts.length === path.inlined.calls + 1);
+      const taken = parameters.map((name) => `(local.set $${name})`).reverse().join("");
+      bytes = head + parts.join(assemble(taken + around(`(call ${path.index} $${parameters.join(" $")})`), indexes));
+    } else {
+      const { head, code, indexes } = addLocals(bytes, parameters.length, locals);
+      for (const [position, name] of parameters.entries()) indexes[name] = position;
+      bytes = head + assemble(`(block $own none ${around("(br $own)")} (return))`, indexes) + code;
+    }
+  }
+  return bytes;
+}
+
+/**
+ * Splits a function's body after the declarations of its locals, and adds some.
+ *
+ * @param {string} bytes
+ * @param {number} parameters How many the function has.
+ * @param {string[]} names
+ */
+function addLocals(bytes, parameters, names) {
+  const body = new Reader(bytes);
   // Each group of locals is a number and a type.
-  for (let left = 2 * rest.number(); left > 0; left--) rest.number();
-  return body.slice(0, rest.at) + code + body.slice(rest.at);
+  const groups = Array.from({ length: body.number() }, () => ({ count: body.number(), type: body.take(1) }));
+  const first = groups.reduce((sum, { count }) => sum + count, parameters);
+  const declared = groups.map(({ count, type }) => leb128(count) + type);
+  declared.push(...names.map((name) => `\x01${name === "value" ? TYPES.i64 : TYPES.i32}`));
+  const indexes = Object.fromEntries(names.map((name, position) => [name, first + position]));
+  return { head: leb128(declared.length) + declared.join(""), code: body.rest(), indexes };
 }
 
 /** Reads a binary of WebAssembly. */
@@ -128,19 +160,13 @@ class Reader {
     return byte & 0x80 ? (byte & 0x7f) + 0x80 * this.number() : byte;
   }
 
+  rest() {
+    return this.bytes.slice(this.at);
+  }
+
   sized() {
     return this.take(this.number());
   }
-}
-
-/**
- * Encodes a natural number, so that it can be read with or without a sign.
- *
- * @param {number} number
- * @returns {string}
- */
-function leb128(number) {
-  return number < 0x40 ? String.fromCharCode(number) : String.fromCharCode(0x80 | (number & 0x7f)) + leb128(number >>> 7);
 }
 
 /** @param {string} bytes */

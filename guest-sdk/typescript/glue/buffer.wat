@@ -18,6 +18,10 @@
   (global.get $result))
 
 (func (export "call-in-buffer") (param $writes i32) (param $size i32) (result i32)
+  (if (global.get $is-reset)
+    (then
+      (global.set $strings (i32.and (i32.add (i32.add (global.get $buffer) (local.get $size)) (i32.const 7)) (i32.const -8)))
+      (global.set $strings-end (global.get $exchange))))
   (if (i32.load8_u (call $call-packed (local.get $writes) (global.get $buffer) (local.get $size)))
     (then (return (global.get $ABSENT))))
   (call $share-tokens (call $span (i32.add (global.get $result) (i32.const 4)))))

@@ -158,9 +158,11 @@
   (call $parse (i32.load (local.get $arguments))
     (i32.add (global.get $words) (i32.shl (i32.load offset=8 (local.get $arguments)) (i32.const 3)))))
 
-(func (export "native:parseWords") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (local $plan i32) (local $field i32) (local $end i32) (local $word i32) (local $record i64) (local $value i64)
-  (local.set $field (i32.add (local.tee $plan (i32.load (local.get $arguments))) (i32.const 8)))
+;; Parses all arguments into a record, whose plan can be 0.
+(func $parse-words (param $plan i32) (result i64)
+  (local $field i32) (local $end i32) (local $word i32) (local $record i64) (local $value i64)
+  (if (i32.eqz (local.get $plan)) (then (return (global.get $NULL))))
+  (local.set $field (i32.add (local.get $plan) (i32.const 8)))
   (local.set $end (i32.add (local.get $plan) (i32.load offset=4 (local.get $plan))))
   (if (i32.ne (i32.sub (local.get $end) (local.get $field)) (i32.shl (global.get $word-count) (i32.const 4)))
     (then (return (global.get $NULL))))

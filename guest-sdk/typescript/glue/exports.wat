@@ -1,5 +1,5 @@
-;; The exports of the plugin world, in the canonical ABI. Those that run the author's code call `dispatch` of
-;; src/runtime/dispatch.ts, which describes what it gets and returns.
+;; The exports of the plugin world, in the canonical ABI. Commands run in commands.wat. The other exports that run the author's
+;; code call `dispatch` of src/runtime/dispatch.ts, which describes what it gets and returns.
 
 ;; These results are constant, so build/describe.mjs has put them into the snapshot.
 (global $description (export "descriptionResult") (mut i32) (i32.const 0))
@@ -16,8 +16,12 @@
 (global $resets-memory (export "resetsMemory") (mut i32) (i32.const 0))
 (func (export "resets-memory") (result i32) (global.get $resets-memory))
 
+;; Whether hostd does so. An older cluster version does not.
+(global $is-reset (mut i32) (i32.const 0))
+
 ;; Garbage vanishes after each call from now on, so only a large call collects it.
 (func (export "initialize") (param $spare i32)
+  (global.set $is-reset (i32.const 1))
   (local.set $spare (i32.shr_u (local.get $spare) (i32.const 1)))
   (call $free (call $malloc
     (select (local.get $spare) (global.get $THRESHOLD_SLACK) (i32.lt_u (local.get $spare) (global.get $THRESHOLD_SLACK)))))
@@ -76,8 +80,11 @@
         (return (global.get $EXCEPTION)))))
   (global.get $UNDEFINED))
 
+(global $has-rejected-promise (mut i32) (i32.const 0))
+
 ;; The engine calls this when a promise is rejected without a handler, and when it gets one later.
 (func (export "native:trackRejection") (param i32) (param $promise i64) (param $reason i64) (param $is-handled i32) (param i32)
+  (global.set $has-rejected-promise (i32.const 1))
   (i64.store (global.get $returned) (local.get $promise))
   (i64.store offset=8 (global.get $returned) (local.get $reason))
   (i64.store offset=16 (global.get $returned) (call $boolean (local.get $is-handled)))
@@ -113,7 +120,6 @@
 ;; Calls `dispatch`, and sets the case of the result. If it is an error, this lowers the rejection and returns null.
 (func $call (param $operation i32) (param $subject i64) (result i64)
   (local $value i64)
-  (global.set $polls (i32.const 0))
   (i64.store (global.get $result) (i64.extend_i32_u (local.get $operation)))
   (i64.store offset=8 (global.get $result) (local.get $subject))
   (local.set $value (call $JS_Call
@@ -137,6 +143,9 @@
   (if (i32.gt_u (call $JS_GetGCThreshold (global.get $runtime)) (global.get $threshold-max))
     (then (drop (call $collect (i32.const 0) (i64.const 0) (i32.const 0) (i32.const 0)))))
   (global.set $consumed (i32.const 1))
+  (global.set $polls (i32.const 0))
+  (global.set $running (i32.const 0))
+  (global.set $has-rejected-promise (i32.const 0))
   (global.get $result))
 
 (func $set-result-list (param $list i32) (param $count i32)
@@ -164,21 +173,6 @@
         (call $release (local.get $value))))
     (local.set $token (i32.add (local.get $token) (i32.const 16)))
     (br_if $next (i32.lt_u (local.tee $index (i32.add (local.get $index) (i32.const 1))) (local.get $length)))))
-
-(func $command (param $writes i32) (param $name i32) (param $name-size i32) (result i32)
-  (local $reply i64) (local $token i32)
-  (local.set $reply (call $call (local.get $writes) (call $new-string (local.get $name) (local.get $name-size))))
-  (block $lowered
-    (br_if $lowered (i64.eq (local.get $reply) (global.get $NULL)))
-    (if (i32.eq (call $tag (local.get $reply)) (global.get $OBJECT))
-      (then (call $set-result-list (call $lower-tokens (local.get $reply))) (br $lowered)))
-    ;; The reply is one token: ok, which is case 1, or an integer.
-    (call $set-result-list (local.tee $token (call $allocate (i32.const 16))) (i32.const 1))
-    (i32.store (local.get $token) (i32.const 1))
-    (br_if $lowered (i64.eq (local.get $reply) (global.get $UNDEFINED)))
-    (i32.store (local.get $token) (i32.const 2))
-    (i64.store offset=8 (local.get $token) (call $integer (local.get $reply))))
-  (call $finish (local.get $reply)))
 
 (func (export "query") (param $name i32) (param $name-size i32) (param $words i32) (param $count i32) (result i32)
   (global.set $words (local.get $words))

@@ -8,7 +8,6 @@
 (import "engine" "malloc" (func $malloc (param i32) (result i32)))
 (import "engine" "realloc" (func $realloc (param i32 i32) (result i32)))
 (import "engine" "free" (func $free (param i32)))
-(import "engine" "js_free_rt" (func $js_free_rt (param i32 i32)))
 (import "engine" "js_malloc_rt" (func $js_malloc_rt (param i32 i32) (result i32)))
 (import "engine" "memchr" (func $memchr (param i32 i32 i32) (result i32)))
 (import "engine" "memcmp" (func $memcmp (param i32 i32 i32) (result i32)))

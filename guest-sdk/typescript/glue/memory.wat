@@ -6,10 +6,10 @@
 (global $result (export "result") (mut i32) (i32.const 0))
 
 ;; The arena has what the host hands in, and what an export hands out. Each is used at once, so the next allocation after
-;; `$consumed` begins anew. What does not fit is a block of its own, in a linked list.
+;; `$consumed` begins anew, at its end. What does not fit is a block of its own, in a linked list.
 (global $arena (export "arena") (mut i32) (i32.const 0))
 (global $arena-size (export "arenaSize") (mut i32) (i32.const 0))
-(global $arena-used (export "arenaUsed") (mut i32) (i32.const 0))
+(global $arena-left (export "arenaLeft") (mut i32) (i32.const 0))
 (global $blocks (export "blocks") (mut i32) (i32.const 0))
 (global $consumed (export "consumed") (mut i32) (i32.const 0))
 
@@ -18,7 +18,7 @@
   (if (global.get $consumed)
     (then
       (global.set $consumed (i32.const 0))
-      (global.set $arena-used (i32.const 0))
+      (global.set $arena-left (global.get $arena-size))
       (loop $next
         (if (local.tee $block (global.get $blocks))
           (then
@@ -26,11 +26,10 @@
             (call $free (local.get $block))
             (br $next))))))
   (local.set $size (i32.and (i32.add (local.get $size) (i32.const 7)) (i32.const -8)))
-  (if (i32.le_u (local.get $size) (i32.sub (global.get $arena-size) (global.get $arena-used)))
+  (if (i32.le_u (local.get $size) (global.get $arena-left))
     (then
-      (i32.add (global.get $arena) (global.get $arena-used))
-      (global.set $arena-used (i32.add (global.get $arena-used) (local.get $size)))
-      (return)))
+      (global.set $arena-left (i32.sub (global.get $arena-left) (local.get $size)))
+      (return (i32.add (global.get $arena) (global.get $arena-left)))))
   ;; 8 bytes for the link, and 8 that a load of a short integer can read beyond the end.
   (local.set $block (call $malloc (i32.add (local.get $size) (i32.const 16))))
   (if (i32.eqz (local.get $block)) (then unreachable))
@@ -49,6 +48,8 @@
 
 ;; Encoders append to the output. It is a stack, because a getter can call them again, and it moves when it grows.
 (global $output (export "output") (mut i32) (i32.const 0))
+;; Where it is until then. That memory is not from `$malloc`.
+(global $first-output (export "firstOutput") (mut i32) (i32.const 0))
 (global $capacity (export "capacity") (mut i32) (i32.const 0))
 (global $written (export "written") (mut i32) (i32.const 0))
 
@@ -56,12 +57,17 @@
 (func $append (param $size i32) (result i32)
   (local $start i32)
   (global.set $written (i32.add (local.tee $start (global.get $written)) (local.get $size)))
-  (if (i32.ge_u (global.get $written) (global.get $capacity))
-    (then
-      (global.set $capacity (i32.add (i32.shl (global.get $written) (i32.const 1)) (i32.const 256)))
-      (global.set $output (call $realloc (global.get $output) (i32.add (global.get $capacity) (i32.const 8))))
-      (if (i32.eqz (global.get $output)) (then unreachable))))
+  (if (i32.ge_u (global.get $written) (global.get $capacity)) (then (call $grow-output (local.get $start))))
   (i32.add (global.get $output) (local.get $start)))
+
+(func $grow-output (param $used i32)
+  (local $is-first i32)
+  (local.set $is-first (i32.eq (global.get $output) (global.get $first-output)))
+  (global.set $capacity (i32.add (i32.shl (global.get $written) (i32.const 1)) (i32.const 256)))
+  (global.set $output
+    (call $realloc (select (i32.const 0) (global.get $output) (local.get $is-first)) (i32.add (global.get $capacity) (i32.const 8))))
+  (if (i32.eqz (global.get $output)) (then unreachable))
+  (if (local.get $is-first) (then (memory.copy (global.get $output) (global.get $first-output) (local.get $used)))))
 
 (func $append-byte (param $byte i32)
   (i32.store8 (call $append (i32.const 1)) (local.get $byte)))

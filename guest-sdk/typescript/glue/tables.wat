@@ -123,9 +123,15 @@
   (call $release (local.get $message)))
 
 (func (export "native:getRow") (param i32) (param $this i64) (param $count i32) (param $arguments i32) (result i64)
+  (call $lower-key (local.get $this) (call $argument (local.get $count) (local.get $arguments) (i32.const 0)))
+  (if (i32.eqz) (then (return (global.get $EXCEPTION))))
+  (call $get-row (i32.const 0) (i32.const 0))
+  (call $returned-row (local.get $this)))
+
+(func (export "native:getFields") (param i32) (param $this i64) (param $count i32) (param $arguments i32) (result i64)
   (call $lower-key (local.get $this) (call $argument (local.get $count) (local.get $arguments) (i32.const 1)))
   (if (i32.eqz) (then (return (global.get $EXCEPTION))))
-  (call $get-row (call $optional-bytes (i64.load (local.get $arguments))))
+  (call $get-row (call $bytes (i64.load (local.get $arguments))))
   (call $returned-row (local.get $this)))
 
 (func (export "native:getRows") (param i32) (param $this i64) (param $count i32) (param $arguments i32) (result i64)

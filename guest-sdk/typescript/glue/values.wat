@@ -92,9 +92,38 @@
     (br_if $next (i32.lt_u (local.tee $at (i32.add (local.get $at) (i32.const 8))) (local.get $last))))
   (i64.eqz (i64.and (i64.const 0x8080_8080_8080_8080))))
 
+;; The rest of the call's area in the shared buffer, which hostd puts back anyway. Both are 0 in other calls.
+(global $strings (mut i32) (i32.const 0))
+(global $strings-end (mut i32) (i32.const 0))
+
+;; The first short ASCII strings of a call are made there. They are immortal, so the engine neither allocates nor frees them.
+(func $new-string (param $bytes i32) (param $size i32) (result i64)
+  (local $string i32) (local $end i32) (local $at i32) (local $word i64) (local $all i64)
+  (block $other
+    (br_if $other (i32.ge_u (i32.sub (local.get $size) (i32.const 1)) (i32.const 64)))
+    ;; 8 bytes for the block's header, 24 for the string's, and whole words for the characters and a final zero.
+    (local.set $string (i32.add (global.get $strings) (i32.const 8)))
+    (local.set $end (i32.add (local.get $string) (i32.and (i32.add (local.get $size) (i32.const 32)) (i32.const -8))))
+    (br_if $other (i32.gt_u (local.get $end) (global.get $strings-end)))
+    (loop $next
+      (local.set $all (i64.or (local.get $all) (local.get $word)))
+      (i64.store offset=24 (i32.add (local.get $string) (local.get $at))
+        (local.tee $word (i64.load (i32.add (local.get $bytes) (local.get $at)))))
+      (br_if $next (i32.lt_u (local.tee $at (i32.add (local.get $at) (i32.const 8))) (local.get $size))))
+    ;; The last word has bytes from beyond the text.
+    (local.set $word (i64.shl (local.get $word) (i64.extend_i32_u (i32.shl (i32.sub (local.get $at) (local.get $size)) (i32.const 3)))))
+    (br_if $other (i64.ne (i64.and (i64.or (local.get $all) (local.get $word)) (i64.const 0x8080_8080_8080_8080)) (i64.const 0)))
+    (i32.store8 offset=24 (i32.add (local.get $string) (local.get $size)) (i32.const 0))
+    (i64.store (global.get $strings) (i64.shl (i64.extend_i32_u (global.get $IMMORTAL)) (i64.const 32)))
+    (i64.store (local.get $string) (i64.extend_i32_u (local.get $size)))
+    (i64.store offset=8 (local.get $string) (i64.const 0))
+    (global.set $strings (local.get $end))
+    (return (i64.or (i64.const 0xffff_fff9_0000_0000) (i64.extend_i32_u (local.get $string)))))
+  (call $allocate-string (local.get $bytes) (local.get $size)))
+
 ;; The engine takes 15 instructions for each byte to find that text is ASCII, but copies UTF-16 unseen. So ASCII is copied as
 ;; that, with room for a final zero, and then gets the length of a narrow string: see `$append-ascii`.
-(func $new-string (param $bytes i32) (param $size i32) (result i64)
+(func $allocate-string (param $bytes i32) (param $size i32) (result i64)
   (local $string i64)
   (block $other
     (br_if $other (i32.lt_u (local.get $size) (i32.const 8)))

@@ -23,6 +23,19 @@ type Optional = Uint8Array | undefined;
 /** See `query` in wit/tables.wit. */
 type QueryParameters = [table: Handle, index: number, conditions: Uint8Array, from: Optional, limit: number];
 
+/** How glue/commands.wat runs a command. It calls `parse` and `tokens` only for what the plans before them cannot do. */
+export type CommandSteps = [
+  declaration: string,
+  run: (context: never, args: never) => unknown,
+  context: unknown,
+  args: Plan,
+  parse: () => unknown,
+  settle: (value: unknown) => unknown,
+  integerReply: Plan,
+  /** Without it, the reply is `OK`. */
+  tokens: ((value: unknown) => Tokens) | undefined,
+];
+
 export interface Native {
   /** UTF-8, or `undefined` if the text has a lone surrogate. */
   toBytes(this: void, text: string): Uint8Array | undefined;
@@ -48,7 +61,11 @@ export interface Native {
   addCondition(this: void, conditions: Uint8Array, operator: number, plan: Plan, value: unknown): Uint8Array | undefined;
   decode(this: void, plan: Plan, bytes: Uint8Array): unknown;
   parseWord(this: void, plan: Plan, index: number): unknown;
-  parseWords(this: void, record: Plan): Record<string, unknown> | null;
+
+  /** `name` is an address. The glue keeps the steps forever. */
+  addCommand(this: void, name: number, nameSize: number, writes: boolean, ...steps: CommandSteps): void;
+  /** That of the running command. */
+  declaration(this: void): string | undefined;
 
   // The byte strings that the running export has got. They are gone when the host returns other bytes.
   wordCount(this: void): number;
@@ -66,7 +83,8 @@ export interface Native {
     decode: (bytes: Uint8Array) => object,
     duplicate: (message: string) => never,
   ): Handle;
-  getRow(this: Handle, fields: Optional, key: unknown): object | undefined;
+  getRow(this: Handle, key: unknown): object | undefined;
+  getFields(this: Handle, fields: Uint8Array, key: unknown): object | undefined;
   getRows(this: Handle, fields: Optional, keys: unknown[]): (object | undefined)[];
   hasRow(this: Handle, key: unknown): boolean;
   insertRow(this: Handle, row: object): void;

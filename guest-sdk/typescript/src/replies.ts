@@ -8,26 +8,18 @@ import { ARRAY, BYTES, DOUBLE, INTEGER, MAP, NIL, OK, TEXT, type Tokens } from "
 
 const I64_MAX = 2n ** 63n - 1n;
 
-/** What the glue takes: tokens, or one integer, or `undefined` for `OK`. */
-export type Reply = Tokens | number | bigint | undefined;
-
 /** Makes the function that checks and converts the replies of one type. */
-export function replier(shape: Shape, isSecret?: boolean): (value: unknown) => Reply {
-  const general = (value: unknown) => {
+export function replier(shape: Shape, isSecret?: boolean): (value: unknown) => Tokens {
+  return (value) => {
     const tokens: Tokens = [];
     addAt("reply", shape, value, tokens, isSecret);
     return tokens;
   };
-  if (shape.kind === "unit") return () => undefined;
-  if (shape.kind !== "integer" || shape.name === "duration" || shape.wrapper) return general;
-  // Comparisons are cheapest within 32 bits, where the engine does not allocate bigints.
-  const min = shape.min < -0x7fffffffn ? -0x7fffffffn : shape.min;
-  const max = shape.max > 0x7fffffffn ? 0x7fffffffn : shape.max;
-  if (shape.bytes === 8)
-    return (value) => (typeof value === "bigint" && value >= min && value <= max ? value : general(value));
-  const [least, most] = [Number(min), Number(max)];
-  return (value) =>
-    typeof value === "number" && (value | 0) === value && value >= least && value <= most ? value : general(value);
+}
+
+/** Whether the replies of a type are integers, and not their text. */
+export function isInteger(shape: Shape): boolean {
+  return shape.kind === "integer" && shape.name !== "duration" && !shape.wrapper;
 }
 
 /** `step` leads to the value from the one that contains it: a field's name, or an index. */

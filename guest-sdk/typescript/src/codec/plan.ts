@@ -28,7 +28,7 @@ const plans = new Map<Shape, Plan>();
  * Objects that keep the engine's hidden classes of records alive, which glue/objects.wat gives to new records. The sample
  * of a field has the fields up to that one, but at most `SAMPLE_FIELDS_MAX`.
  */
-const samples: object[] = [{}];
+const samples: object[] = [];
 const SAMPLE_FIELDS_MAX = 32;
 
 const store = (words: number[]) => native.plan(new Uint8Array(Int32Array.from(words).buffer));

@@ -2,27 +2,30 @@
 
 import { Arguments, dashed } from "../arguments";
 import { escapeAscii, startsWith, toBytes, utf8 } from "../bytes";
+import { planOf } from "../codec/plan";
 import { Reader } from "../codec/reader";
 import { COMMAND_OPTIONS, type Command } from "../command";
 import { context } from "../context";
 import { StoredJob, dueJob } from "../job";
 import { type Pair, convertKey } from "../migration";
-import { native } from "../native";
+import { type CommandSteps, native } from "../native";
 import { checkSpelling } from "../options";
 import { type Ended, respond } from "../outbox/handler";
 import { parseWord, wanted } from "../parse";
 import type { PluginOptions } from "../plugin";
 import { type Lowered, Rejection, lower } from "../rejection";
-import { type Reply, replier } from "../replies";
+import { isInteger, replier } from "../replies";
 import { Rows } from "../table/rows";
 import { t } from "../types";
 import { ERROR, TRACE, log } from "./console";
 import { invariantsOf, runInvariant } from "./invariants";
 import { explain, runningPlaces } from "./stack";
 
-const { parseWords, runJobs, word } = native;
+const { runJobs, word } = native;
 
-// The operations of the glue. 0 is a read, and 1 a write.
+// The operations of the glue.
+const UNKNOWN_COMMAND = 0;
+const COMMAND_THREW = 1;
 const WAKE = 2;
 const MIGRATE = 3;
 const RESPOND = 5;
@@ -35,62 +38,59 @@ export interface Installed {
 
 let plugin: PluginOptions;
 
-/** The reads and the writes, by name. */
-const commands: Record<string, (() => Reply) | undefined>[] = [Object.create(null), Object.create(null)];
-const declarations = new Map<unknown, string>();
-let running: unknown;
+function addCommand(name: string, writes: boolean, ...steps: CommandSteps): void {
+  const bytes = utf8(name);
+  native.addCommand(native.plan(bytes), bytes.length, writes, ...steps);
+}
 
-/** Makes the plugin the one that `dispatch` runs. */
+/** Makes the plugin the one that the glue runs. */
 export function install(options: PluginOptions): Installed[] {
   plugin = options;
   for (const table of options.tables ?? []) table.rows = new Rows(table.layout);
   const { topics = [], jobs = [], handlers = [], settings = [] } = options;
   for (const kind of [...topics, ...jobs, ...handlers, ...settings]) kind.isListed = true;
   for (const [name, invariant] of invariantsOf(options)) {
-    declarations.set(`invariant:${name}`, invariant.declaration);
-    commands[0]![`invariant:${name}`] = () => runInvariant(invariant, settle);
+    const run = () => runInvariant(invariant, settle);
+    addCommand(`invariant:${name}`, false, invariant.declaration, run, context, 0, () => undefined, settle, 0, undefined);
   }
+  const names = new Set<string>();
   return Object.entries(options.commands).map(([property, command]) => {
     const name = dashed(property);
     checkSpelling(`the command '${name}'`, command, COMMAND_OPTIONS);
-    if (declarations.has(name)) throw new TypeError(`two commands have the name '${name}'`);
-    declarations.set(name, command.declaration);
+    if (names.has(name)) throw new TypeError(`two commands have the name '${name}'`);
+    names.add(name);
     if (command.waits && command.args?.duration)
       throw new TypeError(`'${name}' waits, so rename its argument \`duration\``);
     const fields = { ...command.args, ...(command.waits && { duration: t.duration.keyword("WAIT") }) };
     const args = new Arguments(name, fields, command.route !== undefined);
-    const { plan } = args;
-    const { run } = command;
-    const reply = replier((command.reply ?? t.unit).shape, command.reply?.marks.secret);
-    commands[Number(command.writes)]![name] = () =>
-      reply(settle(run(context, (plan && parseWords(plan)) || args.parse())));
+    const { writes, declaration, run } = command;
+    const { shape, marks } = command.reply ?? t.unit;
+    const integer = isInteger(shape) ? planOf(shape) : 0;
+    const tokens = shape.kind === "unit" ? undefined : replier(shape, marks.secret);
+    addCommand(name, writes, declaration, run, context, args.plan, args.parse.bind(args), settle, integer, tokens);
     return { name, command, args };
   });
 }
 
 /**
- * Runs an export. `subject` is the name of a command, the state version that is migrated, or a request that has ended.
- * If the author's code rejects, this throws the rejection as `Lowered`.
+ * Runs an export. `subject` is an unknown name, a command's exception, the state version that is migrated, or a request that has
+ * ended. If the author's code rejects, this throws the rejection as `Lowered`.
  */
-export function dispatch(operation: number, subject: string | number | Ended): unknown {
-  running = subject;
+export function dispatch(operation: number, subject: unknown): unknown {
   try {
-    if (operation < WAKE) return (commands[operation]![subject as string] ?? unknown(subject as string))();
+    if (operation === COMMAND_THREW) throw subject;
+    if (operation === UNKNOWN_COMMAND) throw Rejection.invalidArgument(`unknown command '${subject as string}'`);
     if (operation === WAKE) return wake(word(0));
     if (operation === RESPOND) return void settle(respond(plugin.handlers ?? [], context, subject as Ended));
     return operation === MIGRATE ? migrate(Number(subject), word(0)) : migrateKey(Number(subject), word(0), word(1));
   } catch (error) {
-    throw refusal(error, declarations.get(subject));
+    throw refusal(error, native.declaration());
   }
 }
 
 /** Tells hostd where the call is, in case it runs out of fuel; see wit/log.wit. */
 export function sample(): void {
-  log(TRACE, `hostd-stack:${runningPlaces(declarations.get(running) ?? "").join("\n")}`);
-}
-
-function unknown(name: string): never {
-  throw Rejection.invalidArgument(`unknown command '${name}'`);
+  log(TRACE, `hostd-stack:${runningPlaces(native.declaration() ?? "").join("\n")}`);
 }
 
 /** Any exception other than a rejection is a bug, and ends the command as a panic does in Rust. */

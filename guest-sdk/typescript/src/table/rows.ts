@@ -37,7 +37,7 @@ class ReadRows {
     private readonly fields?: Uint8Array,
   ) {
     this.handle = fields ? table.partial : table.whole;
-    this.get = native.getRow.bind(this.handle, fields);
+    this.get = fields ? native.getFields.bind(this.handle, fields) : native.getRow.bind(this.handle);
     this.has = native.hasRow.bind(this.handle);
   }
 
