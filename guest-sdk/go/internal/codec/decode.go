@@ -60,7 +60,9 @@ func (t *Type) decodeRecord(in []byte, p unsafe.Pointer) bool {
 			fieldType, target = fieldType.Elem, fieldType.Elem.NewIn(target)
 			complete++
 		}
-		if !fieldType.Decode(value, target) {
+		if fieldType.Kind == Text {
+			*(*string)(target) = String(value)
+		} else if !fieldType.Decode(value, target) {
 			return false
 		}
 	}

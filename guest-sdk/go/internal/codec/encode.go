@@ -26,9 +26,19 @@ func (t *Type) Append(out []byte, p unsafe.Pointer) []byte {
 					continue
 				}
 			}
-			out = append(out, byte(f.tag), byte(f.tag>>8), byte(f.tag>>16), 0)
+			out = binary.LittleEndian.AppendUint32(out, f.tag)
 			start := len(out)
-			out = setLength(fieldType.Append(out, value), start)
+			// A call costs more than a short text does.
+			if fieldType.Kind == Text {
+				out = append(out, ValidText(*(*string)(value))...)
+			} else {
+				out = fieldType.Append(out, value)
+			}
+			if length := len(out) - start; length < 0x80 {
+				out[start-1] = byte(length)
+			} else {
+				out = setLongLength(out, start)
+			}
 		}
 		return out
 	}
@@ -117,8 +127,8 @@ func floatBits(number float64) uint64 {
 func IsText(text string) bool {
 	if len(text) >= 8 {
 		start, last := *(*unsafe.Pointer)(unsafe.Pointer(&text)), len(text)-8
-		all := *(*uint64)(unsafe.Add(start, last))
-		for at := 0; at < last && all&0x8080808080808080 == 0; at += 8 {
+		all := *(*uint64)(start) | *(*uint64)(unsafe.Add(start, last))
+		for at := 8; at < last && all&0x8080808080808080 == 0; at += 8 {
 			all |= *(*uint64)(unsafe.Add(start, at))
 		}
 		if all&0x8080808080808080 == 0 {

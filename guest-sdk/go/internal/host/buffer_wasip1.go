@@ -62,7 +62,9 @@ func ShareReply(tokens []Token) uint32 {
 		}
 		rest[0] = byte(token.Kind)
 		binary.LittleEndian.PutUint64(rest[1:], token.Payload)
-		rest = rest[headSize+copy(rest[headSize:], content):]
+		if rest = rest[headSize:]; len(content) > 0 {
+			rest = rest[copy(rest, content):]
+		}
 	}
 	return uint32(areaSize - len(rest))
 }
