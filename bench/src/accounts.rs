@@ -1,5 +1,6 @@
 //! The accounts of the scenario `transfer`: their names, which ones a transfer takes, and the sum that no transfer changes.
 
+use std::io::{self, Write};
 use std::sync::Arc;
 
 use anyhow::Result;
@@ -46,6 +47,65 @@ pub(crate) struct Accounts {
     pub(crate) distribution: Distribution,
 }
 
+impl Accounts {
+    pub(crate) fn uniform(count: u64) -> Self {
+        Self {
+            count,
+            distribution: Distribution::Uniform,
+        }
+    }
+}
+
+/// The command that a load calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Operation {
+    /// A write of two accounts
+    Transfer,
+    /// A linearizable read of one
+    Balance,
+}
+
+impl Operation {
+    pub(crate) fn command(self) -> &'static str {
+        match self {
+            Self::Transfer => "transfer",
+            Self::Balance => "balance",
+        }
+    }
+}
+
+/// An operation with its arguments. The reply to each is a balance.
+pub(crate) enum BankCall {
+    Transfer([String; 3]),
+    Balance([String; 1]),
+}
+
+impl BankCall {
+    pub(crate) fn operation(&self) -> Operation {
+        match self {
+            Self::Transfer(_) => Operation::Transfer,
+            Self::Balance(_) => Operation::Balance,
+        }
+    }
+
+    pub(crate) fn arguments(&self) -> &[String] {
+        match self {
+            Self::Transfer(arguments) => arguments,
+            Self::Balance(arguments) => arguments,
+        }
+    }
+
+    /// Appends the arguments as a JSON object.
+    pub(crate) fn write_named(&self, json: &mut Vec<u8>) -> io::Result<()> {
+        match self {
+            Self::Transfer([from, to, amount]) => {
+                write!(json, r#"{{"from":"{from}","to":"{to}","amount":{amount}}}"#)
+            }
+            Self::Balance([name]) => write!(json, r#"{{"name":"{name}"}}"#),
+        }
+    }
+}
+
 /// The name of an account.
 pub(crate) fn name(number: u64) -> String {
     format!("account:{number}")
@@ -78,8 +138,20 @@ impl Picker {
         })
     }
 
+    /// The same seed gives the same calls.
+    pub(crate) fn seed(&mut self, seed: u64) {
+        self.random = Random::new(seed);
+    }
+
+    pub(crate) fn call(&mut self, operation: Operation) -> BankCall {
+        match operation {
+            Operation::Transfer => BankCall::Transfer(self.transfer()),
+            Operation::Balance => BankCall::Balance([name(self.account())]),
+        }
+    }
+
     /// The arguments of the next transfer: from, to and amount.
-    pub(crate) fn transfer(&mut self) -> [String; 3] {
+    fn transfer(&mut self) -> [String; 3] {
         let (from, mut to) = (self.account(), self.account());
         // pgbench has no loop in which it could draw again.
         if from == to {

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use clap::ValueEnum;
 use serde::Serialize;
 
+use crate::channel::Channel;
 use crate::options::{Options, System, Timing};
 use crate::shape::Shape;
 use crate::system::hostd::Via;
@@ -47,11 +47,15 @@ pub(crate) enum Contender {
     /// A server that runs already, over the Redis protocol.
     Peer(Peer),
     /// hostd with the plugin of the transfers.
-    Plugin(Cluster, Protocol),
+    Plugin(Cluster, Channel),
     /// PostgreSQL alone.
     Postgres,
     /// PostgreSQL with a synchronous standby.
     PostgresStandby,
+    /// Node.js in front of that, over HTTP/1.1.
+    Nodejs,
+    /// A web server that does no work.
+    Hyper(Channel),
 }
 
 /// A hostd cluster for transfers.
@@ -63,6 +67,9 @@ pub(crate) struct Cluster {
     pub(crate) baseline: bool,
     /// The language of its plugin.
     pub(crate) language: Language,
+    /// Whether it has access rules and admits end users. Other clients get a cluster without rules: as visitors, they would
+    /// all share one small window of writes.
+    pub(crate) end_users: bool,
 }
 
 impl Cluster {
@@ -72,7 +79,14 @@ impl Cluster {
             nodes,
             baseline: false,
             language: Language::Rust,
+            end_users: false,
         }
+    }
+
+    /// This cluster, with access rules if clients on this channel have tokens.
+    pub(crate) fn over(self, channel: Channel) -> Contender {
+        let end_users = channel.token;
+        Contender::Plugin(Self { end_users, ..self }, channel)
     }
 
     /// One node that runs Redis's script.
@@ -104,16 +118,6 @@ impl Language {
     }
 }
 
-/// How clients reach hostd.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, ValueEnum)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Protocol {
-    /// The Redis protocol, without TLS
-    Resp,
-    /// The client library, with mutual TLS
-    Quic,
-}
-
 impl Case {
     /// A load on hostd's leader.
     pub(crate) const fn hostd(work: Work, shape: Shape) -> Self {
@@ -127,6 +131,11 @@ impl Case {
             shape,
             contender,
         }
+    }
+
+    /// The same load on the hostd of `--baseline`.
+    pub(crate) fn baseline(self) -> Self {
+        Self::new(self.work, self.shape, self.contender.baseline())
     }
 
     /// Whether the options select it.
@@ -143,6 +152,8 @@ impl Case {
             Contender::PostgresStandby => Some(System::PostgresStandby),
             Contender::Etcd | Contender::EtcdApart => Some(System::Etcd),
             Contender::Redis => Some(System::Redis),
+            Contender::Nodejs => Some(System::Nodejs),
+            Contender::Hyper(_) => Some(System::Hyper),
             Contender::Peer(_) => None,
         };
         // redis-benchmark has 50 clients where the others have 64.
@@ -172,7 +183,7 @@ impl Case {
 
     /// Whether its clients share connections. Those of transfers never do, so that all systems get the same load.
     pub(crate) fn shares_connections(&self) -> bool {
-        !matches!(self.work, Work::Transfer(_))
+        self.work.bank().is_none()
             && matches!(
                 self.contender,
                 Contender::Hostd | Contender::HostdFollower | Contender::Etcd
@@ -193,9 +204,13 @@ impl Contender {
             Contender::EtcdApart => "etcd, a connection each",
             Contender::Redis => "Redis",
             Contender::Client(language) => return format!("hostd, {language:?} client"),
-            Contender::Plugin(_, Protocol::Resp) => return format!("{}, RESP", self.bank()),
-            Contender::Plugin(_, Protocol::Quic) => return format!("{}, QUIC", self.bank()),
-            Contender::Peer(_) | Contender::Postgres | Contender::PostgresStandby => self.system(),
+            Contender::Plugin(_, channel) | Contender::Hyper(channel) => {
+                return format!("{}, {channel}", self.bank());
+            }
+            Contender::Peer(_)
+            | Contender::Nodejs
+            | Contender::Postgres
+            | Contender::PostgresStandby => self.system(),
         };
         name.to_owned()
     }
@@ -207,6 +222,8 @@ impl Contender {
             Contender::Etcd | Contender::EtcdApart => "etcd, three nodes",
             Contender::Postgres => "PostgreSQL, one node",
             Contender::PostgresStandby => "PostgreSQL, synchronous standby",
+            Contender::Nodejs => "Node.js and PostgreSQL with a standby",
+            Contender::Hyper(_) => "bare hyper",
             Contender::Peer(peer) => peer.name,
             _ => match (self.is_baseline(), self.is_replicated()) {
                 (false, false) => "hostd, one node",
@@ -243,9 +260,30 @@ impl Contender {
         match self {
             Contender::Plugin(cluster, _) => cluster.nodes > 1,
             Contender::Peer(peer) => !peer.followers.is_empty(),
-            Contender::HostdRespAlone | Contender::Redis | Contender::Postgres => false,
+            Contender::HostdRespAlone
+            | Contender::Redis
+            | Contender::Postgres
+            | Contender::Hyper(_) => false,
             _ => true,
         }
+    }
+
+    /// How the clients of the transfers reach it. `None` if it has a load generator of its own.
+    pub(crate) fn channel(self) -> Option<Channel> {
+        match self {
+            Contender::Plugin(_, channel) | Contender::Hyper(channel) => Some(channel),
+            Contender::Nodejs => Some(Channel::HTTP),
+            Contender::Redis | Contender::Peer(_) => Some(Channel::RESP),
+            _ => None,
+        }
+    }
+
+    /// The same with the hostd of `--baseline`. Another system stays as it is.
+    pub(crate) fn baseline(mut self) -> Self {
+        if let Contender::Plugin(cluster, _) = &mut self {
+            cluster.baseline = true;
+        }
+        self
     }
 
     /// Whether it is the hostd of `--baseline`.

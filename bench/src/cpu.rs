@@ -97,13 +97,14 @@ impl Meter {
 /// measurement. Gives up after a while, because some are never idle.
 pub(crate) async fn settle(pids: &[u32]) -> Result<()> {
     const WINDOW: Duration = Duration::from_millis(200);
-    const IDLE_SHARE: f64 = 0.15;
+    // Each idle server takes about a hundredth of a core.
+    let idle_share = 0.15 + 0.01 * pids.len() as f64;
     let deadline = Instant::now() + Duration::from_secs(5);
     while Instant::now() < deadline {
         let meter = Meter::start(pids)?;
         tokio::time::sleep(WINDOW).await;
         let used = meter.stop()?;
-        if used.all_servers() / used.elapsed.as_secs_f64() < IDLE_SHARE {
+        if used.all_servers() / used.elapsed.as_secs_f64() < idle_share {
             break;
         }
     }

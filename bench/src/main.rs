@@ -10,6 +10,7 @@
 
 mod accounts;
 mod case;
+mod channel;
 mod cpu;
 mod figures;
 mod fsync;
@@ -56,6 +57,9 @@ fn main() -> ExitCode {
 }
 
 fn start(options: &Options) -> Result<()> {
+    if let Some(address) = options.serve_hyper {
+        return system::web::serve_hyper(address);
+    }
     // The load shares the cores with the servers. One thread generates enough of it, and more would only disturb them.
     let runtime = runtime::Builder::new_multi_thread()
         .worker_threads(1)

@@ -119,6 +119,8 @@ pub(crate) fn transfers() -> Vec<String> {
          sync before they answer.",
         "Every client of the transfers has a connection of its own. It sends a pipeline and waits for all \
          answers; only to etcd it sends a new transfer for each answer. Over QUIC, each call has the latency of its whole pipeline.",
+        "HTTP posts named arguments, without an idempotency key. The WebSocket numbers its writes in a session, as the client \
+         libraries do. With a token, each client is another end user, on a cluster whose access rules refuse anonymous clients.",
         "PostgreSQL gets its load from pgbench, which reports the latency of whole pipelines. Each \
          transfer in a pipeline has its own BEGIN and COMMIT. Its CPU time includes the start of a \
          process for each client.",
@@ -127,6 +129,14 @@ pub(crate) fn transfers() -> Vec<String> {
     ]
     .map(str::to_owned)
     .to_vec()
+}
+
+/// How to read the scenario `budget`.
+pub(crate) fn budget() -> String {
+    "Budget: all clients send together, and wait until all have their answers. With several clients, timing decides how many \
+     calls share a log entry, so the counts vary. Wake-ups are voluntary context switches, and those of the serving threads \
+     count as runtime."
+        .to_owned()
 }
 
 /// Leaves out a system that cannot be started, and notes why.

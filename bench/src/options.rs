@@ -1,5 +1,6 @@
 //! The command line.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -8,8 +9,8 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Parser, ValueEnum};
 use serde::Serialize;
 
-use crate::accounts::Distribution;
-use crate::case::Protocol;
+use crate::accounts::{Distribution, Operation};
+use crate::channel::Channel;
 use crate::shape::Shape;
 use crate::system::Rows;
 use crate::system::peer::Peer;
@@ -28,13 +29,17 @@ pub(crate) struct Options {
     #[arg(long)]
     pub(crate) quick: bool,
 
-    /// Only loads of this shape, such as 64x16; repeatable. transfer takes any shape
+    /// Only loads of this shape, such as 64x16; repeatable. transfer, budget and memory take any shape
     #[arg(long = "shape", value_name = "CLIENTSxIN_FLIGHT")]
     pub(crate) shapes: Vec<Shape>,
 
     /// Leave out a system; repeatable, or with commas
     #[arg(long, value_name = "SYSTEM", value_delimiter = ',')]
     pub(crate) without: Vec<System>,
+
+    /// Leave out all systems but these and the peers; repeatable, or with commas
+    #[arg(long, value_name = "SYSTEM", value_delimiter = ',')]
+    only: Vec<System>,
 
     /// transfer, resp: compare with a running server that speaks the Redis protocol, too; repeatable. ADDR is IP:PORT. For a cluster, name
     /// the leader first and then the others, with commas between them, so that their CPU time counts. resp overwrites keys
@@ -59,22 +64,29 @@ pub(crate) struct Options {
     #[arg(default_value = "uniform,zipf")]
     pub(crate) distributions: Vec<Distribution>,
 
-    /// transfer, tpcc: the sizes of the clusters
+    /// transfer, tpcc: the sizes of the clusters. memory takes the first
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "3,1")]
     #[arg(value_parser = PossibleValuesParser::new(["1", "3"]).try_map(|it| it.parse::<usize>()))]
     pub(crate) nodes: Vec<usize>,
 
-    /// transfer: how clients reach hostd
+    /// transfer, budget: how clients reach hostd: resp, quic, http (HTTP/1.1 with named arguments), http-get (only reads), http2
+    /// or socket. Add +tls for TLS and +token for end users, as in socket+tls+token. HTTP/1.1 has one request in flight
+    /// [default: resp,quic,http,socket; budget: without quic]. memory: quic or resp [default: quic]
     #[arg(long = "protocol", value_name = "NAME", value_delimiter = ',')]
-    #[arg(default_value = "resp,quic")]
-    pub(crate) protocols: Vec<Protocol>,
+    pub(crate) channels: Vec<Channel>,
 
-    /// transfer: only the loads that its targets compare, and --baseline at 64x40. A --peer counts as uhaha if its name begins
-    /// with that
-    #[arg(long, conflicts_with_all = ["accounts", "distributions", "nodes", "protocols", "languages", "script"])]
-    pub(crate) targets: bool,
+    /// transfer, budget: the commands to call [default: transfer; budget: both, and TPC-C's new-order]
+    #[arg(long = "operation", value_name = "NAME", value_delimiter = ',')]
+    pub(crate) operations: Vec<Operation>,
 
-    /// transfer: run the Go and TypeScript twins of the plugin too, each on clusters of its own
+    /// transfer: only the loads that its targets compare, or some targets, as in --targets=http,socket. A --peer counts as uhaha
+    /// if its name begins with that
+    #[arg(long, value_name = "GROUP", value_delimiter = ',', num_args = 0..=1)]
+    #[arg(require_equals = true, default_missing_value = "all")]
+    #[arg(conflicts_with_all = ["accounts", "distributions", "nodes", "channels", "operations", "languages", "script"])]
+    pub(crate) targets: Vec<Group>,
+
+    /// transfer, budget: run the Go and TypeScript twins of the plugin too, each on clusters of its own
     #[arg(long)]
     pub(crate) languages: bool,
 
@@ -97,6 +109,18 @@ pub(crate) struct Options {
     /// transfer: draw the throughput as SVG into this file
     #[arg(long, value_name = "FILE")]
     pub(crate) chart: Option<PathBuf>,
+
+    /// transfer: connections from Node.js to PostgreSQL
+    #[arg(long, value_name = "N", default_value = "32", value_parser = clap::value_parser!(u64).range(1..=200))]
+    pub(crate) pool: u64,
+
+    /// memory: writes to its 1 000 keys [default: 1000000, quick: 100000]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(10..=1_000_000_000_000))]
+    pub(crate) memory_writes: Option<u64>,
+
+    /// Be the bare hyper server of the scenario transfer
+    #[arg(long, value_name = "ADDR", hide = true)]
+    pub(crate) serve_hyper: Option<SocketAddr>,
 
     /// tpcc: the number of warehouses. With --quick, each has a hundredth of its rows
     #[arg(long, value_name = "N", default_value = "4", value_parser = clap::value_parser!(u64).range(1..=1_000))]
@@ -204,12 +228,12 @@ pub(crate) struct Options {
 /// What can be measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Scenario {
-    /// A user's own logic: transfers between accounts, as a plugin, in Redis's Lua, in PL/pgSQL, by etcd's compare-and-swap
-    /// and on every --peer
+    /// A user's own logic: transfers between accounts, as a plugin, in Redis's Lua, in PL/pgSQL, by etcd's compare-and-swap,
+    /// behind Node.js and on every --peer
     Transfer,
     /// The five transactions of TPC-C, as a plugin and in PL/pgSQL
     Tpcc,
-    /// Instructions, allocations and system calls of a transfer and a new-order in each stage; needs valgrind and strace
+    /// Instructions, allocations, wake-ups and system calls of a call in each stage; needs valgrind and strace
     Budget,
     /// TICKET: the smallest write
     Ticket,
@@ -279,6 +303,31 @@ pub(crate) enum System {
     Postgres,
     /// PostgreSQL with a synchronous standby
     PostgresStandby,
+    /// Node.js in front of that, beside --protocol http
+    Nodejs,
+    /// A bare hyper server, beside --protocol http and http2
+    Hyper,
+}
+
+/// Some targets of the scenario `transfer`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Group {
+    /// Every target
+    All,
+    /// What an application sees: all of the following groups
+    Application,
+    /// Writes and reads over HTTP, beside RESP and bare hyper
+    Http,
+    /// End users on the WebSocket, beside RESP
+    Socket,
+    /// Plugins in Go and TypeScript, beside Rust
+    Languages,
+    /// TypeScript on three nodes, beside Node.js and PostgreSQL
+    Nodejs,
+    /// One client of one node, beside Redis
+    Redis,
+    /// 64 clients of three nodes, beside uhaha
+    Uhaha,
 }
 
 /// The format of standard output.
@@ -321,9 +370,9 @@ impl Options {
             self.wants(Scenario::Transfer)
                 || ((self.baseline.is_none() || self.wants(Scenario::Tpcc))
                     && self.chart.is_none()
-                    && !self.languages
+                    && (!self.languages || self.wants(Scenario::Budget))
                     && !self.script
-                    && !self.targets),
+                    && self.targets.is_empty()),
             "--baseline, --chart, --languages, --script and --targets are for the scenario transfer: `cargo xtask bench transfer …`"
         );
         ensure!(
@@ -363,7 +412,7 @@ impl Options {
 
     /// Whether this system is to be measured.
     pub(crate) fn includes(&self, system: System) -> bool {
-        !self.without.contains(&system)
+        !self.without.contains(&system) && (self.only.is_empty() || self.only.contains(&system))
     }
 
     /// Rounds over all loads.
@@ -442,6 +491,11 @@ impl Timing {
             ..self
         }
     }
+}
+
+/// The values of a repeatable flag whose default depends on the scenario.
+pub(crate) fn given_or<'a, T>(given: &'a [T], default: &'a [T]) -> &'a [T] {
+    if given.is_empty() { default } else { given }
 }
 
 fn seconds(text: &str) -> Result<Duration, String> {

@@ -74,6 +74,7 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
     let failover = failover(options, binaries, dir.path()).await?;
     let tpcc = tpcc(options, binaries, dir.path(), &mut notes).await?;
     let budget = budget(options, binaries, dir.path()).await?;
+    notes.extend(budget.first().map(|_| notes::budget()));
     let growth = growth(options, binaries, dir.path()).await?;
     let tables = tables(options, binaries, dir.path()).await?;
     let mixed = mixed(options, binaries, dir.path()).await?;
@@ -82,7 +83,6 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
     notes.extend(notes::disturbances(&[transfer_loads, &loads].concat()));
 
     let mut checks: Vec<_> = transfers.iter().flat_map(targets::of_transfers).collect();
-    checks.extend(transfers.iter().flat_map(targets::of_twins));
     checks.extend(transfers.iter().filter_map(targets::of_script));
     checks.extend(targets::of_loads(&loads));
     checks.extend(outbox.iter().flat_map(targets::of_outbox));
@@ -136,10 +136,8 @@ async fn quiet(
         );
     }
     if options.wants(Scenario::Memory) {
-        let commands = if options.quick { 100_000 } else { 1_000_000 };
-        say(&format!("memory over {commands} writes"));
         let dir = own(base)?;
-        let memory = memory::run(binaries, dir.path(), commands).await;
+        let memory = memory::run(options, binaries, dir.path()).await;
         results.1 = Some(memory.context("memory")?);
     }
     Ok(results)
@@ -420,7 +418,7 @@ fn command() -> String {
 
 /// An argument for a shell. The name of a peer can have spaces.
 fn quoted(argument: String) -> String {
-    let is_plain = |it: char| it.is_alphanumeric() || "-_=,.:/".contains(it);
+    let is_plain = |it: char| it.is_alphanumeric() || "-_=,.:/+".contains(it);
     if argument.chars().all(is_plain) {
         return argument;
     }

@@ -64,16 +64,18 @@ impl Series {
 
     /// The least and the greatest number of requests per second.
     pub(crate) fn range(&self) -> (f64, f64) {
-        let rates = || self.rounds.iter().map(|sample| sample.per_second);
-        (
-            rates().fold(f64::INFINITY, f64::min),
-            rates().fold(0.0, f64::max),
-        )
+        range(self.rounds.iter().map(|sample| sample.per_second))
     }
 
     /// Requests per second, divided by the other's: the median of each round's ratio.
     pub(crate) fn ratio(&self, other: &Series) -> f64 {
         self.ratio_of(other, |sample| sample.per_second)
+    }
+
+    /// The least and the greatest of the rounds' ratios of requests per second.
+    pub(crate) fn ratio_range(&self, other: &Series) -> (f64, f64) {
+        let rounds = self.rounds.iter().zip(&other.rounds);
+        range(rounds.map(|(own, other)| own.per_second / other.per_second))
     }
 
     /// A figure, divided by the other's: the median of each round's ratio.
@@ -91,6 +93,12 @@ impl Series {
             .collect();
         Some(median(ratios?))
     }
+}
+
+fn range(values: impl Iterator<Item = f64>) -> (f64, f64) {
+    values.fold((f64::INFINITY, 0.0), |(least, most), it| {
+        (it.min(least), it.max(most))
+    })
 }
 
 /// Finds a load among those that ran.
@@ -132,6 +140,7 @@ pub(crate) mod tests {
         let case = Case::new(Work::Set, Shape::MANY, Contender::Etcd);
         let etcd = series(case, &[20.0, 10.0, 20.0]);
         assert!((hostd.ratio(&etcd) - 5.0).abs() < 1e-9);
+        assert_eq!(hostd.ratio_range(&etcd), (5.0, 6.0));
         assert_eq!(hostd.range(), (50.0, 120.0));
         assert_eq!(hostd.fsyncs(|sample| sample.p50_us), Some(4.0));
     }

@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 
-use crate::accounts::Accounts;
-use crate::case::{Case, Cluster, Contender, Language, Protocol};
+use crate::accounts::{Accounts, Operation};
+use crate::case::{Case, Cluster, Contender, Language};
 use crate::cpu::{self, Meter};
 use crate::fsync;
 use crate::load::{self, Measured};
 use crate::options::Timing;
 use crate::sample::Sample;
 use crate::shape::Shape;
-use crate::system::bank::{Bank, QuicPayer, RespPayer};
+use crate::system::bank::{Bank, Customer};
 use crate::system::clients::{Generator, Plan};
 use crate::system::etcd::Etcd;
 use crate::system::hostd::{Caller, Hostd};
@@ -24,6 +24,7 @@ use crate::system::peer::Peer;
 use crate::system::postgres::Postgres;
 use crate::system::redis::Redis;
 use crate::system::redis_benchmark::Benchmark;
+use crate::system::web::WebServer;
 use crate::system::{Rows, Work, pairs};
 
 /// Writes of one short measurement of the disk.
@@ -44,7 +45,9 @@ pub(crate) struct Systems {
     pub(crate) redis: Option<Redis>,
     /// hostd with the plugin of the transfers, by its number of accounts.
     pub(crate) banks: HashMap<(Cluster, u64), Hostd>,
-    /// PostgreSQL, alone and with a standby.
+    /// Bare hyper, and Node.js.
+    pub(crate) web: HashMap<Contender, WebServer>,
+    /// PostgreSQL: alone, with a standby, and behind Node.js.
     pub(crate) postgres: HashMap<Contender, Postgres>,
     /// The load generators for the clients of `hostd`.
     pub(crate) clients: HashMap<Language, Generator>,
@@ -67,6 +70,7 @@ impl Systems {
             etcd: None,
             redis: None,
             banks: HashMap::new(),
+            web: HashMap::new(),
             postgres: HashMap::new(),
             clients: HashMap::new(),
             peers: Vec::new(),
@@ -84,8 +88,7 @@ impl Systems {
 
     /// Whether the system of this load runs, and its load generator exists.
     pub(crate) fn can_run(&self, case: Case) -> bool {
-        let needs_benchmark =
-            case.contender.speaks_resp() && !matches!(case.work, Work::Transfer(_));
+        let needs_benchmark = case.contender.speaks_resp() && case.work.bank().is_none();
         self.has(case.contender) && (self.benchmark.is_some() || !needs_benchmark)
     }
 
@@ -100,6 +103,7 @@ impl Systems {
             Contender::Postgres | Contender::PostgresStandby => {
                 self.postgres.contains_key(&contender)
             }
+            Contender::Nodejs | Contender::Hyper(_) => self.web.contains_key(&contender),
             _ => true,
         }
     }
@@ -111,6 +115,7 @@ impl Systems {
             .chain(self.banks.values())
             .flat_map(Hostd::pids)
             .chain(self.postgres.values().flat_map(Postgres::pids))
+            .chain(self.web.values().map(|web| web.process.pid()))
             .chain(self.peers.iter().copied())
             .chain(self.etcd.iter().flat_map(Etcd::pids))
             .chain(self.redis.iter().flat_map(Redis::pids))
@@ -155,7 +160,7 @@ impl Systems {
     /// Puts one system under one load.
     pub(crate) async fn sample(&self, case: Case, timing: Timing, dir: &Path) -> Result<Sample> {
         cpu::settle(&self.pids()).await?;
-        let single = case.shape == Shape::SINGLE && !matches!(case.work, Work::Transfer(_));
+        let single = case.shape == Shape::SINGLE && case.work.bank().is_none();
         let Ready { load, servers } = self.ready(case, self.connections(case)).await?;
         let before = fsync_us(dir, single).await?;
         let written = load.written();
@@ -215,39 +220,44 @@ impl Systems {
         bank.sum(accounts).await
     }
 
-    /// Where a system serves transfers over the Redis protocol, and its processes.
-    async fn bank(&self, contender: Contender, accounts: u64) -> Result<(Bank, Vec<u32>)> {
+    /// Where a system serves transfers, and its processes.
+    async fn bank(&self, contender: Contender, accounts: u64) -> Result<(Bank<'_>, Vec<u32>)> {
         match contender {
             Contender::Plugin(cluster, _) => {
                 let hostd = self.banks.get(&(cluster, accounts)).context(GONE)?;
-                let (leader, servers) = hostd.leader_first().await?;
-                Ok((Bank::of(contender, leader).await?, servers))
+                Bank::of(hostd, cluster).await
             }
             Contender::Redis => {
                 let redis = self.redis.as_ref().context(GONE)?;
-                Ok((Bank::of(contender, redis.address).await?, redis.pids()))
+                Ok((Bank::with_script(redis.address).await?, redis.pids()))
             }
             Contender::Peer(peer) => Ok((Bank::at(peer.address), peer.pids())),
-            _ => bail!(
-                "{} has no transfers over the Redis protocol",
-                contender.name()
-            ),
+            _ => {
+                let web = self.web.get(&contender).context(GONE)?;
+                let mut servers = vec![web.process.pid()];
+                if let Some(postgres) = self.postgres.get(&contender) {
+                    servers.extend(postgres.pids());
+                }
+                Ok((Bank::at(web.address), servers))
+            }
         }
     }
 
     /// Prepares transfers on any system but etcd, whose load generator runs all of its loads.
-    async fn ready_transfers(&self, case: Case, accounts: Accounts) -> Result<Ready<'_>> {
-        if let Some(postgres) = self.postgres.get(&case.contender) {
+    async fn ready_transfers(
+        &self,
+        case: Case,
+        operation: Operation,
+        accounts: Accounts,
+    ) -> Result<Ready<'_>> {
+        let Some(channel) = case.contender.channel() else {
+            let postgres = self.postgres.get(&case.contender).context(GONE)?;
             let (load, servers) = (Load::Postgres(postgres, accounts), postgres.pids());
             return Ok(Ready { load, servers });
-        }
-        let (bank, servers) = self.bank(case.contender, accounts.count).await?;
-        let load = if let Contender::Plugin(cluster, Protocol::Quic) = case.contender {
-            let hostd = self.banks.get(&(cluster, accounts.count)).context(GONE)?;
-            Load::QuicTransfers(QuicPayer::clients(hostd, accounts, case.shape.clients).await?)
-        } else {
-            Load::RespTransfers(bank.clients(accounts, case.shape.clients).await?)
         };
+        let (bank, servers) = self.bank(case.contender, accounts.count).await?;
+        let clients = bank.clients(channel, operation, accounts, case.shape.clients);
+        let load = Load::Bank(clients.await?);
         Ok(Ready { load, servers })
     }
 
@@ -258,10 +268,10 @@ impl Systems {
             shape,
             contender,
         } = case;
-        if let Work::Transfer(accounts) = work
+        if let Some((operation, accounts)) = work.bank()
             && contender != Contender::Etcd
         {
-            return self.ready_transfers(case, accounts).await;
+            return self.ready_transfers(case, operation, accounts).await;
         }
         let hostd = match contender {
             Contender::HostdRespAlone => self.alone.as_ref(),
@@ -323,8 +333,7 @@ enum Load<'a> {
     Etcd(&'a Etcd, usize),
     Pairs(SocketAddr),
     Benchmark(&'a Benchmark, SocketAddr, Rows),
-    QuicTransfers(Vec<QuicPayer>),
-    RespTransfers(Vec<RespPayer>),
+    Bank(Vec<Customer>),
     Postgres(&'a Postgres, Accounts),
 }
 
@@ -346,12 +355,7 @@ impl Load<'_> {
             Load::Etcd(etcd, connections) => {
                 etcd.run(case.work, case.shape, connections, timing).await
             }
-            Load::QuicTransfers(clients) => {
-                load::run_pipelines(clients, case.shape.in_flight, timing).await
-            }
-            Load::RespTransfers(clients) => {
-                load::run_pipelines(clients, case.shape.in_flight, timing).await
-            }
+            Load::Bank(clients) => load::run_pipelines(clients, case.shape.in_flight, timing).await,
             Load::Postgres(postgres, accounts) => postgres.run(accounts, case.shape, timing).await,
             Load::Pairs(address) => pairs::run(address, case.shape.in_flight, timing).await,
             Load::Benchmark(benchmark, address, rows) => {

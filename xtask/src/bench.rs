@@ -24,7 +24,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let has = |flag| options.arguments.iter().any(|it| it == flag);
     if has("--json") {
         plugins::build_named(&["bank-json-go", "bank-json-typescript"])?;
-    } else if has("--languages") {
+    } else if has("--languages") || options.arguments.iter().any(|it| targets_twins(it)) {
         plugins::build_named(&["bank-go", "bank-typescript"])?;
     }
     let mut command = Command::new(target_directory().join("release/hostd-bench"));
@@ -33,4 +33,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             .args(&options.arguments)
             .current_dir(workspace_root()),
     )
+}
+
+/// Whether this argument selects a target with a plugin in Go or TypeScript.
+fn targets_twins(argument: &str) -> bool {
+    let groups = argument.strip_prefix("--targets=").unwrap_or_default();
+    let has_twins = |group| matches!(group, "all" | "application" | "languages" | "nodejs");
+    argument == "--targets" || groups.split(',').any(has_twins)
 }

@@ -4,7 +4,7 @@ use super::format::{count, figure};
 use super::table::Table;
 use crate::scenario::budget::{Budget, Counts};
 
-/// A row for each stage of each command, and one for their sum.
+/// A row for each stage of each load, and one for their sum.
 pub(crate) fn table(budgets: &[Budget]) -> Table {
     let mut table = Table::new(
         2,
@@ -13,6 +13,7 @@ pub(crate) fn table(budgets: &[Budget]) -> Table {
             "stage",
             "instructions",
             "allocations",
+            "wake-ups",
             "system calls",
         ],
     );
@@ -20,10 +21,11 @@ pub(crate) fn table(budgets: &[Budget]) -> Table {
         let each = |total: u64| total as f64 / budget.calls as f64;
         let mut row = |stage: &str, counts: Counts| {
             table.row(vec![
-                budget.command.to_owned(),
+                budget.load.clone(),
                 stage.to_owned(),
                 count(each(counts.instructions)),
                 figure(each(counts.allocations)),
+                figure(each(counts.wakeups)),
                 figure(each(counts.system_calls)),
             ]);
         };

@@ -4,14 +4,14 @@ use std::fmt::Write;
 
 use super::format::count;
 use super::transfers::{Grid, Row, distinct};
-use crate::accounts::Distribution;
+use crate::accounts::{Distribution, Operation};
 use crate::case::{Cluster, Contender};
 use crate::scenario::transfer::Transfers;
 use crate::shape::Shape;
 
 // Lengths in pixels. With three shapes, the chart is about as wide as a README on GitHub.
 const MARGIN: f64 = 16.0;
-const NAMES_WIDTH: f64 = 230.0;
+const NAMES_WIDTH: f64 = 250.0;
 const PANEL_WIDTH: f64 = 210.0;
 /// The longest bar leaves room for its figure.
 const BAR_WIDTH_MAX: f64 = PANEL_WIDTH - 68.0;
@@ -30,7 +30,7 @@ const STYLE: &str = "\
 
 /// The chart, with a line about the machine below its title. It leaves out a baseline, twins and further numbers of accounts.
 pub(super) fn draw(transfers: &Transfers, machine: &str) -> String {
-    let grid = Grid::new(transfers);
+    let grid = Grid::new(transfers, Operation::Transfer);
     let mut rows = grid.rows.clone();
     let is_variant =
         |contender| matches!(contender, Contender::Plugin(it, _) if it != Cluster::of(it.nodes));
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn bars_are_proportional_and_have_their_figures() {
-        let arguments = "--baseline old --accounts 100000,1000000 --peer a<b&c=127.0.0.1:1";
+        let arguments = "--protocol resp,quic --baseline old --accounts 100000,1000000 --peer a<b&c=127.0.0.1:1";
         let transfers = results(arguments, |case| match case.contender {
             Contender::Plugin(..) => 20_000.0,
             _ => 10_000.0,

@@ -18,6 +18,7 @@ use std::fmt::Write;
 use anyhow::{Result, bail};
 use serde::Serialize;
 
+use crate::accounts::Operation;
 use crate::case::{Case, Contender};
 use crate::figures::Figures;
 use crate::fsync::{Fsync, Latency};
@@ -141,11 +142,17 @@ impl Report {
                 let _ = writeln!(text, "{}{}", title(name), table(&body).trim_end());
             }
         };
-        if let Some(grid) = self.transfers.as_ref().map(Grid::new) {
-            section("Transfers", grid.rates());
-            section("Transfers: ratios", grid.ratios());
-            section("Transfers: latency and CPU time", grid.details());
-            section("Transfers: sum of all balances", grid.sums());
+        if let Some(results) = &self.transfers {
+            for (name, operation) in [
+                ("Transfers", Operation::Transfer),
+                ("Reads of a balance", Operation::Balance),
+            ] {
+                let grid = Grid::new(results, operation);
+                section(name, grid.rates());
+                section(&format!("{name}: ratios"), grid.ratios());
+                section(&format!("{name}: latency and CPU time"), grid.details());
+            }
+            section("Transfers: sum of all balances", transfers::sums(results));
         }
         section("Beside others", beside::table(&self.loads));
         section("Clients", clients::table(&self.loads));

@@ -3,7 +3,6 @@
 use super::format::{count, exact_times, micros};
 use super::table::Table;
 use super::{ROUNDS_FIGURES, rounds_figures};
-use crate::case::Protocol;
 use crate::sample::Sample;
 use crate::scenario::outbox::nested::{self, Nested};
 use crate::scenario::outbox::{Holding, Outbox};
@@ -19,10 +18,7 @@ pub(super) fn speeds(outbox: &Outbox) -> Table {
     let over = |own: &Rounds, other| exact_times(own.ratio(other, |it| it.per_second));
     let empty = &outbox.speeds[0];
     for speed in &outbox.speeds {
-        let protocol = match speed.protocol {
-            Protocol::Resp => "RESP",
-            Protocol::Quic => "QUIC",
-        };
+        let protocol = speed.protocol.name();
         let over_set = over(&speed.requests, &speed.writes);
         for (load, rounds, over_set, of_empty) in [
             ("SET", &speed.writes, String::new(), &empty.writes),

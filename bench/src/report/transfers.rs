@@ -2,8 +2,9 @@
 
 use super::format::{count, exact_times};
 use super::table::Table;
-use crate::accounts::{Accounts, Distribution};
-use crate::case::{Cluster, Contender, Language};
+use crate::accounts::{Accounts, Distribution, Operation};
+use crate::case::{Case, Cluster, Contender, Language};
+use crate::channel::Channel;
 use crate::sample::Series;
 use crate::scenario::transfer::Transfers;
 use crate::shape::Shape;
@@ -15,24 +16,26 @@ pub(super) type Row = (Contender, u64);
 /// A load.
 pub(super) type Column = (Distribution, Shape);
 
-/// The results by system and load, both in the order in which they ran.
+/// The results of one operation by system and load, both in the order in which they ran.
 pub(super) struct Grid<'a> {
     transfers: &'a Transfers,
+    operation: Operation,
     pub(super) rows: Vec<Row>,
     pub(super) columns: Vec<Column>,
 }
 
 impl<'a> Grid<'a> {
-    pub(super) fn new(transfers: &'a Transfers) -> Self {
+    pub(super) fn new(transfers: &'a Transfers, operation: Operation) -> Self {
         let cases = || {
             let cases = transfers.loads.iter().map(|series| series.case);
-            cases.filter_map(|case| match case.work {
-                Work::Transfer(accounts) => Some((case, accounts)),
+            cases.filter_map(|case| match case.work.bank() {
+                Some((its, accounts)) if its == operation => Some((case, accounts)),
                 _ => None,
             })
         };
         Self {
             transfers,
+            operation,
             rows: distinct(cases().map(|(case, accounts)| (case.contender, accounts.count))),
             columns: distinct(cases().map(|(case, accounts)| (accounts.distribution, case.shape))),
         }
@@ -47,10 +50,11 @@ impl<'a> Grid<'a> {
             count,
             distribution,
         };
-        self.transfers.find(contender, accounts, shape)
+        let work = Work::of_bank(self.operation, accounts);
+        self.transfers.find(Case::new(work, shape, contender))
     }
 
-    /// Transfers a second.
+    /// Calls a second.
     pub(super) fn rates(&self) -> Table {
         let accounts = count(self.transfers.accounts as f64);
         let mut table = self.table(&format!("a second, {accounts} accounts"));
@@ -75,10 +79,13 @@ impl<'a> Grid<'a> {
         for (own, other) in pairs {
             let name = format!("{} / {}", self.name(own), self.name(other));
             let both = |column| self.get(own, column).zip(self.get(other, column));
+            if self.columns.iter().all(|column| both(*column).is_none()) {
+                continue;
+            }
             table.row(self.cells(name.clone(), |column| {
                 both(column).map(|(own, other)| exact_times(own.ratio(other)))
             }));
-            if other.0.is_baseline() {
+            if other.0.is_baseline() && self.operation == Operation::Transfer {
                 table.row(self.cells(format!("{name}: time to apply"), |column| {
                     let (own, other) = both(column)?;
                     Some(exact_times(own.ratio_of(other, |it| it.apply_cpu_us)))
@@ -109,27 +116,11 @@ impl<'a> Grid<'a> {
         table
     }
 
-    /// The sums of all balances.
-    pub(super) fn sums(&self) -> Table {
-        let mut table = Table::new(1, ["system", "expected", "found", "verdict"]);
-        for sum in &self.transfers.sums {
-            table.row(vec![
-                sum.of.clone(),
-                count(sum.expected as f64),
-                sum.found
-                    .clone()
-                    .map_or_else(|error| error, |found| count(found as f64)),
-                if sum.is_right() { "ok" } else { "WRONG" }.to_owned(),
-            ]);
-        }
-        table
-    }
-
     /// hostd is compared with its baseline, with the systems that are replicated as it is or is not, and with itself on the
-    /// usual number of accounts. A twin of the plugin is compared only with its baseline and the Rust one,
-    /// and the script only with Redis.
+    /// usual number of accounts and over RESP. Web servers are compared over the same protocol. A twin of the plugin is compared
+    /// only with those, its baseline and the Rust one, and the script only with Redis.
     fn compares(&self, (own, own_count): Row, (other, other_count): Row) -> bool {
-        let Contender::Plugin(cluster, protocol) = own else {
+        let Contender::Plugin(cluster, channel) = own else {
             return false;
         };
         let usual = self.transfers.accounts;
@@ -142,25 +133,20 @@ impl<'a> Grid<'a> {
         if own.runs_script() {
             return other == Contender::Redis;
         }
-        let baseline = Cluster {
-            baseline: true,
-            ..cluster
-        };
-        if cluster.language != Language::Rust {
-            let others = [Cluster::of(cluster.nodes), baseline];
-            return others
-                .map(|it| Contender::Plugin(it, protocol))
-                .contains(&other);
-        }
+        let rust = Cluster::of(cluster.nodes);
+        let is_alike = other.is_replicated() == own.is_replicated();
         match other {
-            Contender::Plugin(..) => other == Contender::Plugin(baseline, protocol),
-            _ => other.is_replicated() == own.is_replicated(),
+            _ if other == own.baseline() => true,
+            Contender::Nodejs | Contender::Hyper(_) => is_alike && other.channel() == Some(channel),
+            _ if cluster.language != Language::Rust => other == rust.over(channel),
+            Contender::Plugin(..) => other != own && other == rust.over(Channel::RESP),
+            _ => is_alike,
         }
     }
 
     pub(super) fn name(&self, (contender, accounts): Row) -> String {
         let name = match contender {
-            Contender::Plugin(..) => contender.name(),
+            Contender::Plugin(..) | Contender::Hyper(_) => contender.name(),
             _ => contender.system().to_owned(),
         };
         if accounts == self.transfers.accounts {
@@ -177,6 +163,22 @@ impl<'a> Grid<'a> {
         let cells = self.columns.iter().map(|it| cell(*it).unwrap_or_default());
         [name].into_iter().chain(cells).collect()
     }
+}
+
+/// The sums of all balances.
+pub(super) fn sums(transfers: &Transfers) -> Table {
+    let mut table = Table::new(1, ["system", "expected", "found", "verdict"]);
+    for sum in &transfers.sums {
+        table.row(vec![
+            sum.of.clone(),
+            count(sum.expected as f64),
+            sum.found
+                .clone()
+                .map_or_else(|error| error, |found| count(found as f64)),
+            if sum.is_right() { "ok" } else { "WRONG" }.to_owned(),
+        ]);
+    }
+    table
 }
 
 fn heading((distribution, shape): Column) -> String {
@@ -199,6 +201,12 @@ mod tests {
     use super::*;
     use crate::scenario::transfer::tests::results;
 
+    fn ratios(transfers: &Transfers) -> String {
+        Grid::new(transfers, Operation::Transfer)
+            .ratios()
+            .markdown()
+    }
+
     #[test]
     fn hostd_is_compared_with_its_like_its_baseline_and_fewer_accounts() {
         let arguments = "--shape 64x1 --distribution uniform --protocol resp --nodes 1 \
@@ -216,7 +224,7 @@ mod tests {
             | hostd, one node, RESP / baseline, one node, RESP: time to apply |  |\n\
             | hostd, one node, RESP / Redis, one node | 1.25× |\n\
             | hostd, one node, RESP, 1 000 000 accounts / hostd, one node, RESP | 0.70× |\n";
-        assert_eq!(Grid::new(&transfers).ratios().markdown(), expected);
+        assert_eq!(ratios(&transfers), expected);
     }
 
     #[test]
@@ -233,10 +241,10 @@ mod tests {
             | hostd, one node, RESP / Redis, one node | 1.00× |\n\
             | hostd, one node, Go plugin, RESP / hostd, one node, RESP | 0.50× |\n\
             | hostd, one node, TypeScript plugin, RESP / hostd, one node, RESP | 0.50× |\n";
-        assert_eq!(Grid::new(&transfers).ratios().markdown(), expected);
-        let checks = crate::targets::of_twins(&transfers);
+        assert_eq!(ratios(&transfers), expected);
+        let checks = crate::targets::of_transfers(&transfers);
         let verdicts: Vec<bool> = checks.iter().map(|check| check.ok).collect();
-        assert_eq!(verdicts, [false, true]);
+        assert_eq!(verdicts, [false, true, false]);
     }
 
     #[test]
@@ -247,7 +255,7 @@ mod tests {
             Contender::Plugin(Cluster::SCRIPT, _) => 70.0,
             _ => 100.0,
         });
-        let ratios = Grid::new(&transfers).ratios().markdown();
+        let ratios = ratios(&transfers);
         assert!(
             ratios.ends_with("| hostd, one node, Lua in kv, RESP / Redis, one node | 0.70× |\n")
         );

@@ -3,17 +3,22 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use serde::Serialize;
 use tokio::time::sleep;
 
+use crate::channel::Channel;
 use crate::cpu;
-use crate::load;
+use crate::load::{self, Lane};
+use crate::options::Options;
+use crate::progress::say;
+use crate::random::Random;
 use crate::shape::Shape;
-use crate::system::Work;
-use crate::system::hostd::{Binaries, Hostd, NODES, Via};
+use crate::system::hostd::{Binaries, Hostd, Via};
+use crate::system::resp::{Connection, RespReply};
+use crate::system::{Rows, Work, key};
 
 /// Keys that are written again and again.
 const KEYS: u64 = 1_000;
@@ -48,43 +53,98 @@ impl Memory {
 }
 
 /// Starts a cluster in `dir` and writes.
-pub(crate) async fn run(binaries: &Binaries, dir: &Path, commands: u64) -> Result<Memory> {
-    let cluster = Hostd::start(binaries, dir, NODES).await?;
+pub(crate) async fn run(options: &Options, binaries: &Binaries, dir: &Path) -> Result<Memory> {
+    let usual = if options.quick { 100_000 } else { 1_000_000 };
+    let commands = options.memory_writes.unwrap_or(usual);
+    let shape = options.shapes.first().copied().unwrap_or(Shape::PIPELINED);
+    let channel = match options.channels[..] {
+        [channel @ (Channel::RESP | Channel::QUIC)] => channel,
+        [_, ..] if options.scenarios.len() == 1 => bail!("--protocol must be either quic or resp"),
+        _ => Channel::QUIC,
+    };
+    say(&format!("memory over {commands} writes, {channel} {shape}"));
+    let cluster = Hostd::start(binaries, dir, options.nodes[0]).await?;
     let pids = cluster.pids();
     cpu::settle(&pids).await?;
     let (empty_mib, _) = largest(&cluster)?;
 
-    let lanes = cluster
-        .lanes(Work::Set, Shape::PIPELINED, 8, Via::Leader, KEYS)
-        .await?;
-    let answered = Arc::new(AtomicU64::new(0));
-    let load = load::run_count(lanes, commands, Arc::clone(&answered));
-    let watch = watch(&cluster, &answered, commands);
-    let (errors, series_mib) = tokio::join!(load, watch);
-    let errors = errors?;
-    ensure!(errors == 0, "{errors} of {commands} writes failed");
+    let series_mib = if channel == Channel::RESP {
+        let (leader, _) = cluster.leader_first().await?;
+        let mut lanes = Vec::new();
+        for _ in 0..shape.clients {
+            lanes.push(Writer {
+                connection: Connection::open(leader).await?,
+                in_flight: shape.in_flight,
+                random: Random::fresh(),
+            });
+        }
+        write(&cluster, lanes, commands.div_ceil(shape.in_flight as u64)).await?
+    } else {
+        let lanes = cluster.lanes(Work::Set, shape, 8, Via::Leader, KEYS);
+        write(&cluster, lanes.await?, commands).await?
+    };
     cpu::settle(&pids).await?;
     let (after_mib, peak_mib) = largest(&cluster)?;
     Ok(Memory {
         empty_mib,
         commands,
-        series_mib: series_mib?,
+        series_mib,
         after_mib,
         peak_mib,
     })
 }
 
-/// Measures the memory after each tenth of the writes.
+/// A client of the Redis protocol, whose request is a whole pipeline.
+struct Writer {
+    connection: Connection,
+    in_flight: usize,
+    random: Random,
+}
+
+impl Lane for Writer {
+    async fn once(&mut self) -> Result<()> {
+        let value = [b'x'; Rows::USUAL.value_bytes];
+        for _ in 0..self.in_flight {
+            let key = key(self.random.below(KEYS));
+            self.connection.add(&[b"SET", key.as_bytes(), &value]);
+        }
+        self.connection.flush().await?;
+        for _ in 0..self.in_flight {
+            match self.connection.answer().await? {
+                RespReply::Status(status) if status == "OK" => {}
+                other => bail!("SET answered {other:?}"),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Sends so many requests, and returns the memory after each tenth.
+async fn write(cluster: &Hostd, lanes: Vec<impl Lane>, requests: u64) -> Result<Vec<f64>> {
+    let answered = Arc::new(AtomicU64::new(0));
+    let load = load::run_count(lanes, requests, Arc::clone(&answered));
+    let (errors, series_mib) = tokio::join!(load, watch(cluster, &answered, requests));
+    let errors = errors?;
+    ensure!(errors == 0, "{errors} of {requests} requests failed");
+    series_mib
+}
+
+/// Measures and prints the memory after each tenth of the writes.
 async fn watch(cluster: &Hostd, answered: &AtomicU64, commands: u64) -> Result<Vec<f64>> {
-    let mut series = Vec::new();
-    let mut last = (0, tokio::time::Instant::now());
+    let (mut series, start) = (Vec::new(), Instant::now());
+    let mut last = (0, Instant::now());
     while (series.len() as u64) < PARTS {
         let now = answered.load(Ordering::Relaxed);
         if now >= commands * (series.len() as u64 + 1) / PARTS {
-            series.push(largest(cluster)?.0);
+            let (mib, peak) = largest(cluster)?;
+            series.push(mib);
+            let (part, time) = (series.len(), start.elapsed());
+            say(&format!(
+                "{part}/{PARTS} after {time:.1?}: {mib:.0} MiB, peak {peak:.0} MiB"
+            ));
         }
         if now != last.0 {
-            last = (now, tokio::time::Instant::now());
+            last = (now, Instant::now());
         }
         ensure!(
             last.1.elapsed() < Duration::from_secs(30),

@@ -6,24 +6,28 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use futures_util::future::try_join_all;
 use serde::Serialize;
 use tokio::time::sleep;
 
-use crate::accounts::{Accounts, Distribution, Sum};
-use crate::case::{Case, Cluster, Contender, Language, Protocol};
+use crate::accounts::{Accounts, Operation, Sum};
+use crate::case::{Case, Cluster, Contender, Language};
+use crate::channel::{Channel, Protocol};
+use crate::load::Pipeline;
 use crate::notes::{self, kept};
-use crate::options::{Options, Timing};
+use crate::options::{Group, Options, Timing, given_or};
 use crate::paths::sub;
 use crate::progress::say;
 use crate::report::format::count;
 use crate::sample::Series;
 use crate::shape::Shape;
-use crate::system::bank::{Bank, QuicPayer};
+use crate::system::bank::{self, Bank, Customer};
 use crate::system::etcd::{self, Etcd};
 use crate::system::hostd::{Binaries, Hostd, NODES};
 use crate::system::peer::Peer;
 use crate::system::postgres::Postgres;
 use crate::system::redis::Redis;
+use crate::system::web::WebServer;
 use crate::system::{Rows, Work};
 use crate::systems::Systems;
 use crate::{load, rounds};
@@ -31,11 +35,11 @@ use crate::{load, rounds};
 /// One client alone, many that each wait, and many that pipeline.
 pub(crate) const SHAPES: [Shape; 3] = [Shape::SINGLE, Shape::MANY, Shape::new(64, 40)];
 
-/// The plugin: `plugins/recipes/bank`.
-const PLUGIN: &str = "bank";
+/// The default of `--protocol`.
+const CHANNELS: [Channel; 4] = [Channel::RESP, Channel::QUIC, Channel::HTTP, Channel::SOCKET];
 
-/// The languages of its twins, each with the share of its transfers at 64×40 that the twin must reach.
-pub(crate) const TWINS: [(Language, f64); 2] = [(Language::Go, 0.6), (Language::TypeScript, 0.2)];
+/// Transfers of each client before the rounds, in which Node.js fills its pool and optimises its code.
+const NODEJS_WARMUP: usize = 300;
 
 /// The number of accounts for which the targets hold: the default of `--accounts`.
 const TARGET_ACCOUNTS: u64 = 100_000;
@@ -43,8 +47,10 @@ const TARGET_ACCOUNTS: u64 = 100_000;
 /// The load before the leader is killed, and again after the election.
 const AROUND_KILL: Duration = Duration::from_millis(500);
 
-/// What hostd must reach in uniform transfers.
+/// What hostd must reach on uniformly chosen accounts.
 pub(crate) struct Target {
+    /// The smallest group that has it.
+    group: Group,
     pub(crate) what: &'static str,
     pub(crate) own: Case,
     pub(crate) other: Case,
@@ -54,46 +60,72 @@ pub(crate) struct Target {
 
 /// The targets. Those beside uhaha need a peer whose name begins with that.
 pub(crate) fn targets(peers: impl IntoIterator<Item = Peer>) -> Vec<Target> {
-    let uhaha = peers.into_iter().find(|it| it.name.starts_with("uhaha"));
-    let hostd = |nodes, protocol| Contender::Plugin(Cluster::of(nodes), protocol);
-    let (resp, quic) = (hostd(NODES, Protocol::Resp), hostd(NODES, Protocol::Quic));
-    let target = |what, own, other, shape, ratio_min| Target {
-        what,
-        own: uniform(own, TARGET_ACCOUNTS, shape),
-        other: uniform(other, TARGET_ACCOUNTS, shape),
-        ratio_min,
+    use Group::{All, Http, Languages, Nodejs, Redis, Socket, Uhaha};
+    let accounts = Accounts::uniform(TARGET_ACCOUNTS);
+    let of = |work| {
+        move |group, what, [own, other]: [Contender; 2], shape, ratio_min| Target {
+            group,
+            what,
+            own: Case::new(work, shape, own),
+            other: Case::new(work, shape, other),
+            ratio_min,
+        }
     };
-    let [single, many, pipelined] = SHAPES;
-    let mut all = vec![
-        target("QUIC over RESP", quic, resp, many, 0.8),
-        target("QUIC over RESP", quic, resp, pipelined, 0.9),
+    let (writes, reads) = (of(Work::Transfer(accounts)), of(Work::Balance(accounts)));
+    let (one, three) = (Cluster::of(1), Cluster::of(NODES));
+    let twin = |cluster, language, channel| {
+        Cluster {
+            language,
+            ..cluster
+        }
+        .over(channel)
+    };
+    let (alone, resp) = (one.over(Channel::RESP), three.over(Channel::RESP));
+    let http = [one.over(Channel::HTTP), alone];
+    let get = [one.over(Channel::plain(Protocol::HttpGet)), alone];
+    let end_user = Channel {
+        token: true,
+        ..Channel::SOCKET
+    };
+    let socket = [one.over(end_user), alone];
+    let go = [twin(one, Language::Go, Channel::RESP), alone];
+    let typescript = [twin(one, Language::TypeScript, Channel::RESP), alone];
+    let web = [
+        twin(three, Language::TypeScript, Channel::HTTP),
+        Contender::Nodejs,
     ];
-    if let Some(uhaha) = uhaha.map(Contender::Peer) {
-        for (shape, ratio) in [(single, 1.4), (many, 1.1), (pipelined, 1.0)] {
-            all.push(target("three nodes over uhaha", resp, uhaha, shape, ratio));
+    let (redis, quic) = ([alone, Contender::Redis], [three.over(Channel::QUIC), resp]);
+    let [single, many, deep] = SHAPES;
+    let mut all = vec![
+        writes(Http, "HTTP over RESP", http, many, 0.8),
+        writes(Socket, "WebSocket+token over RESP", socket, many, 0.8),
+        reads(Http, "HTTP over RESP", http, many, 0.7),
+        reads(Http, "HTTP GET over RESP", get, many, 0.7),
+        writes(Languages, "Go over Rust", go, deep, 0.7),
+        writes(Languages, "TypeScript over Rust", typescript, deep, 0.5),
+        writes(
+            Nodejs,
+            "TypeScript on three nodes over Node.js and PostgreSQL",
+            web,
+            many,
+            3.0,
+        ),
+        writes(Redis, "one node over Redis", redis, single, 0.9),
+        writes(All, "one node over Redis", redis, deep, 2.5),
+        writes(All, "QUIC over RESP", quic, many, 0.8),
+        writes(All, "QUIC over RESP", quic, deep, 0.9),
+        Target {
+            own: Case::new(Work::Transfer(Accounts::uniform(1_000_000)), deep, resp),
+            ..writes(All, "a million accounts over 100 000", [resp; 2], deep, 0.8)
+        },
+    ];
+    if let Some(uhaha) = peers.into_iter().find(|it| it.name.starts_with("uhaha")) {
+        let pair = [resp, Contender::Peer(uhaha)];
+        for (group, shape, ratio) in [(All, single, 1.4), (Uhaha, many, 1.2), (All, deep, 1.0)] {
+            all.push(writes(group, "three nodes over uhaha", pair, shape, ratio));
         }
     }
-    all.push(Target {
-        own: uniform(resp, 1_000_000, pipelined),
-        ..target(
-            "a million accounts over 100 000",
-            resp,
-            resp,
-            pipelined,
-            0.8,
-        )
-    });
-    let (alone, redis) = (hostd(1, Protocol::Resp), Contender::Redis);
-    all.push(target("one node over Redis", alone, redis, pipelined, 2.5));
     all
-}
-
-fn uniform(contender: Contender, count: u64, shape: Shape) -> Case {
-    let accounts = Accounts {
-        count,
-        distribution: Distribution::Uniform,
-    };
-    Case::new(Work::Transfer(accounts), shape, contender)
 }
 
 /// The results.
@@ -109,13 +141,8 @@ pub(crate) struct Transfers {
 
 impl Transfers {
     /// A load that ran.
-    pub(crate) fn find(
-        &self,
-        contender: Contender,
-        accounts: Accounts,
-        shape: Shape,
-    ) -> Option<&Series> {
-        crate::sample::find(&self.loads, Work::Transfer(accounts), shape, contender)
+    pub(crate) fn find(&self, case: Case) -> Option<&Series> {
+        crate::sample::find(&self.loads, case.work, case.shape, case.contender)
     }
 }
 
@@ -128,11 +155,15 @@ pub(crate) async fn run(
 ) -> Result<Transfers> {
     let accounts = options.accounts[0];
     let cases = cases(options);
+    ensure!(
+        !cases.is_empty() || options.scenarios.is_empty(),
+        "the options leave no load: HTTP/1.1 has one request in flight, http-get needs --operation balance, and uhaha a --peer"
+    );
     let mut systems = Systems::new(Rows::USUAL).with_peers(&options.peers);
     if let Some(binaries) = binaries {
         start_hostd(&mut systems, &cases, options, binaries, dir).await?;
     }
-    start_others(&mut systems, &cases, accounts, dir, notes).await?;
+    start_others(&mut systems, &cases, options, dir, notes).await?;
     notes.extend(notes::transfers());
     let (rounds, timing) = options.transfer_rounds();
     let loads = rounds::run(&systems, &cases, rounds, timing, dir).await?;
@@ -140,7 +171,13 @@ pub(crate) async fn run(
     say("adding up the balances");
     let mut sums = Vec::new();
     for (contender, accounts) in banks(loads.iter().map(|series| series.case)) {
-        let of = format!("{}, {} accounts", contender.bank(), count(accounts as f64));
+        let rules = match contender {
+            Contender::Hyper(_) => continue,
+            Contender::Plugin(cluster, _) if cluster.end_users => " of end users",
+            _ => "",
+        };
+        let name = contender.bank();
+        let of = format!("{name}, {} accounts{rules}", count(accounts as f64));
         sums.push(Sum::new(
             of,
             accounts,
@@ -164,25 +201,45 @@ pub(crate) async fn run(
 
 /// The loads in the order of a round. Systems that are compared run soon after each other.
 fn cases(options: &Options) -> Vec<Case> {
-    if options.targets {
-        return target_cases(options);
-    }
-    let mut shapes = options.shapes.clone();
-    if shapes.is_empty() {
-        shapes.extend(SHAPES);
-    }
-    let contenders = contenders(options);
+    let selected = if options.targets.is_empty() {
+        grid_cases(options)
+    } else {
+        target_cases(options)
+    };
     let mut cases = Vec::new();
-    for &distribution in &options.distributions {
-        for &shape in &shapes {
-            for &(contender, count) in &contenders {
-                let accounts = Accounts {
-                    count,
-                    distribution,
-                };
-                let case = Case::new(Work::Transfer(accounts), shape, contender);
-                if case.is_wanted(options) && !cases.contains(&case) {
-                    cases.push(case);
+    for case in selected {
+        let has_baseline = options.baseline.is_some()
+            && matches!(case.work.bank(), Some((_, it)) if it.count == options.accounts[0])
+            && !case.contender.runs_script();
+        for case in [case]
+            .into_iter()
+            .chain(has_baseline.then(|| case.baseline()))
+        {
+            if case.is_wanted(options) && !cases.contains(&case) {
+                cases.push(case);
+            }
+        }
+    }
+    cases
+}
+
+/// Each load on each system that can take it.
+fn grid_cases(options: &Options) -> Vec<Case> {
+    let mut cases = Vec::new();
+    for &operation in given_or(&options.operations, &[Operation::Transfer]) {
+        for &distribution in &options.distributions {
+            for &shape in given_or(&options.shapes, &SHAPES) {
+                for (contender, count) in contenders(options) {
+                    let is_possible = match contender.channel() {
+                        Some(channel) => channel.protocol.carries(operation, shape),
+                        None => operation == Operation::Transfer,
+                    };
+                    let accounts = Accounts {
+                        count,
+                        distribution,
+                    };
+                    let work = Work::of_bank(operation, accounts);
+                    cases.extend(is_possible.then_some(Case::new(work, shape, contender)));
                 }
             }
         }
@@ -192,23 +249,31 @@ fn cases(options: &Options) -> Vec<Case> {
 
 /// The loads of `--targets`.
 fn target_cases(options: &Options) -> Vec<Case> {
-    let baseline = options.baseline.iter().map(|_| {
-        let cluster = Cluster {
-            baseline: true,
-            ..Cluster::of(NODES)
-        };
-        let contender = Contender::Plugin(cluster, Protocol::Resp);
-        uniform(contender, TARGET_ACCOUNTS, SHAPES[2])
-    });
-    let targets = targets(options.peers.iter().copied());
+    let has = |group| options.targets.contains(&group);
     let mut cases = Vec::new();
-    for case in baseline.chain(targets.iter().flat_map(|it| [it.own, it.other])) {
-        if case.is_wanted(options) && !cases.contains(&case) {
-            cases.push(case);
+    for Target {
+        group, own, other, ..
+    } in targets(options.peers.iter().copied())
+    {
+        if has(group) || has(Group::All) || (has(Group::Application) && group != Group::All) {
+            if group == Group::Http && matches!(own.work, Work::Balance(_)) {
+                let floor = Contender::Hyper(Channel::HTTP);
+                cases.push(Case::new(own.work, own.shape, floor));
+            }
+            cases.extend([own, other]);
         }
     }
     cases.sort_by_key(|case| (case.shape.clients, case.shape.in_flight));
     cases
+}
+
+/// The languages of the plugin that the options select.
+pub(crate) fn languages(options: &Options) -> &'static [Language] {
+    if options.languages {
+        &[Language::Rust, Language::Go, Language::TypeScript]
+    } else {
+        &[Language::Rust]
+    }
 }
 
 /// Each system with its number of accounts: first the replicated ones, then those of one node.
@@ -216,31 +281,28 @@ fn contenders(options: &Options) -> Vec<(Contender, u64)> {
     let accounts = options.accounts[0];
     let mut all = Vec::new();
     for &nodes in &options.nodes {
-        for &protocol in &options.protocols {
-            let hostd = |baseline, language| {
-                Contender::Plugin(
-                    Cluster {
-                        nodes,
-                        baseline,
-                        language,
-                    },
-                    protocol,
-                )
-            };
-            let [own, baseline] = [false, true].map(|baseline| hostd(baseline, Language::Rust));
-            all.extend(options.accounts.iter().map(|count| (own, *count)));
-            all.extend(options.baseline.iter().map(|_| (baseline, accounts)));
-            if options.languages {
-                for (language, _) in TWINS {
-                    all.push((hostd(false, language), accounts));
-                    let baseline = options.baseline.iter();
-                    all.extend(baseline.map(|_| (hostd(true, language), accounts)));
-                }
+        for &channel in given_or(&options.channels, &CHANNELS) {
+            for &language in languages(options) {
+                let cluster = Cluster {
+                    language,
+                    ..Cluster::of(nodes)
+                };
+                let counts = match language {
+                    Language::Rust => &options.accounts[..],
+                    _ => &options.accounts[..1],
+                };
+                all.extend(counts.iter().map(|count| (cluster.over(channel), *count)));
+            }
+            if channel == Channel::HTTP {
+                all.push((Contender::Nodejs, accounts));
+            }
+            if [Channel::HTTP, Channel::plain(Protocol::Http2)].contains(&channel) {
+                all.push((Contender::Hyper(channel), accounts));
             }
         }
     }
     if options.script {
-        all.push((Contender::Plugin(Cluster::SCRIPT, Protocol::Resp), accounts));
+        all.push((Cluster::SCRIPT.over(Channel::RESP), accounts));
     }
     let peers = options.peers.iter().copied().map(Contender::Peer);
     let others = [
@@ -254,15 +316,15 @@ fn contenders(options: &Options) -> Vec<(Contender, u64)> {
     all
 }
 
-/// Each set of accounts that these loads use. Both protocols of a hostd cluster use the same one.
+/// Each set of accounts that these loads use. All protocols of a hostd cluster use the same one.
 fn banks(cases: impl Iterator<Item = Case>) -> Vec<(Contender, u64)> {
     let mut banks = Vec::new();
     for case in cases {
         let contender = match case.contender {
-            Contender::Plugin(cluster, _) => Contender::Plugin(cluster, Protocol::Resp),
+            Contender::Plugin(cluster, _) => Contender::Plugin(cluster, Channel::RESP),
             other => other,
         };
-        if let Work::Transfer(accounts) = case.work
+        if let Some((_, accounts)) = case.work.bank()
             && !banks.contains(&(contender, accounts.count))
         {
             banks.push((contender, accounts.count));
@@ -279,8 +341,6 @@ async fn start_hostd(
     binaries: &Binaries,
     dir: &Path,
 ) -> Result<()> {
-    let own = binaries.with_only(PLUGIN)?;
-    let json = if options.json { "json-" } else { "" };
     for (number, (contender, accounts)) in banks(cases.iter().copied()).into_iter().enumerate() {
         let Contender::Plugin(cluster, _) = contender else {
             continue;
@@ -290,19 +350,9 @@ async fn start_hostd(
             "starting {name} with {} accounts",
             count(accounts as f64)
         ));
-        let mut binaries = match cluster.language {
-            Language::Rust => own.clone(),
-            Language::Lua => own.with_only("kv")?,
-            twin => own.with_only(&format!("{PLUGIN}-{json}{}", twin.id()))?,
-        };
-        if cluster.baseline {
-            binaries = binaries.baseline(options)?.unwrap_or(binaries);
-        }
         let dir = sub(dir, &format!("hostd-{number}"))?;
-        let hostd = Hostd::start(&binaries, &dir, cluster.nodes).await?;
-        let (leader, _) = hostd.leader_first().await?;
-        let bank = Bank::of(contender, leader).await?;
-        bank.open(accounts).await.context(name)?;
+        let hostd = bank::start(cluster, accounts, options, binaries, &dir).await;
+        let hostd = hostd.context(name)?;
         say(&format!("it runs as {:?}", hostd.pids()));
         systems.banks.insert((cluster, accounts), hostd);
     }
@@ -313,16 +363,16 @@ async fn start_hostd(
 async fn start_others(
     systems: &mut Systems,
     cases: &[Case],
-    accounts: u64,
+    options: &Options,
     dir: &Path,
     notes: &mut Vec<String>,
 ) -> Result<()> {
-    for (number, (contender, _)) in banks(cases.iter().copied()).into_iter().enumerate() {
+    for (number, (contender, accounts)) in banks(cases.iter().copied()).into_iter().enumerate() {
         if matches!(contender, Contender::Plugin(..)) {
             continue;
         }
         let name = contender.system();
-        say(&format!("opening the accounts of {name}"));
+        say(&format!("preparing {name}"));
         let dir = sub(dir, &format!("other-{number}"))?;
         let version = match contender {
             Contender::Peer(peer) => {
@@ -331,19 +381,23 @@ async fn start_others(
             }
             Contender::Redis => start_redis(systems, &dir, accounts).await,
             Contender::Etcd => start_etcd(systems, &dir, accounts).await,
+            Contender::Hyper(_) => start_hyper(systems, contender, &dir).await,
+            Contender::Nodejs => start_nodejs(systems, &dir, accounts, options.pool).await,
             _ => start_postgres(systems, contender, &dir, accounts).await,
         };
         if let Some(version) = kept(version, name, notes) {
             notes.push(format!("{name}: {version}."));
         }
     }
+    // Bare hyper runs once for each version of HTTP.
+    notes.dedup();
     Ok(())
 }
 
-/// Returns the version, as the two functions below do.
+/// Returns the version, as the functions below do.
 async fn start_redis(systems: &mut Systems, dir: &Path, accounts: u64) -> Result<String> {
     let redis = Redis::start(dir).await?;
-    let bank = Bank::of(Contender::Redis, redis.address).await?;
+    let bank = Bank::with_script(redis.address).await?;
     bank.open(accounts).await?;
     Ok(systems.redis.insert(redis).version.clone())
 }
@@ -366,20 +420,52 @@ async fn start_postgres(
     Ok(version)
 }
 
+async fn start_hyper(systems: &mut Systems, contender: Contender, dir: &Path) -> Result<String> {
+    let web = WebServer::hyper(dir).await?;
+    let description = web.description.clone();
+    systems.web.insert(contender, web);
+    Ok(description)
+}
+
+async fn start_nodejs(systems: &mut Systems, dir: &Path, count: u64, pool: u64) -> Result<String> {
+    let postgres = Postgres::start(dir, count, true).await?;
+    let web = WebServer::nodejs(dir, &postgres, pool).await?;
+    let clients = payers(&Bank::at(web.address), Channel::HTTP, count).await?;
+    let warm_up = async |mut client: Customer| {
+        for _ in 0..NODEJS_WARMUP {
+            client.send(1).await?;
+            client.receive().await??;
+        }
+        anyhow::Ok(())
+    };
+    try_join_all(clients.into_iter().map(warm_up)).await?;
+    let description = web.description.clone();
+    systems.postgres.insert(Contender::Nodejs, postgres);
+    systems.web.insert(Contender::Nodejs, web);
+    Ok(description)
+}
+
+/// The clients of a load outside the rounds, on so many accounts.
+async fn payers(bank: &Bank<'_>, channel: Channel, count: u64) -> Result<Vec<Customer>> {
+    let (accounts, clients) = (Accounts::uniform(count), Shape::MANY.clients);
+    bank.clients(channel, Operation::Transfer, accounts, clients)
+        .await
+}
+
 /// Kills the leader while transfers are in flight, transfers under the next one, and restarts the old one. Returns the sum
 /// that each node has then.
 async fn kill_leader(hostd: &mut Hostd, count: u64) -> Result<Vec<Sum>> {
-    let accounts = Accounts {
-        count,
-        distribution: Distribution::Uniform,
+    let connect = async |hostd: &Hostd| {
+        let (bank, _) = Bank::of(hostd, Cluster::of(NODES)).await?;
+        payers(&bank, Channel::QUIC, count).await
     };
     let lasting = |duration| Timing {
         warmup: Duration::ZERO,
         duration,
     };
     let leader = hostd.leader().await?;
-    let Shape { clients, in_flight } = SHAPES[2];
-    let payers = QuicPayer::clients(hostd, accounts, clients).await?;
+    let in_flight = SHAPES[2].in_flight;
+    let payers = connect(hostd).await?;
     let before = load::run_pipelines(payers, in_flight, lasting(2 * AROUND_KILL));
     // The load ends when the next leader has answered what is in flight.
     let (before, killed) = tokio::join!(before, async {
@@ -387,7 +473,7 @@ async fn kill_leader(hostd: &mut Hostd, count: u64) -> Result<Vec<Sum>> {
         hostd.kill(leader)
     });
     killed?;
-    let payers = QuicPayer::clients(hostd, accounts, clients).await?;
+    let payers = connect(hostd).await?;
     let after = load::run_pipelines(payers, 1, lasting(AROUND_KILL)).await?;
     for (when, load) in [("before", before?), ("after", after)] {
         ensure!(
@@ -434,10 +520,10 @@ pub(crate) mod tests {
 
     #[test]
     fn every_system_gets_every_shape_and_distribution() {
-        assert_eq!(selected("").len(), 8 * 3 * 2);
-        assert_eq!(selected("--peer a=127.0.0.1:1 --shape 8x4").len(), 9 * 2);
+        assert_eq!(selected("").len(), (10 * 3 + 4 * 2) * 2);
+        assert_eq!(selected("--peer a=127.0.0.1:1 --shape 8x4").len(), 11 * 2);
         assert_eq!(
-            selected("--without hostd,postgres --distribution zipf").len(),
+            selected("--without hostd,postgres,nodejs,hyper --distribution zipf").len(),
             3 * 3
         );
     }
@@ -446,15 +532,21 @@ pub(crate) mod tests {
     fn targets_select_each_compared_load_once() {
         let all = selected("--targets --peer uhaha=127.0.0.1:1 --baseline old");
         let of_shape = |shape| all.iter().filter(|case| case.shape == shape).count();
-        assert_eq!(SHAPES.map(of_shape), [2, 3, 7]);
-        assert_eq!(selected("--targets --shape 64x1").len(), 2);
+        assert_eq!(SHAPES.map(of_shape), [6, 21, 13]);
+        assert_eq!(selected("--targets=application").len(), 14);
+        assert_eq!(selected("--targets=socket").len(), 2);
+    }
+
+    #[test]
+    fn protocols_share_a_cluster_unless_they_have_tokens() {
+        let cases =
+            selected("--only hostd --nodes 1 --protocol resp,http+tls,http2+token,socket+token");
+        assert_eq!(banks(cases.into_iter()).len(), 2);
     }
 
     #[test]
     fn a_baseline_and_more_accounts_have_clusters_of_their_own() {
-        let cases = selected(
-            "--without etcd,redis,postgres,postgres-standby --nodes 3 --baseline old --accounts 10,100",
-        );
+        let cases = selected("--only hostd --nodes 3 --baseline old --accounts 10,100");
         let banks = banks(cases.into_iter());
         let banks: Vec<_> = banks
             .iter()
@@ -462,8 +554,8 @@ pub(crate) mod tests {
             .collect();
         let expected = [
             ("hostd, three nodes", 10),
-            ("hostd, three nodes", 100),
             ("baseline, three nodes", 10),
+            ("hostd, three nodes", 100),
         ];
         assert_eq!(banks, expected);
     }

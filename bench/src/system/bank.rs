@@ -1,47 +1,105 @@
-//! Clients of the commands `open`, `transfer` and `balance`: over the Redis protocol, and with hostd's client library.
+//! Clients of the commands `open`, `transfer` and `balance`, over each protocol. Every answer must be a balance.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
+use std::path::Path;
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use hostd_client::Client;
 use hostd_protocol::{CallError, Reply};
+use hyper::Method;
 
-use super::hostd::{Hostd, Via};
+use super::hostd::{Binaries, Hostd};
+use super::http::{Http1, Http2};
+use super::issuer::Issuer;
 use super::resp::{self, Connection, RespReply};
-use crate::accounts::{self, Accounts, OPENING_BALANCE, Picker};
-use crate::case::Contender;
+use super::socket::Socket;
+use super::wire::Server;
+use crate::accounts::{self, Accounts, BankCall, OPENING_BALANCE, Operation, Picker};
+use crate::case::{Cluster, Language};
+use crate::channel::{Channel, Protocol};
 use crate::load::Pipeline;
+use crate::options::Options;
 
 /// Accounts that one connection opens or reads in one pipeline.
 const AT_ONCE: u64 = 256;
 
-/// A server that keeps accounts and speaks the Redis protocol.
+/// Starts a cluster with `plugins/recipes/bank` or a twin of it, and opens so many accounts.
+pub(crate) async fn start(
+    cluster: Cluster,
+    accounts: u64,
+    options: &Options,
+    binaries: &Binaries,
+    dir: &Path,
+) -> Result<Hostd> {
+    let json = if options.json { "json-" } else { "" };
+    let mut binaries = match cluster.language {
+        Language::Rust => binaries.with_only("bank")?,
+        Language::Lua => binaries.with_only("kv")?,
+        twin => binaries.with_only(&format!("bank-{json}{}", twin.id()))?,
+    };
+    if cluster.baseline {
+        binaries = binaries.baseline(options)?.unwrap_or(binaries);
+    }
+    let issuer = cluster.end_users.then(Issuer::new).transpose()?;
+    let hostd = Hostd::start_for_bank(binaries, dir, cluster.nodes, issuer).await?;
+    let (bank, _) = Bank::of(&hostd, cluster).await?;
+    bank.open(accounts).await?;
+    if cluster.end_users {
+        let anonymous = Bank::at(bank.address).sum(1).await;
+        ensure!(anonymous.is_err(), "a client without a token was served");
+    }
+    Ok(hostd)
+}
+
+/// A server that keeps accounts.
 #[derive(Clone, Debug)]
-pub(crate) struct Bank {
+pub(crate) struct Bank<'a> {
     address: SocketAddr,
     /// For Redis and kv, the hash of the Lua script that transfers. Other servers have the three commands.
     script: Option<Vec<u8>>,
+    /// The source of certificates and tokens.
+    hostd: Option<&'a Hostd>,
 }
 
-impl Bank {
+impl<'a> Bank<'a> {
     /// A server with the three commands.
     pub(crate) fn at(address: SocketAddr) -> Self {
         Self {
             address,
             script: None,
+            hostd: None,
         }
     }
 
-    /// The server of a contender. One that runs the script gets it, and an account is a key there.
-    pub(crate) async fn of(contender: Contender, address: SocketAddr) -> Result<Self> {
-        if !contender.runs_script() {
-            return Ok(Self::at(address));
-        }
+    /// A server that gets the script. An account is a key there.
+    pub(crate) async fn with_script(address: SocketAddr) -> Result<Self> {
         let load: [&[u8]; 3] = [b"SCRIPT", b"LOAD", include_bytes!("transfer.lua")];
         match Connection::open(address).await?.ask(&load).await? {
-            RespReply::Value(script @ Some(_)) => Ok(Self { address, script }),
+            RespReply::Value(script @ Some(_)) => Ok(Self {
+                script,
+                ..Self::at(address)
+            }),
             other => bail!("SCRIPT LOAD answered {other:?}"),
+        }
+    }
+
+    /// The leader of a cluster, and the nodes' process ids with the leader's first.
+    pub(crate) async fn of(hostd: &'a Hostd, cluster: Cluster) -> Result<(Self, Vec<u32>)> {
+        let (leader, pids) = hostd.leader_first().await?;
+        let mut bank = match cluster.language {
+            Language::Lua => Self::with_script(leader).await?,
+            _ => Self::at(leader),
+        };
+        bank.hostd = Some(hostd);
+        Ok((bank, pids))
+    }
+
+    /// Where access rules exist, only the admin's certificate reaches all commands.
+    fn as_admin(&self) -> Result<Server> {
+        match self.hostd.filter(|hostd| hostd.issuer.is_some()) {
+            Some(hostd) => Server::with_tls(self.address, &hostd.pki(), Some("admin")),
+            None => Ok(self.address.into()),
         }
     }
 
@@ -57,7 +115,7 @@ impl Bank {
             RespReply::Error(error) => bail!("{command} answered `{error}`"),
             _ => Ok(0),
         };
-        resp::for_each(self.address, count, AT_ONCE, add, check)
+        resp::for_each(self.as_admin()?, count, AT_ONCE, add, check)
             .await
             .map(drop)
     }
@@ -72,100 +130,138 @@ impl Bank {
             let balance = reply.number().filter(|balance| *balance >= 0);
             balance.with_context(|| format!("{command} answered {reply:?}"))
         };
-        resp::for_each(self.address, count, AT_ONCE, add, balance).await
+        resp::for_each(self.as_admin()?, count, AT_ONCE, add, balance).await
     }
 
-    /// The clients of a load, each with a connection of its own.
-    pub(crate) async fn clients(&self, accounts: Accounts, count: usize) -> Result<Vec<RespPayer>> {
+    /// The clients of a load, each with a connection of its own. With tokens, each is another end user.
+    pub(crate) async fn clients(
+        &self,
+        channel: Channel,
+        operation: Operation,
+        accounts: Accounts,
+        count: usize,
+    ) -> Result<Vec<Customer>> {
         let mut clients = Vec::new();
-        for picker in Picker::many(accounts).take(count) {
-            clients.push(RespPayer {
-                connection: Connection::open(self.address).await?,
-                script: self.script.clone(),
+        for (user, picker) in Picker::many(accounts).take(count).enumerate() {
+            let link = Box::pin(self.connect(channel, operation, user)).await?;
+            clients.push(Customer {
+                link,
+                operation,
                 picker,
             });
         }
         Ok(clients)
     }
-}
 
-/// A connection that sends transfers in pipelines.
-#[derive(Debug)]
-pub(crate) struct RespPayer {
-    connection: Connection,
-    script: Option<Vec<u8>>,
-    picker: Picker,
-}
-
-impl Pipeline for RespPayer {
-    async fn send(&mut self, requests: usize) -> Result<()> {
-        for _ in 0..requests {
-            let arguments = self.picker.transfer();
-            let [from, to, amount] = arguments.each_ref().map(String::as_bytes);
-            let connection = &mut self.connection;
-            match &self.script {
-                Some(script) => connection.add(&[b"EVALSHA", script, b"2", from, to, amount]),
-                None => connection.add(&[b"transfer", from, to, amount]),
-            }
-        }
-        self.connection.flush().await
-    }
-
-    async fn receive(&mut self) -> Result<Result<()>> {
-        let reply = self.connection.answer().await?;
-        let remaining = reply.number().map(drop);
-        Ok(remaining.ok_or_else(|| anyhow!("transfer answered {reply:?}")))
-    }
-}
-
-/// The client library with its pipelines, or with ordinary calls if only one is in flight.
-#[derive(Debug)]
-pub(crate) struct QuicPayer {
-    client: Client,
-    picker: Picker,
-    results: VecDeque<Result<Reply, CallError>>,
-}
-
-impl QuicPayer {
-    /// The clients of a load, each with a connection of its own.
-    pub(crate) async fn clients(
-        hostd: &Hostd,
-        accounts: Accounts,
-        count: usize,
-    ) -> Result<Vec<Self>> {
-        let clients = hostd.clients(count, Via::Leader).await?.into_iter();
-        let payer = |(client, picker)| Self {
-            client,
-            picker,
-            results: VecDeque::new(),
+    async fn connect(&self, channel: Channel, operation: Operation, user: usize) -> Result<Link> {
+        let hostd = || self.hostd.with_context(|| format!("{channel} needs hostd"));
+        let server = if channel.tls {
+            Server::with_tls(self.address, &hostd()?.pki(), None)?
+        } else {
+            self.address.into()
         };
-        Ok(clients.zip(Picker::many(accounts)).map(payer).collect())
+        let token = if channel.token {
+            Some(hostd()?.issuer.as_ref().context("no issuer")?.token(user))
+        } else {
+            None
+        };
+        let (token, writes) = (token.as_deref(), operation == Operation::Transfer);
+        let http = |method| Http1::open(&server, method, operation, token);
+        Ok(match channel.protocol {
+            Protocol::Resp => Link::Resp(Connection::open(server).await?, self.script.clone()),
+            Protocol::Quic => {
+                let client = hostd()?.client().await?;
+                client.prepare().await?;
+                Link::Quic(client, VecDeque::new())
+            }
+            Protocol::Http => Link::Http1(http(Method::POST).await?),
+            Protocol::HttpGet => Link::Http1(http(Method::GET).await?),
+            Protocol::Http2 => Link::Http2(Http2::open(&server, operation, token).await?),
+            Protocol::Socket => Link::Socket(Socket::open(&server, writes, token).await?),
+        })
     }
 }
 
-impl Pipeline for QuicPayer {
-    /// It also waits for all answers, so each call has the latency of its whole pipeline.
+/// A client that repeats one operation on random accounts.
+#[derive(Debug)]
+pub(crate) struct Customer {
+    link: Link,
+    operation: Operation,
+    pub(crate) picker: Picker,
+}
+
+#[derive(Debug)]
+enum Link {
+    /// With the hash of the script, if the server runs one.
+    Resp(Connection, Option<Vec<u8>>),
+    /// With the results of the last pipeline. They arrive together, so each call has the latency of all.
+    Quic(Client, VecDeque<Result<Reply, CallError>>),
+    Http1(Http1),
+    Http2(Http2),
+    Socket(Socket),
+}
+
+impl Pipeline for Customer {
     async fn send(&mut self, requests: usize) -> Result<()> {
-        if requests == 1 {
-            let result = self.client.call("transfer", self.picker.transfer()).await;
-            self.results.push_back(result);
-            return Ok(());
+        let command = self.operation.command();
+        let calls = (0..requests).map(|_| self.picker.call(self.operation));
+        match &mut self.link {
+            Link::Resp(connection, script) => {
+                for call in calls {
+                    add(connection, script.as_deref(), &call);
+                }
+                connection.flush().await?;
+            }
+            Link::Quic(client, results) if requests == 1 => {
+                let call = self.picker.call(self.operation);
+                results.push_back(client.call(command, call.arguments()).await);
+            }
+            Link::Quic(client, results) => {
+                let mut pipeline = client.pipeline();
+                for call in calls {
+                    pipeline.call(command, call.arguments());
+                }
+                *results = pipeline.send().await.into();
+            }
+            Link::Http1(http) => http.send(calls).await?,
+            Link::Http2(http) => http.send(calls).await?,
+            Link::Socket(socket) => socket.send(calls).await?,
         }
-        let mut pipeline = self.client.pipeline();
-        for _ in 0..requests {
-            pipeline.call("transfer", self.picker.transfer());
-        }
-        self.results = pipeline.send().await.into();
         Ok(())
     }
 
     async fn receive(&mut self) -> Result<Result<()>> {
-        let result = self.results.pop_front().context("no call is in flight")?;
-        Ok(match result {
-            Ok(Reply::Integer(_)) => Ok(()),
-            Ok(reply) => Err(anyhow!("transfer answered {reply:?}")),
-            Err(error) => Err(error.into()),
+        let command = self.operation.command();
+        Ok(match &mut self.link {
+            Link::Resp(connection, _) => {
+                let reply = connection.answer().await?;
+                let balance = reply.number().map(drop);
+                balance.ok_or_else(|| anyhow!("{command} answered {reply:?}"))
+            }
+            Link::Quic(_, results) => match results.pop_front().context("no call is in flight")? {
+                Ok(Reply::Integer(_)) => Ok(()),
+                Ok(reply) => Err(anyhow!("{command} answered {reply:?}")),
+                Err(error) => Err(error.into()),
+            },
+            Link::Http1(http) => http.receive().await?,
+            Link::Http2(http) => http.receive().await?,
+            Link::Socket(socket) => socket.receive().await?,
         })
+    }
+}
+
+fn add(connection: &mut Connection, script: Option<&[u8]>, call: &BankCall) {
+    match call {
+        BankCall::Transfer(arguments) => {
+            let [from, to, amount] = arguments.each_ref().map(String::as_bytes);
+            match script {
+                Some(script) => connection.add(&[b"EVALSHA", script, b"2", from, to, amount]),
+                None => connection.add(&[b"transfer", from, to, amount]),
+            }
+        }
+        BankCall::Balance([name]) => {
+            connection.add(&[script.map_or("balance", |_| "GET"), name].map(str::as_bytes));
+        }
     }
 }
 

@@ -144,7 +144,9 @@ impl Etcd {
                     Distribution::Zipf => format!("-zipf={ZIPF_EXPONENT}"),
                 },
             ],
-            Work::Ticket | Work::Pairs | Work::Incr => bail!("etcd has no {}", work.name()),
+            Work::Ticket | Work::Pairs | Work::Incr | Work::Balance(_) => {
+                bail!("etcd has no {}", work.name())
+            }
         };
         arguments.extend([
             format!("-clients={}", shape.clients),

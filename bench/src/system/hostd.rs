@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use cluster_tests::{Launch, Node, Process};
+use cluster_tests::{Launch, Node, Process, share_compiled};
 use hostd_client::{Client, Credentials, NodeStatus};
 use hostd_protocol::{Health, PluginChange, PluginInfo, Reply, Role};
 use tokio::time::{Instant, sleep};
 
+use super::issuer::Issuer;
 use super::{Rows, Work, key, resp};
 use crate::load::Lane;
 use crate::options::Options;
@@ -136,6 +137,8 @@ impl Binaries {
 pub(crate) struct Hostd {
     dir: PathBuf,
     nodes: Vec<Node>,
+    /// `Some` if the cluster admits only end users and its admin.
+    pub(super) issuer: Option<Issuer>,
 }
 
 /// Which node the clients of a load are connected to.
@@ -153,12 +156,29 @@ impl Hostd {
         let mut cluster = Self {
             dir: dir.to_owned(),
             nodes: Vec::new(),
+            issuer: None,
         };
         for _ in 0..nodes {
             cluster.add_node(binaries).await?;
         }
         cluster.wait_whole().await?;
         Ok(cluster)
+    }
+
+    /// Starts a cluster for a bank. A run has many of them, so they share compiled plugins, also with later runs.
+    pub(super) async fn start_for_bank(
+        mut binaries: Binaries,
+        dir: &Path,
+        nodes: usize,
+        issuer: Option<Issuer>,
+    ) -> Result<Self> {
+        // Beside a hostd in a read-only directory, each cluster compiles for itself.
+        let _ = share_compiled(&dir.join("data"), &binaries.hostd.canonicalize()?);
+        if let Some(issuer) = &issuer {
+            binaries.flags.extend(issuer.flags(dir)?);
+        }
+        let cluster = Self::start(&binaries, dir, nodes).await?;
+        Ok(Self { issuer, ..cluster })
     }
 
     /// Starts one more node, waits until it is a voter and in sync, and returns its number.
@@ -289,10 +309,16 @@ impl Hostd {
     }
 
     /// The nodes' counters after a checkpoint of all writes, and after the merges that follow. Nobody may write meanwhile.
+    pub(crate) async fn settled_usage(&self) -> Result<Usage> {
+        self.checkpoint().await?;
+        usage::when_idle(&self.pids()).await
+    }
+
+    /// Makes a checkpoint of all writes.
     ///
     /// A snapshot or a verification would read all rows. So this lowers the limit on changes, which makes a checkpoint due.
     /// With hardly any changes, and in hostd 0.3.0, it comes only after its usual 30 s.
-    pub(crate) async fn settled_usage(&self) -> Result<Usage> {
+    pub(crate) async fn checkpoint(&self) -> Result<()> {
         let limit = |bytes: Option<u64>| PluginChange::Limit {
             plugin: None,
             values: vec![("overlay_bytes_max".to_owned(), bytes)],
@@ -306,7 +332,7 @@ impl Hostd {
         ensure!(is_written, "no checkpoint within {CHECKPOINT_WITHIN:?}");
         client.change_plugins(limit(None)).await?;
         client.close().await;
-        usage::when_idle(&self.pids()).await
+        Ok(())
     }
 
     /// The lanes of a load over this many keys: clients that share this many connections, each
@@ -458,7 +484,7 @@ impl Lane for Caller {
             Work::Ticket => self.client.call("ticket", [""; 0]).await?,
             Work::Set => self.client.call("set", [key.as_bytes(), &value]).await?,
             Work::Get => self.client.call("get", [key]).await?,
-            Work::Pairs | Work::Incr | Work::Transfer(_) => {
+            Work::Pairs | Work::Incr | Work::Transfer(_) | Work::Balance(_) => {
                 bail!("this lane is not for {}", self.work.name())
             }
         };

@@ -5,6 +5,8 @@ pub(crate) mod clients;
 pub(crate) mod endpoint;
 pub(crate) mod etcd;
 pub(crate) mod hostd;
+mod http;
+mod issuer;
 pub(crate) mod pairs;
 pub(crate) mod peer;
 mod pgbench;
@@ -12,11 +14,14 @@ pub(crate) mod postgres;
 pub(crate) mod redis;
 pub(crate) mod redis_benchmark;
 pub(crate) mod resp;
+mod socket;
 pub(crate) mod sql;
+pub(crate) mod web;
+mod wire;
 
 use serde::Serialize;
 
-use crate::accounts::Accounts;
+use crate::accounts::{Accounts, Operation};
 
 /// The operation of a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
@@ -34,26 +39,41 @@ pub(crate) enum Work {
     Incr,
     /// Move an amount between two of these accounts.
     Transfer(Accounts),
+    /// Read the balance of one of these accounts.
+    Balance(Accounts),
 }
 
 /// Clients of redis-benchmark, which is its own default.
 pub(crate) const REDIS_CLIENTS: usize = 50;
 
 impl Work {
+    pub(crate) fn of_bank(operation: Operation, accounts: Accounts) -> Self {
+        match operation {
+            Operation::Transfer => Work::Transfer(accounts),
+            Operation::Balance => Work::Balance(accounts),
+        }
+    }
+
+    /// `Some` for the loads of the scenario `transfer`.
+    pub(crate) fn bank(self) -> Option<(Operation, Accounts)> {
+        match self {
+            Work::Transfer(accounts) => Some((Operation::Transfer, accounts)),
+            Work::Balance(accounts) => Some((Operation::Balance, accounts)),
+            _ => None,
+        }
+    }
+
     /// The name in the tables.
     pub(crate) fn name(self) -> String {
+        let of = |it: Accounts| format!("{} accounts, {}", it.count, it.distribution.name());
         match self {
             Work::Ticket => "ticket".to_owned(),
             Work::Set => "set".to_owned(),
             Work::Get => "get".to_owned(),
             Work::Pairs => "set, get by turns".to_owned(),
             Work::Incr => "incr".to_owned(),
-            Work::Transfer(Accounts {
-                count,
-                distribution,
-            }) => {
-                format!("transfer ({count} accounts, {})", distribution.name())
-            }
+            Work::Transfer(accounts) => format!("transfer ({})", of(accounts)),
+            Work::Balance(accounts) => format!("balance ({})", of(accounts)),
         }
     }
 }

@@ -233,11 +233,17 @@ impl Postgres {
     /// A program that connects to the primary.
     fn client(&self, name: &str) -> Command {
         let mut command = self.programs.command(name);
+        command.envs(self.variables());
         command
-            .env("PGHOST", self.primary.ip().to_string())
-            .env("PGPORT", self.primary.port().to_string())
-            .env("PGUSER", "postgres");
-        command
+    }
+
+    /// The environment variables that lead a client to the primary.
+    pub(super) fn variables(&self) -> [(&str, String); 3] {
+        [
+            ("PGHOST", self.primary.ip().to_string()),
+            ("PGPORT", self.primary.port().to_string()),
+            ("PGUSER", "postgres".to_owned()),
+        ]
     }
 }
 

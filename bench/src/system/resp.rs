@@ -4,20 +4,14 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use cluster_tests::resp::{self, Reply};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 
+use super::wire::{Parsed, Server, Wire};
 use super::{Rows, key};
 use crate::load::Pipeline;
-
-/// A server that takes longer for an answer counts as broken.
-const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 
 /// Connections that fill or read a whole server, and the bytes of values that each has in flight.
 const FILLERS: usize = 8;
@@ -25,14 +19,7 @@ const FILL_BYTES: usize = 64 << 10;
 
 /// A connection.
 #[derive(Debug)]
-pub(crate) struct Connection {
-    stream: TcpStream,
-    /// Commands that are not sent yet.
-    unsent: Vec<u8>,
-    /// Bytes from the server, of which the first `parsed` were returned as answers.
-    received: Vec<u8>,
-    parsed: usize,
-}
+pub(crate) struct Connection(Wire);
 
 /// An answer that has no parts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,36 +59,23 @@ impl RespReply {
 
 impl Connection {
     /// Connects.
-    pub(crate) async fn open(address: SocketAddr) -> Result<Self> {
-        let stream = TcpStream::connect(address)
-            .await
-            .with_context(|| format!("connect to {address}"))?;
-        stream.set_nodelay(true)?;
-        Ok(Self {
-            stream,
-            unsent: Vec::new(),
-            received: Vec::with_capacity(8 << 10),
-            parsed: 0,
-        })
+    pub(crate) async fn open(server: impl Into<Server>) -> Result<Self> {
+        Wire::open(&server.into(), None).await.map(Self)
     }
 
     /// Adds a command. [`flush`](Self::flush) sends all added commands.
     pub(crate) fn add(&mut self, words: &[&[u8]]) {
-        resp::encode(words, &mut self.unsent);
+        resp::encode(words, &mut self.0.unsent);
     }
 
     /// Sends what was added.
     pub(crate) async fn flush(&mut self) -> Result<()> {
-        self.stream.write_all(&self.unsent).await?;
-        self.unsent.clear();
-        Ok(())
+        self.0.flush().await
     }
 
     /// The next answer.
     pub(crate) async fn answer(&mut self) -> Result<RespReply> {
-        timeout(ANSWER_WITHIN, self.read())
-            .await
-            .with_context(|| format!("no answer within {ANSWER_WITHIN:?}"))?
+        self.0.read(parse).await
     }
 
     /// Sends one command and waits for its answer.
@@ -110,21 +84,13 @@ impl Connection {
         self.flush().await?;
         self.answer().await
     }
+}
 
-    async fn read(&mut self) -> Result<RespReply> {
-        loop {
-            let mut rest = &self.received[self.parsed..];
-            match Reply::read(&mut rest) {
-                Err(error) if error.kind() == ErrorKind::UnexpectedEof => {}
-                reply => {
-                    self.parsed = self.received.len() - rest.len();
-                    return RespReply::of(reply?);
-                }
-            }
-            self.received.drain(..std::mem::take(&mut self.parsed));
-            let count = self.stream.read_buf(&mut self.received).await?;
-            ensure!(count > 0, "the server closed the connection");
-        }
+fn parse(bytes: &[u8]) -> Parsed<RespReply> {
+    let mut rest = bytes;
+    match Reply::read(&mut rest) {
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(None),
+        reply => Ok(Some((RespReply::of(reply?)?, bytes.len() - rest.len()))),
     }
 }
 
@@ -156,7 +122,7 @@ pub(crate) async fn repeaters(
 impl Pipeline for Repeater {
     async fn send(&mut self, requests: usize) -> Result<()> {
         for _ in 0..requests {
-            self.connection.unsent.extend_from_slice(&self.request);
+            self.connection.0.unsent.extend_from_slice(&self.request);
         }
         self.connection.flush().await
     }
@@ -189,18 +155,19 @@ pub(crate) async fn fill(address: SocketAddr, rows: Rows) -> Result<()> {
 /// Sends a command for each number below `count`, in pipelines of `at_once` on several connections. `add` adds the command,
 /// and `value` checks its answer. Returns the sum of the values.
 pub(crate) async fn for_each(
-    address: SocketAddr,
+    server: impl Into<Server>,
     count: u64,
     at_once: u64,
     add: impl Fn(&mut Connection, u64) + Clone + Send + 'static,
     value: impl Fn(RespReply) -> Result<i64> + Clone + Send + 'static,
 ) -> Result<i64> {
+    let server = server.into();
     let next = Arc::new(AtomicU64::new(0));
     let mut connections = JoinSet::new();
     for _ in 0..FILLERS {
         let (next, add, value) = (Arc::clone(&next), add.clone(), value.clone());
+        let mut connection = Connection::open(server.clone()).await?;
         connections.spawn(async move {
-            let mut connection = Connection::open(address).await?;
             let mut sum = 0_i128;
             loop {
                 let first = next.fetch_add(at_once, Ordering::Relaxed);
@@ -229,6 +196,7 @@ pub(crate) async fn for_each(
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
     /// A server on loopback that answers the first bytes of each connection with `answer`, and closes it.

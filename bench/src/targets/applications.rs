@@ -1,7 +1,6 @@
 //! Targets for the outbox, calls between plugins, and live queries.
 
 use super::Check;
-use crate::case::Protocol;
 use crate::report::format::{exact_times, micros};
 use crate::scenario::live::{FEW, Live};
 use crate::scenario::outbox::{Holding, Outbox};
@@ -27,11 +26,7 @@ pub(crate) fn of_outbox(outbox: &Outbox) -> Vec<Check> {
     for speed in &outbox.speeds {
         match (speed.holding, speed.protocol) {
             (Holding::Nothing, protocol) => {
-                let name = if protocol == Protocol::Resp {
-                    "RESP"
-                } else {
-                    "QUIC"
-                };
+                let name = protocol.name();
                 let what = format!("outbox 64×1, {name}: requests over plain writes");
                 let ratio = over(&speed.requests, &speed.writes);
                 checks.push(at_least(&what, ratio, REQUESTS_OVER_WRITES));

@@ -5,8 +5,9 @@ mod applications;
 use serde::Serialize;
 
 pub(crate) use self::applications::{of_live, of_outbox};
-use crate::accounts::{Accounts, Distribution};
-use crate::case::{Cluster, Contender, Language, Protocol};
+use crate::accounts::Accounts;
+use crate::case::{Case, Cluster, Contender, Language};
+use crate::channel::Channel;
 use crate::report::format::{exact_times, seconds, times};
 use crate::sample::{Series, find};
 use crate::scenario::failover::Failover;
@@ -49,21 +50,29 @@ const FLAT_SHARE: f64 = 0.10;
 /// From the kill to the next acknowledged write.
 const FAILOVER_SECONDS: f64 = 2.0;
 
-/// Those of [`transfer::targets`] whose loads ran.
+/// Those of [`transfer::targets`] whose loads ran, each with the range of its rounds and with the ratio of `--baseline`.
 pub(crate) fn of_transfers(transfers: &Transfers) -> Vec<Check> {
     let loads = &transfers.loads;
     let peers = loads.iter().filter_map(|it| match it.case.contender {
         Contender::Peer(peer) => Some(peer),
         _ => None,
     });
+    let compare = |own, other| {
+        let (own, other) = (transfers.find(own)?, transfers.find(other)?);
+        let (ratio, (least, most)) = (own.ratio(other), own.ratio_range(other));
+        let text = format!("{} ({least:.2}–{most:.2})", exact_times(ratio));
+        Some((ratio, text))
+    };
     let check = |target: &transfer::Target| {
-        let [own, other] =
-            [target.own, target.other].map(|it| find(loads, it.work, it.shape, it.contender));
-        let ratio = own?.ratio(other?);
+        let (ratio, measured) = compare(target.own, target.other)?;
+        let command = target.own.work.bank()?.0.command();
         Some(Check {
-            what: format!("transfer {}, {}", target.own.shape, target.what),
+            what: format!("{command} {}, {}", target.own.shape, target.what),
             target: format!("≥ {}×", target.ratio_min),
-            measured: exact_times(ratio),
+            measured: match compare(target.own.baseline(), target.other.baseline()) {
+                Some((_, baseline)) => format!("{measured}, baseline {baseline}"),
+                None => measured,
+            },
             ok: ratio >= target.ratio_min,
         })
     };
@@ -72,15 +81,9 @@ pub(crate) fn of_transfers(transfers: &Transfers) -> Vec<Check> {
 
 /// The target for Redis's script in kv.
 pub(crate) fn of_script(transfers: &Transfers) -> Option<Check> {
-    let uniform = Accounts {
-        count: transfers.accounts,
-        distribution: Distribution::Uniform,
-    };
-    let (own, shape) = (
-        Contender::Plugin(Cluster::SCRIPT, Protocol::Resp),
-        transfer::SHAPES[2],
-    );
-    let find = |contender| transfers.find(contender, uniform, shape);
+    let work = Work::Transfer(Accounts::uniform(transfers.accounts));
+    let (own, shape) = (Cluster::SCRIPT.over(Channel::RESP), transfer::SHAPES[2]);
+    let find = |contender| transfers.find(Case::new(work, shape, contender));
     let ratio = find(own)?.ratio(find(Contender::Redis)?);
     Some(Check {
         what: format!("transfer {shape}, {} over Redis", own.bank()),
@@ -88,35 +91,6 @@ pub(crate) fn of_script(transfers: &Transfers) -> Option<Check> {
         measured: exact_times(ratio),
         ok: ratio >= SCRIPT_OVER_REDIS,
     })
-}
-
-/// Targets for the twins of the plugin.
-pub(crate) fn of_twins(transfers: &Transfers) -> Vec<Check> {
-    let check = |series: &Series| {
-        let case = series.case;
-        let (Contender::Plugin(cluster, protocol), Work::Transfer(accounts)) =
-            (case.contender, case.work)
-        else {
-            return None;
-        };
-        let (_, target) = transfer::TWINS
-            .into_iter()
-            .find(|(twin, _)| *twin == cluster.language && !cluster.baseline)?;
-        let rust = Contender::Plugin(Cluster::of(cluster.nodes), protocol);
-        let ratio = series.ratio(transfers.find(rust, accounts, case.shape)?);
-        (case.shape == transfer::SHAPES[2]).then(|| Check {
-            what: format!(
-                "transfer {} {}, {} over Rust",
-                accounts.distribution.name(),
-                case.shape,
-                case.contender.name()
-            ),
-            target: format!("≥ {target}×"),
-            measured: exact_times(ratio),
-            ok: ratio >= target,
-        })
-    };
-    transfers.loads.iter().filter_map(check).collect()
 }
 
 /// Targets for the loads that ran.
@@ -246,7 +220,6 @@ pub(crate) fn of_memory(memory: &Memory) -> Vec<Check> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::case::Case;
     use crate::sample::tests::series;
 
     fn verdicts(series: &[Series]) -> Vec<(String, bool)> {
@@ -281,7 +254,7 @@ mod tests {
             if is_hostd { 130.0 } else { 100.0 }
         });
         let verdicts: Vec<bool> = of_transfers(&transfers).iter().map(|it| it.ok).collect();
-        assert_eq!(verdicts, [true, true, false, true, true, false]);
+        assert_eq!(verdicts, [true, true, false, true, true, false, true, true]);
     }
 
     #[test]

@@ -14,10 +14,11 @@ const PYTHON_CLIENT: &str = "client/python";
 
 /// Packages of npm whose script `check` runs tsc. `hostctl plugin build` checks the types of plugins, and the tests of
 /// the examples check theirs, which need a generated client.
-const TYPESCRIPT_PACKAGES: [&str; 3] = [
+const TYPESCRIPT_PACKAGES: [&str; 4] = [
     "client/typescript",
     "guest-sdk/typescript",
     "bench/clients/typescript",
+    "bench/node-postgres",
 ];
 
 const DASHBOARD: &str = "host/gateway/src/http/dashboard/main.js";

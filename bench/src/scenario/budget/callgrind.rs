@@ -55,7 +55,13 @@ impl Counter for Callgrind {
     }
 
     async fn start(&mut self, pid: u32) -> Result<()> {
-        self.monitor(pid, "instrumentation on").await.map(drop)
+        self.monitor(pid, "instrumentation on").await?;
+        self.monitor(pid, "zero").await.map(drop)
+    }
+
+    /// callgrind can abort at a page fault while it counts, and a new instance of a plugin has such faults.
+    async fn pause(&mut self, pid: u32) -> Result<()> {
+        self.monitor(pid, "instrumentation off").await.map(drop)
     }
 
     async fn take(&mut self, pid: u32, mut add: impl FnMut(&str, &str, Counts)) -> Result<()> {
@@ -160,7 +166,7 @@ mod tests {
         let counts = |instructions, allocations| Counts {
             instructions,
             allocations,
-            system_calls: 0,
+            ..Counts::default()
         };
         let expected = [("grow", counts(15, 3)), ("mi_realloc'grow", counts(60, 0))];
         assert_eq!(parse(profile).unwrap(), expected);

@@ -1,39 +1,47 @@
-//! Counts the instructions, allocations and system calls of one call in each stage of a node. Unlike times,
+//! Counts the instructions, allocations, wake-ups and system calls of one call in each stage of a node. Unlike times,
 //! counts hardly depend on other load, and they need no hardware counters.
 
 mod callgrind;
+mod load;
 mod stages;
 mod strace;
+mod wakeups;
 
 use std::ops::AddAssign;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde::Serialize;
 
 use super::tpcc::database::filled_hostd;
-use super::tpcc::workload::{Call, Scale, Terminal};
-use crate::options::Options;
-use crate::paths::sub;
+use super::tpcc::workload::{Scale, Terminal};
+use super::transfer::languages;
+use crate::accounts::{Accounts, Operation};
+use crate::case::Cluster;
+use crate::channel::Channel;
+use crate::options::{Options, given_or};
 use crate::progress::say;
-use crate::random::Random;
-use crate::system::bank::Bank;
+use crate::shape::Shape;
+use crate::system::bank;
 use crate::system::hostd::{Binaries, Hostd};
-use crate::system::resp::Connection;
-use crate::{accounts, usage};
+use crate::usage;
 use callgrind::Callgrind;
+use load::{BankLoad, Load, Orders, PIPELINE};
 use stages::Stage;
 use strace::Strace;
+use wakeups::Wakeups;
 
-/// Calls in a pipeline. A node logs so many as one entry however slow it is, so batching does not depend on timing.
-const PIPELINE: u64 = 16;
+/// The defaults of `--protocol`, `--operation` and `--shape`.
+const CHANNELS: [Channel; 3] = [Channel::RESP, Channel::HTTP, Channel::SOCKET];
+const OPERATIONS: [Operation; 2] = [Operation::Transfer, Operation::Balance];
+const SHAPES: [Shape; 2] = [Shape::new(1, PIPELINE), Shape::MANY];
 
-/// What the calls of one command have cost together.
+/// What the calls of one load have cost together.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Budget {
-    pub(crate) command: &'static str,
-    pub(crate) calls: u64,
+    pub(crate) load: String,
+    pub(crate) calls: usize,
     pub(crate) stages: Vec<(String, Counts)>,
 }
 
@@ -43,6 +51,7 @@ pub(crate) struct Counts {
     pub(crate) instructions: u64,
     /// Without those in a plugin's own memory.
     pub(crate) allocations: u64,
+    pub(crate) wakeups: u64,
     pub(crate) system_calls: u64,
 }
 
@@ -50,19 +59,26 @@ impl AddAssign for Counts {
     fn add_assign(&mut self, other: Self) {
         self.instructions += other.instructions;
         self.allocations += other.allocations;
+        self.wakeups += other.wakeups;
         self.system_calls += other.system_calls;
     }
 }
 
-/// A program under which hostd runs, and which provides some of the [`Counts`].
+/// Provides some of the [`Counts`], usually by a program under which hostd runs.
 trait Counter: Sized {
     const NAME: &str;
     /// Finds the program, or says what to install. Its files go into `dir`.
     fn new(dir: &Path) -> Result<Self>;
     /// The words before hostd's command line.
     fn command(&self) -> Vec<String>;
-    /// Begins to count.
-    async fn start(&mut self, pid: u32) -> Result<()>;
+    /// Begins to count from zero.
+    async fn start(&mut self, pid: u32) -> Result<()> {
+        self.take(pid, |_, _, _| {}).await
+    }
+    /// Called between loads.
+    async fn pause(&mut self, _pid: u32) -> Result<()> {
+        Ok(())
+    }
     /// Passes the counts since the last call to `add`, each with the name of its thread and its stack. A stack has the
     /// innermost function first, and `'` between functions.
     async fn take(&mut self, pid: u32, add: impl FnMut(&str, &str, Counts)) -> Result<()>;
@@ -70,93 +86,158 @@ trait Counter: Sized {
 
 type Sums = [Counts; Stage::ALL.len()];
 
-/// Measures a transfer and a new-order. All nodes run at the same time, because they mostly wait for their checkpoints.
+/// Measures the selected calls of `bank`, and a new-order.
 pub(crate) async fn run(options: &Options, binaries: &Binaries, dir: &Path) -> Result<Vec<Budget>> {
     let tenths = if options.quick { 1 } else { 10 };
-    let (count, mut random) = (10_000 * tenths, Random::new(0));
-    let bank = async |dir: &Path| {
-        let hostd = Hostd::start(&binaries.with_only("bank")?, dir, 1).await?;
-        Bank::at(hostd.leader_first().await?.0).open(count).await?;
-        anyhow::Ok(hostd)
-    };
-    let transfers = (0..50 * tenths * PIPELINE).map(|_| {
-        let from = random.below(count);
-        let to = (from + random.between(1, count - 1)) % count;
-        let arguments = [accounts::name(from), accounts::name(to), "1".into()];
-        arguments
-            .into_iter()
-            .fold(Call::new("transfer", &[]), Call::and)
-    });
-    let scale = Scale::new(1, tenths);
-    let warehouse = async |dir: &Path| filled_hostd(binaries, dir, 1, scale).await;
-    let mut terminal = Terminal::new(scale, 0, 0);
-    let orders = (0..3 * tenths * PIPELINE).map(|_| terminal.new_order());
-    let (transfer, new_order) = tokio::try_join!(
-        budget(dir, bank, transfers.collect()),
-        budget(dir, warehouse, orders.collect()),
-    )?;
-    Ok(vec![transfer, new_order])
+    let (accounts, mut all) = (Accounts::uniform(10_000 * tenths as u64), Vec::new());
+    for &language in languages(options) {
+        for end_users in [false, true] {
+            let cluster = Cluster {
+                language,
+                end_users,
+                ..Cluster::of(1)
+            };
+            let loads = bank_loads(options, cluster, accounts, 800 * tenths);
+            let filled = async |dir: &Path| {
+                bank::start(cluster, accounts.count, options, binaries, dir).await
+            };
+            if !loads.is_empty() {
+                all.extend(budgets(dir, filled, &loads).await?);
+            }
+        }
+    }
+    if options.operations.is_empty() {
+        let scale = Scale::new(1, tenths as u64);
+        let warehouse = async |dir: &Path| filled_hostd(binaries, dir, 1, scale).await;
+        let mut terminal = Terminal::new(scale, 0, 0);
+        let orders = (0..3 * tenths * PIPELINE).map(|_| terminal.new_order());
+        all.extend(budgets(dir, warehouse, &[Orders(orders.collect())]).await?);
+    }
+    ensure!(
+        !all.is_empty(),
+        "the options leave no load: HTTP/1.1 has one request in flight, and http-get only reads"
+    );
+    Ok(all)
 }
 
-/// Runs the calls under each counter, on a node that `filled` starts.
-async fn budget(
+/// The selected loads that this cluster serves, each with at least so many calls.
+fn bank_loads(
+    options: &Options,
+    cluster: Cluster,
+    accounts: Accounts,
+    calls: usize,
+) -> Vec<BankLoad> {
+    let mut loads = Vec::new();
+    for &operation in given_or(&options.operations, &OPERATIONS) {
+        for &shape in given_or(&options.shapes, &SHAPES) {
+            for &channel in given_or(&options.channels, &CHANNELS) {
+                if channel.token == cluster.end_users && channel.protocol.carries(operation, shape)
+                {
+                    let steps = calls.div_ceil(shape.clients * shape.in_flight);
+                    loads.push(BankLoad {
+                        cluster,
+                        channel,
+                        operation,
+                        accounts,
+                        shape,
+                        steps,
+                    });
+                }
+            }
+        }
+    }
+    loads
+}
+
+/// Runs the loads under each counter, on a node that `filled` starts.
+async fn budgets(
     dir: &Path,
     filled: impl AsyncFn(&Path) -> Result<Hostd>,
-    calls: Vec<Call>,
-) -> Result<Budget> {
+    loads: &[impl Load],
+) -> Result<Vec<Budget>> {
     let (profiled, traced) = tokio::try_join!(
-        Box::pin(measure::<Callgrind>(dir, &filled, &calls)),
-        Box::pin(measure::<Strace>(dir, &filled, &calls)),
+        Box::pin(measure::<Callgrind>(dir, &filled, loads)),
+        Box::pin(measure::<Strace>(dir, &filled, loads)),
     )?;
-    ensure!(
-        profiled.iter().all(|it| it.instructions > 0)
-            && profiled.iter().any(|it| it.allocations > 0),
-        "hostd lacks symbols, or the names in bench/src/scenario/budget are outdated: {profiled:?}"
-    );
-    ensure!(
-        traced[Stage::Log as usize].system_calls > 0,
-        "strace saw no system call of the log: {traced:?}"
-    );
-    let stages = Stage::ALL.map(|stage| {
-        let mut counts = profiled[stage as usize];
-        counts += traced[stage as usize];
-        (format!("{stage:?}").to_lowercase(), counts)
-    });
-    Ok(Budget {
-        command: calls[0].command,
-        calls: calls.len() as u64,
-        stages: stages.into(),
-    })
+    // A thread that waits for a core finds more work when it runs, and sleeps less often. So this node runs by itself.
+    let woken = Box::pin(measure::<Wakeups>(dir, &filled, loads)).await?;
+    let mut budgets = Vec::new();
+    for (index, load) in loads.iter().enumerate() {
+        let mut sums = Sums::default();
+        for counted in [&profiled, &traced, &woken] {
+            for (sum, counts) in sums.iter_mut().zip(counted[index]) {
+                *sum += counts;
+            }
+        }
+        check(&sums, load.writes())?;
+        let names = Stage::ALL.map(|stage| format!("{stage:?}").to_lowercase());
+        let stages = names.into_iter().zip(sums);
+        budgets.push(Budget {
+            load: load.name(),
+            calls: load.calls(),
+            stages: stages.filter(|(_, it)| *it != Counts::default()).collect(),
+        });
+    }
+    Ok(budgets)
 }
 
-/// Restarts a filled node under a counter, and counts the calls and the checkpoint after them.
+/// Fails if a stage that every such call passes has no counts.
+fn check(sums: &Sums, writes: bool) -> Result<()> {
+    let is_counted = |stage| match stage {
+        Stage::Query if writes => true,
+        Stage::Log | Stage::Apply | Stage::Checkpoint if !writes => true,
+        _ => sums[stage as usize].instructions > 0,
+    };
+    ensure!(
+        Stage::ALL.into_iter().all(is_counted) && sums.iter().any(|it| it.allocations > 0),
+        "hostd lacks symbols, or the names in bench/src/scenario/budget are outdated: {sums:?}"
+    );
+    ensure!(
+        sums.iter().any(|it| it.system_calls > 0),
+        "strace saw no system call"
+    );
+    Ok(())
+}
+
+/// Restarts a filled node under a counter, and counts each load.
 async fn measure<C: Counter>(
     dir: &Path,
     filled: &impl AsyncFn(&Path) -> Result<Hostd>,
-    calls: &[Call],
-) -> Result<Sums> {
-    let name = format!("{}-{}", calls[0].command, C::NAME);
-    let dir = sub(dir, &name)?;
-    let mut counter = C::new(&dir)?;
-    let mut hostd = filled(&dir).await?;
+    loads: &[impl Load],
+) -> Result<Vec<Sums>> {
+    let dir = tempfile::tempdir_in(dir)?;
+    let mut counter = C::new(dir.path())?;
+    let mut hostd = filled(dir.path()).await?;
     checkpoint(&hostd).await?;
     hostd.restart_through(1, counter.command()).await?;
-    let (address, pids) = hostd.leader_first().await?;
-    let mut connection = Connection::open(address).await?;
-    // The same calls run twice, so that their rows are cached.
-    send(&mut connection, calls).await?;
-    checkpoint(&hostd).await?;
+    let mut all = Vec::new();
+    for load in loads {
+        say(&format!("{}: counting {}", C::NAME, load.name()));
+        let sums = count(&mut counter, &hostd, load).await;
+        all.push(sums.with_context(|| hostd.logs())?);
+        counter.pause(hostd.pids()[0]).await?;
+    }
+    Ok(all)
+}
 
-    say(&format!("{name}: counting {} calls", calls.len()));
-    let mut sums = Sums::default();
+/// Counts the calls, and the checkpoint after writes.
+async fn count(counter: &mut impl Counter, hostd: &Hostd, load: &impl Load) -> Result<Sums> {
+    let (pids, mut sums) = (hostd.pids(), Sums::default());
+    // The same calls run twice, so that their rows are cached.
+    load.send(&mut load.connect(hostd).await?).await?;
+    if load.writes() {
+        checkpoint(hostd).await?;
+    }
+    let mut clients = load.connect(hostd).await?;
     counter.start(pids[0]).await?;
-    send(&mut connection, calls).await?;
+    load.send(&mut clients).await?;
     let add = |thread: &str, stack: &str, counts| sums[Stage::of(thread, stack) as usize] += counts;
     counter.take(pids[0], add).await?;
+    if !load.writes() {
+        return Ok(sums);
+    }
 
-    say(&format!("{name}: waiting for the checkpoint"));
-    let is_written = hostd.rest().await?;
-    ensure!(is_written, "{name}: the checkpoint does not come");
+    hostd.checkpoint().await?;
     usage::when_disk_is_idle(&pids).await?;
     // The other threads only tick and answer requests for the status meanwhile.
     let add = |thread: &str, _: &str, counts| {
@@ -174,28 +255,11 @@ fn thread_name(pid: u32, thread: u32) -> String {
     name.unwrap_or_default().trim_end().to_owned()
 }
 
-/// A verification begins with a checkpoint. It reads all rows too, so it cannot be used during a count.
+/// A verification begins with a checkpoint, and unlike [`Hostd::checkpoint`] it keeps the plugin's instances. It reads all
+/// rows too, so it cannot be used during a count.
 async fn checkpoint(hostd: &Hostd) -> Result<()> {
     let client = hostd.client().await?;
     client.verify(Duration::from_mins(2)).await?;
     client.close().await;
     usage::when_disk_is_idle(&hostd.pids()).await
-}
-
-async fn send(connection: &mut Connection, calls: &[Call]) -> Result<()> {
-    for pipeline in calls.chunks(PIPELINE as usize) {
-        for call in pipeline {
-            connection.add(&call.words());
-        }
-        connection.flush().await?;
-        for call in pipeline {
-            let reply = connection.answer().await?;
-            ensure!(
-                reply.number().is_none() == call.rolls_back,
-                "{} answered {reply:?}",
-                call.command
-            );
-        }
-    }
-    Ok(())
 }

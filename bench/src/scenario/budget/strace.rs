@@ -37,10 +37,6 @@ impl Counter for Strace {
             .to_vec()
     }
 
-    async fn start(&mut self, pid: u32) -> Result<()> {
-        self.take(pid, |_, _, _| {}).await
-    }
-
     async fn take(&mut self, pid: u32, mut add: impl FnMut(&str, &str, Counts)) -> Result<()> {
         let trace = fs::read_to_string(&self.trace)?;
         let end = trace.rfind('\n').unwrap_or(0);

@@ -14,7 +14,7 @@ use hostd_protocol::outbox::Endpoint;
 use tokio::time::sleep;
 
 use super::{Holding, Resident};
-use crate::case::Protocol;
+use crate::channel::Protocol;
 use crate::cpu::{self, Meter, Used};
 use crate::load::{self, Lane, Measured};
 use crate::options::Timing;
@@ -243,6 +243,7 @@ impl Cluster {
                 let clients = self.hostd.clients(count, Via::Leader).await?;
                 links.extend(clients.into_iter().map(Link::Quic));
             }
+            other => bail!("the outbox has no load over {}", other.name()),
         }
         let writers = links.into_iter().map(|link| Writer {
             link,

@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use self::cluster::Cluster;
 use self::nested::Nested;
-use crate::case::Protocol;
+use crate::channel::Protocol;
 use crate::options::{Options, Timing};
 use crate::paths::sub;
 use crate::progress::say;
