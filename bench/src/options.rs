@@ -22,7 +22,7 @@ use crate::system::peer::Peer;
 #[derive(Debug, Parser)]
 #[command(name = "hostd-bench", version, max_term_width = 100)]
 pub(crate) struct Options {
-    /// What to measure [default: everything but tpcc, budget, growth, tables, mixed, outbox and live]
+    /// What to measure [default: everything but tpcc, budget, growth, tables, mixed, outbox, live and edit]
     pub(crate) scenarios: Vec<Scenario>,
 
     /// One short round, fewer repetitions; its ratios are rough
@@ -98,7 +98,7 @@ pub(crate) struct Options {
     #[arg(long)]
     pub(crate) script: bool,
 
-    /// transfer, tpcc: a second hostd binary, which takes turns with the first. In tpcc it replaces PostgreSQL
+    /// transfer, tpcc, edit: a second hostd binary, which takes turns with the first. In tpcc it replaces PostgreSQL
     #[arg(long, value_name = "FILE", conflicts_with = "backup")]
     pub(crate) baseline: Option<PathBuf>,
 
@@ -261,6 +261,8 @@ pub(crate) enum Scenario {
     Outbox,
     /// Live queries on one node: 10 000 subscribers, while 1 000 writes a second touch their queries
     Live,
+    /// hostd dev with TypeScript and Go: from saving a file to the first reply of the new version
+    Edit,
     /// SIGKILL of the leader until the next acknowledged write
     Failover,
     /// CPU and log of an idle cluster
@@ -354,6 +356,7 @@ impl Options {
                     | Scenario::Mixed
                     | Scenario::Outbox
                     | Scenario::Live
+                    | Scenario::Edit
             )
         } else {
             self.scenarios.contains(&scenario)
@@ -368,7 +371,9 @@ impl Options {
         );
         ensure!(
             self.wants(Scenario::Transfer)
-                || ((self.baseline.is_none() || self.wants(Scenario::Tpcc))
+                || ((self.baseline.is_none()
+                    || self.wants(Scenario::Tpcc)
+                    || self.wants(Scenario::Edit))
                     && self.chart.is_none()
                     && (!self.languages || self.wants(Scenario::Budget))
                     && !self.script

@@ -19,7 +19,7 @@ use crate::sample::Series;
 use crate::scenario::commands::{self, Rates};
 use crate::scenario::transfer::{self, Transfers};
 use crate::scenario::{
-    self, budget, failover, growth, idle, live, log, memory, mixed, outbox, tables, tpcc,
+    self, budget, edit, failover, growth, idle, live, log, memory, mixed, outbox, tables, tpcc,
 };
 use crate::system::clients::Generator;
 use crate::system::hostd::{Binaries, Hostd, NODES};
@@ -77,6 +77,7 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
     notes.extend(budget.first().map(|_| notes::budget()));
     let growth = growth(options, binaries, dir.path()).await?;
     let tables = tables(options, binaries, dir.path()).await?;
+    let edit = edit(options, binaries, dir.path()).await?;
     let mixed = mixed(options, binaries, dir.path()).await?;
     let (outbox, live) = applications(options, binaries, dir.path(), &mut notes).await?;
     let transfer_loads = transfers.as_ref().map_or(&[][..], |it| &it.loads);
@@ -104,6 +105,7 @@ pub(crate) async fn run(options: &Options) -> Result<Report> {
         budget,
         growth,
         tables,
+        edit,
         mixed,
         outbox,
         live,
@@ -363,6 +365,15 @@ async fn tables(
     let dir = own(base)?;
     let figures = Box::pin(tables::run(options, binaries, dir.path())).await;
     figures.context("tables")
+}
+
+async fn edit(options: &Options, binaries: Option<&Binaries>, base: &Path) -> Result<Vec<Figures>> {
+    let Some(binaries) = binaries.filter(|_| options.wants(Scenario::Edit)) else {
+        return Ok(Vec::new());
+    };
+    let dir = own(base)?;
+    let figures = Box::pin(edit::run(options, binaries, dir.path())).await;
+    figures.context("edit")
 }
 
 async fn mixed(

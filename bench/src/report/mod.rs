@@ -89,6 +89,9 @@ pub(crate) struct Report {
     /// Import, SQL and export.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) tables: Vec<Figures>,
+    /// The wait in `hostd dev`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) edit: Vec<Figures>,
     /// Everything together.
     pub(crate) mixed: Option<Mixed>,
     /// The outbox, and calls between plugins.
@@ -163,6 +166,7 @@ impl Report {
         section("Budget", budget::table(&self.budget));
         section("Growth", columns::table(&self.growth));
         section("Data tools", columns::table(&self.tables));
+        section("An edit in hostd dev", columns::table(&self.edit));
         if let Some(mixed) = &self.mixed {
             section("Everything together", stories::mixed(mixed));
             section("The same, interval by interval", stories::intervals(mixed));

@@ -3,6 +3,7 @@
 pub(crate) mod budget;
 pub(crate) mod clients;
 pub(crate) mod commands;
+pub(crate) mod edit;
 pub(crate) mod failover;
 pub(crate) mod follower;
 pub(crate) mod get;

@@ -31,7 +31,7 @@ const CHECKPOINT_WITHIN: Duration = Duration::from_mins(10);
 /// The programs and plugins to measure.
 #[derive(Clone, Debug)]
 pub(crate) struct Binaries {
-    hostd: PathBuf,
+    pub(crate) hostd: PathBuf,
     plugins: Vec<PathBuf>,
     flags: Vec<String>,
 }

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use tokio::process::Command;
 use tokio::time::timeout;
 
@@ -14,6 +14,10 @@ use crate::tool;
 
 /// Keeps `memset` and `memcpy` from `rep` instructions, which callgrind counts once for each byte.
 const TUNABLES: &str = "GLIBC_TUNABLES=glibc.cpu.x86_rep_stosb_threshold=0x40000000:glibc.cpu.x86_rep_movsb_threshold=0x40000000";
+
+/// A library that keeps signal handlers on their thread's stack. With an alternate stack, callgrind 3.19 can abort at a
+/// plugin's page fault, with a failed assertion in `post_signal`.
+const PRELOAD: &str = "int sigaltstack(const void *stack, void *old) { return 0; }\n";
 
 /// Profiles one process into a directory.
 pub(super) struct Callgrind {
@@ -28,6 +32,11 @@ impl Counter for Callgrind {
     fn new(dir: &Path) -> Result<Self> {
         let valgrind = tool::find("valgrind", &[])
             .context("valgrind is missing: `apt-get install valgrind` installs it")?;
+        fs::write(dir.join("preload.c"), PRELOAD)?;
+        let mut cc = std::process::Command::new("cc");
+        cc.args(["-shared", "-fPIC", "-o", "preload.so", "preload.c"]);
+        let status = cc.current_dir(dir).status().context("run cc")?;
+        ensure!(status.success(), "cc ended with {status}");
         Ok(Self {
             valgrind,
             dir: dir.to_owned(),
@@ -39,6 +48,7 @@ impl Counter for Callgrind {
         [
             "env",
             TUNABLES,
+            &format!("LD_PRELOAD={}/preload.so", self.dir.display()),
             &self.valgrind.display().to_string(),
             "--tool=callgrind",
             // A write to a protected page of a plugin is repeated after its fault, which needs all registers.
@@ -59,7 +69,6 @@ impl Counter for Callgrind {
         self.monitor(pid, "zero").await.map(drop)
     }
 
-    /// callgrind can abort at a page fault while it counts, and a new instance of a plugin has such faults.
     async fn pause(&mut self, pid: u32) -> Result<()> {
         self.monitor(pid, "instrumentation off").await.map(drop)
     }

@@ -75,7 +75,7 @@ trait Counter: Sized {
     async fn start(&mut self, pid: u32) -> Result<()> {
         self.take(pid, |_, _, _| {}).await
     }
-    /// Called between loads.
+    /// Lets the node run faster until the next start.
     async fn pause(&mut self, _pid: u32) -> Result<()> {
         Ok(())
     }
