@@ -1,0 +1,137 @@
+//! Measures how long an author waits in `hostd dev`, from saving a file to the first reply of the new version.
+//!
+//! The edit changes one word of a message in `bank`, and its length. The hostctl beside each hostd makes the project, so a
+//! baseline has its own SDK.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use cluster_tests::{Process, free_address};
+use tokio::time::{Instant, sleep};
+
+use crate::figures::Figures;
+use crate::median::median;
+use crate::options::Options;
+use crate::system::hostd::Binaries;
+use crate::system::resp::{Connection, RespReply};
+use crate::usage::Usage;
+use crate::{paths, tool};
+
+/// Each language, with the file that is edited.
+const LANGUAGES: [(&str, &str); 2] = [("TypeScript", "src/plugin.ts"), ("Go", "main.go")];
+
+/// A part of the reply for an unknown account.
+const MESSAGE: &str = "no account '";
+
+/// The first build installs packages, or compiles Go's standard library.
+const REPLY_WITHIN: Duration = Duration::from_mins(5);
+const CALL_EVERY: Duration = Duration::from_millis(20);
+
+/// After an activation, `hostd dev` lists the plugin's files.
+const PAUSE: Duration = Duration::from_millis(1_500);
+
+/// Returns a column for the baseline, if there is one, and one for hostd.
+pub(crate) async fn run(
+    options: &Options,
+    binaries: &Binaries,
+    dir: &Path,
+) -> Result<Vec<Figures>> {
+    let baseline = binaries.baseline(options)?;
+    let baseline = baseline.iter().map(|it| (it, Figures::new("baseline")));
+    let (systems, mut columns): (Vec<_>, Vec<_>) =
+        baseline.chain([(binaries, Figures::new("hostd"))]).unzip();
+    for (name, file) in LANGUAGES {
+        let language = name.to_lowercase();
+        let mut projects = Vec::new();
+        for (number, binaries) in systems.iter().enumerate() {
+            let dir = paths::sub(dir, &format!("{language}-{number}"))?;
+            projects.push(Project::start(binaries, &dir, &language, file).await?);
+        }
+        for round in 0..options.rounds() {
+            for project in &mut projects {
+                project.edit(round).await?;
+            }
+        }
+        for (project, column) in projects.into_iter().zip(&mut columns) {
+            column.add(format!("{name}: wait, s"), median(project.seconds));
+            column.add(format!("{name}: CPU time, s"), median(project.cpu_seconds));
+        }
+    }
+    Ok(columns)
+}
+
+/// A plugin in `hostd dev`, and the figures of its edits.
+struct Project {
+    dev: Process,
+    address: SocketAddr,
+    file: PathBuf,
+    source: String,
+    seconds: Vec<f64>,
+    cpu_seconds: Vec<f64>,
+}
+
+impl Project {
+    async fn start(binaries: &Binaries, dir: &Path, language: &str, file: &str) -> Result<Self> {
+        let plugin = dir.join("bank");
+        let mut new = tokio::process::Command::new(binaries.hostctl());
+        tool::run(new.args(["plugin", "new", "--lang", language]).arg(&plugin)).await?;
+        let example = format!("../guest-sdk/{language}/examples/bank/{file}");
+        let source = fs::read_to_string(paths::bench().join(example))?;
+        let file = plugin.join(file);
+        fs::write(&file, &source)?;
+
+        let address = free_address()?;
+        let mut dev = Command::new(&binaries.hostd);
+        dev.args(["dev", "--listen", &address.to_string(), "--plugin"]);
+        let mut project = Self {
+            dev: Process::start("hostd-dev", dev.arg(plugin), dir)?,
+            address,
+            file,
+            source,
+            seconds: Vec::new(),
+            cpu_seconds: Vec::new(),
+        };
+        project.wait_for(MESSAGE).await?;
+        sleep(PAUSE).await;
+        Ok(project)
+    }
+
+    async fn edit(&mut self, round: usize) -> Result<()> {
+        // With the process id, Go's build cache does not know the text from an earlier run.
+        let pid = self.dev.pid();
+        let message = format!("no account{pid}{} '", "s".repeat(round));
+        let (before, begun) = (Usage::of(&[pid])?, Instant::now());
+        fs::write(&self.file, self.source.replace(MESSAGE, &message))?;
+        self.wait_for(&message).await?;
+        self.seconds.push(begun.elapsed().as_secs_f64());
+        let used = Usage::of(&[pid])?.since(before);
+        self.cpu_seconds.push(used.cpu_seconds);
+        sleep(PAUSE).await;
+        Ok(())
+    }
+
+    async fn wait_for(&mut self, message: &str) -> Result<()> {
+        let deadline = Instant::now() + REPLY_WITHIN;
+        loop {
+            let reply = balance(self.address).await;
+            if matches!(&reply, Ok(RespReply::Error(text)) if text.contains(message)) {
+                return Ok(());
+            }
+            self.dev.check_running()?;
+            ensure!(
+                Instant::now() < deadline,
+                "the new version does not run within {REPLY_WITHIN:?}; the last reply is {reply:?}"
+            );
+            sleep(CALL_EVERY).await;
+        }
+    }
+}
+
+async fn balance(address: SocketAddr) -> Result<RespReply> {
+    let mut connection = Connection::open(address).await?;
+    connection.ask(&[b"balance", b"nobody"]).await
+}
