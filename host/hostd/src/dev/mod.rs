@@ -46,10 +46,10 @@ use triggers::Triggers;
 const DATA: &str = "target/hostd-dev";
 
 /// Time between two checks of the plugins' files.
-const POLL_EVERY: Duration = Duration::from_millis(250);
+const POLL_EVERY: Duration = Duration::from_millis(100);
 
 /// Delay between a change and its build: an editor writes several files, and may remove one before it writes it.
-const SETTLE: Duration = Duration::from_millis(100);
+const SETTLE: Duration = Duration::from_millis(50);
 
 /// Options of `hostd dev`.
 #[derive(Debug, Args)]
@@ -182,7 +182,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     crate::memory::resolve(&mut config)?;
     let copy = PrivateCopy::prepare(options.copy, &mut config.base)?;
 
-    let engine = Arc::new(crate::engine::open(&config, &data)?);
+    let engine = Arc::new(crate::engine::open(&config, &data)?.with_incremental_compilation());
     let credentials = environment::credentials(&config)?;
     let directory = DataDir::open(&config.data, config.node_id)?;
     refuse_interrupted(&directory)?;
@@ -320,9 +320,6 @@ async fn take_up(node: &Node, source: &Source, is_copy: bool) -> Option<Activate
             return None;
         }
     };
-    for warning in Plugin::warnings(&component) {
-        print::warning(source.path(), warning);
-    }
     let begun = Instant::now();
     let mut next = begun + PROGRESS_EVERY;
     let compiling = || {
@@ -340,9 +337,15 @@ async fn take_up(node: &Node, source: &Source, is_copy: bool) -> Option<Activate
     } else {
         "developer"
     };
-    let upgraded = node
-        .upgrade(principal, &component, options, compiling)
-        .await;
+    let upgrade = Box::pin(async {
+        for warning in Plugin::warnings(&component) {
+            print::warning(source.path(), warning);
+        }
+        node.upgrade(principal, &component, options, compiling)
+            .await
+    });
+    // The node compiles during the upload. The activation waits for that compilation, and reports its errors.
+    let (_, upgraded) = tokio::join!(node.replica.compile(&component), upgrade);
     let upgraded = upgraded.map(|reply| Activated::from(&reply));
     match &upgraded {
         Ok(activated) => print::taken_up(activated),

@@ -10,7 +10,10 @@ use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as 
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use wasmtime::Config;
 use wasmtime::component::Component;
+
+use super::incremental::{self, FunctionCache};
 
 /// How many files are kept, and their total size. The least recently used are removed. There is room for all plugins
 /// that a cluster can have, and for the versions that their state is being migrated to.
@@ -23,14 +26,30 @@ const FREE_SHARE: u64 = 10;
 /// From this size on, the log says that a component is compiled: a start or a snapshot may wait for it.
 const LARGE_BYTES: usize = 4 << 20;
 
+/// Smaller components compile quickly, and have no language runtime that is worth a file of functions.
+const INCREMENTAL_BYTES_MIN: usize = 1 << 20;
+
 /// The directory.
 pub(super) struct CodeCache {
     directory: PathBuf,
+    /// The engine's settings, if single functions are kept too.
+    incremental: Option<Config>,
 }
 
 impl CodeCache {
     pub(super) fn new(directory: PathBuf) -> Self {
-        Self { directory }
+        Self {
+            directory,
+            incremental: None,
+        }
+    }
+
+    /// The same directory with incremental compilation.
+    pub(super) fn incremental(&self, config: Config) -> Self {
+        Self {
+            directory: self.directory.clone(),
+            incremental: Some(config),
+        }
     }
 
     /// The compiled component, read or compiled and then written.
@@ -47,7 +66,12 @@ impl CodeCache {
             let bytes = binary.len();
             tracing::info!(bytes, "compiling a large plugin, which can take minutes");
         }
-        let component = Component::from_binary(engine, binary)?;
+        let component = match &self.incremental {
+            Some(config) if binary.len() >= INCREMENTAL_BYTES_MIN => {
+                self.compile_incrementally(engine, config, binary)?
+            }
+            _ => Component::from_binary(engine, binary)?,
+        };
         let code = component.serialize().map_err(io::Error::other);
         if let Err(error) = code.and_then(|code| self.write(&file, &code)) {
             let directory = self.directory.display();
@@ -56,7 +80,32 @@ impl CodeCache {
         Ok(component)
     }
 
+    fn compile_incrementally(
+        &self,
+        engine: &wasmtime::Engine,
+        config: &Config,
+        binary: &[u8],
+    ) -> wasmtime::Result<Component> {
+        let name = name(engine, incremental::imports(binary));
+        let file = self.directory.join(format!("functions-{name}"));
+        let functions = FunctionCache::decode(&self.read_verified(&file).unwrap_or_default());
+        let code = functions.compile(config.clone(), binary)?;
+        if let Some(encoded) = functions.encode() {
+            // The component is written next, and that reports a problem of the directory.
+            let _ = self.write(&file, &encoded);
+        }
+        load(engine, &code)
+    }
+
     fn read(&self, engine: &wasmtime::Engine, file: &Path) -> Option<Component> {
+        load(engine, &self.read_verified(file)?)
+            .inspect_err(|error| tracing::warn!(%error, "compiled code cannot be used"))
+            .ok()
+    }
+
+    /// The bytes as `write` wrote them: the digest tells damage, and nobody but this user can write into the file or the
+    /// directory. A process of this user needs no such file to run code.
+    fn read_verified(&self, file: &Path) -> Option<Vec<u8>> {
         let mut opened = File::open(file).ok()?;
         let metadata = opened.metadata().ok()?;
         if !metadata.is_file()
@@ -65,23 +114,16 @@ impl CodeCache {
         {
             return None;
         }
-        let mut bytes = Vec::with_capacity(metadata.len() as usize);
-        opened.read_to_end(&mut bytes).ok()?;
-        let (digest, code) = bytes.split_first_chunk::<{ blake3::OUT_LEN }>()?;
-        if blake3::hash(code) != *digest {
+        let (mut digest, mut code) = ([0; blake3::OUT_LEN], Vec::new());
+        opened.read_exact(&mut digest).ok()?;
+        opened.read_to_end(&mut code).ok()?;
+        if blake3::hash(&code) != digest {
             tracing::warn!(file = %file.display(), "compiled code is damaged, and is compiled anew");
             return None;
         }
-        // SAFETY: the bytes are as `write` wrote them: the digest tells damage, and nobody but this user can write into
-        // the file or the directory. A process of this user needs no such file to run code.
-        #[expect(unsafe_code, reason = "wasmtime cannot tell whether code is its own")]
-        let component = unsafe { Component::deserialize(engine, code) };
-        let component = component
-            .inspect_err(|error| tracing::warn!(%error, "compiled code cannot be used"))
-            .ok()?;
         // Marks the file as recently used. If this fails, it may be removed early and compiled again.
         let _ = opened.set_modified(SystemTime::now());
-        Some(component)
+        Some(code)
     }
 
     fn write(&self, file: &Path, code: &[u8]) -> io::Result<()> {
@@ -133,6 +175,13 @@ impl CodeCache {
         }
         Ok(())
     }
+}
+
+/// `code` must come from wasmtime, directly or through [`CodeCache::read_verified`].
+#[expect(unsafe_code, reason = "wasmtime cannot tell whether code is its own")]
+fn load(engine: &wasmtime::Engine, code: &[u8]) -> wasmtime::Result<Component> {
+    // SAFETY: both callers in this file pass such code, and cached functions are verified in the same way.
+    unsafe { Component::deserialize(engine, code) }
 }
 
 fn write_new(file: &Path, code: &[u8]) -> io::Result<()> {
@@ -197,6 +246,40 @@ mod tests {
         assert!(cache.read(&engine, &file).is_none());
         cache.component(&engine, COMPONENT).unwrap();
         assert_eq!(fs::read(&file).unwrap(), whole);
+    }
+
+    #[test]
+    fn incremental_compilation_reuses_functions_and_gives_the_code_of_a_node() {
+        let directory = tempfile::tempdir().unwrap();
+        let engine = crate::Engine::new().unwrap().wasmtime;
+        let config = crate::sandbox::engine::config().unwrap();
+        let cache = CodeCache::new(directory.path().join("compiled")).incremental(config);
+        let functions = cache
+            .directory
+            .join(format!("functions-{}", name(&engine, b"")));
+        let compile = |number: u32, padding: u8| {
+            let module = format!(
+                r#"(module (memory 1) (func (result i32) i32.const {number})
+                    (func (export "f") (result i32) call 0 i32.load))"#
+            );
+            let mut component = wasm_encoder::ComponentBuilder::default();
+            component.core_module_raw(None, &wat::parse_str(module).unwrap());
+            component.custom_section(&wasm_encoder::CustomSection {
+                name: "padding".into(),
+                data: vec![padding; INCREMENTAL_BYTES_MIN].into(),
+            });
+            let binary = component.finish();
+            let code = cache.component(&engine, &binary).unwrap().serialize();
+            let is_same = code.unwrap() == engine.precompile_component(&binary).unwrap();
+            assert!(is_same, "{number}");
+            fs::metadata(&functions).unwrap().ino()
+        };
+        // The file is replaced if a function was not in it.
+        let first = compile(1, 1);
+        assert_eq!(compile(1, 2), first);
+        assert_ne!(compile(1000, 2), first);
+        fs::write(&functions, [0; 100]).unwrap();
+        compile(1000, 3);
     }
 
     #[test]

@@ -116,6 +116,16 @@ impl Engine {
         }
     }
 
+    /// Also keeps single functions in the directory of [`Engine::keep_compiled`], so that an edited plugin compiles faster.
+    /// The code is the same. A first compilation takes more time and memory, so the nodes of a cluster do without.
+    #[must_use]
+    pub fn with_incremental_compilation(mut self) -> Self {
+        if let (Some(cache), Ok(config)) = (&mut self.code_cache, config()) {
+            *cache = Arc::new(cache.incremental(config));
+        }
+        self
+    }
+
     /// Keeps compiled code in `~/.cache/hostd`, for a program without a data directory. Without a home directory, or with a
     /// read-only one, it keeps none.
     #[must_use]

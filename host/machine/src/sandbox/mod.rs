@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `compile`, `compile_cost`, `inspect` | make a [`Plugin`] of a component, or say what is wrong with it |
 //! | `parts`, `shapes` | what follows from its declarations: what watchers see, and how it stores rows |
-//! | `engine`, `instruction_costs`, `compiled`, `code_cache` | wasmtime with the settings that all nodes share, and compiled code |
+//! | `engine`, `instruction_costs`, `compiled`, `code_cache`, `incremental` | wasmtime with the settings that all nodes share, and compiled code |
 //! | `instance`, `shared_buffer` | call a plugin, and pass small data through its memory |
 //! | `reset` | puts an instance back after each call |
 //! | `nested`, `target` | runs a command of another plugin inside the running one |
@@ -28,6 +28,7 @@ mod engine;
 pub(crate) mod errors;
 pub(crate) mod host;
 mod imports;
+mod incremental;
 mod inspect;
 mod instance;
 mod instance_pool;
