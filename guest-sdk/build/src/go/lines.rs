@@ -5,10 +5,11 @@
 
 use std::collections::HashMap;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use wasm_encoder::{BlockType, CodeSection, Encode as _, InstructionSink, Module, RawSection};
 use wasmparser::{BinaryReader, DataKind, FunctionBody, Operator, Parser, Payload, TypeRef};
 
+use super::constants::{Pool, Segment};
 use crate::source_lines::{Place, SourceLines};
 
 /// How the table begins since Go 1.20, with pointers of 8 bytes.
@@ -20,13 +21,18 @@ const FIRST_FUNCTION: i64 = 0x1000;
 /// Further loops of a function have the function's line. Each makes a jump check the fuel once more, and compiling slower.
 const LOOPS_MAX: usize = 6;
 
-/// Returns the module, with direct jumps and with checks of fuel where its lines need them, and the lines of the files of the
-/// Go module `own`.
+/// Returns the module, with direct jumps, a constant pool and checks of fuel where its lines need them, and the lines of the
+/// files of the Go module `own`.
 pub(super) fn find(module: &[u8], own: &str) -> Result<(Vec<u8>, SourceLines)> {
-    let memory = initial_memory(module)?;
+    let segments = segments(module)?;
+    let memory = initial_memory(&segments);
     let table = memory.windows(HEADER.len()).position(|it| it == HEADER);
     let table = table.context("this Go's table of lines has a format that hostd does not know")?;
-    let functions = Table(&memory[table..]).functions(&format!("{own}/"));
+    // Types and strings come before the table.
+    let read_only = segments.first().map_or(0, |first| first.0)..table;
+    let table = Table(&memory[table..]);
+    let mut pool = Pool::new(table.field(0).unwrap_or(0), read_only);
+    let functions = table.functions(&format!("{own}/"));
     let functions = functions.unwrap_or_default();
 
     let (mut out, mut lines) = (Module::new(), SourceLines::default());
@@ -45,15 +51,20 @@ pub(super) fn find(module: &[u8], own: &str) -> Result<(Vec<u8>, SourceLines)> {
             }
             Payload::CodeSectionEntry(body) => {
                 let number = code.len();
-                let mut body = match functions.iter().find(|function| function.number == number) {
-                    Some(function) => function.add(body, imported, &mut lines)?,
-                    None => body.as_bytes().to_vec(),
-                };
+                let mut body = pool.rewrite(body)?;
+                if let Some(function) = functions.iter().find(|it| it.number == number) {
+                    let pooled = FunctionBody::new(BinaryReader::new(&body, 0));
+                    body = function.add(&pooled, imported, &mut lines)?;
+                }
                 jumps += super::jumps::make_direct(&mut body)?;
                 code.raw(&body);
                 if code.len() == defined {
                     out.section(&code);
                 }
+            }
+            Payload::DataSection(_) => {
+                out.section(&pool.data(&segments));
+                continue;
             }
             _ => {}
         }
@@ -69,8 +80,9 @@ pub(super) fn find(module: &[u8], own: &str) -> Result<(Vec<u8>, SourceLines)> {
     Ok((out.finish(), lines))
 }
 
-fn initial_memory(module: &[u8]) -> Result<Vec<u8>> {
-    let mut memory = Vec::new();
+/// Go writes them in the order of their addresses.
+fn segments(module: &[u8]) -> Result<Vec<Segment<'_>>> {
+    let mut segments = Vec::new();
     for payload in Parser::new(0).parse_all(module) {
         let Payload::DataSection(section) = payload? else {
             continue;
@@ -80,13 +92,22 @@ fn initial_memory(module: &[u8]) -> Result<Vec<u8>> {
             if let DataKind::Active { offset_expr, .. } = segment.kind
                 && let Operator::I32Const { value } = offset_expr.get_operators_reader().read()?
             {
-                let range = value as usize..value as usize + segment.data.len();
-                memory.resize(memory.len().max(range.end), 0);
-                memory[range].copy_from_slice(segment.data);
+                segments.push((value as usize, segment.data));
+            } else {
+                bail!("this Go writes data in a way that hostd does not know");
             }
         }
     }
-    Ok(memory)
+    Ok(segments)
+}
+
+fn initial_memory(segments: &[Segment<'_>]) -> Vec<u8> {
+    let ends = segments.iter().map(|(address, data)| address + data.len());
+    let mut memory = vec![0; ends.max().unwrap_or(0)];
+    for &(address, data) in segments {
+        memory[address..][..data.len()].copy_from_slice(data);
+    }
+    memory
 }
 
 /// A function with code of the author.
@@ -219,7 +240,7 @@ struct Table<'a>(&'a [u8]);
 impl Table<'_> {
     /// The functions that have code from files with this prefix.
     fn functions(&self, prefix: &str) -> Option<Vec<Function>> {
-        let field = |number: usize| self.word(8 + 8 * number);
+        let field = |number| self.field(number);
         let (units, files, values, functions) = (field(4)?, field(5)?, field(6)?, field(7)?);
         let count = field(0)?;
         let mut own = Vec::new();
@@ -275,6 +296,11 @@ impl Table<'_> {
             let positions = u16::try_from(reader.read_var_u32().ok()?).ok()?;
             values.extend(std::iter::repeat_n(value, positions.into()));
         }
+    }
+
+    /// A field of the header. The first is the number of functions.
+    fn field(&self, number: usize) -> Option<usize> {
+        self.word(8 + 8 * number)
     }
 
     fn word(&self, at: usize) -> Option<usize> {

@@ -1,6 +1,7 @@
 //! Builds a plugin in Go, with an ordinary `go` and nothing else. It writes nothing into the plugin's directory.
 
 mod component;
+mod constants;
 pub(crate) mod inputs;
 mod jumps;
 mod lines;
