@@ -16,11 +16,14 @@ export function sourceLines(code, map) {
   const files = [];
   /** @type {Record<number, number[]>} */
   const joined = {};
+  /** @type {Record<string, boolean>} */
+  const isOfSdk = Object.create(null);
   const places = code.split("\n").flatMap((text, line) => {
     const entry = map.findEntry(line, Math.max(text.search(/\S/), 0));
     if (!("originalSource" in entry && entry.originalSource) || entry.generatedLine !== line) return [0, 0];
     const file = entry.originalSource;
-    if (/^(<stdin>|library:|missing:)/.test(file) || resolve(file).startsWith(join(SDK, "src/"))) return [0, 0];
+    isOfSdk[file] ??= /^(<stdin>|library:|missing:)/.test(file) || resolve(file).startsWith(join(SDK, "src/"));
+    if (isOfSdk[file]) return [0, 0];
     if (!files.includes(file)) files.push(file);
     let last = entry.originalLine;
     for (const { index } of file.includes("node_modules/") ? [] : text.matchAll(/[\w$]+/g)) {

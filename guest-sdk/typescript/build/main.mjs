@@ -5,6 +5,7 @@ import { existsSync } from "node:fs";
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import process from "node:process";
+import { setFlagsFromString } from "node:v8";
 
 import { BundleError, bundle } from "./bundle.mjs";
 import { storeDescription } from "./describe.mjs";
@@ -16,6 +17,9 @@ import { BuildError, checkTypes, requireInPlugin, tool } from "./tools.mjs";
 
 /** To collect garbage among so many objects takes about a quarter of a command's fuel. */
 const OBJECTS_MAX = 50_000;
+
+// Optimising the engine would take V8 as long as the rest of the build, and speeds up even a slow module by only a sixth.
+setFlagsFromString("--no-wasm-dynamic-tiering --no-wasm-tier-up");
 
 /** @param {string} work */
 async function snapshot(work) {

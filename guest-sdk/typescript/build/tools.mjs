@@ -54,6 +54,8 @@ export async function checkTypes() {
   }
   const directory = tool("typescript");
   const command = [join(directory, manifest(directory).bin.tsc), "--noEmit", "--pretty", "false"];
+  // Most of a full check is for the SDK's sources. The compiler compares contents, and ignores a damaged file.
+  command.push("--incremental", "--tsBuildInfoFile", "target/hostd.tsbuildinfo");
   await new Promise((done, fail) => {
     execFile(process.execPath, command, (error, stdout, stderr) => {
       if (!error) return done(undefined);
