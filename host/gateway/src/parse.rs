@@ -1,6 +1,7 @@
 //! Parses paths, queries and bodies: percent-encoding, and arguments in JSON. It must not know routes, nor what a
 //! command does.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use base64::Engine as _;
@@ -108,12 +109,12 @@ pub(crate) fn pairs(query: Option<&str>) -> impl Iterator<Item = (Vec<u8>, Vec<u
 }
 
 fn form_decoded(text: &str) -> Vec<u8> {
-    percent_decode_str(&text.replace('+', " ")).collect()
+    path_decoded(&text.replace('+', " "))
 }
 
 /// Decodes a part of a path. A `%` that two digits do not follow is an ordinary character.
 pub(crate) fn path_decoded(text: &str) -> Vec<u8> {
-    percent_decode_str(text).collect()
+    Cow::from(percent_decode_str(text)).into_owned()
 }
 
 /// Decodes a name in a path.

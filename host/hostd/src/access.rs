@@ -85,6 +85,10 @@ impl Logins {
         if password {
             return Some(Caller::new(DEFAULT_IDENTITY.into(), from));
         }
+        // Each request of an end user comes here first, and its token is long.
+        if policy.users.is_empty() {
+            return None;
+        }
         let secret = without_line_end(secret);
         // Secrets are random and long, so the time of this search tells nothing about them.
         let digest = *blake3::hash(secret.as_bytes()).as_bytes();

@@ -7,7 +7,6 @@ use std::time::Duration;
 use hostd_protocol::backoff::ExponentialBackoff;
 use jsonwebtoken::get_current_timestamp;
 use parking_lot::Mutex;
-use ring::digest::{SHA256, digest};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -266,9 +265,7 @@ impl Verified {
 }
 
 fn digest_of(text: &str) -> Digest {
-    let mut bytes = Digest::default();
-    bytes.copy_from_slice(digest(&SHA256, text.as_bytes()).as_ref());
-    bytes
+    blake3::hash(text.as_bytes()).into()
 }
 
 /// Loads the keys again and again. A problem is logged when it begins or changes.

@@ -46,7 +46,7 @@ impl Schema {
         word_of: Word<'_, V>,
     ) -> Result<Vec<ByteBuf>, Invalid> {
         let given = match_names(command, named)?;
-        let mut words: Vec<Vec<u8>> = Vec::new();
+        let mut words: Vec<Vec<u8>> = Vec::with_capacity(given.len());
         // Optional arguments that were left out since the last positional one.
         let mut skipped: Vec<&Argument> = Vec::new();
         let both_repeat = |a: &Given<V>, b: &Given<V>| {
@@ -60,6 +60,10 @@ impl Schema {
                 (Kind::Repeated, _) if argument.optional && value.is_none_or(is_empty) => continue,
                 (Kind::Repeated, _) => alternating(group, word_of)?,
                 (Kind::Required, None) => return Err(Invalid::missing(&argument.json_name())),
+                (Kind::Required, Some(value)) if skipped.is_empty() => {
+                    words.push(word(value)?);
+                    continue;
+                }
                 (Kind::Required, Some(value)) => vec![word(value)?],
                 (Kind::Optional, Some(value)) => {
                     vec![unambiguous(command, word(value)?).map_err(within)?]
@@ -171,7 +175,6 @@ fn match_names<'a, V: Named>(
     named: impl Iterator<Item = (&'a str, &'a V)>,
 ) -> Result<Vec<Given<'a, V>>, Invalid> {
     let arguments = command.arguments.iter();
-    let names: Vec<_> = arguments.clone().map(Argument::json_name).collect();
     let mut given: Vec<_> = arguments
         .map(|argument| Given {
             argument,
@@ -179,14 +182,20 @@ fn match_names<'a, V: Named>(
         })
         .collect();
     for (name, value) in named {
-        let normal = name.replace('-', "_");
-        let index = names.iter().position(|known| *known == normal);
+        let index = given
+            .iter()
+            .position(|it| is_same_name(&it.argument.name, name));
         let index = index.ok_or_else(|| Invalid::unknown(name, "argument"))?;
         if !value.is_absent() && given[index].value.replace(value).is_some() {
-            return Err(Invalid::new("is given twice").within(&normal));
+            return Err(Invalid::new("is given twice").within(&given[index].argument.json_name()));
         }
     }
     Ok(given)
+}
+
+fn is_same_name(one: &str, other: &str) -> bool {
+    let normal = |byte| if byte == b'-' { b'_' } else { byte };
+    one.len() == other.len() && one.bytes().map(normal).eq(other.bytes().map(normal))
 }
 
 /// Refuses a value of an optional positional argument that the guest would take for something else.

@@ -364,8 +364,8 @@ impl ConnectionPermit {
 
     /// The connection becomes idle, unless something else keeps it busy.
     pub(crate) fn mark_idle(&self) {
-        let since = self.load.connections.now();
-        self.state.change(|now| (now == AWAKE).then_some(since));
+        let since = || self.load.connections.now();
+        self.state.change(|now| (now == AWAKE).then(since));
     }
 
     /// Whether it is idle.

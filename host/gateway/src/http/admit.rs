@@ -1,24 +1,18 @@
-//! Middleware for all routes: refuses requests for which there is no memory, and adds the common response headers.
+//! Refuses requests for which there is no memory, and counts that of the others until the client has read the answer.
 
 use std::sync::Arc;
 
 use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::middleware::Next;
+use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use hyper::body::Body as _;
-use hyper::header::{CACHE_CONTROL, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::{StatusCode, Version};
 use parking_lot::Mutex;
 
 use super::body::CountedBody;
-use super::events::EventSource;
-use super::preconditions::Preconditions;
 use super::request::{Connection, Endless, HEADER_LIST_BYTES_MAX, RequestMemory};
-use super::sandbox::{APP, confine};
-use crate::Service;
-use crate::admission::FREE_BYTES;
-use crate::context::Shared;
+use crate::Limits;
+use crate::admission::{Backlog, BusyGuard, FREE_BYTES};
 use crate::refused::Refused;
 
 /// Routes that are answered under any load: health, status and metrics. Their answers are small.
@@ -27,92 +21,82 @@ const VITAL: [&str; 4] = ["/livez", "/readyz", "/metrics", "/v1/status"];
 /// What each header field counts besides its bytes (RFC 9113, section 6.5.2).
 const FIELD_BYTES: usize = 32;
 
-/// Admits a request if there is memory for it, and counts that memory until the client has read the answer. Every answer
-/// passes here, so this also adapts errors for an `EventSource`.
-pub(super) async fn admit<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    request: Request,
-    next: Next,
-) -> Response {
-    let source = EventSource::of(&request);
-    let is_of_plugin = request.uri().path().starts_with(APP);
-    let mut response = counted(&shared, request, next).await;
-    let headers = response.headers_mut();
-    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    if is_of_plugin {
-        confine(headers);
-    }
-    match source {
-        Some(source) => source.keep_trying(response),
-        None => response,
-    }
+/// A request for which there is memory.
+pub(super) struct Admission {
+    pub(super) memory: RequestMemory,
+    busy: BusyGuard,
+    unread: Arc<Backlog>,
+    is_vital: bool,
+    reads: bool,
 }
 
-async fn counted<S: Service>(shared: &Shared<S>, mut request: Request, next: Next) -> Response {
-    let Some(connection) = request.extensions().get::<Connection>() else {
-        return Refused::misunderstood().into_response();
-    };
-    let permit = Arc::clone(&connection.peer.permit);
-    let unread = Arc::clone(&connection.unread);
-    let is_vital = VITAL.contains(&request.uri().path());
-    if permit.is_over_limit() && !is_vital {
-        return Refused::overloaded().into_response();
+impl Admission {
+    pub(super) fn of(
+        limits: &Limits,
+        connection: &Connection,
+        request: &Request,
+    ) -> Result<Self, Refused> {
+        let permit = &connection.peer.permit;
+        let is_vital = VITAL.contains(&request.uri().path());
+        if permit.is_over_limit() && !is_vital {
+            return Err(Refused::overloaded());
+        }
+        // The connection was idle, and a new one has taken its place.
+        let busy = permit.keep().ok_or_else(Refused::overloaded)?;
+        if connection.unread.bytes() >= limits.backlog_bytes_max && !is_vital {
+            let message = format!(
+                "more than {} bytes of answers on this connection are unread; read them before you send more requests",
+                limits.backlog_bytes_max
+            );
+            return Err(Refused::new(
+                StatusCode::TOO_MANY_REQUESTS,
+                "overloaded",
+                message,
+            ));
+        }
+        let head = head_bytes(request);
+        let list = head + FIELD_BYTES * request.headers().len();
+        if request.version() == Version::HTTP_2 && list > HEADER_LIST_BYTES_MAX as usize {
+            let message = format!(
+                "the header fields are too large; the limit is {HEADER_LIST_BYTES_MAX} bytes, and these have {list}"
+            );
+            let status = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
+            return Err(Refused::new(status, "too_large", message));
+        }
+        let begun = if is_vital {
+            permit.begin_vital(head)
+        } else {
+            permit.begin(head).ok_or_else(Refused::overloaded)?
+        };
+        Ok(Self {
+            memory: RequestMemory(Arc::new(Mutex::new(begun))),
+            busy,
+            unread: Arc::clone(&connection.unread),
+            is_vital,
+            reads: request.method().is_safe(),
+        })
     }
-    // The connection was idle, and a new one has taken its place.
-    let Some(kept) = permit.keep() else {
-        return Refused::overloaded().into_response();
-    };
-    if unread.bytes() >= shared.limits.backlog_bytes_max && !is_vital {
-        let message = format!(
-            "more than {} bytes of answers on this connection are unread; read them before you send more requests",
-            shared.limits.backlog_bytes_max
-        );
-        return Refused::new(StatusCode::TOO_MANY_REQUESTS, "overloaded", message).into_response();
+
+    /// Counts the answer instead of the request: an unread answer uses memory just as a request does.
+    pub(super) fn count(self, response: Response) -> Response {
+        let waits = response.body().size_hint().lower();
+        let waits = usize::try_from(waits).unwrap_or(usize::MAX);
+        if !self.memory.0.lock().answer(waits) && waits > FREE_BYTES && !self.is_vital {
+            return no_room(self.reads).into_response();
+        }
+        // An endless answer is counted as a watch, and not as a request.
+        let is_endless = response.extensions().get::<Endless>().is_some();
+        let memory = (!is_endless).then_some(self.memory);
+        response.map(|body| {
+            Body::new(CountedBody::new(
+                body,
+                memory,
+                self.busy,
+                self.unread,
+                waits,
+            ))
+        })
     }
-    let head = head_bytes(&request);
-    let list = head + FIELD_BYTES * request.headers().len();
-    if request.version() == Version::HTTP_2 && list > HEADER_LIST_BYTES_MAX as usize {
-        let message = format!(
-            "the header fields are too large; the limit is {HEADER_LIST_BYTES_MAX} bytes, and these have {list}"
-        );
-        let status = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
-        return Refused::new(status, "too_large", message).into_response();
-    }
-    let begun = if is_vital {
-        Some(permit.begin_vital(head))
-    } else {
-        permit.begin(head)
-    };
-    let Some(memory) = begun.map(|begun| RequestMemory(Arc::new(Mutex::new(begun)))) else {
-        return Refused::overloaded().into_response();
-    };
-    request.extensions_mut().insert(memory.clone());
-    let reads = request.method().is_safe();
-    if reads {
-        // Nobody reads its body, and the received part would stay in memory until the answer is sent.
-        request = request.map(|_| Body::empty());
-    }
-    let mut response = match Preconditions::of(&request) {
-        Ok(preconditions) => preconditions.apply(next.run(request).await),
-        Err(refused) => refused.into_response(),
-    };
-    response
-        .headers_mut()
-        .entry(CACHE_CONTROL)
-        .or_insert(HeaderValue::from_static("private, no-cache"));
-    // An unread answer uses memory just as a request does.
-    let waits = response.body().size_hint().lower();
-    let waits = usize::try_from(waits).unwrap_or(usize::MAX);
-    if !memory.0.lock().answer(waits) && waits > FREE_BYTES && !is_vital {
-        return no_room(reads).into_response();
-    }
-    // An endless answer is counted as a watch, and not as a request.
-    let memory = response
-        .extensions()
-        .get::<Endless>()
-        .is_none()
-        .then_some(memory);
-    response.map(|body| Body::new(CountedBody::new(body, memory, kept, unread, waits)))
 }
 
 /// Bytes of a request before its body.

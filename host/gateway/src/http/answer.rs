@@ -1,6 +1,6 @@
 //! Builds JSON answers with their tags.
 
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use hyper::header::{CONTENT_TYPE, ETAG, HeaderName, HeaderValue};
 use serde::Serialize;
 
@@ -9,12 +9,24 @@ const REVISION: HeaderName = HeaderName::from_static("hostd-revision");
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
+/// The answer to a request that may write, which no cache keeps.
+pub(super) fn untagged(value: &impl Serialize) -> Response {
+    typed(encode(value), JSON)
+}
+
 /// A document, with a tag that changes when the document does.
 pub(super) fn document(value: &impl Serialize) -> Response {
+    tagged(encode(value), JSON)
+}
+
+fn encode(value: &impl Serialize) -> Vec<u8> {
     // This cannot fail, because only maps whose keys are not text would.
-    let body = serde_json::to_vec(value).unwrap_or_default();
-    let mut response = tagged(body);
-    response.headers_mut().insert(CONTENT_TYPE, JSON);
+    serde_json::to_vec(value).unwrap_or_default()
+}
+
+fn typed(body: Vec<u8>, kind: HeaderValue) -> Response {
+    let mut response = Response::new(body.into());
+    response.headers_mut().insert(CONTENT_TYPE, kind);
     response
 }
 
@@ -27,9 +39,9 @@ pub(super) fn read(value: &impl Serialize, revision: u64) -> Response {
 
 /// A body with its tag. The tag is a hash, so it is the same on every node, and stays the same until the answer
 /// changes.
-pub(super) fn tagged(body: Vec<u8>) -> Response {
+pub(super) fn tagged(body: Vec<u8>, kind: HeaderValue) -> Response {
     let tag = tag(&[&body]);
-    let mut response = body.into_response();
+    let mut response = typed(body, kind);
     if let Ok(tag) = HeaderValue::try_from(tag) {
         response.headers_mut().insert(ETAG, tag);
     }
@@ -42,8 +54,5 @@ pub(super) fn tag(parts: &[&[u8]]) -> String {
     for part in parts {
         hasher.update(part);
     }
-    format!(
-        "\"{}\"",
-        hostd_protocol::hex(&hasher.finalize().as_bytes()[..16])
-    )
+    ["\"", &hasher.finalize().to_hex()[..32], "\""].concat()
 }

@@ -5,23 +5,22 @@ mod response;
 use std::sync::Arc;
 
 use axum::body::Body;
-use axum::extract::{FromRequestParts as _, Request, State};
+use axum::extract::Request;
 use axum::response::{IntoResponse, Redirect, Response};
 use hostd_protocol::{Call, Consistency, Response as NodeResponse};
 use hostd_schema::route::{self, Matched, Unmatched};
 use hostd_schema::{Route, Schema};
 use hyper::StatusCode;
-use hyper::header::{ALLOW, CONTENT_ENCODING};
+use hyper::header::CONTENT_ENCODING;
 use hyper::http::request::Parts;
 
 use super::calls::once;
 use super::client::HttpClient;
 use super::refused::other_method;
-use super::request::RequestMemory;
+use super::request::RequestContext;
 use super::sandbox::{self, APP};
 use super::{body, identity, signature};
 use crate::call::named::with_field;
-use crate::context::Shared;
 use crate::parse::TIMEOUT_MS;
 use crate::refused::Refused;
 use crate::shown::word;
@@ -32,7 +31,7 @@ const LISTED_MAX: usize = 16;
 
 /// Any method. The client is identified here, because a signed route needs no login.
 pub(super) async fn serve<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
+    mut context: RequestContext<S>,
     request: Request,
 ) -> Result<Response, Refused> {
     let (mut parts, body) = request.into_parts();
@@ -48,6 +47,7 @@ pub(super) async fn serve<S: Service>(
             .unwrap_or_default();
         return Ok(Redirect::temporary(&format!("./{plugin}/{query}")).into_response());
     }
+    let shared = Arc::clone(&context.shared);
     let (service, is_safe) = (&shared.service, parts.method.is_safe());
     // A write cannot be repeated if its route turns out to be that of an older version.
     let caught_up = if is_safe {
@@ -59,11 +59,10 @@ pub(super) async fn serve<S: Service>(
     let found = schema
         .as_ref()
         .and_then(|it| it.find_route(parts.method.as_str(), path).ok());
-    let body = receive(&shared, &mut parts, body, found.map(|it| it.route)).await?;
+    let body = receive(&mut context, &mut parts, body, found.map(|it| it.route)).await?;
     caught_up?;
-    let client = HttpClient::from_request_parts(&mut parts, &shared).await;
     let exchange = Exchange {
-        client: client.map_err(|_| Refused::misunderstood())?,
+        client: context.try_into()?,
         parts,
         plugin,
         path,
@@ -103,14 +102,14 @@ pub(super) async fn serve<S: Service>(
 
 /// Gives the request its caller, by its login or its signature, and reads its body.
 async fn receive<S: Service>(
-    shared: &Shared<S>,
+    context: &mut RequestContext<S>,
     parts: &mut Parts,
     body: Body,
     route: Option<&Route>,
 ) -> Result<bytes::Bytes, Refused> {
     let signed = route.and_then(|route| route.signature.as_ref());
     if signed.is_none() {
-        identity::add_identity(shared, parts).await?;
+        identity::add_identity(context, parts).await?;
     }
     let Some(route) = route else {
         return Ok(bytes::Bytes::new());
@@ -125,14 +124,9 @@ async fn receive<S: Service>(
             message,
         ));
     }
-    let memory = parts
-        .extensions
-        .get::<RequestMemory>()
-        .ok_or_else(Refused::misunderstood)?;
-    let body = body::read(body, &shared.limits, memory).await?;
+    let body = body::read(body, &context.shared.limits, &context.memory).await?;
     if let Some(signed) = signed {
-        let caller = signature::verify(shared, signed, parts, &body).await?;
-        parts.extensions.insert(caller);
+        context.caller = Some(signature::verify(context, signed, parts, &body).await?);
     }
     Ok(body)
 }
@@ -161,8 +155,7 @@ impl<S: Service> Exchange<'_, S> {
         match schema.map(|schema| (schema, schema.find_route(method.as_str(), self.path))) {
             Some((schema, Ok(matched))) => self.call(schema, &matched).await,
             Some((_, Err(Unmatched::Method(methods)))) => {
-                let response = other_method(method.clone()).await;
-                Ok(([(ALLOW, methods.join(","))], response).into_response())
+                Ok(other_method(method, &methods.join(",")))
             }
             _ => Err(self.unknown(schema).await),
         }
@@ -217,7 +210,7 @@ impl<S: Service> Exchange<'_, S> {
             let message = "the command has run, but its answer is withheld: it redirects to hostd's own routes or to another plugin";
             return Err(Refused::new(StatusCode::BAD_GATEWAY, "fault", message));
         }
-        response::of(answer, parts)
+        response::of(answer, parts, &self.client.caller)
     }
 
     /// The error for a path without a route. Only a client that may list commands learns what there is.

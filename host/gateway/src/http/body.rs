@@ -1,11 +1,12 @@
 //! Reads request bodies within limits, and sends answers in pieces.
 
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
+use futures_util::FutureExt as _;
 use http_body_util::BodyExt as _;
 use hyper::StatusCode;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
@@ -21,7 +22,7 @@ const PIECE_BYTES: usize = 16 << 10;
 
 /// Reads a request's whole body.
 pub(super) async fn read(
-    body: Body,
+    mut body: Body,
     limits: &Limits,
     memory: &RequestMemory,
 ) -> Result<Bytes, Refused> {
@@ -36,21 +37,22 @@ pub(super) async fn read(
     if announced > max as u64 {
         return Err(too_large(announced));
     }
-    let rest = memory.rest();
-    let mut body = pin!(body);
+    // A small body arrives with its head, and then needs no backlog.
+    let mut backlog = None;
     let mut whole = BytesMut::new();
     loop {
-        // One byte more than has arrived: the node waits for the client until the body is complete.
-        rest.set(whole.len() + 1, 0);
-        let frame = tokio::select! {
-            frame = body.frame() => frame,
-            () = rest.given_up() => {
-                let message = "the body arrived too slowly: at least 1 KiB a second must arrive";
-                return Err(Refused::new(
-                    StatusCode::REQUEST_TIMEOUT,
-                    "timeout",
-                    message,
-                ));
+        let frame = if let Some(frame) = body.frame().now_or_never() {
+            frame
+        } else {
+            let rest = backlog.get_or_insert_with(|| memory.rest());
+            // One byte more than has arrived: the node waits for the client until the body is complete.
+            rest.set(whole.len() + 1, 0);
+            tokio::select! {
+                frame = body.frame() => frame,
+                () = rest.given_up() => {
+                    let message = "the body arrived too slowly: at least 1 KiB a second must arrive";
+                    return Err(Refused::new(StatusCode::REQUEST_TIMEOUT, "timeout", message));
+                }
             }
         };
         let frame = match frame {
@@ -70,7 +72,9 @@ pub(super) async fn read(
         if !memory.add(piece.len()) {
             return Err(Refused::overloaded());
         }
-        rest.set(whole.len() + 1, piece.len());
+        if let Some(rest) = &backlog {
+            rest.set(whole.len() + 1, piece.len());
+        }
         whole.extend_from_slice(&piece);
     }
 }

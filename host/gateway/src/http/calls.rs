@@ -1,6 +1,5 @@
 //! `/v1/call/{plugin}/{command}`: calls a plugin's command.
 
-use axum::Json;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use hostd_protocol::json::of_reply;
@@ -51,7 +50,7 @@ pub(super) async fn call<S: Service>(
         _ if body.is_empty() => {}
         BodyKind::Arguments if named::is_object(&body) => {
             let reply = client.call_named(call, &body).await?;
-            return Ok(Json(reply).into_response());
+            return Ok(answer::untagged(&reply));
         }
         BodyKind::Arguments => call
             .arguments
@@ -67,7 +66,7 @@ pub(super) async fn call<S: Service>(
         }
     }
     let reply = client.call(call).await?;
-    Ok(Json(of_reply(&reply)).into_response())
+    Ok(answer::untagged(&of_reply(&reply)))
 }
 
 /// Any other method. Which ones are allowed depends on the command.
@@ -83,8 +82,7 @@ pub(super) async fn other<S: Service>(
         .flat_map(|known| &known.commands)
         .any(|known| known.name.eq_ignore_ascii_case(&command) && known.access == Access::Read);
     let methods = if reads { "GET,HEAD,POST" } else { "POST" };
-    let response = other_method(request.method().clone()).await;
-    Ok(([(ALLOW, methods)], response).into_response())
+    Ok(other_method(request.method(), methods))
 }
 
 /// The call that the path names after `route`.
@@ -141,9 +139,9 @@ impl BodyKind {
         let essence = kind
             .and_then(|kind| kind.split(';').next())
             .unwrap_or_default();
-        match essence.trim().to_ascii_lowercase().as_str() {
-            "application/json" => Self::Arguments,
-            "application/x-www-form-urlencoded" => Self::Form,
+        match essence.trim() {
+            it if it.eq_ignore_ascii_case("application/json") => Self::Arguments,
+            it if it.eq_ignore_ascii_case("application/x-www-form-urlencoded") => Self::Form,
             _ => Self::Bytes,
         }
     }

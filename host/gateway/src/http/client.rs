@@ -2,15 +2,12 @@
 
 use std::sync::Arc;
 
-use axum::extract::rejection::ExtensionRejection;
-use axum::extract::{Extension, FromRequestParts};
 use bytes::Bytes;
 use hostd_protocol::{Call, PluginDescription, Reply, Request, Response};
-use hyper::http::request::Parts;
 use serde_json::Value;
 
 use super::body;
-use super::request::RequestMemory;
+use super::request::{RequestContext, RequestMemory};
 use crate::admission::ConnectionPermit;
 use crate::call::named::{self, Typed};
 use crate::call::{Client, IfBlocking};
@@ -22,23 +19,18 @@ use crate::{Caller, Mode, Service};
 /// A client that is admitted and identified, for one request.
 pub(super) struct HttpClient<S> {
     pub(super) shared: Arc<Shared<S>>,
-    caller: Caller,
+    pub(super) caller: Caller,
     pub(super) memory: RequestMemory,
 }
 
-impl<S: Service> FromRequestParts<Arc<Shared<S>>> for HttpClient<S> {
-    type Rejection = ExtensionRejection;
+impl<S> TryFrom<RequestContext<S>> for HttpClient<S> {
+    type Error = Refused;
 
-    async fn from_request_parts(
-        parts: &mut Parts,
-        shared: &Arc<Shared<S>>,
-    ) -> Result<Self, Self::Rejection> {
-        let Extension(caller) = Extension::from_request_parts(parts, shared).await?;
-        let Extension(memory) = Extension::from_request_parts(parts, shared).await?;
+    fn try_from(context: RequestContext<S>) -> Result<Self, Refused> {
         Ok(Self {
-            shared: Arc::clone(shared),
-            caller,
-            memory,
+            caller: context.caller.ok_or_else(Refused::misunderstood)?,
+            shared: context.shared,
+            memory: context.memory,
         })
     }
 }

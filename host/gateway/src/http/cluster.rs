@@ -41,7 +41,10 @@ pub(super) fn routes<S: Service>() -> Vec<Route<S>> {
 }
 
 /// `GET /v1/status`: a row for each member.
-async fn status<S: Service>(client: HttpClient<S>) -> Result<Response, Refused> {
+async fn status<S: Service>(
+    client: HttpClient<S>,
+    _: axum::extract::Request,
+) -> Result<Response, Refused> {
     let asked = NodeRequest::Status { all: true };
     let NodeResponse::Status(rows) = client.ask(asked).await? else {
         return Err(Refused::misunderstood());
@@ -64,7 +67,10 @@ async fn status<S: Service>(client: HttpClient<S>) -> Result<Response, Refused> 
 }
 
 /// `GET /v1/commands`: the commands of all plugins.
-async fn commands<S: Service>(client: HttpClient<S>) -> Result<Response, Refused> {
+async fn commands<S: Service>(
+    client: HttpClient<S>,
+    _: axum::extract::Request,
+) -> Result<Response, Refused> {
     let plugins = client.commands().await?;
     let commands = plugins.iter().flat_map(|plugin| {
         plugin.commands.iter().map(|command| {
@@ -77,7 +83,10 @@ async fn commands<S: Service>(client: HttpClient<S>) -> Result<Response, Refused
 }
 
 /// `GET /v1/plugins`: each plugin with its versions, and the limits.
-async fn plugins<S: Service>(client: HttpClient<S>) -> Result<Response, Refused> {
+async fn plugins<S: Service>(
+    client: HttpClient<S>,
+    _: axum::extract::Request,
+) -> Result<Response, Refused> {
     match client.ask(NodeRequest::Plugins).await? {
         NodeResponse::Plugins(plugins, limits) => {
             let plugins: Vec<_> = plugins.iter().map(of_plugin).collect();

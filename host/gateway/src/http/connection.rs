@@ -1,31 +1,34 @@
 //! Serves one connection in HTTP/1.1 or HTTP/2, depending on its first bytes.
 
+use std::convert::Infallible;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use axum::Router;
+use axum::body::Body;
+use axum::response::Response;
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, FutureExt as _};
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
-use hyper_util::service::TowerToHyperService;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep};
 use tracing::debug;
 
+use super::forwarded;
 use super::leftover::Received;
 use super::request::{Connection, HEADER_LIST_BYTES_MAX, HEADERS_MAX, Upgrade};
+use super::router::Router;
 use super::unreadable::Explanation;
-use super::{forwarded, router};
 use crate::admission::{Backlog, ConnectionPermit};
 use crate::context::Shared;
+use crate::seldom::Seldom;
 use crate::tcp_client::{Io, TcpClient};
 use crate::{Limits, Proxies, Service};
 
@@ -42,17 +45,23 @@ const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
 /// A stream as hyper has it.
 type Wrapped = TokioIo<Paced<Box<dyn Io>>>;
 
+/// [`Router::answer`] of any service.
+type Answer = dyn Fn(Arc<Connection>, Request<Body>) -> BoxFuture<'static, Response> + Send + Sync;
+
 /// Serves HTTP connections. Cloning is cheap.
 #[derive(Clone)]
 pub(crate) struct Frontend {
-    router: TowerToHyperService<Router>,
+    answer: Arc<Answer>,
     proxies: Arc<Proxies>,
 }
 
 impl Frontend {
     pub(crate) fn new<S: Service>(shared: &Arc<Shared<S>>) -> Self {
+        let router = Arc::new(Router::new(Arc::clone(shared)));
         Self {
-            router: TowerToHyperService::new(router::router(shared.clone())),
+            answer: Arc::new(move |connection, request| {
+                Arc::clone(&router).answer(connection, request)
+            }),
             proxies: Arc::clone(&shared.proxies),
         }
     }
@@ -105,25 +114,26 @@ impl Frontend {
             limits.header_timeout = limits.idle_timeout;
         }
         let (from, unread) = (connection.peer.from, Arc::clone(&connection.unread));
-        let mut stalled = pin!(unread.given_up());
+        let mut stalled = Seldom::new(unread.given_up());
         let stream = Paced::new(stream, &limits, &connection.peer.permit);
         let stream: Wrapped = TokioIo::new(stream);
+        let connection = Arc::new(connection);
         let requests = hyper::service::service_fn(move |request: Request<Incoming>| {
-            let mut request = Received::of(request);
-            let mut connection = connection.clone();
-            forwarded::find_client(&self.proxies, &request, &mut connection.peer);
+            let mut request = Received::of(request).map(Body::new);
+            let mut connection = Arc::clone(&connection);
+            forwarded::find_client(&self.proxies, &request, &mut connection);
             if let Some(target) = forwarded::without_prefix(&self.proxies, request.uri()) {
                 *request.uri_mut() = target;
             }
-            request.extensions_mut().insert(connection);
-            hyper::service::Service::call(&self.router, request)
+            (self.answer)(connection, request).map(Ok::<_, Infallible>)
         });
         let builder = builder(&limits);
         let mut served = pin!(builder.serve_connection_with_upgrades(stream, requests));
         let ended = tokio::select! {
+            biased;
+            () = &mut stalled => return debug!(%from, "HTTP connection closed: the client did not read its answers"),
+            _ = Seldom::new(stop.wait_for(|stop| *stop)) => None,
             ended = served.as_mut() => Some(ended),
-            () = stalled.as_mut() => return debug!(%from, "HTTP connection closed: the client did not read its answers"),
-            _ = stop.wait_for(|stop| *stop) => None,
         };
         let ended = if let Some(ended) = ended {
             ended
@@ -170,7 +180,9 @@ struct Paced<T> {
     idle_timeout: Duration,
     /// Not empty while the socket accepts no bytes, be it the end of an answer or frames of HTTP/2 itself.
     untaken: Backlog,
-    idle: Pin<Box<Sleep>>,
+    /// When bytes last arrived. The timer `idle` is moved only when it fires.
+    heard: Instant,
+    idle: Seldom<Sleep>,
     explanation: Explanation,
 }
 
@@ -181,7 +193,8 @@ impl<T> Paced<T> {
             permit: Arc::clone(permit),
             idle_timeout: limits.idle_timeout,
             untaken: Backlog::new(permit),
-            idle: Box::pin(sleep(limits.idle_timeout)),
+            heard: Instant::now(),
+            idle: Seldom::new(sleep(limits.idle_timeout)),
             explanation: Explanation::new(limits.line_bytes_max),
         }
     }
@@ -211,20 +224,23 @@ impl<T: AsyncRead + Unpin> AsyncRead for Paced<T> {
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let read = Pin::new(&mut self.stream).poll_read(context, into);
-        let next = Instant::now() + self.idle_timeout;
         if read.is_ready() {
-            self.idle.as_mut().reset(next);
+            self.heard = Instant::now();
             if !self.permit.mark_busy() {
                 return Poll::Ready(Err(late("a new connection took its place")));
             }
             return read;
         }
         self.permit.mark_idle();
-        while self.idle.as_mut().poll(context).is_ready() {
-            if self.permit.is_idle() {
-                return Poll::Ready(Err(late("the client sent no request for too long")));
+        while self.idle.poll_unpin(context).is_ready() {
+            let mut left = self.idle_timeout.saturating_sub(self.heard.elapsed());
+            if left.is_zero() {
+                if self.permit.is_idle() {
+                    return Poll::Ready(Err(late("the client sent no request for too long")));
+                }
+                left = self.idle_timeout;
             }
-            self.idle.as_mut().reset(next);
+            self.idle = Seldom::new(sleep(left));
         }
         Poll::Pending
     }

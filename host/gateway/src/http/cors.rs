@@ -1,11 +1,8 @@
-//! Middleware that lets the pages of the origins in `--cors` read answers (Fetch, section 3.3 "CORS protocol").
+//! Lets the pages of the origins in `--cors` read answers (Fetch, section 3.3 "CORS protocol").
 //!
 //! No answer has `Access-Control-Allow-Credentials`: such a page brings its own secret, see [`identity`](super::identity).
 
-use std::sync::Arc;
-
-use axum::extract::{Request, State};
-use axum::middleware::Next;
+use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use hyper::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
@@ -23,37 +20,49 @@ pub(super) fn listed<'a>(origins: &[Origin], headers: &'a HeaderMap) -> Option<&
     headers.get(ORIGIN).filter(is_listed)
 }
 
-/// Answers preflight requests, which have no login, and adds the CORS headers to other answers.
-pub(super) async fn share(
-    State(origins): State<Arc<[Origin]>>,
-    request: Request,
-    next: Next,
-) -> Response {
-    let origin = listed(&origins, request.headers()).cloned();
-    let is_preflight = request.method() == Method::OPTIONS
-        && request
-            .headers()
-            .contains_key(ACCESS_CONTROL_REQUEST_METHOD);
-    // The routes of plugins have headers of their own, in both directions.
-    let is_of_plugin = request.uri().path().starts_with(APP);
-    let mut response = if is_preflight && origin.is_some() {
-        let asked = request.headers().get(ACCESS_CONTROL_REQUEST_HEADERS);
-        preflight(asked.filter(|_| is_of_plugin))
-    } else {
-        next.run(request).await
-    };
-    let headers = response.headers_mut();
-    headers.append(VARY, HeaderValue::from_static("Origin"));
-    if let Some(origin) = origin {
-        headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-        let exposed = HeaderValue::from_static(if is_of_plugin {
-            "*"
-        } else {
-            "ETag, Hostd-Revision, Retry-After, Hostd-Reach"
-        });
-        headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
+/// What the CORS headers of an answer depend on.
+pub(super) struct Cors {
+    /// The request's origin, if it is listed.
+    origin: Option<HeaderValue>,
+    /// The routes of plugins have headers of their own, in both directions.
+    is_of_plugin: bool,
+}
+
+impl Cors {
+    /// `None` if there are no `origins`.
+    pub(super) fn of(origins: &[Origin], request: &Request) -> Option<Self> {
+        (!origins.is_empty()).then(|| Self {
+            origin: listed(origins, request.headers()).cloned(),
+            is_of_plugin: request.uri().path().starts_with(APP),
+        })
     }
-    response
+
+    /// Answers a preflight request, which has no login.
+    pub(super) fn preflight(&self, request: &Request) -> Option<Response> {
+        let headers = request.headers();
+        let is_preflight = request.method() == Method::OPTIONS
+            && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD);
+        (is_preflight && self.origin.is_some()).then(|| {
+            let asked = headers.get(ACCESS_CONTROL_REQUEST_HEADERS);
+            let mut response = preflight(asked.filter(|_| self.is_of_plugin));
+            self.share(response.headers_mut());
+            response
+        })
+    }
+
+    /// Adds the CORS headers to an answer.
+    pub(super) fn share(&self, headers: &mut HeaderMap) {
+        headers.append(VARY, HeaderValue::from_static("Origin"));
+        if let Some(origin) = &self.origin {
+            headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
+            let exposed = HeaderValue::from_static(if self.is_of_plugin {
+                "*"
+            } else {
+                "ETag, Hostd-Revision, Retry-After, Hostd-Reach"
+            });
+            headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
+        }
+    }
 }
 
 fn preflight(asked: Option<&HeaderValue>) -> Response {

@@ -2,13 +2,12 @@
 //! outbox. It is a client like any other, of the JSON routes and the WebSocket. It loads nothing from other servers,
 //! and its security policy forbids it to.
 
-use axum::response::{IntoResponse, Response};
-use hyper::Uri;
-use hyper::header::{
-    CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderName, HeaderValue, REFERRER_POLICY,
-};
+use axum::extract::Request;
+use axum::response::Response;
+use hyper::header::{CONTENT_SECURITY_POLICY, HeaderName, HeaderValue, REFERRER_POLICY};
 
 use super::answer;
+use super::request::RequestContext;
 use crate::refused::Refused;
 
 const PAGE: &str = include_str!("dashboard/page.html");
@@ -77,7 +76,7 @@ const OPENER_POLICY: HeaderName = HeaderName::from_static("cross-origin-opener-p
 /// A page that opens the dashboard cannot reach into it, even if it has the same origin.
 const NO_OPENER: HeaderValue = HeaderValue::from_static("noopener-allow-popups");
 
-pub(super) async fn page() -> Response {
+pub(super) async fn page<S>(_: RequestContext<S>, _: Request) -> Response {
     let mut page = typed(PAGE, "text/html; charset=utf-8");
     let headers = page.headers_mut();
     headers.insert(CONTENT_SECURITY_POLICY, POLICY);
@@ -87,8 +86,8 @@ pub(super) async fn page() -> Response {
 }
 
 /// `GET /dashboard/{file}`.
-pub(super) async fn file(uri: Uri) -> Result<Response, Refused> {
-    let asked = uri.path().strip_prefix("/dashboard/");
+pub(super) async fn file<S>(_: RequestContext<S>, request: Request) -> Result<Response, Refused> {
+    let asked = request.uri().path().strip_prefix("/dashboard/");
     match FILES.iter().find(|(name, _)| Some(*name) == asked) {
         Some(("style.css", text)) => Ok(typed(text, "text/css; charset=utf-8")),
         Some((_, text)) => Ok(typed(text, "text/javascript; charset=utf-8")),
@@ -97,5 +96,5 @@ pub(super) async fn file(uri: Uri) -> Result<Response, Refused> {
 }
 
 fn typed(text: &'static str, kind: &'static str) -> Response {
-    ([(CONTENT_TYPE, kind)], answer::tagged(text.into())).into_response()
+    answer::tagged(text.into(), HeaderValue::from_static(kind))
 }

@@ -1,19 +1,27 @@
 //! Requests that come through a reverse proxy: finds their client, and removes the path prefix before they are routed.
 
-use axum::response::Redirect;
-use hyper::header::{HeaderName, HeaderValue};
-use hyper::{Request, Uri, Version};
+use std::sync::Arc;
 
+use axum::response::{IntoResponse as _, Redirect, Response};
+use hyper::header::{HeaderName, HeaderValue};
+use hyper::{Method, Request, Uri, Version};
+
+use super::refused::other_method;
+use super::request::Connection;
 use crate::Proxies;
-use crate::tcp_client::TcpClient;
 
 /// The only header whose addresses are believed. A proxy passes on those that it does not set, as the client wrote them.
 const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 
-/// Notes in `peer` whether this request was forwarded, and for whom.
-pub(super) fn find_client<B>(proxies: &Proxies, request: &Request<B>, peer: &mut TcpClient) {
+/// Notes in a copy of `connection` whether this request was forwarded, and for whom.
+pub(super) fn find_client<B>(
+    proxies: &Proxies,
+    request: &Request<B>,
+    connection: &mut Arc<Connection>,
+) {
     let headers = request.headers();
     if headers.keys().any(shows_forwarding) {
+        let peer = &mut Arc::make_mut(connection).peer;
         let lines = headers.get_all(X_FORWARDED_FOR).into_iter();
         let client = proxies.client_address(peer.from, lines.map(HeaderValue::as_bytes));
         peer.forward_for(client, request.version() < Version::HTTP_2);
@@ -43,9 +51,17 @@ pub(super) fn without_prefix(proxies: &Proxies, target: &Uri) -> Option<Uri> {
 }
 
 /// `GET /PREFIX`: the dashboard's relative links need a slash after it. Without a host, the answer suits any proxy.
-pub(super) async fn add_slash(target: Uri) -> Redirect {
-    Redirect::temporary(&match target.query() {
-        Some(query) => format!("{}/?{query}", target.path()),
-        None => format!("{}/", target.path()),
-    })
+pub(super) fn add_slash<B>(proxies: &Proxies, request: &Request<B>) -> Option<Response> {
+    let path = request.uri().path();
+    if path.is_empty() || proxies.prefix_of(path) != path {
+        return None;
+    }
+    if !matches!(*request.method(), Method::GET | Method::HEAD) {
+        return Some(other_method(request.method(), "GET,HEAD"));
+    }
+    let target = match request.uri().query() {
+        Some(query) => format!("{path}/?{query}"),
+        None => format!("{path}/"),
+    };
+    Some(Redirect::temporary(&target).into_response())
 }

@@ -1,14 +1,13 @@
 //! Health checks for load balancers and service managers.
 
 use std::fmt::Write as _;
-use std::sync::Arc;
 
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use hostd_protocol::text::one_line;
 use hyper::{StatusCode, Uri};
 
-use crate::context::Shared;
+use super::request::RequestContext;
 use crate::parse::pairs;
 use crate::{Check, Proxies, Service};
 
@@ -17,13 +16,13 @@ use crate::{Check, Proxies, Service};
 const WARNINGS: [&str; 3] = ["certificate", "disk", "jwt-keys"];
 
 /// `GET /livez`: whether the process runs. A node exits on any fault, so every answer means that it is alive.
-pub(super) async fn live() -> &'static str {
+pub(super) async fn live<S>(_: RequestContext<S>, _: Request) -> &'static str {
     "ok\n"
 }
 
 /// `GET /readyz[?verbose]`: whether this node can serve clients, in the format of etcd and Kubernetes.
 pub(super) async fn ready<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
+    RequestContext { shared, .. }: RequestContext<S>,
     request: Request,
 ) -> Response {
     let verbose = pairs(request.uri().query()).any(|(name, _)| name == b"verbose");

@@ -15,30 +15,25 @@
 //! other foreign page, such as a sandboxed one of a plugin, embeds an answer or asks for a plugin's route.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
-use std::sync::Arc;
 
-use axum::extract::{Request, State};
-use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hostd_pki::ServerNames;
 use hostd_protocol::CallError;
-use hyper::header::{
-    AUTHORIZATION, HOST, HeaderMap, HeaderName, HeaderValue, ORIGIN, REFERER, WWW_AUTHENTICATE,
-};
+use hyper::Version;
+use hyper::header::{AUTHORIZATION, HOST, HeaderMap, HeaderName, HeaderValue, ORIGIN, REFERER};
 use hyper::http::request::Parts;
-use hyper::{StatusCode, Version};
 use tokio::time::sleep;
 
 use super::cors::listed;
-use super::request::{Connection, RequestMemory};
+use super::request::RequestContext;
 use super::sandbox::APP;
 use crate::auth::audit_refusal;
 use crate::context::Shared;
 use crate::login::{HostName, Login, Sent, WRONG_PAUSE, by_secret, permit_of, waiting_for_keys};
 use crate::refused::Refused;
 use crate::shown::word;
+use crate::tcp_client::TcpClient;
 use crate::{Caller, Credential, Origin, PublicUrl, Service};
 
 /// Routes that need no login: they tell whether the node works, and nothing else.
@@ -48,40 +43,19 @@ const OPEN: [&str; 2] = ["/livez", "/readyz"];
 pub(super) const SOCKET: &str = "/v1/socket";
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+const SEC_FETCH_DEST: HeaderName = HeaderName::from_static("sec-fetch-dest");
 
 /// Marks the request of a script that asks its user for the login itself.
 const X_REQUESTED_WITH: HeaderName = HeaderName::from_static("x-requested-with");
 
-/// Identifies the client, or refuses the request.
-pub(super) async fn identify<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    request: Request,
-    next: Next,
-) -> Response {
-    if OPEN.contains(&request.uri().path()) {
-        return next.run(request).await;
-    }
-    let (mut parts, body) = request.into_parts();
-    let challenge = only_challenge(&parts);
-    // Whether the route of a plugin needs a login is known only once it is found.
-    let identified = if is_for_plugin(&parts) {
-        Ok(())
-    } else {
-        add_identity(&shared, &mut parts).await
-    };
-    let mut response = match identified {
-        Ok(()) => next.run(Request::from_parts(parts, body)).await,
-        Err(refused) => refused.into_response(),
-    };
-    if let (StatusCode::UNAUTHORIZED, Some(challenge)) = (response.status(), challenge) {
-        let challenge = HeaderValue::from_static(challenge);
-        response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
-    }
-    response
+/// Whether the client is identified before the request is routed. Whether the route of a plugin needs a login is known only
+/// once it is found.
+pub(super) fn is_needed(parts: &Parts) -> bool {
+    !OPEN.contains(&parts.uri.path()) && !is_for_plugin(parts)
 }
 
 /// The challenge for a page's script (RFC 6750, section 3). With `Basic`, the browser would ask for a password, and store it.
-fn only_challenge(parts: &Parts) -> Option<&'static str> {
+pub(super) fn only_challenge(parts: &Parts) -> Option<&'static str> {
     let headers = &parts.headers;
     let credentials = headers.get(AUTHORIZATION).map(HeaderValue::as_bytes);
     if credentials.is_some_and(is_bearer) {
@@ -98,7 +72,7 @@ fn is_for_plugin(parts: &Parts) -> bool {
 
 /// Whether a browser wants the answer as a part of a page, such as an image. `empty` is the request of a script.
 fn is_embedded(headers: &HeaderMap) -> bool {
-    let destination = headers.get("sec-fetch-dest").map(HeaderValue::as_bytes);
+    let destination = headers.get(SEC_FETCH_DEST).map(HeaderValue::as_bytes);
     !matches!(
         destination,
         None | Some(b"document" | b"iframe" | b"empty" | b"websocket")
@@ -113,40 +87,37 @@ fn is_static(parts: &Parts) -> bool {
 
 /// Gives the request its [`Caller`], or the handshake of a WebSocket its [`Login`].
 pub(super) async fn add_identity<S: Service>(
-    shared: &Shared<S>,
-    parts: &mut Parts,
+    context: &mut RequestContext<S>,
+    parts: &Parts,
 ) -> Result<(), Refused> {
-    let added = try_identity(shared, parts).await;
+    let login = waiting_for_keys(|| login(&context.shared, &context.connection.peer, parts)).await;
+    let added = login.and_then(|login| add_login(context, parts, login));
     if added.is_err() && parts.headers.contains_key(AUTHORIZATION) {
         sleep(WRONG_PAUSE).await;
     }
     added
 }
 
-async fn try_identity<S: Service>(shared: &Shared<S>, parts: &mut Parts) -> Result<(), Refused> {
-    let login = waiting_for_keys(|| login(shared, parts)).await?;
+fn add_login<S: Service>(
+    context: &mut RequestContext<S>,
+    parts: &Parts,
+    login: Login,
+) -> Result<(), Refused> {
     if parts.uri.path() == SOCKET {
-        parts.extensions.insert(login);
+        context.login = Some(Box::new(login));
     } else if !is_static(parts) {
         let advice = "log in with a client certificate, or with the header Authorization: Bearer TOKEN or Basic user:password";
-        let caller = login.into_caller(&shared.service, || what(parts), advice)?;
+        let caller = login.into_caller(&context.shared.service, || what(parts), advice)?;
+        // The request, and all that it begins, counts for its end user and not for the address.
         if matches!(caller.credential, Some(Credential::Token(_))) {
-            count_for(&caller, parts)?;
+            let permit = permit_of(&caller, &context.connection.peer.permit)?;
+            if !context.memory.0.lock().move_to(&permit) {
+                return Err(Refused::overloaded());
+            }
         }
-        parts.extensions.insert(caller);
+        context.caller = Some(caller);
     }
     Ok(())
-}
-
-/// Counts the request, and all that it begins, for its end user and not for the address.
-fn count_for(caller: &Caller, parts: &mut Parts) -> Result<(), Refused> {
-    let memory = parts.extensions.get::<RequestMemory>().cloned();
-    let (Some(memory), Some(Connection { peer, .. })) = (memory, parts.extensions.get_mut()) else {
-        return Err(Refused::misunderstood());
-    };
-    peer.permit = permit_of(caller, &peer.permit)?;
-    let fits = memory.0.lock().move_to(&peer.permit);
-    fits.then_some(()).ok_or_else(Refused::overloaded)
 }
 
 /// A request in the audit log.
@@ -154,11 +125,12 @@ fn what(parts: &Parts) -> String {
     format!("{} {}", parts.method, parts.uri.path())
 }
 
-fn login<S: Service>(shared: &Shared<S>, parts: &Parts) -> Result<Login, Refused> {
+fn login<S: Service>(
+    shared: &Shared<S>,
+    peer: &TcpClient,
+    parts: &Parts,
+) -> Result<Login, Refused> {
     let (service, headers) = (&shared.service, &parts.headers);
-    let Some(Connection { peer, .. }) = parts.extensions.get::<Connection>() else {
-        return Err(Refused::misunderstood());
-    };
     let noted = |refused: Refused| {
         let name = peer.certificate.as_ref().map_or("", |who| &who.identity);
         audit_refusal(service, peer.from, name, &what(parts), &refused.message);
@@ -171,6 +143,7 @@ fn login<S: Service>(shared: &Shared<S>, parts: &Parts) -> Result<Login, Refused
     let only_explicit = is_listed || (is_foreign && (is_for_plugin(parts) || is_embedded(headers)));
     let certificate = peer.certificate.as_ref().filter(|_| !only_explicit);
     if certificate.is_none()
+        && service.is_closed_to(peer.is_forwarded)
         && let Some(reason) = service.anonymous().closed_to(peer.is_forwarded)
     {
         return Err(noted(Refused::forbidden(reason)));

@@ -73,7 +73,10 @@ pub(super) async fn join<S: Service>(
 }
 
 /// `POST /cluster/leave`: removes this node from its cluster.
-pub(super) async fn leave<S: Service>(client: HttpClient<S>) -> Result<Response, YzmaRefused> {
+pub(super) async fn leave<S: Service>(
+    client: HttpClient<S>,
+    _: Request,
+) -> Result<Response, YzmaRefused> {
     let own = NodeRequest::Status { all: false };
     let own = match client.ask(own).await? {
         NodeResponse::Status(rows) => rows.first().map(|row| row.id),

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use axum::response::{IntoResponse, Response};
 use hostd_protocol::{Request as NodeRequest, Response as NodeResponse};
-use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
+use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderName, HeaderValue};
 
 use super::client::HttpClient;
 use crate::Service;
@@ -21,12 +21,15 @@ const NODE: HeaderName = HeaderName::from_static("hostd-node");
 
 pub(super) async fn metrics<S: Service>(
     client: HttpClient<S>,
-    headers: HeaderMap,
+    request: axum::extract::Request,
 ) -> Result<Response, Refused> {
     let NodeResponse::Metrics(told) = client.ask(NodeRequest::Metrics).await? else {
         return Err(Refused::misunderstood());
     };
-    let accepted = headers.get(ACCEPT).and_then(|kinds| kinds.to_str().ok());
+    let accepted = request
+        .headers()
+        .get(ACCEPT)
+        .and_then(|kinds| kinds.to_str().ok());
     let open = accepted.is_some_and(|kinds| kinds.contains("application/openmetrics-text"));
     let (told, kind) = if open {
         (told, OPEN_METRICS)

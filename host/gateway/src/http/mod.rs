@@ -1,7 +1,7 @@
 //! HTTP/1.1 and HTTP/2: plugin commands, keys, members, health and metrics for curl, browsers and HTTP libraries.
 //!
-//! A request passes [`connection`] (disconnects slow and idle clients), [`forwarded`] (looks behind a proxy),
-//! [`admit`] (limits memory, adds response headers) and [`identity`] (identifies the client). Then the module of its route
+//! A request passes [`connection`] (disconnects slow and idle clients) and [`forwarded`] (looks behind a proxy). [`router`] takes it
+//! through [`admit`] (limits memory) and [`identity`] (identifies the client). Then the module of its route
 //! translates it into a call or another [`hostd_protocol::Request`], asks the service, and encodes the answer.
 //!
 //! This module must not know what a command does, nor who may call it.

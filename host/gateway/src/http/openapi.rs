@@ -63,7 +63,7 @@ fn fixed() -> Value {
 fn of_host<S: Service>() -> Value {
     let mut document = fixed();
     for route in operations::routes::<S>() {
-        document["paths"][route.path][route.method] = route.description;
+        document["paths"][route.path][route.method.to_ascii_lowercase()] = route.description;
     }
     document
 }

@@ -44,7 +44,7 @@ pub(super) fn routes<S: Service>() -> Vec<Route<S>> {
 }
 
 /// `GET /v1/policy`: the rules, a line each.
-async fn show<S: Service>(client: HttpClient<S>) -> Result<Response, Refused> {
+async fn show<S: Service>(client: HttpClient<S>, _: Request) -> Result<Response, Refused> {
     match client.ask(NodeRequest::Policy).await? {
         NodeResponse::Policy(policy) => {
             let lines: Vec<String> = policy.lines().map(|rule| rule.to_string()).collect();

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::response::{IntoResponse, Response};
 use hyper::StatusCode;
-use hyper::header::{HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
+use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use serde_json::Value;
 
 use crate::refused::Refused;
@@ -38,17 +38,18 @@ impl IntoResponse for Refused {
     }
 }
 
-/// Answers a method that the route does not have. The router adds the header `Allow` with those that it has.
-pub(super) async fn other_method(method: hyper::Method) -> Response {
+/// Answers a method that the route does not have. `allowed` lists those that it has.
+pub(super) fn other_method(method: &hyper::Method, allowed: &str) -> Response {
+    let headers = [(ALLOW, allowed)];
     if method == hyper::Method::OPTIONS {
-        return StatusCode::NO_CONTENT.into_response();
+        return (StatusCode::NO_CONTENT, headers).into_response();
     }
-    Refused::new(
+    let refused = Refused::new(
         StatusCode::METHOD_NOT_ALLOWED,
         "invalid_argument",
         "this route does not have that method; the header Allow lists its methods",
-    )
-    .into_response()
+    );
+    (headers, refused).into_response()
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What the layers of the frontend attach to a request and its answer, and the limits of a request's head.
+//! What the frontend knows of a request and its answer, and the limits of a request's head.
 
 use std::sync::Arc;
 
@@ -7,7 +7,10 @@ use futures_util::future::BoxFuture;
 use hyper::upgrade::OnUpgrade;
 use parking_lot::Mutex;
 
+use crate::Caller;
 use crate::admission::{Backlog, ConnectionPermit, RequestPermit};
+use crate::context::Shared;
+use crate::login::Login;
 use crate::tcp_client::{Io, TcpClient};
 
 /// Header fields of one request.
@@ -16,6 +19,17 @@ pub(super) const HEADERS_MAX: usize = 100;
 /// Bytes of all header fields of one request over HTTP/2, where each field counts 32 bytes more than its length. Over
 /// HTTP/1.1 `line_bytes_max` limits them together with the request line.
 pub(super) const HEADER_LIST_BYTES_MAX: u32 = 32 << 10;
+
+/// What is known of an admitted request, besides what the client has sent.
+pub(super) struct RequestContext<S> {
+    pub(super) shared: Arc<Shared<S>>,
+    pub(super) connection: Arc<Connection>,
+    pub(super) memory: RequestMemory,
+    /// Set once the client is identified.
+    pub(super) caller: Option<Caller>,
+    /// Set for the handshake of a WebSocket, whose client may log in later.
+    pub(super) login: Option<Box<Login>>,
+}
 
 /// The connection that a request came on.
 #[derive(Clone)]

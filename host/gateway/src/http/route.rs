@@ -1,47 +1,63 @@
 //! The declaration of a route: the router takes its handler from it, and `/openapi.json` its description.
 
-use std::sync::Arc;
+use std::future::ready;
 
-use axum::handler::Handler;
-use axum::routing::{MethodRouter, get, post};
+use axum::extract::Request;
+use axum::response::{IntoResponse, Response};
+use futures_util::future::{BoxFuture, FutureExt as _};
 use serde_json::{Value, json};
 
+use super::client::HttpClient;
+use super::request::RequestContext;
 use crate::Service;
-use crate::context::Shared;
 
 /// Items of a list if the request does not say how many, and at most.
 pub(super) const LIMIT: u32 = 100;
 pub(super) const LIMIT_MAX: u32 = 1_000;
 
+/// Serves the requests of a route.
+pub(super) type Handler<S> =
+    Box<dyn Fn(RequestContext<S>, Request) -> BoxFuture<'static, Response> + Send + Sync>;
+
+/// `serve` takes an [`HttpClient`], or the [`RequestContext`] if its client need not be identified.
+pub(super) fn handler<S, C, F>(
+    serve: impl Fn(C, Request) -> F + Send + Sync + 'static,
+) -> Handler<S>
+where
+    C: TryFrom<RequestContext<S>, Error: IntoResponse>,
+    F: Future<Output: IntoResponse> + Send + 'static,
+{
+    Box::new(move |context, request| match C::try_from(context) {
+        Ok(client) => Box::pin(serve(client, request).map(IntoResponse::into_response)),
+        Err(refused) => Box::pin(ready(refused.into_response())),
+    })
+}
+
 /// One method of one path.
 pub(super) struct Route<S> {
     pub(super) method: &'static str,
     pub(super) path: &'static str,
-    pub(super) handler: MethodRouter<Arc<Shared<S>>>,
+    pub(super) handler: Handler<S>,
     /// OpenAPI's operation object.
     pub(super) description: Value,
 }
 
 impl<S: Service> Route<S> {
-    pub(super) fn get<T: 'static>(
+    pub(super) fn get<F: Future<Output: IntoResponse> + Send + 'static>(
         path: &'static str,
-        serve: impl Handler<T, Arc<Shared<S>>>,
+        serve: impl Fn(HttpClient<S>, Request) -> F + Send + Sync + 'static,
     ) -> Self {
-        Self::new("get", path, get(serve))
+        Self::new("GET", path, handler(serve))
     }
 
-    pub(super) fn post<T: 'static>(
+    pub(super) fn post<F: Future<Output: IntoResponse> + Send + 'static>(
         path: &'static str,
-        serve: impl Handler<T, Arc<Shared<S>>>,
+        serve: impl Fn(HttpClient<S>, Request) -> F + Send + Sync + 'static,
     ) -> Self {
-        Self::new("post", path, post(serve))
+        Self::new("POST", path, handler(serve))
     }
 
-    fn new(
-        method: &'static str,
-        path: &'static str,
-        handler: MethodRouter<Arc<Shared<S>>>,
-    ) -> Self {
+    fn new(method: &'static str, path: &'static str, handler: Handler<S>) -> Self {
         let error = json!({ "$ref": "#/components/responses/Error" });
         let description = json!({ "tags": ["cluster"], "responses": { "default": error } });
         let route = Self {

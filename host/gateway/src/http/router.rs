@@ -1,81 +1,211 @@
-//! Maps routes to the functions that serve them.
+//! The way of a request from its connection to the function that serves it, and the way of its answer back.
+//!
+//! The steps are plain calls. As layers of axum's router, which boxes and clones each for every request, they cost more than
+//! running a small command.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::Router;
+use axum::body::Body;
 use axum::extract::Request;
-use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{any, get, post};
+use futures_util::future::BoxFuture;
+use hyper::body::Body as _;
+use hyper::header::{
+    CACHE_CONTROL, CONTENT_LENGTH, HeaderValue, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
+};
+use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 
-use super::admit::admit;
-use super::identity::{SOCKET, identify};
+use super::admit::Admission;
+use super::cors::Cors;
+use super::events::EventSource;
+use super::identity::{self, SOCKET};
+use super::preconditions::Preconditions;
 use super::refused::other_method;
+use super::request::{Connection, RequestContext};
+use super::route::{Handler, handler};
+use super::sandbox::{APP, confine};
 use super::{
-    app, calls, cors, dashboard, forwarded, health, keys, live, members, metrics, openapi,
-    operations, socket, watch,
+    app, calls, dashboard, forwarded, health, keys, live, members, metrics, openapi, operations,
+    socket, watch,
 };
+use crate::Service;
 use crate::context::Shared;
 use crate::refused::Refused;
-use crate::{PublicUrl, Service};
 
-/// All routes, with the middleware for every request.
-pub(super) fn router<S: Service>(shared: Arc<Shared<S>>) -> Router {
-    let origins = Arc::clone(&shared.cors);
-    let router = operations::routes::<S>()
-        .fold(Router::new(), |router, it| {
-            router.route(it.path, it.handler)
-        })
-        .route(
-            "/v1/call/{plugin}/{command}",
-            get(calls::read::<S>)
-                .post(calls::call::<S>)
-                .fallback(calls::other::<S>),
-        )
-        .route(
-            "/keys/{*key}",
-            get(keys::get::<S>)
-                .post(keys::set::<S>)
-                .put(keys::set::<S>)
-                .delete(keys::delete::<S>),
-        )
-        .route("/app/{*target}", any(app::serve::<S>))
-        .route("/cluster/join", post(members::join::<S>))
-        .route("/cluster/leave", post(members::leave::<S>))
-        .route("/openapi.json", get(openapi::document::<S>))
-        .route("/metrics", get(metrics::metrics::<S>))
-        .route("/", get(dashboard::page))
-        .route("/dashboard/{file}", get(dashboard::file))
-        .route("/v1/watch/{plugin}", get(watch::watch::<S>))
-        .route("/v1/live/{plugin}/{command}", get(live::subscribe::<S>))
-        .route(SOCKET, get(socket::open::<S>))
-        .route("/livez", get(health::live))
-        .route("/readyz", get(health::ready::<S>))
-        .fallback(unknown)
-        .method_not_allowed_fallback(other_method)
-        .layer(from_fn_with_state(shared.clone(), identify::<S>));
-    let urls = &shared.proxies.public_urls;
-    let prefixes: BTreeSet<_> = urls.iter().map(PublicUrl::prefix).collect();
-    let router = prefixes
-        .into_iter()
-        .filter(|prefix| !prefix.is_empty())
-        .fold(router, |router, prefix| {
-            router.route(prefix, get(forwarded::add_slash))
-        })
-        .layer(from_fn_with_state(shared.clone(), admit::<S>))
-        .with_state(shared);
-    if origins.is_empty() {
-        return router;
-    }
-    router.layer(from_fn_with_state(origins, cors::share))
+/// Stands for the methods that a path has no other handler for.
+const ANY: &str = "*";
+
+const CALL: &str = "/v1/call/{plugin}/{command}";
+const KEY: &str = "/keys/{*key}";
+
+const NO_SNIFF: HeaderValue = HeaderValue::from_static("nosniff");
+const PRIVATE: HeaderValue = HeaderValue::from_static("private, no-cache");
+
+/// The handlers of one path by method. The first that fits serves a request.
+type Methods<S> = Vec<(&'static str, Handler<S>)>;
+
+/// All routes.
+pub(super) struct Router<S> {
+    shared: Arc<Shared<S>>,
+    paths: matchit::Router<Methods<S>>,
 }
 
-async fn unknown(request: Request) -> Response {
-    // `OPTIONS *` is about the server as a whole (RFC 9110, section 9.3.7).
-    if request.method() == Method::OPTIONS && request.uri().path() == "*" {
-        return StatusCode::NO_CONTENT.into_response();
+impl<S: Service> Router<S> {
+    pub(super) fn new(shared: Arc<Shared<S>>) -> Self {
+        let fixed = [
+            ("GET", CALL, handler(calls::read::<S>)),
+            ("POST", CALL, handler(calls::call::<S>)),
+            (ANY, CALL, handler(calls::other::<S>)),
+            ("GET", KEY, handler(keys::get::<S>)),
+            ("POST", KEY, handler(keys::set::<S>)),
+            ("PUT", KEY, handler(keys::set::<S>)),
+            ("DELETE", KEY, handler(keys::delete::<S>)),
+            (ANY, "/app/{*target}", handler(app::serve::<S>)),
+            ("POST", "/cluster/join", handler(members::join::<S>)),
+            ("POST", "/cluster/leave", handler(members::leave::<S>)),
+            ("GET", "/openapi.json", handler(openapi::document::<S>)),
+            ("GET", "/metrics", handler(metrics::metrics::<S>)),
+            ("GET", "/", handler(dashboard::page::<S>)),
+            ("GET", "/dashboard/{file}", handler(dashboard::file::<S>)),
+            ("GET", "/v1/watch/{plugin}", handler(watch::watch::<S>)),
+            (
+                "GET",
+                "/v1/live/{plugin}/{command}",
+                handler(live::subscribe::<S>),
+            ),
+            ("GET", SOCKET, handler(socket::open::<S>)),
+            ("GET", "/livez", handler(health::live::<S>)),
+            ("GET", "/readyz", handler(health::ready::<S>)),
+        ];
+        let operations = operations::routes().map(|it| (it.method, it.path, it.handler));
+        let mut by_path = BTreeMap::<_, Methods<S>>::new();
+        for (method, path, handler) in operations.chain(fixed) {
+            by_path.entry(path).or_default().push((method, handler));
+        }
+        let mut paths = matchit::Router::new();
+        for (path, methods) in by_path {
+            let added = paths.insert(path, methods);
+            added.expect("the paths of routes do not conflict");
+        }
+        Self { shared, paths }
     }
-    Refused::not_found("no such route; /openapi.json lists all routes").into_response()
+
+    /// Answers a request. Refusals also get the headers that are added here.
+    pub(super) fn answer(
+        self: Arc<Self>,
+        connection: Arc<Connection>,
+        request: Request,
+    ) -> BoxFuture<'static, Response> {
+        Box::pin(async move {
+            let cors = Cors::of(&self.shared.cors, &request);
+            if let Some(preflight) = cors.as_ref().and_then(|it| it.preflight(&request)) {
+                return preflight;
+            }
+            let source = EventSource::of(&request);
+            let is_of_plugin = request.uri().path().starts_with(APP);
+            let is_head = request.method() == Method::HEAD;
+
+            let mut response = match Admission::of(&self.shared.limits, &connection, &request) {
+                Ok(admission) => {
+                    let context = RequestContext {
+                        shared: Arc::clone(&self.shared),
+                        connection,
+                        memory: admission.memory.clone(),
+                        caller: None,
+                        login: None,
+                    };
+                    let mut response = self.serve(context, request).await;
+                    response
+                        .headers_mut()
+                        .entry(CACHE_CONTROL)
+                        .or_insert(PRIVATE);
+                    admission.count(response)
+                }
+                Err(refused) => refused.into_response(),
+            };
+
+            response
+                .headers_mut()
+                .insert(X_CONTENT_TYPE_OPTIONS, NO_SNIFF);
+            if is_of_plugin {
+                confine(response.headers_mut());
+            }
+            if let Some(source) = source {
+                response = source.keep_trying(response);
+            }
+            if let Some(cors) = cors {
+                cors.share(response.headers_mut());
+            }
+            if is_head {
+                remove_body(&mut response);
+            }
+            response
+        })
+    }
+
+    /// Identifies the client of an admitted request, and runs the handler.
+    async fn serve(&self, mut context: RequestContext<S>, request: Request) -> Response {
+        let preconditions = match Preconditions::of(&request) {
+            Ok(preconditions) => preconditions,
+            Err(refused) => return refused.into_response(),
+        };
+        if let Some(redirect) = forwarded::add_slash(&self.shared.proxies, &request) {
+            return redirect;
+        }
+        let (parts, mut body) = request.into_parts();
+        if parts.method.is_safe() && !body.is_end_stream() {
+            // Nobody reads it, and the received part would stay in memory until the answer is sent.
+            body = Body::empty();
+        }
+        let challenge = identity::only_challenge(&parts);
+        let mut response = if identity::is_needed(&parts)
+            && let Err(refused) = identity::add_identity(&mut context, &parts).await
+        {
+            refused.into_response()
+        } else if let Some(handler) = self.handler(&parts) {
+            handler(context, Request::from_parts(parts, body)).await
+        } else {
+            self.unknown(&parts)
+        };
+        if let (StatusCode::UNAUTHORIZED, Some(challenge)) = (response.status(), challenge) {
+            let challenge = HeaderValue::from_static(challenge);
+            response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
+        }
+        preconditions.apply(response)
+    }
+
+    fn handler(&self, request: &Parts) -> Option<&Handler<S>> {
+        let wanted = match request.method.as_str() {
+            "HEAD" => "GET",
+            method => method,
+        };
+        let mut methods = self.paths.at(request.uri.path()).ok()?.value.iter();
+        let (_, handler) = methods.find(|(method, _)| [wanted, ANY].contains(method))?;
+        Some(handler)
+    }
+
+    /// The answer to a request that has no handler.
+    fn unknown(&self, request: &Parts) -> Response {
+        if let Ok(found) = self.paths.at(request.uri.path()) {
+            let methods: Vec<_> = found.value.iter().map(|(method, _)| *method).collect();
+            return other_method(
+                &request.method,
+                &methods.join(",").replace("GET", "GET,HEAD"),
+            );
+        }
+        // `OPTIONS *` is about the server as a whole (RFC 9110, section 9.3.7).
+        if request.method == Method::OPTIONS && request.uri.path() == "*" {
+            return StatusCode::NO_CONTENT.into_response();
+        }
+        Refused::not_found("no such route; /openapi.json lists all routes").into_response()
+    }
+}
+
+/// The answer to HEAD only tells the length of its body.
+fn remove_body(response: &mut Response) {
+    if let Some(length) = std::mem::take(response.body_mut()).size_hint().exact() {
+        response.headers_mut().insert(CONTENT_LENGTH, length.into());
+    }
 }

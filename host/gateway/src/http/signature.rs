@@ -14,9 +14,8 @@ use hyper::http::request::Parts;
 use ring::hmac;
 use tokio::time::sleep;
 
-use super::request::Connection;
+use super::request::RequestContext;
 use crate::auth::audit_refusal;
-use crate::context::Shared;
 use crate::login::WRONG_PAUSE;
 use crate::refused::Refused;
 use crate::{Caller, Credential, Service};
@@ -39,14 +38,12 @@ const SVIX: [&str; 3] = ["svix-id", "svix-timestamp", "svix-signature"];
 
 /// The caller of a signed request. Afterwards its headers have no signature, and only the id and timestamp that are signed.
 pub(super) async fn verify<S: Service>(
-    shared: &Shared<S>,
+    context: &RequestContext<S>,
     signature: &Signature,
     parts: &mut Parts,
     body: &[u8],
 ) -> Result<Caller, Refused> {
-    let Some(Connection { peer, .. }) = parts.extensions.get::<Connection>() else {
-        return Err(Refused::misunderstood());
-    };
+    let (shared, peer) = (&context.shared, &context.connection.peer);
     let (service, identity) = (&shared.service, signature.identity());
     let checked = match service.anonymous().closed {
         Some(reason) if peer.certificate.is_none() => Err(Refused::forbidden(reason)),

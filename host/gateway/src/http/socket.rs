@@ -1,8 +1,6 @@
 //! `/v1/socket`: the handshake of a WebSocket (RFC 6455, section 4.2).
 
-use std::sync::Arc;
-
-use axum::extract::{Extension, Request, State};
+use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -13,9 +11,7 @@ use hyper::upgrade::OnUpgrade;
 use hyper::{Method, StatusCode};
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
-use super::request::{Connection, Upgrade};
-use crate::context::Shared;
-use crate::login::Login;
+use super::request::{RequestContext, Upgrade};
 use crate::refused::Refused;
 use crate::{Service, socket};
 
@@ -26,12 +22,16 @@ const VERSION: &str = "13";
 const KEY_BYTES: usize = 16;
 
 /// GET: answers the handshake, and leaves the connection to the WebSocket frontend.
-pub(super) async fn open<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(login): Extension<Login>,
-    Extension(connection): Extension<Connection>,
-    mut request: Request,
-) -> Response {
+pub(super) async fn open<S: Service>(context: RequestContext<S>, mut request: Request) -> Response {
+    let RequestContext {
+        shared,
+        connection,
+        login: Some(login),
+        ..
+    } = context
+    else {
+        return Refused::misunderstood().into_response();
+    };
     let granted = request.extensions_mut().remove::<OnUpgrade>();
     let (Some(granted), Some(accept)) = (granted, accept_key(&request)) else {
         let message = "this route is a WebSocket: connect to ws://ADDRESS/v1/socket or wss://… over HTTP/1.1, or call \
@@ -40,11 +40,11 @@ pub(super) async fn open<S: Service>(
         let headers = [(UPGRADE, "websocket"), (SEC_WEBSOCKET_VERSION, VERSION)];
         return (headers, refused).into_response();
     };
-    let permit = connection.peer.permit;
+    let permit = connection.peer.permit.clone();
     *connection.upgrade.lock() = Some(Upgrade {
         granted,
         serve: Box::new(|stream, begun| {
-            Box::pin(async move { socket::serve(&shared, stream, &begun, &permit, login).await })
+            Box::pin(async move { socket::serve(&shared, stream, &begun, &permit, *login).await })
         }),
     });
     let headers = [

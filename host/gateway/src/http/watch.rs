@@ -8,17 +8,17 @@
 
 use std::sync::Arc;
 
-use axum::extract::{Extension, Request, State};
+use axum::extract::Request;
 use axum::response::Response;
 use futures_util::StreamExt;
 use futures_util::stream::{iter, unfold};
 use hostd_protocol::{CallError, Start, Watch, WatchItem};
 use hostd_schema::Schema;
 
+use super::client::HttpClient;
 use super::events::{
     ALIVE, EventSource, Interruptions, LAST_EVENT_ID, endless, error_event, id_line,
 };
-use super::request::Connection;
 use crate::admission::{ConnectionPermit, MemoryPermit, WatchPermit};
 use crate::call::named::schema_of;
 use crate::context::Shared;
@@ -28,9 +28,7 @@ use crate::{Caller, Service};
 
 /// GET: sends the changes of a plugin's keys, or the messages that it publishes.
 pub(super) async fn watch<S: Service>(
-    State(shared): State<Arc<Shared<S>>>,
-    Extension(caller): Extension<Caller>,
-    Extension(connection): Extension<Connection>,
+    client: HttpClient<S>,
     request: Request,
 ) -> Result<Response, Refused> {
     let mut watch = watch_of(&request)?;
@@ -39,7 +37,7 @@ pub(super) async fn watch<S: Service>(
         _ => watch.clone().starting(Start::Now),
     });
     watch.start = resumed(&request)?.unwrap_or(watch.start);
-    let permit = connection.peer.permit;
+    let (shared, caller, permit) = (client.shared, client.caller, client.memory.connection());
     let counted = permit.watch(0).ok_or_else(Refused::overloaded)?;
     let mut present = watch.start == Start::Present;
     let mut first = None;

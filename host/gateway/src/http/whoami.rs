@@ -1,6 +1,6 @@
 //! `GET /v1/whoami`: tells a client its own identity. It needs no access rule, so it can test a login.
 
-use axum::Extension;
+use axum::extract::Request;
 use axum::response::Response;
 use serde_json::json;
 
@@ -8,7 +8,7 @@ use super::answer;
 use super::client::HttpClient;
 use super::route::{Route, object, text};
 use crate::refused::Refused;
-use crate::{Caller, Credential, Service};
+use crate::{Credential, Service};
 
 pub(super) fn routes<S: Service>() -> Vec<Route<S>> {
     let kinds = json!({ "type": "string", "enum": ["none", "password", "certificate", "token"] });
@@ -27,13 +27,10 @@ pub(super) fn routes<S: Service>() -> Vec<Route<S>> {
     ]
 }
 
-async fn whoami<S: Service>(
-    client: HttpClient<S>,
-    Extension(caller): Extension<Caller>,
-) -> Result<Response, Refused> {
-    let service = &client.shared.service;
+async fn whoami<S: Service>(client: HttpClient<S>, _: Request) -> Result<Response, Refused> {
+    let (service, caller) = (&client.shared.service, &client.caller);
     service
-        .verify(&caller)
+        .verify(caller)
         .map_err(|revoked| Refused::unauthenticated(revoked.message))?;
     let credential = match caller.credential {
         // A node that has a password serves no anonymous clients.
@@ -46,6 +43,6 @@ async fn whoami<S: Service>(
     Ok(answer::document(&json!({
         "identity": &*caller.identity,
         "credential": credential,
-        "may_list": service.may_list(&caller),
+        "may_list": service.may_list(caller),
     })))
 }

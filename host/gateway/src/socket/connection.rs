@@ -4,7 +4,7 @@
 //! continue, and writes all answers that are ready as one message.
 
 use std::future::poll_fn;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use tokio::time::{Instant, Interval, MissedTickBehavior, Sleep, interval_at, sleep};
@@ -23,6 +23,7 @@ use crate::call::live::stopping;
 use crate::call::{Client, SLICE};
 use crate::expiry;
 use crate::refused::Refused;
+use crate::seldom::Seldom;
 use crate::{Caller, Service};
 
 /// A silent client gets a ping after this many ticks, which are the `stall_timeout`, and has as many again to answer.
@@ -89,9 +90,9 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
     /// Answers requests until the connection ends. Those that are left then are cancelled.
     pub(super) async fn run(&mut self) -> Ended {
         let mut stop = self.client.shared.stop.clone();
-        let mut stopped = pin!(async move { drop(stop.wait_for(|stop| *stop).await) });
+        let mut stopped = Seldom::new(async move { drop(stop.wait_for(|stop| *stop).await) });
         poll_fn(|context| {
-            if self.closing.is_none() && stopped.as_mut().poll(context).is_ready() {
+            if self.closing.is_none() && Pin::new(&mut stopped).poll(context).is_ready() {
                 // Watches and blocked calls end by themselves, with an error that sends the client to another node.
                 self.closing = Some(super::shutting_down());
                 self.wire.discard_input();

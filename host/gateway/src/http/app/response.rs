@@ -16,11 +16,9 @@ use crate::Caller;
 use crate::http::answer::tag;
 use crate::refused::Refused;
 
-pub(super) fn of(answer: Answer, request: &Parts) -> Result<Response, Refused> {
+pub(super) fn of(answer: Answer, request: &Parts, caller: &Caller) -> Result<Response, Refused> {
     let mut status = StatusCode::from_u16(answer.status).map_err(|_| Refused::misunderstood())?;
-    let caller = request.extensions.get::<Caller>();
-    let has_login = request.headers.contains_key(AUTHORIZATION)
-        || caller.is_some_and(|caller| caller.credential.is_some());
+    let has_login = request.headers.contains_key(AUTHORIZATION) || caller.credential.is_some();
     let (mut headers, mut body) = (HeaderMap::new(), answer.body);
     for (name, mut text) in answer.headers {
         let name = HeaderName::try_from(name).map_err(|_| Refused::misunderstood())?;

@@ -60,7 +60,10 @@ fn coverage() -> Value {
     ])
 }
 
-async fn status<S: Service>(client: HttpClient<S>) -> Result<Response, Refused> {
+async fn status<S: Service>(
+    client: HttpClient<S>,
+    _: axum::extract::Request,
+) -> Result<Response, Refused> {
     let NodeResponse::Backups(members) = client.ask(NodeRequest::Backups).await? else {
         return Err(Refused::misunderstood());
     };

@@ -87,7 +87,7 @@ pub(super) fn routes<S: Service>() -> Vec<Route<S>> {
     ]
 }
 
-async fn endpoints<S: Service>(client: HttpClient<S>) -> Result<Response, Refused> {
+async fn endpoints<S: Service>(client: HttpClient<S>, _: Request) -> Result<Response, Refused> {
     let NodeResponse::Endpoints(endpoints) = client.ask(NodeRequest::Endpoints).await? else {
         return Err(Refused::misunderstood());
     };
