@@ -203,9 +203,11 @@ impl<S: Service> Router<S> {
     }
 }
 
-/// The answer to HEAD only tells the length of its body.
+/// The answer to HEAD only tells the length of its body. 204 and 304 have none to tell (RFC 9110, section 8.6).
 fn remove_body(response: &mut Response) {
-    if let Some(length) = std::mem::take(response.body_mut()).size_hint().exact() {
+    if let Some(length) = std::mem::take(response.body_mut()).size_hint().exact()
+        && !matches!(response.status().as_u16(), 204 | 304)
+    {
         response.headers_mut().insert(CONTENT_LENGTH, length.into());
     }
 }

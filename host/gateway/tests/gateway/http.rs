@@ -223,3 +223,39 @@ async fn a_closed_node_still_answers_health_checks() {
     assert!(answer.contains("set a password"), "{answer}");
     assert_eq!(asked(&world, "PING\r\n").await, "-ERR set a password\r\n");
 }
+
+#[tokio::test]
+async fn head_tells_the_length_of_the_body_that_get_would_send() {
+    let world = World::new(Limits::default()).await;
+    let head = |path: &str, fields: &str| {
+        format!("HEAD {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{fields}\r\n")
+    };
+    let live = asked(&world, &head("/livez", "")).await;
+    assert!(live.contains("\r\ncontent-length: 3\r\n"), "{live}");
+    assert!(live.ends_with("\r\n\r\n"), "{live}");
+    let unchanged = asked(&world, &head("/", "If-None-Match: *\r\n")).await;
+    assert!(unchanged.starts_with("HTTP/1.1 304"), "{unchanged}");
+    assert!(!unchanged.contains("content-length"), "{unchanged}");
+}
+
+#[tokio::test]
+async fn a_connection_ends_after_the_idle_timeout_since_its_last_request() {
+    let idle_timeout = Duration::from_secs(2);
+    let limits = Limits {
+        idle_timeout,
+        header_timeout: Duration::from_mins(10),
+        ..Limits::default()
+    };
+    let world = World::new(limits).await;
+    let mut stream = TcpStream::connect(world.address).await.unwrap();
+    let request = b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n";
+    stream.write_all(request).await.unwrap();
+    tokio::time::sleep(idle_timeout / 10).await;
+    let last = tokio::time::Instant::now();
+    stream.write_all(request).await.unwrap();
+    let mut answers = String::new();
+    let ended = timeout(Duration::from_mins(1), stream.read_to_string(&mut answers)).await;
+    ended.unwrap().unwrap();
+    assert_eq!(answers.matches("200 OK").count(), 2);
+    assert!(last.elapsed() >= idle_timeout);
+}
