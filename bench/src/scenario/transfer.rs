@@ -192,6 +192,7 @@ pub(crate) async fn run(
             vec![Sum::new(of, accounts, Err(error))]
         }));
     }
+    systems.banks.values_mut().try_for_each(Hostd::stop)?;
     Ok(Transfers {
         accounts,
         loads,

@@ -280,6 +280,12 @@ impl Hostd {
         self.node(id)?.kill()
     }
 
+    /// Ends the nodes with SIGTERM, at which a build for profile-guided optimisation writes its profile.
+    pub(crate) fn stop(&mut self) -> Result<()> {
+        let mut running = self.nodes.iter_mut().filter(|node| node.is_running());
+        running.try_for_each(|node| node.stop(CHECKPOINT_WITHIN))
+    }
+
     /// Starts a killed node again, and waits until the cluster is whole.
     pub(crate) async fn restart(&mut self, id: u64) -> Result<()> {
         self.start_node(id).await?;

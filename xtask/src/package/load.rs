@@ -1,13 +1,21 @@
-//! What nodes do while they count how often each piece of code runs: reads and writes over both protocols, alone
+//! What nodes do while they count how often each piece of code runs: reads and writes over all protocols, alone
 //! and in a cluster, with few and with many at a time.
 
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Result, ensure};
 use cluster_tests::resp::{Resp, encode};
 use cluster_tests::{Artifacts, Cluster};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
+
+use crate::build::{self, Build};
+use crate::plugins;
+
+/// The benchmark's load of an application, with tables and end users. The compiler optimises code that has not run for size.
+const APPLICATION: &str = "transfer --only=hostd --nodes=1 --distribution=uniform --shape=64x1 --operation=transfer,balance \
+                           --protocol=http,http-get,http2+tls+token,socket+token --rounds=1 --seconds=5";
 
 /// Keys that are read and written.
 const KEYS: u64 = 100_000;
@@ -45,7 +53,11 @@ pub(super) fn run(binaries: &Path) -> Result<()> {
         }
         cluster.stop()?;
     }
-    Ok(())
+    plugins::build_named(&["bank"])?;
+    crate::run::run(&mut Build::Unoptimised.cargo("build", &["--bin=hostd-bench"]))?;
+    let mut bench = Command::new(build::quick_directory().join("hostd-bench"));
+    bench.args(APPLICATION.split(' '));
+    crate::run::run(bench.arg("--hostd").arg(binaries.join("hostd")))
 }
 
 /// Has clients send requests over the Redis protocol, so many at a time.
