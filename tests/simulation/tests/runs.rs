@@ -602,8 +602,6 @@ fn moments_are_restored_after_failovers_cuts_and_failed_uploads() {
         (&gap, "gaps in archives"),
         (&gap, "restores to a date"),
         (&wrong_row, "wrong rows"),
-        (&wrong_row, "restores to a call of a transaction"),
-        (&wrong_row, "restores to a part of an entry"),
         (&wrong_row, "entries archived in time"),
     ] {
         assert_eq!(
@@ -615,6 +613,19 @@ fn moments_are_restored_after_failovers_cuts_and_failed_uploads() {
         assert!(outcome["counts"][what].as_u64() > Some(0), "no {what}");
     }
     assert_eq!(pruned, with_backup(PRUNED, &[]));
+
+    // Where a restore ends depends on the order of all tasks, which any change of hostd can shift. So no one seed must have both.
+    let mut unseen = vec![
+        "restores to a call of a transaction",
+        "restores to a part of an entry",
+    ];
+    let further = (1..=16).map(|seed| with_backup([&seed.to_string(), "restore-moment"], &[]));
+    let mut outcomes = [pruned, gap, wrong_row].into_iter().chain(further);
+    while !unseen.is_empty() {
+        let outcome = outcomes.next().unwrap_or_else(|| panic!("no {unseen:?}"));
+        assert_eq!(outcome["violation"], Value::Null, "{outcome}");
+        unseen.retain(|what| outcome["counts"][what].as_u64().unwrap_or(0) == 0);
+    }
 }
 
 #[test]
