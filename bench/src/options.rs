@@ -307,7 +307,7 @@ pub(crate) enum System {
     PostgresStandby,
     /// Node.js in front of that, beside --protocol http
     Nodejs,
-    /// A bare hyper server, beside --protocol http and http2
+    /// A bare hyper server, beside --protocol http, http-get and http2
     Hyper,
 }
 

@@ -257,9 +257,8 @@ fn target_cases(options: &Options) -> Vec<Case> {
     } in targets(options.peers.iter().copied())
     {
         if has(group) || has(Group::All) || (has(Group::Application) && group != Group::All) {
-            if group == Group::Http && matches!(own.work, Work::Balance(_)) {
-                let floor = Contender::Hyper(Channel::HTTP);
-                cases.push(Case::new(own.work, own.shape, floor));
+            if let (Work::Balance(_), Some(channel)) = (own.work, own.contender.channel()) {
+                cases.push(Case::new(own.work, own.shape, Contender::Hyper(channel)));
             }
             cases.extend([own, other]);
         }
@@ -297,7 +296,8 @@ fn contenders(options: &Options) -> Vec<(Contender, u64)> {
             if channel == Channel::HTTP {
                 all.push((Contender::Nodejs, accounts));
             }
-            if [Channel::HTTP, Channel::plain(Protocol::Http2)].contains(&channel) {
+            let http = [Protocol::Http, Protocol::HttpGet, Protocol::Http2];
+            if http.map(Channel::plain).contains(&channel) {
                 all.push((Contender::Hyper(channel), accounts));
             }
         }
@@ -390,7 +390,7 @@ async fn start_others(
             notes.push(format!("{name}: {version}."));
         }
     }
-    // Bare hyper runs once for each version of HTTP.
+    // Bare hyper runs once for each kind of request.
     notes.dedup();
     Ok(())
 }
@@ -533,8 +533,8 @@ pub(crate) mod tests {
     fn targets_select_each_compared_load_once() {
         let all = selected("--targets --peer uhaha=127.0.0.1:1 --baseline old");
         let of_shape = |shape| all.iter().filter(|case| case.shape == shape).count();
-        assert_eq!(SHAPES.map(of_shape), [6, 21, 13]);
-        assert_eq!(selected("--targets=application").len(), 14);
+        assert_eq!(SHAPES.map(of_shape), [6, 22, 13]);
+        assert_eq!(selected("--targets=application").len(), 15);
         assert_eq!(selected("--targets=socket").len(), 2);
     }
 

@@ -115,9 +115,23 @@ impl<'a> Bank<'a> {
             RespReply::Error(error) => bail!("{command} answered `{error}`"),
             _ => Ok(0),
         };
-        resp::for_each(self.as_admin()?, count, AT_ONCE, add, check)
-            .await
-            .map(drop)
+        resp::for_each(self.as_admin()?, count, AT_ONCE, add, check).await?;
+        self.check_transfer().await
+    }
+
+    /// Checks on new accounts that a transfer moves its amount. The sum of all balances would also be right if it did nothing.
+    async fn check_transfer(&self) -> Result<()> {
+        let mut connection = Connection::open(self.as_admin()?).await?;
+        let call = BankCall::Transfer([accounts::name(0), accounts::name(1), "1".to_owned()]);
+        add(&mut connection, self.script.as_deref(), &call);
+        connection.flush().await?;
+        let reply = connection.answer().await?;
+        let moved = i64::from(OPENING_BALANCE) - self.sum(1).await?;
+        ensure!(
+            moved == 1,
+            "a transfer of 1 has moved {moved}, and answered {reply:?}"
+        );
+        Ok(())
     }
 
     /// The sum of the balances of so many accounts. No transfer may run meanwhile.
