@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use hostd_gateway::{Caller, Credential, Require};
-use hostd_machine::policy::{Action, decide, is_reserved, user_of};
+use hostd_machine::policy::{Action, allows, decide, is_reserved, user_of};
 use hostd_protocol::operation::Right;
 use hostd_protocol::text::one_line;
 use hostd_protocol::{Failure, FailureCode, Policy};
@@ -62,7 +62,7 @@ impl Logins {
             && if policy.rules.is_empty() {
                 self.local && !self.has_issuer
             } else {
-                decide(policy, DEFAULT_IDENTITY, Action::Enter).is_ok()
+                allows(policy, DEFAULT_IDENTITY, Action::Enter)
             };
         served.then(|| DEFAULT_IDENTITY.into())
     }

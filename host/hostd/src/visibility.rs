@@ -5,7 +5,7 @@
 //! It must not know the frontends.
 
 use hostd_gateway::Caller;
-use hostd_machine::policy::{Action, decide, subject_of};
+use hostd_machine::policy::{Action, allows, subject_of};
 use hostd_protocol::Policy;
 
 use crate::config::{DEFAULT_IDENTITY, ExtendedConfig};
@@ -33,6 +33,6 @@ impl Visibility {
             && caller.credential.is_none()
             && &*caller.identity == DEFAULT_IDENTITY;
         let is_end_user = subject_of(policy, &caller.identity).is_some();
-        !(is_visitor || is_end_user) || decide(policy, &caller.identity, Action::Observe).is_ok()
+        !(is_visitor || is_end_user) || allows(policy, &caller.identity, Action::Observe)
     }
 }

@@ -51,7 +51,7 @@ pub fn join(identity: &str, claims: Option<&str>) -> String {
         return identity.to_owned();
     }
     // Also without claims, so that no part of a subject is taken for them.
-    format!("{identity}{SEPARATOR}{}", claims.unwrap_or_default())
+    [identity, claims.unwrap_or_default()].join(SEPARATOR.encode_utf8(&mut [0]))
 }
 
 /// The identity and the claims that were [joined](join).

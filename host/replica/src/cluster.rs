@@ -91,7 +91,7 @@ impl Cluster {
 
     /// Reads what Raft knows now: role, vote, leader, and the newest membership, committed or not.
     pub(crate) fn known<T>(&self, read: impl FnOnce(&RaftServerMetrics<TypeConfig>) -> T) -> T {
-        read(&self.raft.server_metrics().borrow_watched())
+        read(&self.raft.server())
     }
 
     /// Reads the newest membership that Raft knows, committed or not.
@@ -232,8 +232,7 @@ impl Cluster {
 
     /// The leader, if it is another node, and `None` if this node leads. An error if no leader is known.
     pub(crate) fn other_leader(&self) -> Result<Option<Leader>, Refusal> {
-        let server = self.raft.server_metrics();
-        let server = server.borrow_watched();
+        let server = self.raft.server();
         if server.state == ServerState::Leader {
             return Ok(None);
         }

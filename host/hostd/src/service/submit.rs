@@ -12,10 +12,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use hostd_gateway::{CallResult, Caller, Credential, Mode, Submission, Submitted};
-use hostd_machine::policy::judge_trigger;
+use hostd_machine::policy::{Action, allows, judge_trigger};
 use hostd_machine::{QueryTime, View};
 use hostd_protocol::cluster_version::VERSION_DELIVERY_IDS;
-use hostd_protocol::operation::Right;
 use hostd_protocol::{
     CallError, Command, Consistency, Failure, FailureCode, Health, Once, Rejection, RejectionCode,
     Reply, hex, principal,
@@ -26,7 +25,7 @@ use tokio::time::{Duration, Instant, sleep};
 use super::deduplicate::{Proposed, have_ids, must_wait};
 use super::query::{Found, Query, SLICE};
 use super::{Service, TIMEOUT, failure, timeout_of};
-use crate::access::{check_credential, permit, permit_entry};
+use crate::access::{check_credential, permit_entry};
 use crate::audit;
 use crate::config::DEFAULT_IDENTITY;
 
@@ -281,12 +280,11 @@ impl Service {
         let is_visitor = caller.credential.is_none()
             && &*caller.identity == DEFAULT_IDENTITY
             && !self.logins.needs_password()
-            && permit(
+            && !allows(
                 self.views.latest().policy(),
                 DEFAULT_IDENTITY,
-                Right::Administer,
-            )
-            .is_err();
+                Action::Administer,
+            );
         is_visitor.then(|| caller.network())
     }
 

@@ -600,8 +600,8 @@ impl Catalogue {
 
     /// The schema of a plugin that runs. Its name may have a database, and any case.
     pub fn schema(&self, plugin: &str) -> Option<&Arc<Schema>> {
-        let name = database::split(plugin).0.to_ascii_lowercase();
-        Some(self.get(&name)?.plugin.schema())
+        let canonical = || self.get(&database::split(plugin).0.to_ascii_lowercase());
+        Some(self.get(plugin).or_else(canonical)?.plugin.schema())
     }
 
     /// The replies and calls that a running plugin declares secret.

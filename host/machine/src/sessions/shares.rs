@@ -3,9 +3,10 @@
 //! An operator makes the other identities, but anybody who can sign up at the issuer is an end user. So one end user gets only
 //! a small share, and all of them together count as one principal.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use hashbrown::HashMap;
 use hostd_protocol::principal::JWT_PREFIX;
 use hostd_protocol::{Limits, TimeNs};
 
@@ -21,7 +22,8 @@ const KEPT_PART: u64 = 32;
 /// It follows from the sessions and keys, so it has no rows. It is also kept up in clusters that have no end users yet.
 #[derive(Default)]
 pub(super) struct Shares {
-    by_identity: BTreeMap<Arc<str>, Share>,
+    /// Only looked up: its order differs between nodes.
+    by_identity: HashMap<Arc<str>, Share>,
     /// The idempotency keys of all end users.
     keys: u64,
 }
@@ -93,8 +95,11 @@ impl Shares {
         if !principal.starts_with(JWT_PREFIX) {
             return None;
         }
-        let entry = self.by_identity.entry(principal.into());
-        Some((Arc::clone(entry.key()), entry.or_default()))
+        if !self.by_identity.contains_key(principal) {
+            self.by_identity.insert(principal.into(), Share::default());
+        }
+        let (owner, share) = self.by_identity.get_key_value_mut(principal)?;
+        Some((Arc::clone(owner), share))
     }
 
     fn shrink(&mut self, principal: &str, change: impl FnOnce(&mut Share)) {

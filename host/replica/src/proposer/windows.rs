@@ -14,7 +14,7 @@
 //! This module must not know how entries are made.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -122,7 +122,7 @@ impl Size {
 /// The windows of all clients that have written recently.
 #[derive(Default)]
 pub(super) struct Windows {
-    clients: BTreeMap<Arc<str>, Client>,
+    clients: HashMap<Arc<str>, Client>,
     /// The clients with held proposals, and the size of all of these.
     backlogged: BTreeSet<Arc<str>>,
     held: Size,
@@ -358,7 +358,7 @@ impl Client {
     }
 }
 
-fn client_of<'a>(clients: &'a mut BTreeMap<Arc<str>, Client>, name: &str) -> &'a mut Client {
+fn client_of<'a>(clients: &'a mut HashMap<Arc<str>, Client>, name: &str) -> &'a mut Client {
     let client = clients.get_mut(name);
     client.expect("a client with proposals is not forgotten")
 }

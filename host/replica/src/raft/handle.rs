@@ -33,7 +33,7 @@ pub(crate) type Terms = watch::Receiver<u64>;
 #[derive(Clone)]
 pub(crate) struct Raft {
     raft: openraft::Raft<TypeConfig, StateMachine>,
-    terms: Terms,
+    server: ServerMetrics,
 }
 
 impl Raft {
@@ -52,15 +52,21 @@ impl Raft {
         let (changes, terms) = watch::channel(0);
         let raft = openraft::Raft::build(id, config, network(terms.clone()), log, machine).await?;
         tokio::spawn(publish_changes(raft.server_metrics(), changes));
-        Ok(Self { raft, terms })
+        let server = ServerMetrics {
+            current: raft.server_metrics(),
+            changes: terms,
+        };
+        Ok(Self { raft, server })
     }
 
     /// Vote, role, leader and members.
     pub(crate) fn server_metrics(&self) -> ServerMetrics {
-        ServerMetrics {
-            current: self.raft.server_metrics(),
-            changes: self.terms.clone(),
-        }
+        self.server.clone()
+    }
+
+    /// The same at this moment. Raft waits while the result exists.
+    pub(crate) fn server(&self) -> Borrowed<'_> {
+        self.server.borrow_watched()
     }
 }
 

@@ -114,6 +114,11 @@ pub fn decide(policy: &Policy, identity: &str, action: Action<'_>) -> Result<(),
         .map_or(Ok(()), |refusal| Err(refusal.message()))
 }
 
+/// [`decide`] without the reason, which takes longer to write than the decision.
+pub fn allows(policy: &Policy, identity: &str, action: Action<'_>) -> bool {
+    refusal(policy, VERSION_LATEST, identity, action).is_none()
+}
+
 /// Which of the keys that begin with its prefix a watch gets, from the fewest to the most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WatchScope {
