@@ -14,6 +14,8 @@
 mod admission;
 mod answer;
 mod auth;
+mod boxed;
+mod burst;
 mod call;
 mod context;
 mod expiry;

@@ -109,7 +109,10 @@ pub(crate) fn pairs(query: Option<&str>) -> impl Iterator<Item = (Vec<u8>, Vec<u
 }
 
 fn form_decoded(text: &str) -> Vec<u8> {
-    path_decoded(&text.replace('+', " "))
+    if text.contains('+') {
+        return path_decoded(&text.replace('+', " "));
+    }
+    path_decoded(text)
 }
 
 /// Decodes a part of a path. A `%` that two digits do not follow is an ordinary character.

@@ -61,8 +61,20 @@ impl<S: Service> Client<'_, S> {
         mode: Mode,
         if_blocking: IfBlocking,
     ) -> Result<Response, CallError> {
+        self.run(&mut self.look_up(call), mode, if_blocking).await
+    }
+
+    /// [`Self::call`] for a caller that needs the names afterwards.
+    async fn run(
+        &self,
+        call: &mut ResolvedCall,
+        mode: Mode,
+        if_blocking: IfBlocking,
+    ) -> Result<Response, CallError> {
         let only_reads = matches!(mode, Mode::ReadOnly);
-        let mut call = self.resolve(call).await?;
+        if is_unknown(call) {
+            self.look_up_again(call).await?;
+        }
         let has_attempts = || self.shared.service.cluster_info().has_attempts;
         let wait_of = |call: &ResolvedCall| {
             let timeout = call.blocking()?.timeout;
@@ -70,11 +82,10 @@ impl<S: Service> Client<'_, S> {
                 call.is_read() || (!only_reads && (call.call.once.is_none() || has_attempts()));
             may_block.then_some(timeout)
         };
-        let mut wait = wait_of(&call);
+        let mut wait = wait_of(call);
         if wait.is_none() && matches!(if_blocking, IfBlocking::Announced(_)) {
-            Box::pin(self.shared.service.catch_up(call.call.timeout_ms)).await?;
-            call = self.resolve(call.call).await?;
-            wait = wait_of(&call);
+            self.look_up_again(call).await?;
+            wait = wait_of(call);
         }
         let result = match (wait, if_blocking) {
             // In an older cluster, the client's retry could reach a node that does not know the request.
@@ -93,16 +104,16 @@ impl<S: Service> Client<'_, S> {
                     expiry: expiry::Expiry::of(self.caller),
                     ..Block::default()
                 };
-                Box::pin(self.block(&mut call, block)).await
+                Box::pin(self.block(call, block)).await
             }
             (Some(_), IfBlocking::Announced(limit)) => {
                 let block = Block {
                     limit: Some(limit),
                     ..Block::default()
                 };
-                Box::pin(self.block(&mut call, block)).await
+                Box::pin(self.block(call, block)).await
             }
-            _ => self.submit(&mut call, mode, false).await,
+            _ => self.submit(call, mode, false).await,
         };
         match result {
             Ok((reply, revision)) if only_reads => Ok(Response::Read { reply, revision }),
@@ -121,34 +132,45 @@ impl<S: Service> Client<'_, S> {
         mode: Mode,
         if_blocking: IfBlocking,
     ) -> Result<Response, Refused> {
-        let (plugin, command) = (call.plugin.clone(), call.command.clone());
-        let mut refused = match self.call(call, mode, if_blocking).await {
-            Ok(answer) => return Ok(answer),
-            Err(error) => Refused::from(error),
-        };
-        if refused.code == "unknown_command" {
-            let meant = meant_command(
-                &self.shared.service,
-                self.caller,
-                plugin.as_deref(),
-                &command,
-            );
-            if let Some(meant) = Box::pin(meant).await {
-                refused.message = format!("{}; did you mean '{meant}'?", refused.message);
-            }
+        let mut call = self.look_up(call);
+        match self.run(&mut call, mode, if_blocking).await {
+            Ok(answer) => Ok(answer),
+            Err(error) => Err(Box::pin(self.with_advice(&call.call, error)).await),
         }
-        Err(refused)
     }
 
-    /// Looks a call's name up. An unknown one may be newer than this node's state, and may block.
-    async fn resolve(&self, call: Call) -> Result<ResolvedCall, CallError> {
-        let service = &self.shared.service;
-        let mut command = service.resolve(call.plugin.as_deref(), &call.command);
-        if matches!(&command, Err(rejection) if rejection.code == RejectionCode::UnknownCommand) {
-            Box::pin(service.catch_up(call.timeout_ms)).await?;
-            command = service.resolve(call.plugin.as_deref(), &call.command);
+    async fn with_advice(&self, call: &Call, error: CallError) -> Refused {
+        let (service, plugin) = (&self.shared.service, call.plugin.as_deref());
+        let mut refused = Refused::from(error);
+        if refused.code == "unknown_command"
+            && let Some(meant) = meant_command(service, self.caller, plugin, &call.command).await
+        {
+            refused.message = format!("{}; did you mean '{meant}'?", refused.message);
         }
-        Ok(ResolvedCall { call, command })
+        refused
+    }
+
+    /// Looks a call's name up, and catches up before it takes the name for unknown.
+    async fn resolve(&self, call: Call) -> Result<ResolvedCall, CallError> {
+        let mut call = self.look_up(call);
+        if is_unknown(&call) {
+            self.look_up_again(&mut call).await?;
+        }
+        Ok(call)
+    }
+
+    fn look_up(&self, call: Call) -> ResolvedCall {
+        let service = &self.shared.service;
+        let command = service.resolve(call.plugin.as_deref(), &call.command);
+        ResolvedCall { call, command }
+    }
+
+    /// The command may be newer than this node's state, and may block.
+    async fn look_up_again(&self, resolved: &mut ResolvedCall) -> Result<(), CallError> {
+        let (service, call) = (&self.shared.service, &resolved.call);
+        Box::pin(service.catch_up(call.timeout_ms)).await?;
+        resolved.command = service.resolve(call.plugin.as_deref(), &call.command);
+        Ok(())
     }
 
     /// Runs a call once.
@@ -168,4 +190,8 @@ impl<S: Service> Client<'_, S> {
         let revision = submitted.revision;
         Ok((submitted.into_single()?, revision))
     }
+}
+
+fn is_unknown(call: &ResolvedCall) -> bool {
+    matches!(&call.command, Err(rejection) if rejection.code == RejectionCode::UnknownCommand)
 }

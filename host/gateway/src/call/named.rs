@@ -49,17 +49,22 @@ impl<S: Service> Client<'_, S> {
         if_blocking: IfBlocking,
     ) -> Result<Typed, Refused> {
         let (schema, call) = self.with_arguments(call, named).await?;
-        let name = call.command.clone();
-        let reply = match self.call_with_advice(call, mode, if_blocking).await {
+        let mut call = self.look_up(call);
+        let answer = self.run(&mut call, mode, if_blocking).await;
+        let name = &call.call.command;
+        let reply = match answer {
             Ok(Response::Reply(reply) | Response::Read { reply, .. }) => reply,
             Ok(other) => return Ok(Typed::NotRun(other)),
-            Err(refused) => return Err(with_field(refused, schema.command(&name))),
+            Err(error) => {
+                let refused = Box::pin(self.with_advice(&call.call, error)).await;
+                return Err(with_field(refused, schema.command(name)));
+            }
         };
         // The node may have applied an upgrade while the call ran. Then the reply is that of the new version.
         let newest = self.shared.service.schema(&schema.name);
-        let newest = newest.filter(|newest| newest.command(&name).is_some());
-        let schema = newest.unwrap_or(schema);
-        let command = schema.command(&name).ok_or_else(Refused::misunderstood)?;
+        let mut schemas = newest.iter().chain([&schema]);
+        let found = schemas.find_map(|it| Some((it, it.command(name)?)));
+        let (schema, command) = found.ok_or_else(Refused::misunderstood)?;
         let dates = self.shared.service.cluster_info().dates;
         Ok(Typed::Reply(schema.reply_json(
             &command.reply,

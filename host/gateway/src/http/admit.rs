@@ -13,6 +13,7 @@ use super::body::CountedBody;
 use super::request::{Connection, Endless, HEADER_LIST_BYTES_MAX, RequestMemory};
 use crate::Limits;
 use crate::admission::{Backlog, BusyGuard, FREE_BYTES};
+use crate::burst;
 use crate::refused::Refused;
 
 /// Routes that are answered under any load: health, status and metrics. Their answers are small.
@@ -27,6 +28,7 @@ pub(super) struct Admission {
     busy: BusyGuard,
     unread: Arc<Backlog>,
     is_vital: bool,
+    is_http_2: bool,
     reads: bool,
 }
 
@@ -56,7 +58,8 @@ impl Admission {
         }
         let head = head_bytes(request);
         let list = head + FIELD_BYTES * request.headers().len();
-        if request.version() == Version::HTTP_2 && list > HEADER_LIST_BYTES_MAX as usize {
+        let is_http_2 = request.version() == Version::HTTP_2;
+        if is_http_2 && list > HEADER_LIST_BYTES_MAX as usize {
             let message = format!(
                 "the header fields are too large; the limit is {HEADER_LIST_BYTES_MAX} bytes, and these have {list}"
             );
@@ -73,8 +76,17 @@ impl Admission {
             busy,
             unread: Arc::clone(&connection.unread),
             is_vital,
+            is_http_2,
             reads: request.method().is_safe(),
         })
+    }
+
+    /// Whether the answer can join a [`burst`], and need not be counted. Over HTTP/1.1, a connection has one answer at a time, and
+    /// hyper takes a small one in one piece.
+    pub(super) fn is_small(&self, response: &Response) -> bool {
+        let bytes = response.body().size_hint().exact();
+        let bytes = bytes.and_then(|bytes| usize::try_from(bytes).ok());
+        !self.is_http_2 && !self.is_vital && bytes.is_some_and(burst::takes)
     }
 
     /// Counts the answer instead of the request: an unread answer uses memory just as a request does.

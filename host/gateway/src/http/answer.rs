@@ -40,7 +40,7 @@ pub(super) fn read(value: &impl Serialize, revision: u64) -> Response {
 /// A body with its tag. The tag is a hash, so it is the same on every node, and stays the same until the answer
 /// changes.
 pub(super) fn tagged(body: Vec<u8>, kind: HeaderValue) -> Response {
-    let tag = tag(&[&body]);
+    let tag = quoted(blake3::hash(&body));
     let mut response = typed(body, kind);
     if let Ok(tag) = HeaderValue::try_from(tag) {
         response.headers_mut().insert(ETAG, tag);
@@ -54,5 +54,9 @@ pub(super) fn tag(parts: &[&[u8]]) -> String {
     for part in parts {
         hasher.update(part);
     }
-    ["\"", &hasher.finalize().to_hex()[..32], "\""].concat()
+    quoted(hasher.finalize())
+}
+
+fn quoted(hash: blake3::Hash) -> String {
+    ["\"", &hash.to_hex()[..32], "\""].concat()
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use hostd_protocol::{Call, PluginDescription, Reply, Request, Response};
 use serde_json::Value;
 
@@ -46,8 +46,9 @@ impl<S: Service> HttpClient<S> {
         &self,
         request: axum::extract::Request,
     ) -> Result<Bytes, Refused> {
-        let body = self.body(request).await?;
-        Ok(body.slice_ref(parse::json_text(&body, "the body")?))
+        let mut body = self.body(request).await?;
+        body.advance(body.len() - parse::json_text(&body, "the body")?.len());
+        Ok(body)
     }
 
     /// Sends a request that is not a call.

@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -80,6 +81,7 @@ impl Frontend {
             let upgrade = Arc::new(Mutex::new(None));
             let connection = Connection {
                 unread: Arc::new(Backlog::new(&peer.permit)),
+                awaits_burst: Arc::default(),
                 upgrade: Arc::clone(&upgrade),
                 peer,
             };
@@ -115,7 +117,7 @@ impl Frontend {
         }
         let (from, unread) = (connection.peer.from, Arc::clone(&connection.unread));
         let mut stalled = Seldom::new(unread.given_up());
-        let stream = Paced::new(stream, &limits, &connection.peer.permit);
+        let stream = Paced::new(stream, &limits, &connection);
         let stream: Wrapped = TokioIo::new(stream);
         let connection = Arc::new(connection);
         let requests = hyper::service::service_fn(move |request: Request<Incoming>| {
@@ -177,6 +179,7 @@ fn builder(limits: &Limits) -> auto::Builder<TokioExecutor> {
 struct Paced<T> {
     stream: T,
     permit: Arc<ConnectionPermit>,
+    awaits_burst: Arc<AtomicBool>,
     idle_timeout: Duration,
     /// Not empty while the socket accepts no bytes, be it the end of an answer or frames of HTTP/2 itself.
     untaken: Backlog,
@@ -187,10 +190,12 @@ struct Paced<T> {
 }
 
 impl<T> Paced<T> {
-    fn new(stream: T, limits: &Limits, permit: &Arc<ConnectionPermit>) -> Self {
+    fn new(stream: T, limits: &Limits, connection: &Connection) -> Self {
+        let permit = &connection.peer.permit;
         Self {
             stream,
             permit: Arc::clone(permit),
+            awaits_burst: Arc::clone(&connection.awaits_burst),
             idle_timeout: limits.idle_timeout,
             untaken: Backlog::new(permit),
             heard: Instant::now(),
@@ -223,8 +228,14 @@ impl<T: AsyncRead + Unpin> AsyncRead for Paced<T> {
         context: &mut Context<'_>,
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        let filled = into.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, into);
         if read.is_ready() {
+            // hyper drops a request when its client closes its side. One that has its answer already is finished first.
+            if into.filled().len() == filled && self.awaits_burst.load(Ordering::Relaxed) {
+                context.waker().wake_by_ref();
+                return Poll::Pending;
+            }
             self.heard = Instant::now();
             if !self.permit.mark_busy() {
                 return Poll::Ready(Err(late("a new connection took its place")));

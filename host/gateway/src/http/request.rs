@@ -1,6 +1,7 @@
 //! What the frontend knows of a request and its answer, and the limits of a request's head.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -37,6 +38,8 @@ pub(super) struct Connection {
     pub(super) peer: TcpClient,
     /// Answers that the client has not read.
     pub(super) unread: Arc<Backlog>,
+    /// Set while an answer waits for its [burst](crate::burst).
+    pub(super) awaits_burst: Arc<AtomicBool>,
     /// Set by a request that switches to another protocol.
     pub(super) upgrade: Arc<Mutex<Option<Upgrade>>>,
 }

@@ -4,12 +4,13 @@ use std::future::ready;
 
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
-use futures_util::future::{BoxFuture, FutureExt as _};
+use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 
 use super::client::HttpClient;
 use super::request::RequestContext;
 use crate::Service;
+use crate::boxed;
 
 /// Items of a list if the request does not say how many, and at most.
 pub(super) const LIMIT: u32 = 100;
@@ -21,14 +22,16 @@ pub(super) type Handler<S> =
 
 /// `serve` takes an [`HttpClient`], or the [`RequestContext`] if its client need not be identified.
 pub(super) fn handler<S, C, F>(
-    serve: impl Fn(C, Request) -> F + Send + Sync + 'static,
+    serve: impl Fn(C, Request) -> F + Copy + Send + Sync + 'static,
 ) -> Handler<S>
 where
-    C: TryFrom<RequestContext<S>, Error: IntoResponse>,
+    C: TryFrom<RequestContext<S>, Error: IntoResponse> + Send + 'static,
     F: Future<Output: IntoResponse> + Send + 'static,
 {
     Box::new(move |context, request| match C::try_from(context) {
-        Ok(client) => Box::pin(serve(client, request).map(IntoResponse::into_response)),
+        Ok(client) => {
+            boxed::in_place(|| async move { serve(client, request).await.into_response() })
+        }
         Err(refused) => Box::pin(ready(refused.into_response())),
     })
 }
@@ -45,14 +48,14 @@ pub(super) struct Route<S> {
 impl<S: Service> Route<S> {
     pub(super) fn get<F: Future<Output: IntoResponse> + Send + 'static>(
         path: &'static str,
-        serve: impl Fn(HttpClient<S>, Request) -> F + Send + Sync + 'static,
+        serve: impl Fn(HttpClient<S>, Request) -> F + Copy + Send + Sync + 'static,
     ) -> Self {
         Self::new("GET", path, handler(serve))
     }
 
     pub(super) fn post<F: Future<Output: IntoResponse> + Send + 'static>(
         path: &'static str,
-        serve: impl Fn(HttpClient<S>, Request) -> F + Send + Sync + 'static,
+        serve: impl Fn(HttpClient<S>, Request) -> F + Copy + Send + Sync + 'static,
     ) -> Self {
         Self::new("POST", path, handler(serve))
     }

@@ -4,7 +4,10 @@
 //! running a small command.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -31,6 +34,8 @@ use super::{
     socket, watch,
 };
 use crate::Service;
+use crate::boxed;
+use crate::burst;
 use crate::context::Shared;
 use crate::refused::Refused;
 
@@ -98,7 +103,7 @@ impl<S: Service> Router<S> {
         connection: Arc<Connection>,
         request: Request,
     ) -> BoxFuture<'static, Response> {
-        Box::pin(async move {
+        boxed::in_place(|| async move {
             let cors = Cors::of(&self.shared.cors, &request);
             if let Some(preflight) = cors.as_ref().and_then(|it| it.preflight(&request)) {
                 return preflight;
@@ -111,17 +116,31 @@ impl<S: Service> Router<S> {
                 Ok(admission) => {
                     let context = RequestContext {
                         shared: Arc::clone(&self.shared),
-                        connection,
+                        connection: Arc::clone(&connection),
                         memory: admission.memory.clone(),
                         caller: None,
                         login: None,
                     };
-                    let mut response = self.serve(context, request).await;
+                    let (mut serving, mut turns) = (pin!(self.serve(context, request)), 0_u64);
+                    let mut response = poll_fn(|task| {
+                        turns += 1;
+                        serving.as_mut().poll(task)
+                    })
+                    .await;
                     response
                         .headers_mut()
                         .entry(CACHE_CONTROL)
                         .or_insert(PRIVATE);
-                    admission.count(response)
+                    if admission.is_small(&response) {
+                        if turns == 1 {
+                            connection.awaits_burst.store(true, Ordering::Relaxed);
+                            burst::join().await;
+                            connection.awaits_burst.store(false, Ordering::Relaxed);
+                        }
+                        response
+                    } else {
+                        admission.count(response)
+                    }
                 }
                 Err(refused) => refused.into_response(),
             };

@@ -19,6 +19,7 @@ use super::request::Op;
 use super::requests::Requests;
 use super::wire::{Ended, Wire};
 use crate::admission::BusyGuard;
+use crate::burst;
 use crate::call::live::stopping;
 use crate::call::{Client, SLICE};
 use crate::expiry;
@@ -108,6 +109,10 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
 
     /// Does all that can be done now.
     fn poll(&mut self, context: &mut Context<'_>) -> Result<(), Ended> {
+        let has_waited = !self.wire.is_flushed();
+        if has_waited {
+            self.wire.poll_flush(context)?;
+        }
         let started = Instant::now();
         let has_time = || started.elapsed() < SLICE;
         while self.ticks.poll_tick(context).is_ready() {
@@ -115,8 +120,8 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
         }
         self.poll_expiry(context);
         loop {
-            let mut moved = match self.receive(context, has_time) {
-                Ok(moved) => moved,
+            let has_received = match self.receive(context, has_time) {
+                Ok(has_received) => has_received,
                 Err(Ended::Closing(close)) => {
                     self.message = None;
                     self.close(close);
@@ -124,8 +129,7 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
                 }
                 Err(ended) => return Err(ended),
             };
-            // `renew` may have replaced the timer.
-            self.poll_expiry(context);
+            let mut moved = has_received;
             self.requests.start_waiting();
             // Live queries, calls and watches take turns, so that none can keep the others waiting.
             while self.wire.has_room() {
@@ -140,6 +144,10 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
             if self.closing.is_none() && self.message.is_none() {
                 let service = &self.client.shared.service;
                 self.drain.poll(context, service, &mut self.requests)?;
+            }
+            if has_received && !has_waited && burst::defers(self.wire.pending_bytes(), context) {
+                self.client.permit.keep_while(&mut self.busy, true);
+                return Ok(());
             }
             let was_full = !self.wire.has_room();
             self.wire.poll_flush(context)?;
@@ -188,6 +196,8 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
                     } if fields.op == Op::Renew => {
                         let secret = fields.secret;
                         self.renew(id, secret.as_deref())?;
+                        // It may have replaced the timer.
+                        self.poll_expiry(context);
                     }
                     incoming => self.requests.begin(incoming, self.wire)?,
                 }

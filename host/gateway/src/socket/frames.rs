@@ -55,6 +55,7 @@ fn encode(opcode: OpCode, parts: &[&[u8]], output: &mut Vec<u8>) {
         ..FrameHeader::default()
     };
     let length: usize = parts.iter().map(|part| part.len()).sum();
+    output.reserve(header.len(length as u64) + length);
     // Writing to a vector cannot fail.
     let _ = header.format(length as u64, output);
     for part in parts {

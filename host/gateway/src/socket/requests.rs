@@ -21,6 +21,7 @@ use super::wire::Wire;
 use crate::Service;
 use crate::admission::{ConnectionPermit, RequestPermit};
 use crate::answer::no_room;
+use crate::boxed;
 use crate::call::Client;
 use crate::call::live::stopping;
 use crate::refused::Refused;
@@ -201,7 +202,7 @@ impl<'a, S: Service> Requests<'a, S> {
 
     fn run(&mut self, id: u64, request: Request, permit: RequestPermit) {
         let (client, barrier) = (self.client, self.barrier);
-        self.running.push(Box::pin(async move {
+        self.running.push(boxed::in_place(|| async move {
             let answer = answer(client, barrier, id, request).await;
             drop(permit);
             answer
@@ -276,6 +277,9 @@ impl<'a, S: Service> Requests<'a, S> {
 
     /// Queues the answer of a running request, if one is ready.
     pub(super) fn poll_running(&mut self, context: &mut Context<'_>, wire: &mut Wire<'_>) -> bool {
+        if self.running.is_empty() {
+            return false;
+        }
         let Poll::Ready(Some(answer)) = self.running.poll_next_unpin(context) else {
             return false;
         };
@@ -288,6 +292,9 @@ impl<'a, S: Service> Requests<'a, S> {
 
     /// Queues an event or the answer of a blocked call, if one is ready.
     pub(super) fn poll_lasting(&mut self, context: &mut Context<'_>, wire: &mut Wire<'_>) -> bool {
+        if self.lasting.is_empty() {
+            return false;
+        }
         let Poll::Ready(Some((answer, _memory))) = self.lasting.poll_next_unpin(context) else {
             return false;
         };

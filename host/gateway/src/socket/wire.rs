@@ -27,6 +27,9 @@ const READ_BYTES: usize = 16 << 10;
 /// No further answer joins a message of this size.
 const BATCH_BYTES: usize = 64 << 10;
 
+/// An idle connection has no buffer. The next one begins with this capacity, so that a usual answer does not grow it.
+const SMALL_ANSWER_BYTES: usize = 128;
+
 /// The batch's buffer keeps this capacity between messages.
 const KEEP_BYTES: usize = 16 << 10;
 
@@ -213,6 +216,7 @@ impl<'a> Wire<'a> {
         if self.batch.len() >= BATCH_BYTES {
             self.end_message();
         }
+        self.batch.reserve(SMALL_ANSWER_BYTES);
         for answer in answers {
             if self.batch_count > 0 {
                 self.batch.push(b',');
@@ -257,7 +261,8 @@ impl<'a> Wire<'a> {
         self.batch.shrink_to(KEEP_BYTES);
     }
 
-    fn pending_bytes(&self) -> usize {
+    /// Bytes of the answers that are not sent yet.
+    pub(super) fn pending_bytes(&self) -> usize {
         self.batch.len() + self.output.pending()
     }
 

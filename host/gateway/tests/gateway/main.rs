@@ -6,6 +6,7 @@
 
 mod batches;
 mod blocking;
+mod bursts;
 mod connections;
 mod credentials;
 mod http;

@@ -25,6 +25,7 @@ use self::in_flight::{BYTES_MAX, COMMANDS_MAX, InFlight};
 use crate::Service;
 use crate::admission::{MemoryPermit, RequestPermit};
 use crate::auth::audit_anonymous;
+use crate::burst;
 use crate::context::Shared;
 use crate::output::Broken;
 use crate::resp::builtin::{self, Invocation, Step, out_of_context, redirect_error};
@@ -163,6 +164,11 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
             // A new connection has taken its place. `tcp::serve` ends it now.
             return Poll::Pending;
         }
+        // First, because a command may have ended the rights of its own client, which still gets the reply.
+        let has_waited = self.socket.pending() > 0;
+        if has_waited {
+            self.flush(context)?;
+        }
         if self.session.client.poll_killed(context) {
             return Poll::Ready(Err(Ended::Cut("another client sent CLIENT KILL")));
         }
@@ -210,10 +216,12 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
             moved |= self.push_messages(context, &in_time);
             self.push_redirected();
             self.publish();
-            let (room, pending) = (self.socket.room(), self.socket.pending());
-            self.socket.poll_flush(context).map_err(ended)?;
-            let written = pending - self.socket.pending();
-            self.frontend.statistics.count_output(written);
+            if arrived > 0 && !has_waited && burst::defers(self.socket.pending(), context) {
+                self.hold();
+                return Poll::Pending;
+            }
+            let room = self.socket.room();
+            self.flush(context)?;
             self.hold();
             if self.in_flight.is_blocked() && self.queued_bytes > BEHIND_BYTES_MAX {
                 return Poll::Ready(Err(Ended::Cut("it sends too much while a command waits")));
@@ -256,6 +264,14 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
                 return Poll::Pending;
             }
         }
+    }
+
+    fn flush(&mut self, context: &mut Context<'_>) -> Result<(), Ended> {
+        let pending = self.socket.pending();
+        self.socket.poll_flush(context).map_err(ended)?;
+        let written = pending - self.socket.pending();
+        self.frontend.statistics.count_output(written);
+        Ok(())
     }
 
     /// Begins commands and queues their answers. Returns whether there may be more to do.

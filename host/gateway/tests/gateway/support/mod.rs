@@ -192,7 +192,7 @@ impl RawClient {
     }
 }
 
-/// Commands: `echo ARG`; `hold`, which waits for [`TestService::release`]; `big BYTES`; `who`; `where`.
+/// Commands: `echo ARG`; `hold`, which waits for [`TestService::release`]; `big BYTES`; `who`; `where`; `revoke`; `answered`.
 #[derive(Clone)]
 pub struct TestService {
     released: Arc<watch::Sender<bool>>,
@@ -216,6 +216,8 @@ pub struct TestService {
     pub principals: Arc<Mutex<Vec<String>>>,
     /// The reasons of refusals, as the audit log gets them.
     pub refusals: Arc<Mutex<Vec<String>>>,
+    /// Sockets of clients. `answered` counts those that have bytes to read.
+    pub observed: Arc<Mutex<Vec<std::net::TcpStream>>>,
     pub engines: Arc<live::Engines>,
 }
 
@@ -234,6 +236,7 @@ impl Default for TestService {
             handled: Arc::default(),
             principals: Arc::default(),
             refusals: Arc::default(),
+            observed: Arc::default(),
             engines: Arc::default(),
         }
     }
@@ -373,6 +376,16 @@ impl Service for TestService {
                 Ok(Response::Reply(Reply::Text(caller.identity.to_string())))
             }
             "where" => Ok(Response::Reply(Reply::Text(caller.from.ip().to_string()))),
+            "revoke" => {
+                self.revoked.store(true, Ordering::Relaxed);
+                Ok(Response::Reply(Reply::Ok))
+            }
+            "answered" => {
+                let clients = self.observed.lock().unwrap();
+                let answered = clients.iter().map(|it| it.peek(&mut [0]).is_ok());
+                let count = answered.map(i64::from).sum();
+                Ok(Response::Reply(Reply::Integer(count)))
+            }
             "panic" => panic!("asked to"),
             other => panic!("unexpected command {other}"),
         }
