@@ -252,7 +252,9 @@ mod tests {
     fn incremental_compilation_reuses_functions_and_gives_the_code_of_a_node() {
         let directory = tempfile::tempdir().unwrap();
         let engine = crate::Engine::new().unwrap().wasmtime;
-        let config = crate::sandbox::engine::config().unwrap();
+        let mut config = crate::sandbox::engine::config().unwrap();
+        // With several threads, a function is not always found: see `incremental`.
+        config.parallel_compilation(false);
         let cache = CodeCache::new(directory.path().join("compiled")).incremental(config);
         let functions = cache
             .directory

@@ -2,6 +2,9 @@
 //!
 //! Cranelift looks each function up by a SHA-256 of its IR and of all settings. So the code is the same as that of a full
 //! compilation, whichever component a function comes from.
+//!
+//! A function that was compiled before can still be missed. The IR that is hashed includes the exception table of the last
+//! trampoline in the same compiler context, because `DataFlowGraph::clear` keeps it, and threads take contexts in any order.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
