@@ -495,7 +495,10 @@ fn hostd_dev_takes_up_an_edit(sdk: Sdk) -> Result<()> {
     };
     let edited = is_refused_with("nobody visited").and_then(|_| {
         let code = std::fs::read_to_string(&file)?;
-        std::fs::write(file, code.replace("nobody visited", "no one has seen"))?;
+        // In one step: if hostd saw the file while it is empty, it would build once more.
+        let edited = tempfile::NamedTempFile::new()?;
+        std::fs::write(&edited, code.replace("nobody visited", "no one has seen"))?;
+        edited.persist(file)?;
         is_refused_with("no one has seen")
     });
     Signal::Term.send(dev.id())?;
