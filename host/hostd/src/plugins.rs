@@ -45,11 +45,8 @@ pub fn load(engine: &Engine, paths: &[PathBuf]) -> Result<Vec<PluginFile>, Confi
     paths
         .iter()
         .map(|path| {
-            let file = read_plugin(path)?;
-            let component =
-                Plugin::component_bytes(&file).map_err(|error| ConfigError::plugin(path, error))?;
-            let plugin = engine
-                .compile(&component)
+            let (component, plugin) = engine
+                .compile_file(read_plugin(path)?)
                 .map_err(|error| ConfigError::plugin(path, error))?;
             Ok(PluginFile {
                 path: path.clone(),

@@ -93,6 +93,18 @@ impl Engine {
             .get_or_compile(digest, || self.compile_anew(component, digest))
     }
 
+    /// The result of [`Plugin::component_bytes`], and its plugin. It validates only once, which is a large part of a node's
+    /// start if the code is in the cache.
+    pub fn compile_file(&self, file: Vec<u8>) -> Result<(Vec<u8>, Arc<Plugin>), CompileError> {
+        let component = if Parser::is_component(&file) {
+            file
+        } else {
+            Plugin::component_bytes(&file)?
+        };
+        let plugin = self.compile(&component)?;
+        Ok((component, plugin))
+    }
+
     fn compile_anew(&self, component: &[u8], digest: [u8; 32]) -> Result<Plugin, CompileError> {
         let component = Plugin::component_bytes(component)?;
         compile_cost::check(&component)?;
