@@ -22,7 +22,8 @@ pub fn component(path: &str) -> Arc<[u8]> {
     static KEPT: Mutex<Vec<Arc<Plugin>>> = Mutex::new(Vec::new());
     let directory = format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"));
     let component = hostd_testing::component(directory);
-    let plugin = engine().compile(&component).expect("a plugin");
+    let engine = Engine::clone(&engine()).with_user_cache();
+    let plugin = engine.compile(&component).expect("a plugin");
     let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
     if !kept.iter().any(|other| Arc::ptr_eq(other, &plugin)) {
         kept.push(plugin);

@@ -39,9 +39,10 @@ fn a_seed_always_gives_the_same_run() {
 
 #[test]
 fn leaving_out_events_does_not_change_the_others() {
-    let some = one(&["--seed", "11", "--events", "0,2"]);
+    // The plan does not depend on the workloads, and this one is light.
+    let some = one(&["--seed", "11", "--load", "live", "--events", "0,2"]);
     assert_eq!(some["events"], serde_json::json!([0, 2]));
-    let none = one(&["--seed", "11", "--events", "none"]);
+    let none = one(&["--seed", "11", "--load", "live", "--events", "none"]);
     assert_eq!(none["events"], serde_json::json!([]));
 }
 

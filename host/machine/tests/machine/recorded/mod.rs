@@ -62,7 +62,8 @@ impl Step {
 }
 
 fn open(disk: Disk) -> Rig {
-    Rig::with_engine(Arc::new(engine().with_target_name(TARGET)), disk)
+    let engine = engine().with_target_name(TARGET).with_user_cache();
+    Rig::with_engine(Arc::new(engine), disk)
 }
 
 fn read(commit: &str) -> Vec<Step> {

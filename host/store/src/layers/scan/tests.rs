@@ -74,16 +74,25 @@ impl State {
     }
 }
 
-fn scan(layers: &Layers, [start, end]: [u16; 2], reverse: bool, limit: usize) -> Vec<(u16, u8)> {
-    let (start, end) = (start.to_be_bytes(), end.to_be_bytes());
+fn pair(key: &[u8], value: &[u8]) -> (u16, u8) {
+    (u16::from_be_bytes([key[0], key[1]]), value[0])
+}
+
+fn rows(layers: &Layers, range: [u16; 2], reverse: bool, limit: usize) -> Vec<(u16, u8)> {
+    let [start, end] = range.map(u16::to_be_bytes);
     let span = Span {
         reverse,
         ..Span::new(&start, &end)
     };
     let rows = layers.rows(span).unwrap().take(limit).map(Result::unwrap);
-    let pair = |key: &[u8], value: &[u8]| (u16::from_be_bytes([key[0], key[1]]), value[0]);
-    let rows: Vec<_> = rows.map(|(key, row)| pair(&key, &row.value)).collect();
+    rows.map(|(key, row)| pair(&key, &row.value)).collect()
+}
+
+/// As [`rows`]. A bulk read of a view must give the same.
+fn scan(layers: &Layers, range: [u16; 2], reverse: bool, limit: usize) -> Vec<(u16, u8)> {
+    let rows = rows(layers, range, reverse, limit);
     if layers.active.is_snapshot() && limit > 0 {
+        let [start, end] = range.map(u16::to_be_bytes);
         let mut visited = Vec::new();
         let visit = |key: &[u8], _, value: &[u8]| {
             visited.push(pair(key, value));
@@ -176,10 +185,12 @@ fn a_queue_does_not_step_over_the_rows_that_it_has_taken() {
         for taken in 0..ROWS {
             // The view is read while the writer is ahead of it.
             for (layers, taken) in [(&state.layers, taken), (&view.0, view.1)] {
-                assert_eq!(scan(layers, [0, ROWS], reverse, 1), [(key(taken), 0)]);
+                assert_eq!(rows(layers, [0, ROWS], reverse, 1), [(key(taken), 0)]);
             }
             state.write([key(taken)], None);
             if taken % 50 == 0 {
+                // Once for each view, because a bulk read passes all rows that were removed since the checkpoint.
+                scan(&view.0, [0, ROWS], reverse, 1);
                 view = (state.layers.snapshot(), taken + 1);
             }
             match taken {
