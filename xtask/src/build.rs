@@ -67,11 +67,14 @@ impl Build {
     pub(crate) fn with_programs(self, targets: &[&str]) -> Result<()> {
         let mut targets: BTreeSet<_> = targets.iter().copied().collect();
         // Beside `--tests`, cargo ignores the tests that are named.
-        if targets.remove("--tests") {
+        let has_all_tests = targets.remove("--tests");
+        targets.extend(PROGRAMS);
+        run::run(self.cargo("build", &[]).args(targets))?;
+        // Last, because these are many and small. The programs end with one large crate, beside which plugins are built.
+        if has_all_tests {
             run::run(&mut self.cargo("build", &["--tests"]))?;
         }
-        targets.extend(PROGRAMS);
-        run::run(self.cargo("build", &[]).args(targets))
+        Ok(())
     }
 }
 

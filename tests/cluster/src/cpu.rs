@@ -1,6 +1,7 @@
 //! The processor time of a process.
 
 use std::fs;
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
@@ -27,12 +28,22 @@ pub fn wait_until_idle(process: u32, percent_max: u64) -> Result<()> {
 
 /// Processor time that a process has used so far, in hundredths of a second.
 pub fn cpu_ticks(process: u32) -> Result<u64> {
+    sum_of_fields(process, 14..=15)
+}
+
+/// Processor time of this process, and of all below it that have ended and were waited for.
+pub fn cpu_time_with_children() -> Result<Duration> {
+    let ticks = sum_of_fields(std::process::id(), 14..=17)?;
+    Ok(Duration::from_millis(10 * ticks))
+}
+
+/// The numbers are those of proc_pid_stat(5): utime, stime, cutime and cstime are the fields 14 to 17.
+fn sum_of_fields(process: u32, numbers: RangeInclusive<usize>) -> Result<u64> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;
-    // proc_pid_stat(5): utime and stime are fields 14 and 15, and the name, which is field 2, ends with
-    // the last parenthesis.
+    // The name, which is field 2, ends with the last parenthesis.
     let (_, rest) = stat.rsplit_once(')').context("no name")?;
     let fields: Vec<&str> = rest.split_whitespace().collect();
-    let (user, system) = (fields.get(11), fields.get(12));
-    let ticks = |field: Option<&&str>| -> Result<u64> { Ok(field.context("no time")?.parse()?) };
-    Ok(ticks(user)? + ticks(system)?)
+    numbers
+        .map(|number| Ok(fields.get(number - 3).context("no time")?.parse::<u64>()?))
+        .sum()
 }

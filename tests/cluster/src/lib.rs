@@ -33,7 +33,7 @@ pub use adapter::{Adapter, Pending};
 pub use artifacts::{Artifacts, BUILD_PLUGINS, target_directory, workspace_root};
 pub use clocks::Clocks;
 pub use cluster::Cluster;
-pub use cpu::{cpu_ticks, wait_until_idle};
+pub use cpu::{cpu_ticks, cpu_time_with_children, wait_until_idle};
 pub use hostctl::{Hostctl, HostctlOutput};
 pub use mock::{Mock, MockReply, MockRequest};
 pub use namespaces::Namespaces;

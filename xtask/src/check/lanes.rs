@@ -5,17 +5,25 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use cluster_tests::{SKIPPED_FILE, target_directory};
+use cluster_tests::{SKIPPED_FILE, cpu_time_with_children, target_directory};
 
 use super::Outcome;
-use super::report::Report;
+use super::report::{Details, Report};
 use super::steps::Step;
 use crate::build::Build;
 
 /// The exit code of a step that was skipped, as in Automake.
 const SKIPPED: i32 = 77;
+
+/// Steps that compute at the same time. One alone often leaves a core idle: it compiles one crate, ends with one slow test, or
+/// waits for cargo's lock.
+const COMPUTING_AT_ONCE: usize = 2;
+
+/// The variable that names the file to which the process of a step writes its processor time, in milliseconds.
+const CPU_FILE: &str = "HOSTD_TEST_CPU_FILE";
 
 /// When a step runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -33,6 +41,8 @@ struct Run {
     fail_fast: bool,
     /// The output of a step is shown at its end, so that it is not mixed with that of another.
     keeps_output: bool,
+    /// The steps that have not begun.
+    waiting: Mutex<Vec<&'static Step>>,
     reports: Mutex<Vec<Report>>,
 }
 
@@ -42,13 +52,16 @@ pub(super) fn run(steps: &[&'static Step], build: Build, fail_fast: bool) -> Vec
         build,
         fail_fast,
         keeps_output: steps.len() > 1,
+        waiting: Mutex::new(steps.to_vec()),
         reports: Mutex::default(),
     };
-    run.lane(steps, Lane::Sources);
+    run.lane(Lane::Sources);
     if !run.is_over() && run.build_for(steps) {
         std::thread::scope(|scope| {
-            scope.spawn(|| run.lane(steps, Lane::Nodes));
-            run.lane(steps, Lane::Computing);
+            for _ in 0..COMPUTING_AT_ONCE {
+                scope.spawn(|| run.lane(Lane::Computing));
+            }
+            run.lane(Lane::Nodes);
         });
     }
     std::mem::take(&mut run.reports())
@@ -56,7 +69,11 @@ pub(super) fn run(steps: &[&'static Step], build: Build, fail_fast: bool) -> Vec
 
 /// What the process of a step does.
 pub(super) fn run_here(step: &Step, build: Build) -> Result<()> {
-    match (step.run)(build)? {
+    let outcome = (step.run)(build);
+    if let (Some(file), Ok(time)) = (std::env::var_os(CPU_FILE), cpu_time_with_children()) {
+        std::fs::write(file, time.as_millis().to_string())?;
+    }
+    match outcome? {
         Outcome::Passed => Ok(()),
         Outcome::Skipped => std::process::exit(SKIPPED),
     }
@@ -79,8 +96,13 @@ impl Run {
             return true;
         }
         println!("\n=== build: hostd, hostctl, the plugins and the tests");
-        let report = Report::of("build", |_| {
-            self.build.all(&targets).map(|()| Outcome::Passed)
+        let report = Report::of("build", |details| {
+            let before = cpu_time_with_children().unwrap_or_default();
+            let built = self.build.all(&targets);
+            details.cpu = cpu_time_with_children()
+                .ok()
+                .map(|now| now.saturating_sub(before));
+            built.map(|()| Outcome::Passed)
         });
         report.say_end();
         let is_built = !report.has_failed();
@@ -88,18 +110,21 @@ impl Run {
         is_built
     }
 
-    fn lane(&self, steps: &[&'static Step], lane: Lane) {
-        for step in steps.iter().filter(|step| step.lane == lane) {
-            if self.is_over() {
-                break;
-            }
+    fn next(&self, lane: Lane) -> Option<&'static Step> {
+        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let position = waiting.iter().position(|step| step.lane == lane)?;
+        (!self.is_over()).then(|| waiting.remove(position))
+    }
+
+    fn lane(&self, lane: Lane) {
+        while let Some(step) = self.next(lane) {
             let file = (self.keeps_output && lane != Lane::Sources).then(|| output(step));
             let shown = file.as_ref().map_or("", |_| " (shown at its end)");
             println!("\n=== {}: {}{shown}", step.name, step.what);
-            let report = Report::of(step.name, |skipped| {
-                self.process(step, file.as_ref(), skipped)
+            let report = Report::of(step.name, |details| {
+                self.process(step, file.as_ref(), details)
             });
-            // Held while printing, so that the other lane waits.
+            // Held while printing, so that other steps wait.
             let mut reports = self.reports();
             if let Some(mut file) = file.and_then(|file| File::open(file).ok()) {
                 let _ = std::io::copy(&mut file, &mut std::io::stdout());
@@ -113,7 +138,7 @@ impl Run {
         &self,
         step: &Step,
         output: Option<&PathBuf>,
-        skipped: &mut Vec<String>,
+        details: &mut Details,
     ) -> Result<Outcome> {
         let program = std::env::current_exe()?;
         let mut command = Command::new(&program);
@@ -125,6 +150,8 @@ impl Run {
         command.args((self.build == Build::Optimised).then_some("--long"));
         let reasons = tempfile::NamedTempFile::new()?;
         command.env(SKIPPED_FILE, reasons.path());
+        let cpu = tempfile::NamedTempFile::new()?;
+        command.env(CPU_FILE, cpu.path());
         if let Some(file) = output {
             std::fs::create_dir_all(file.parent().context("it is in a directory")?)?;
             let file = File::create(file)?;
@@ -132,7 +159,9 @@ impl Run {
         }
         let status = command.status().context("the step does not start")?;
         let reasons = std::fs::read_to_string(reasons.path())?;
-        skipped.extend(reasons.lines().map(str::to_owned));
+        details.skipped.extend(reasons.lines().map(str::to_owned));
+        let cpu_ms = std::fs::read_to_string(cpu.path())?.parse();
+        details.cpu = cpu_ms.ok().map(Duration::from_millis);
         match (status.code(), output) {
             (Some(0), _) => Ok(Outcome::Passed),
             (Some(SKIPPED), _) => Ok(Outcome::Skipped),

@@ -11,22 +11,30 @@ use super::Outcome;
 pub(super) struct Report {
     name: &'static str,
     outcome: Result<Outcome>,
-    /// What was skipped, and why.
-    skipped: Vec<String>,
+    details: Details,
     time: Duration,
 }
 
+/// What a step tells besides its outcome.
+#[derive(Default)]
+pub(super) struct Details {
+    /// What was skipped, and why.
+    pub(super) skipped: Vec<String>,
+    /// Processor time, if the system tells it. Steps share the cores, so only this shows what one costs.
+    pub(super) cpu: Option<Duration>,
+}
+
 impl Report {
-    /// Runs a step, which adds to a list what it skips.
+    /// Runs a step.
     pub(super) fn of(
         name: &'static str,
-        run: impl FnOnce(&mut Vec<String>) -> Result<Outcome>,
+        run: impl FnOnce(&mut Details) -> Result<Outcome>,
     ) -> Self {
-        let (begin, mut skipped) = (Instant::now(), Vec::new());
+        let (begin, mut details) = (Instant::now(), Details::default());
         Self {
             name,
-            outcome: run(&mut skipped),
-            skipped,
+            outcome: run(&mut details),
+            details,
             time: begin.elapsed(),
         }
     }
@@ -37,7 +45,9 @@ impl Report {
 
     /// Whether this is the report of the named step, and all of that has run and passed.
     pub(super) fn is_whole_pass_of(&self, name: &str) -> bool {
-        self.name == name && matches!(self.outcome, Ok(Outcome::Passed)) && self.skipped.is_empty()
+        self.name == name
+            && matches!(self.outcome, Ok(Outcome::Passed))
+            && self.details.skipped.is_empty()
     }
 
     pub(super) fn say_end(&self) {
@@ -56,18 +66,24 @@ impl Report {
 
 /// A line for each step and for each test that was skipped. The last line counts the steps.
 pub(super) fn summary(reports: &[Report], total: Duration) -> String {
-    let mut text = String::from("\n=== summary\n");
+    let mut text = format!("\n{:<25} {:>9} {:>10}\n", "=== summary", "elapsed", "CPU");
     for report in reports {
         let (word, time) = (report.word(), minutes(report.time));
         let error = report.outcome.as_ref().err();
         let error = error.map_or(String::new(), |error| format!("  {error:#}"));
-        let _ = writeln!(text, "{word:>8}  {:<15} {time:>9}{error}", report.name);
-        for reason in &report.skipped {
+        let (name, cpu) = (
+            report.name,
+            report.details.cpu.map(minutes).unwrap_or_default(),
+        );
+        let _ = writeln!(text, "{word:>8}  {name:<15} {time:>9} {cpu:>10}{error}");
+        for reason in &report.details.skipped {
             let _ = writeln!(text, "{:>12}{reason}", "");
         }
     }
     let count = |word| reports.iter().filter(|it| it.word() == word).count();
-    let _ = writeln!(text, "all steps took {}", minutes(total));
+    let cpu: Option<Duration> = reports.iter().map(|it| it.details.cpu).sum();
+    let cpu = cpu.map(minutes).unwrap_or_default();
+    let _ = writeln!(text, "{:<25} {:>9} {cpu:>10}", "all steps", minutes(total));
     if count("skipped") > 0 {
         let _ = write!(text, "{} skipped, ", count("skipped"));
     }
@@ -101,13 +117,17 @@ mod tests {
     fn the_summary_names_skipped_tests_and_only_a_failure_is_an_error() {
         let mut reports = vec![
             Report::of("package", |_| Ok(Outcome::Skipped)),
-            Report::of("conformance", |skipped| {
-                skipped.push("skipped c: clang-19 is missing".into());
+            Report::of("conformance", |details| {
+                details
+                    .skipped
+                    .push("skipped c: clang-19 is missing".into());
+                details.cpu = Some(Duration::from_secs(75));
                 Ok(Outcome::Passed)
             }),
         ];
         let text = summary(&reports, Duration::ZERO);
         assert!(text.contains("c: clang-19 is missing\n"), "{text}");
+        assert!(text.contains(" 1 m 15 s\n"), "{text}");
         assert!(text.ends_with("\n1 skipped, 1 passed, 0 failed\n"));
         assert!(verdict(&reports).is_ok());
         assert!(!reports.iter().any(|it| it.is_whole_pass_of(it.name)));

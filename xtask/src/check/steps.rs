@@ -20,27 +20,27 @@ pub(super) const SHORT: &[&Step] = &[&FMT, &BOUNDARIES, &UNIT, &STORIES, &EXCHAN
 
 /// `cargo xtask test --long`. The aim for both suites together is 45 minutes on two cores.
 ///
-/// Steps of one lane run in this order. Clippy and rustdoc keep cargo's lock, so they run while the stories need none:
-/// as early as possible, but after a short step in which the stories get their turn. The lint is last, because what it
-/// installs makes cargo build hostctl again.
+/// Steps of one lane begin in this order. Clippy and rustdoc keep cargo's lock, so they run while the stories and the
+/// simulator need none: as early as possible, but after a short step in which those two get their turn. Short steps are
+/// last, so that no core is idle for long at the end.
 pub(super) const LONG: &[&Step] = &[
     &DENY,
     &ADVISORIES,
     &MORE_STORIES,
     &CONFORMANCE,
-    &LANGUAGES,
     &NEMESIS,
-    &OUTSIDE,
-    &API,
+    &LANGUAGES,
+    &LINT,
+    &SIM,
     &DOCTESTS,
     &CLIPPY,
     &DOC,
-    &COSTS,
-    &FUZZ,
     &TOOLS,
     &PLUGIN_CRATES,
-    &SIM,
-    &LINT,
+    &API,
+    &FUZZ,
+    &COSTS,
+    &OUTSIDE,
 ];
 
 /// `cargo xtask test --release-checks`: steps that spend their time in other people's programs. Each has the paths of
@@ -302,7 +302,7 @@ const NEMESIS: Step = Step {
 const OUTSIDE: Step = Step {
     name: "outside",
     what: "a program and a plugin for the first version of hostd compile and run",
-    lane: Lane::Nodes,
+    lane: Lane::Computing,
     targets: &["--bin=hostd"],
     run: |build| passed(outside::check(build)),
 };
@@ -310,7 +310,7 @@ const OUTSIDE: Step = Step {
 const API: Step = Step {
     name: "api",
     what: "the public Rust API has everything that the newest release had",
-    lane: Lane::Nodes,
+    lane: Lane::Computing,
     targets: &["--bin=hostd"],
     run: |build| passed(compat::check_api(build)),
 };
@@ -364,6 +364,7 @@ const DOC: Step = Step {
         command.args(
             ["xtask", "hostd-sim", "nemesis", "hostd-bench"].map(|name| format!("--bin={name}")),
         );
+        command.env("RUSTDOC", workspace_root().join(".cargo/check-doc"));
         passes(command.env("RUSTDOCFLAGS", "-D warnings"))
     },
 };
@@ -444,7 +445,7 @@ const SIM: Step = Step {
     },
 };
 
-/// It mostly waits for package managers, and its lane would otherwise end minutes before the other.
+/// It reads the directories in which `other-languages` installs and builds, so it has the same lane.
 const LINT: Step = Step {
     name: "lint",
     what: "no lints in Python, JavaScript, TypeScript, Go, Ruby and shell scripts",
