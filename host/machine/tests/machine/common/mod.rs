@@ -35,7 +35,7 @@ pub fn built(path: &str) -> &'static Built {
         let built = hostd_plugin_build::build(&directory, &hostd_plugin_build::Options::default())
             .unwrap_or_else(|error| panic!("building {path}: {error:#}"));
         let component = Plugin::component_bytes(&built.component).expect("a component");
-        // Only these use the code cache. The many variants that tests make would push everything else out of it.
+        // The shared engine has no code cache: the many variants that tests make would push everything else out of it.
         let engine = Engine::clone(&engine()).with_user_cache();
         let plugin = engine.compile(&component).expect("a plugin");
         (component, plugin)
