@@ -25,6 +25,7 @@ use hostd_schema::Schema;
 
 use model::Model;
 use names::Case;
+pub use rust::KEYWORDS as RUST_KEYWORDS;
 pub use tables::Declarations;
 
 /// The language of a client.

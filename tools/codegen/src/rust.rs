@@ -6,7 +6,8 @@ use super::model::{Argument, Command, Definition, Field, Model, Shape, Type, Var
 use super::names::{Case, Scope};
 use super::text::{self, Escape, MARKER, comment_lines, emit, list};
 
-pub(super) const KEYWORDS: &str = "abstract as async await become box break const continue crate do dyn else enum extern false final fn \
+/// The keywords of Rust, with spaces between them.
+pub const KEYWORDS: &str = "abstract as async await become box break const continue crate do dyn else enum extern false final fn \
     for gen if impl in let loop macro match mod move mut override priv pub ref return self Self static struct super trait \
     true try type typeof unsafe unsized use virtual where while yield";
 const TYPES: &str = "AsRef Box BTreeMap Clone Copy Debug Default Duration Err Error From None Ok Option Result Some String \

@@ -1,6 +1,7 @@
 //! Names that can be a plugin's, a package's and a type's.
 
 use heck::ToUpperCamelCase as _;
+use hostd_codegen::RUST_KEYWORDS;
 use hostd_plugin_build::Language;
 
 use crate::Error;
@@ -9,63 +10,7 @@ use crate::Error;
 const BYTES_MAX: usize = 64;
 
 /// What cargo and the compiler keep for themselves, as far as a plugin's name can spell it.
-const RESERVED: [&str; 50] = [
-    "abstract",
-    "alloc",
-    "as",
-    "async",
-    "await",
-    "become",
-    "box",
-    "break",
-    "const",
-    "continue",
-    "core",
-    "crate",
-    "do",
-    "dyn",
-    "else",
-    "enum",
-    "extern",
-    "false",
-    "final",
-    "fn",
-    "for",
-    "gen",
-    "hostd-sdk",
-    "hostd-testing",
-    "if",
-    "impl",
-    "in",
-    "let",
-    "loop",
-    "macro",
-    "match",
-    "mod",
-    "move",
-    "mut",
-    "override",
-    "priv",
-    "proc-macro",
-    "pub",
-    "ref",
-    "return",
-    "self",
-    "static",
-    "std",
-    "struct",
-    "super",
-    "test",
-    "trait",
-    "true",
-    "try",
-    "type",
-];
-
-/// The rest of them.
-const RESERVED_TOO: [&str; 9] = [
-    "typeof", "unsafe", "unsized", "use", "virtual", "where", "while", "yield", "union",
-];
+const RESERVED: &str = "alloc core hostd-sdk hostd-testing proc-macro std test union";
 
 /// Checks that both hostd and the language's build tool take a name.
 pub(super) fn check(name: &str, language: Language) -> Result<(), Error> {
@@ -78,7 +23,8 @@ pub(super) fn check(name: &str, language: Language) -> Result<(), Error> {
             "{name:?} cannot be a plugin's name: a lowercase letter, then lowercase letters, digits and dashes, {BYTES_MAX} at most; choose one with --name"
         )));
     }
-    if language == Language::Rust && (RESERVED.contains(&name) || RESERVED_TOO.contains(&name)) {
+    let mut reserved = RUST_KEYWORDS.split(' ').chain(RESERVED.split(' '));
+    if language == Language::Rust && reserved.any(|word| word == name) {
         return Err(Error::Usage(format!(
             "{name:?} cannot be a crate's name: Rust keeps it for itself; choose another with --name"
         )));
