@@ -9,7 +9,7 @@ use hostd_protocol::{PluginChange, RejectionCode, UPLOAD_CHUNK_BYTES};
 use tokio::task::JoinSet;
 
 use crate::costly;
-use crate::live_plugins::{file_ok, fixture, plugin};
+use crate::live_plugins::{file_ok, fixture, plugin, slow_to_compile};
 use crate::support::{Load, connect, runtime, story};
 
 /// The most memory that a node may use during these uploads.
@@ -77,7 +77,7 @@ fn a_component_that_compiles_slowly_delays_no_client() {
     story(3, |cluster| {
         let load = Load::crowd(cluster)?;
         let tally = std::fs::read(fixture("tally")?)?;
-        let slow = costly::beside(&tally, &costly::slow());
+        let slow = slow_to_compile(cluster, &tally);
         let file = write(cluster, "slow", &slow)?;
         let told = file_ok(cluster, "install", &file)?;
         ensure!(told == "installed: tally 1.0.0", "{told}");

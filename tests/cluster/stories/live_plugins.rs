@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Artifacts, Cluster, Hostctl, HostctlOutput, Node, WAIT_TIMEOUT, wait_for};
 use serde_json::Value;
+use wasm_encoder::{ComponentSection as _, CustomSection};
 
 use crate::costly;
 use crate::snapshots::{ensure_installed, write_much};
@@ -33,6 +34,17 @@ pub(crate) fn with_version(cluster: &Cluster, name: &str, from: &str, to: &str) 
     let file = cluster.directory().join(format!("{name}-{to}.wasm"));
     std::fs::write(&file, bytes)?;
     Ok(file)
+}
+
+/// The same plugin, but it takes seconds to compile. It differs in each run, so no code cache has it.
+pub(crate) fn slow_to_compile(cluster: &Cluster, component: &[u8]) -> Vec<u8> {
+    let mut bytes = costly::beside(component, &costly::slow());
+    let unique = CustomSection {
+        name: "run".into(),
+        data: cluster.directory().as_os_str().as_encoded_bytes().into(),
+    };
+    unique.append_to_component(&mut bytes);
+    bytes
 }
 
 /// The version of hostd, and of the plugins that come with it.
@@ -184,7 +196,7 @@ fn the_leader_dies_while_a_version_is_compiled() {
         // A component that compiles slowly, so that the leader is killed while the nodes compile it.
         let slow = cluster.directory().join("slow.wasm");
         let ticket = std::fs::read(with_version(cluster, "ticket", VERSION, &later_version(8))?)?;
-        std::fs::write(&slow, costly::beside(&ticket, &costly::slow()))?;
+        std::fs::write(&slow, slow_to_compile(cluster, &ticket))?;
         let load = Load::crowd(cluster)?;
         let asked = asked_to_activate(cluster);
         let upgrade = beside(cluster, &["upgrade", &slow.to_string_lossy()]);
