@@ -1,8 +1,8 @@
 //! Disks that fail, and crashes in the middle of a write.
 
-use crate::common::{Change, Disk, Log, Rig, engine, hostile};
+use crate::common::{Change, Disk, Log, Rig, call, engine, hostile};
 use hostd_machine::{Durable, Fault, Input, Machine, Position, StoreOptions};
-use hostd_protocol::{Entry, Reply};
+use hostd_protocol::{Command, Entry, Reply};
 
 const CHECKPOINT: Entry = Entry::Checkpoint {
     time: 9_000_000,
@@ -77,7 +77,12 @@ fn the_next_start_frees_the_space_of_deleted_values() {
     rig.follow(&Log::bootstrapped(vec![hostile()]));
     let value = noise(0, 7_000_000);
     for key in 0..12u64 {
-        rig.call(key, &format!("put {key} {value}")).unwrap();
+        // Without optimisation, `call` takes long to split a line of this size into words.
+        let mut put = call(&format!("put {key}"));
+        if let Command::Call { arguments, .. } = &mut put {
+            arguments.push(value.as_bytes().to_vec().into());
+        }
+        rig.command(key, put).unwrap();
     }
     rig.checkpoint(20);
     for key in 0..11 {

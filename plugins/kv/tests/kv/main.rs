@@ -84,6 +84,7 @@ fn scan_returns_every_key_that_stays_exactly_once() {
 fn a_thousand_keys_with_the_same_expiry_are_removed_by_the_timer() {
     let mut host = host!();
     for index in 0..1000 {
+        host.set_checkpoints(index == 999);
         host.call("set", &[&format!("k{index}"), "v", "EXAT", "1735689660"])
             .unwrap();
     }

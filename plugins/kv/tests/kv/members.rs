@@ -68,7 +68,9 @@ fn every_member_has_the_same_chance_to_be_drawn() {
         let numbers: Vec<String> = (0..members).map(|number: u32| number.to_string()).collect();
         let mut arguments = vec!["set"];
         arguments.extend(numbers.iter().map(String::as_str));
+        host.set_checkpoints(true);
         host.call("sadd", &arguments).unwrap();
+        host.set_checkpoints(false);
         let mut drawn = BTreeMap::new();
         for _ in 0..DRAWS {
             let member = text(host.call("srandmember", &["set"]).unwrap());

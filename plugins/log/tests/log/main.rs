@@ -53,6 +53,7 @@ fn ten_thousand_records_are_appended_by_one_call_and_removed_in_steps() {
     assert_eq!(host.call("append", &arguments), Ok(Reply::Integer(0)));
     assert_eq!(read_all(&mut host, "many").0.len(), 10_000);
     for record in 0..2_500 {
+        host.set_checkpoints(record == 2_499);
         host.call("append", &["many", &record.to_string()]).unwrap();
     }
     // Single appends make more rows than one step removes.
@@ -67,6 +68,7 @@ fn ten_thousand_records_are_appended_by_one_call_and_removed_in_steps() {
 
     // The same applies to a deleted stream, even if another one gets its name at once.
     for record in 0..1_500 {
+        host.set_checkpoints(record == 1_499);
         host.call("append", &["many", &record.to_string()]).unwrap();
     }
     host.call("delete", &["many"]).unwrap();

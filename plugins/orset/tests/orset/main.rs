@@ -29,6 +29,8 @@ fn all_accepted_values_can_be_read() {
     // Values that differ only at their ends need the most fuel to compare.
     for size in [1_500, 100_000] {
         let mut host = host!();
+        // A checkpoint after each write would compress all values again.
+        host.set_checkpoints(false);
         let mut count = 0;
         while count < 1_800u32 {
             let value = [&vec![b'x'; size][..], &count.to_be_bytes()].concat();
@@ -39,6 +41,9 @@ fn all_accepted_values_can_be_read() {
             count += 1;
         }
         assert!((2..1_800).contains(&count), "{count} values of {size}");
+        // After this write, the values are read from the disk.
+        host.set_checkpoints(true);
+        host.call("writer", &[]).unwrap();
         let shown = host.call("values", &["cart"]);
         assert!(shown.is_ok(), "{count} values of {size}: {shown:?}");
         assert!(host.call("lookup", &["cart"]).is_ok());

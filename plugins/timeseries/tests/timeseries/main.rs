@@ -26,6 +26,7 @@ fn many_old_points_are_removed_in_small_steps() {
     let mut host = host!();
     host.call("retain", &["1h"]).unwrap();
     for point in 0..2_500 {
+        host.set_checkpoints(point == 2_499);
         let measurement = format!("m{}", point % 3);
         host.call("write", &[&measurement, "now", &format!("n={point}")])
             .unwrap();
@@ -57,6 +58,7 @@ fn a_day_with_a_point_each_second_is_summarized_in_one_call() {
     };
     let mut host = Host::with_limits(&component(env!("CARGO_MANIFEST_DIR")), limits);
     for second in 0..8_640 {
+        host.set_checkpoints(second == 8_639);
         let time = (host.now() / 1_000_000_000 + 1) * 1_000_000_000;
         host.advance(Duration::from_nanos(time - host.now()));
         let fields = format!("usage={}.5,host=a", second % 100);

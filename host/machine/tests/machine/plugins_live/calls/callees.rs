@@ -1,13 +1,14 @@
 //! Callees that are migrated, have tables or databases, or were built by a released hostd.
 
 use std::io::Read as _;
+use std::sync::Arc;
 
 use hostd_machine::Engine;
 use hostd_protocol::{Command, RejectionCode};
 
 use super::super::cluster::{Cluster, result, tally, tally_keys, tally_steps};
 use super::{allow, caller, run, shown};
-use crate::common::{Disk, Rig, call, call_once, code, component, integer};
+use crate::common::{Disk, Rig, call, call_once, code, component, engine, integer};
 
 #[test]
 fn a_callee_whose_writes_wait_postpones_commands_timers_and_transactions() {
@@ -120,7 +121,8 @@ fn released() -> Rig {
         .expect("a node's state")
         .read_to_end(&mut bytes)
         .unwrap();
-    Rig::on(Disk::of(bytes))
+    let engine = Engine::clone(&engine()).with_user_cache();
+    Rig::with_engine(Arc::new(engine), Disk::of(bytes))
 }
 
 #[test]
