@@ -10,8 +10,12 @@ use hostd_client::Credentials;
 use hostd_machine::Engine;
 
 use crate::entropy;
+use crate::faults::Fault as _;
 use crate::operations::plugins::versions;
+use crate::operations::{LossyMigration, SchemaChange};
 use crate::pki::Pki;
+use crate::plan::Plan;
+use crate::workloads::Chosen;
 use crate::workloads::access::GUEST;
 
 /// The highest number that a node can have in a simulation.
@@ -126,7 +130,7 @@ impl Fixtures {
             }
             _ => return Err(anyhow!("there are no older rules to upgrade from")),
         };
-        let fixtures = Self {
+        Ok(Self {
             older: older.map(Arc::new),
             engine,
             plugins,
@@ -143,13 +147,7 @@ impl Fixtures {
             beats: Vec::new(),
             webhook_secrets: None,
             directory: directory.to_owned(),
-        };
-        // Compiling makes hash maps, which changes the order of all later ones in its thread. So the simulation's thread
-        // must always find the code in the cache.
-        for plugin in fixtures.installed_later() {
-            fixtures.engine.compile(&plugin)?;
-        }
-        Ok(fixtures)
+        })
     }
 
     /// Reads and compiles plugins that only some workloads install.
@@ -164,15 +162,25 @@ impl Fixtures {
         Ok(components)
     }
 
-    /// The plugins that a run may install after its start.
-    fn installed_later(&self) -> impl Iterator<Item = Arc<[u8]>> {
-        let Orders {
-            first,
-            next,
-            broken,
-            lossy,
-        } = self.orders.clone();
-        versions(&self.tallies).chain([first, next, broken, lossy, self.purses_moved.clone()])
+    /// Compiles the plugins that a run may install after its start. Compiling makes hash maps, which changes the order
+    /// of all later ones in its thread. So the simulation's thread must always find the code in the cache.
+    pub(crate) fn compile_installed_later(&self, plan: &Plan, load: &[Chosen]) -> Result<()> {
+        let kinds = || plan.events.iter().map(|event| event.what.as_str());
+        let mut plugins: Vec<Arc<[u8]>> = Vec::new();
+        if kinds().any(|kind| kind.starts_with("plugin-")) {
+            plugins.extend(versions(&self.tallies));
+        }
+        if kinds().any(|kind| kind == SchemaChange.name() || kind == LossyMigration.name()) {
+            let orders = self.orders.clone();
+            plugins.extend([orders.first, orders.next, orders.broken, orders.lossy]);
+        }
+        if load.contains(&Chosen::Tables) {
+            plugins.push(Arc::clone(&self.purses_moved));
+        }
+        for plugin in plugins {
+            self.engine.compile(&plugin)?;
+        }
+        Ok(())
     }
 }
 
@@ -210,6 +218,8 @@ mod tests {
         let (plugins, empty) = (crate::effects::plugins(), directory.path().join("compiled"));
         let pki = tempfile::tempdir().unwrap();
         let fixtures = Fixtures::with_cache(&plugins, &[], pki.path(), empty).unwrap();
+        let plan = Plan::of(1, &["plugin-upgrade", "schema-change"].map(String::from));
+        fixtures.compile_installed_later(&plan, &[]).unwrap();
         let [first, second] = [fixtures.clone(), fixtures].map(|fixtures| {
             let hash = simulating(1, false, move |_| {
                 let tally = versions(&fixtures.tallies).last().unwrap();

@@ -153,6 +153,9 @@ struct Common {
     /// These workloads instead of the usual ones
     #[arg(long, value_delimiter = ',')]
     load: Vec<Chosen>,
+    /// End the faults after so many simulated seconds at most
+    #[arg(long)]
+    seconds: Option<u32>,
     /// Switch a bug on
     #[arg(long, value_parser = bug)]
     plant: Option<&'static Bug>,
@@ -194,6 +197,9 @@ impl Common {
         }
         if !self.only.is_empty() {
             flags.extend(["--only".to_owned(), self.only.join(",")]);
+        }
+        if let Some(seconds) = self.seconds {
+            flags.extend(["--seconds".to_owned(), seconds.to_string()]);
         }
         if let Some(bug) = self.plant {
             flags.extend(["--plant".to_owned(), bug.name.to_owned()]);
@@ -272,6 +278,8 @@ fn run_one(arguments: OneArguments) -> Result<bool> {
         let plugins = hostd::load_plugins(&fixtures.engine, &files)?;
         fixtures.plugins.extend(plugins);
     }
+    let plan = plan::Plan::of(arguments.seed, &arguments.common.only);
+    fixtures.compile_installed_later(&plan, &load)?;
     if load.contains(&Chosen::Triggers) {
         workloads::triggers::prepare(&mut fixtures, &arguments.common.plugins)?;
     }
@@ -291,6 +299,7 @@ fn run_one(arguments: OneArguments) -> Result<bool> {
         seed: arguments.seed,
         only: arguments.common.only,
         load,
+        seconds: arguments.common.seconds,
         events: arguments.events.map(|numbers| numbers.0),
         loud: arguments.loud,
     };

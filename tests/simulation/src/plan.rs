@@ -118,6 +118,16 @@ impl Plan {
         }
     }
 
+    /// Ends the part with faults after so many seconds at most. The earlier events stay the same.
+    pub(crate) fn cut(mut self, seconds: Option<u32>) -> Self {
+        if let Some(seconds) = seconds {
+            let length_ms = self.length_ms.min(1_000 * u64::from(seconds));
+            self.length_ms = length_ms;
+            self.events.retain(|event| event.at_ms < length_ms);
+        }
+        self
+    }
+
     /// Whether the cluster stays healthy throughout.
     pub(crate) fn is_harmless(&self) -> bool {
         let is_harmless = |event: &Event| named(&event.what).is_some_and(Fault::is_harmless);

@@ -78,15 +78,21 @@ pub(crate) fn bugs(arguments: &BugArguments) -> Result<bool> {
             continue;
         }
         let common = with_bug(arguments.common.clone(), bug)?;
-        let campaign = Campaign {
+        let mut campaign = Campaign {
             first: bug.seed,
-            count: Some(arguments.seeds),
+            count: Some(arguments.seeds.min(1)),
             time: None,
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
             fail_fast: true,
             flags: common.flags(),
         };
-        let summary = campaign.run()?;
+        // The first seed mostly finds the bug, so no others run beside it.
+        let mut summary = campaign.run()?;
+        if summary.failures.is_empty() {
+            campaign.first += 1;
+            campaign.count = Some(arguments.seeds.saturating_sub(1));
+            summary = campaign.run()?;
+        }
         if let Some(failure) = summary.failures.first() {
             let check = failure.check.as_deref().unwrap_or_default();
             println!("| {name} | {} | {check} |", failure.seed);
@@ -96,7 +102,7 @@ pub(crate) fn bugs(arguments: &BugArguments) -> Result<bool> {
             }
         } else {
             all_found = false;
-            println!("| {name} | **not within {}** | |", summary.runs);
+            println!("| {name} | **not within {}** | |", arguments.seeds);
         }
     }
     Ok(all_found)
@@ -138,6 +144,7 @@ mod tests {
             let common = Common {
                 only: Vec::new(),
                 load: Vec::new(),
+                seconds: None,
                 plant: None,
                 plugins: "plugins".into(),
             };

@@ -41,6 +41,8 @@ pub(crate) struct Options {
     pub(crate) only: Vec<String>,
     /// These workloads instead of the usual ones, unless this is empty.
     pub(crate) load: Vec<Chosen>,
+    /// The longest time of the part with faults, or `None` for that of the plan.
+    pub(crate) seconds: Option<u32>,
     /// Only these events of the plan, or `None` for all.
     pub(crate) events: Option<Vec<usize>>,
     /// Whether to print the trace during the run.
@@ -98,7 +100,7 @@ pub(crate) fn simulating<T: Send + 'static>(
 }
 
 fn simulate(options: &Options, fixtures: Fixtures, trace: &Trace) -> Outcome {
-    let mut plan = Plan::of(options.seed, &options.only);
+    let mut plan = Plan::of(options.seed, &options.only).cut(options.seconds);
     if let Some(kept) = &options.events {
         plan.events.retain(|event| kept.contains(&event.number));
     }

@@ -9,7 +9,8 @@ use crate::{Common, campaign};
 /// Leaves out events as long as the same check still fails: halves, quarters and so on (Zeller's
 /// delta debugging). Then prints the remaining ones.
 pub(crate) fn shrink(failure: &Outcome, common: &Common) -> Result<()> {
-    let all = Plan::of(failure.seed, &common.only).events;
+    let plan = Plan::of(failure.seed, &common.only).cut(common.seconds);
+    let all = plan.events;
     println!("shrinking seed {}: {} events", failure.seed, all.len());
     let mut events = all;
     // The same run must fail again, unless the simulator has a bug.

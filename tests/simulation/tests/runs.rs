@@ -27,6 +27,19 @@ fn one(flags: &[&str]) -> Value {
     })
 }
 
+/// Runs one seed with a planted bug. Many checks judge only at the end, although the bug has shown in the first seconds.
+/// So the run is cut after these, and the whole run follows only if they show nothing.
+fn planted(flags: &[&str], bug: &str, seconds: u32) -> Value {
+    let flags = [flags, &["--plant", bug]].concat();
+    let seconds = seconds.to_string();
+    let short = one(&[&flags[..], &["--seconds", seconds.as_str()]].concat());
+    if short["violation"].is_null() {
+        one(&flags)
+    } else {
+        short
+    }
+}
+
 #[test]
 fn a_seed_always_gives_the_same_run() {
     let [third, eleventh] = ["3", "11"].map(|seed| {
@@ -106,6 +119,7 @@ fn a_healthy_cluster_keeps_its_leader_on_slow_and_long_links() {
 fn a_planted_bug_is_found_and_reduced_to_the_necessary_events() {
     let output = Command::new(env!("CARGO_BIN_EXE_hostd-sim"))
         .args(["run", "--seed", "1", "--only", "far-regions"])
+        .args(["--load", "calls", "--seconds", "14"])
         .args(["--plant", "one-heartbeat", "--shrink", "--plugins"])
         .arg(plugins())
         .output()
@@ -135,7 +149,7 @@ fn a_planted_bug_is_found_and_reduced_to_the_necessary_events() {
 #[test]
 fn planted_bugs_of_the_websocket_are_found() {
     for bug in ["socket-drops-session", "socket-resumes-early"] {
-        let outcome = one(&["--seed", "12", "--events", "none", "--plant", bug]);
+        let outcome = planted(&["--seed", "12", "--events", "none"], bug, 1);
         assert_eq!(outcome["check"], "WebSockets", "{bug}");
     }
 }
@@ -207,7 +221,7 @@ fn planted_bugs_of_nested_calls_and_the_outbox_are_found() {
         ("forget-open-attempts", "ended with 409"),
         ("forget-earlier-leaders", "ended with 409"),
     ] {
-        let outcome = one(&[&CALLS_AND_OUTBOX[..], &["--plant", bug]].concat());
+        let outcome = planted(&CALLS_AND_OUTBOX, bug, 5);
         let violation = outcome["violation"].as_str().unwrap_or_default();
         assert!(violation.contains(finding), "{bug}: {violation:?}");
     }
@@ -232,7 +246,7 @@ fn checkouts_pass_billing_runs_within_the_rate_and_the_planted_bugs_are_found() 
         ("one-flow", "has waited behind"),
         ("retries-are-free", "the rate limit"),
     ] {
-        let outcome = one(&[&run[..], &["--plant", bug]].concat());
+        let outcome = planted(&run, bug, 5);
         let violation = outcome["violation"].as_str().unwrap_or_default();
         assert!(violation.contains(finding), "{bug}: {violation:?}");
     }
@@ -289,7 +303,7 @@ fn a_write_overtakes_a_flood_and_the_planted_bugs_are_found() {
     assert_eq!(outcome["violation"], Value::Null);
     assert!(outcome["counts"]["writes overtaken"].as_u64() > Some(48));
     for bug in ["admit-flood", "swap-batch-answers"] {
-        let outcome = one(&[&run[..], &["--plant", bug]].concat());
+        let outcome = planted(&run, bug, 5);
         assert_eq!(outcome["check"], "floods", "{bug}");
     }
 }
@@ -308,7 +322,7 @@ fn timers_are_on_time_during_slow_checkpoints_and_the_planted_bugs_are_found() {
     assert_eq!(outcome["violation"], Value::Null);
     assert!(outcome["counts"]["timers on time"].as_u64() > Some(5));
     for bug in ["timers-await-checkpoint", "throttle-timers"] {
-        let outcome = one(&[&run[..], &["--plant", bug]].concat());
+        let outcome = planted(&run, bug, 15);
         assert_eq!(outcome["check"], "timers", "{bug}");
     }
 }
@@ -333,7 +347,7 @@ fn calls_see_whole_changes_of_settings_and_the_planted_bug_is_found() {
         assert!(outcome["counts"][what].as_u64() > Some(10), "few {what}");
     }
     assert_eq!(outcome["counts"]["settings shown by a live query"], 1);
-    let outcome = one(&[&run[..], &["--plant", "half-settings"]].concat());
+    let outcome = planted(&run, "half-settings", 5);
     assert_eq!(outcome["check"], "settings");
 }
 
@@ -348,7 +362,7 @@ fn endless_timers_hold_up_nobody_and_the_planted_bugs_are_found() {
         ("never-back-off", "were not delayed"),
         ("backoff-delays-all", "waits behind"),
     ] {
-        let outcome = one(&[&run[..], &["--plant", bug]].concat());
+        let outcome = planted(&run, bug, 5);
         let violation = outcome["violation"].as_str().unwrap_or_default();
         assert!(violation.contains(finding), "{bug}: {violation:?}");
     }
@@ -376,7 +390,7 @@ fn audits_and_verdicts_withstand_faults_and_the_planted_bugs_are_found() {
         ("blame-misses-rows", "replays"),
         ("shadow-keeps-writes", "replays"),
     ] {
-        let outcome = one(&[&run[..], &["--plant", bug]].concat());
+        let outcome = planted(&run, bug, 5);
         assert_eq!(outcome["check"], check, "{bug}");
     }
 }
@@ -401,7 +415,7 @@ fn references_and_sums_withstand_faults_and_the_planted_bugs_are_found() {
         ("cascade-moved-row", "Renumber"),
         ("keep-old-sum", "verify: sales: the totals"),
     ] {
-        let outcome = one(&[&run[..], &["--plant", bug]].concat());
+        let outcome = planted(&run, bug, 5);
         let violation = outcome["violation"].as_str().unwrap_or_default();
         assert!(violation.contains(finding), "{bug}: {violation:?}");
     }
@@ -430,13 +444,10 @@ fn handovers_and_declared_limits_withstand_faults() {
 
 #[test]
 fn planted_bugs_of_handovers_and_declared_limits_are_found() {
-    for (bug, check) in [
-        ("answer-before-serving", "handovers"),
-        ("forget-declared-limits", "equal digests"),
-    ] {
-        let outcome = one(&[&KV[..], &["--plant", bug]].concat());
-        assert_eq!(outcome["check"], check, "{bug}");
-    }
+    let outcome = planted(&KV, "answer-before-serving", 5);
+    assert_eq!(outcome["check"], "handovers");
+    let outcome = one(&[&KV[..], &["--plant", "forget-declared-limits"]].concat());
+    assert_eq!(outcome["check"], "equal digests");
 }
 
 #[test]
@@ -485,7 +496,7 @@ fn planted_bugs_of_end_users_are_found() {
         ("renewal-keeps-timer", "before its token had expired"),
         ("expiry-only-by-timer", "after its token had expired"),
     ] {
-        let outcome = one(&[&END_USERS[..], &["--plant", bug]].concat());
+        let outcome = planted(&END_USERS, bug, 5);
         let violation = outcome["violation"].as_str().unwrap_or_default();
         assert!(violation.contains(finding), "{bug}: {violation:?}");
     }
@@ -540,7 +551,7 @@ fn tables_withstand_faults_and_their_planted_bugs_are_found() {
     ] {
         // Not every run loses an answer, or has a write between the steps of its migration.
         let is_found = ["1", "2", "3", "4", "5", "6"].into_iter().any(|seed| {
-            let outcome = one(&[&run[..], &[seed, "--plant", bug]].concat());
+            let outcome = planted(&[&run[..], &[seed]].concat(), bug, 5);
             outcome["violation"].to_string().contains(finding)
         });
         assert!(is_found, "{bug}");
@@ -569,7 +580,7 @@ fn webhooks_and_schedules_withstand_faults_and_their_planted_bugs_are_found() {
         ("recurring-event-is-duplicate", "but the row None"),
         ("zones-skip-run", "has no run"),
     ] {
-        let violation = one(&[&run[..], &["--plant", bug]].concat())["violation"].to_string();
+        let violation = planted(&run, bug, 5)["violation"].to_string();
         assert!(violation.contains(finding), "{bug}: {violation}");
     }
 }
@@ -652,7 +663,15 @@ fn an_archive_survives_a_wrong_clock_lost_objects_and_a_clone() {
 
 #[test]
 fn planted_bugs_of_the_backup_are_found() {
-    let quiet = ["103", "restore-moment"];
+    let quiet = ["--seed", "103", "--only", "restore-moment"];
+    let quiet = [&quiet[..], &["--load", "transactions"]].concat();
+    for (bug, finding) in [
+        ("archive-drops-tombstones", "digest of checkpoint"),
+        ("restore-half-transaction", "ends before revision"),
+    ] {
+        let violation = planted(&quiet, bug, 5)["violation"].to_string();
+        assert!(violation.contains(finding), "{bug}: {violation}");
+    }
     for (bug, run, finding) in [
         (
             "archive-uncommitted",
@@ -685,8 +704,6 @@ fn planted_bugs_of_the_backup_are_found() {
             ["10", "lost-objects"],
             "nothing says so",
         ),
-        ("archive-drops-tombstones", quiet, "digest of checkpoint"),
-        ("restore-half-transaction", quiet, "ends before revision"),
         (
             "archive-unconfirmed-rows",
             WRONG_ROW,

@@ -26,6 +26,9 @@ impl Scene {
 
     /// Waits until the key has expired, and returns the time since `set`.
     fn lifetime_ms(&mut self, set: u64) -> u64 {
+        // Each read costs a new client. If the key expires before the first one, its lifetime is still too short.
+        let first_read = set + LIFE_MS - 4 * EXACT_MS;
+        self.pass(first_read.saturating_sub(self.world.now_ms()));
         while self.call("kv.get", &["expiring"]) != Reply::Nil {
             self.pass(EXACT_MS / 5);
             assert!(

@@ -17,7 +17,8 @@ use hostd_schema::{Dates, Schema, Table};
 use serde_json::{Value, json};
 
 use super::{Boxed, CallResult, User, Workload, lock};
-use crate::world::{CLIENTS, World};
+use crate::operator::Mailbox;
+use crate::world::{CLIENTS, Violation, World};
 
 const CALLER: u64 = CLIENTS + 65;
 const FOLLOWER: u64 = CALLER + 1;
@@ -45,6 +46,7 @@ pub(super) struct Tables {
     receipts: Mutex<Vec<Option<bool>>>,
     mirror: Mutex<Option<State>>,
     violations: Mutex<Vec<String>>,
+    mailbox: Mailbox,
 }
 
 /// What a read snapshot has.
@@ -155,6 +157,7 @@ impl Tables {
     pub(super) fn new(world: &World) -> Self {
         Self {
             next_version: Arc::clone(&world.fixtures.purses_moved),
+            mailbox: world.mailbox.clone(),
             ..Self::default()
         }
     }
@@ -422,6 +425,11 @@ impl Workload for Tables {
                 IMPORTER if user.done.is_multiple_of(6) => _ = self.replace(&user, coin, to).await,
                 IMPORTER if user.done % 6 == 3 => _ = self.import(&user).await,
                 _ => _ = self.operate(&user, coin, to).await,
+            }
+            // Only the first violation counts, so the run need not go on.
+            if let Some(text) = lock(&self.violations).first() {
+                let violation = Violation::new(self.name(), text);
+                self.mailbox.put(|world| world.fail(violation));
             }
             user
         })
