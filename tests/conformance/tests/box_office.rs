@@ -18,11 +18,14 @@ fn npm(example: &str, words: &str) -> Result<()> {
     Ok(())
 }
 
-/// One at a time: each installation builds the client in its directory.
+/// The first installation builds the client, which both examples link to.
 fn install(example: &str) -> Result<()> {
-    static TURN: Mutex<()> = Mutex::new(());
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    npm(example, "ci --no-audit --no-fund")
+    static IS_BUILT: Mutex<bool> = Mutex::new(false);
+    let mut is_built = IS_BUILT.lock().unwrap_or_else(PoisonError::into_inner);
+    let more = if *is_built { " --ignore-scripts" } else { "" };
+    npm(example, &format!("ci --no-audit --no-fund{more}"))?;
+    *is_built = true;
+    Ok(())
 }
 
 /// Runs scripts of the box office. Tests take turns, because they share the packages and the generated client.

@@ -88,8 +88,7 @@ fn python() -> Result<()> {
     }
     check(
         "python",
-        r#"python3 -m venv ../env
-           ../env/bin/pip install --quiet --no-compile ../client --requirement "$HOSTD/tests/lint/requirements.txt"
+        r#""$HOSTD/tests/conformance/python-environment" ../env ../client --requirement "$HOSTD/tests/lint/requirements.txt"
            ../env/bin/ruff check --isolated --no-cache ./*_client.py
            ../env/bin/mypy --strict --cache-dir=/dev/null main.py
            timeout 120 ../env/bin/python main.py"#,

@@ -23,6 +23,7 @@
 mod script;
 #[path = "pages/shell.rs"]
 mod shell;
+mod support;
 
 use std::io::Write as _;
 
@@ -73,7 +74,9 @@ fn follow_all(name: &str, pages: &[&str], reader: &str) -> Result<()> {
         place.join("target/plugins"),
     )?;
     // The README shows that a node starts from nothing. The others need not compile the same plugins again.
-    if name != "README.md" {
+    if name.starts_with("guide-") {
+        support::share_compiled_with_hostctl(&place.join("data"))?;
+    } else if name != "README.md" {
         share_compiled(&place.join("data"), &Artifacts::locate()?.hostd)?;
     }
 

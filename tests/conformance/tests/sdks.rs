@@ -15,7 +15,7 @@ use cluster_tests::{
 };
 use hostd_testing::{Host, Reply};
 use serde_json::json;
-use support::{copy_sources, run};
+use support::{copy_sources, run, share_compiled_with_hostctl};
 use tempfile::TempDir;
 
 /// A language with an SDK.
@@ -25,7 +25,7 @@ struct Sdk {
     tool: Tool,
     /// The file with the template's code.
     source: &'static str,
-    /// The commands that run the SDK's own tests.
+    /// The commands that run the SDK's own tests. The step `lint` runs `go vet`.
     test: &'static str,
 }
 
@@ -33,7 +33,7 @@ const GO: Sdk = Sdk {
     name: "go",
     tool: Tool::GO,
     source: "main.go",
-    test: "go test ./...",
+    test: "go test -vet=off ./...",
 };
 const TYPESCRIPT: Sdk = Sdk {
     name: "typescript",
@@ -85,6 +85,15 @@ fn build_fixture(sdk: Sdk, name: &str, place: &Path) -> Result<String> {
     Ok(file)
 }
 
+/// One node, which finds the code of fixtures where their build has left it.
+fn cluster_for_fixtures(plugins: &[&str]) -> Result<Cluster> {
+    let mut cluster = Cluster::empty(plugins)?;
+    share_compiled_with_hostctl(&cluster.data())?;
+    cluster.grow_to(1)?;
+    Ok(cluster)
+}
+
+/// Here the node compiles a plugin of each language itself.
 #[test]
 fn a_running_plugin_in_rust_is_upgraded_to_its_twins_without_a_migration() -> Result<()> {
     if !has(&[GO.tool, TYPESCRIPT.tool]) {
@@ -138,7 +147,7 @@ fn nested_calls_pass_records_and_failures_through_all_languages() -> Result<()> 
     if !has(&[GO.tool, TYPESCRIPT.tool]) {
         return Ok(());
     }
-    let cluster = Cluster::of(1, &["orders"])?;
+    let cluster = cluster_for_fixtures(&["orders"])?;
     let hostctl = cluster.hostctl().timeout("2m");
     for (sdk, name) in [(TYPESCRIPT, "stress"), (GO, "features")] {
         let file = build_fixture(sdk, name, cluster.directory())?;
@@ -293,6 +302,8 @@ fn the_grpc_example_serves_a_log_over_a_failover() -> Result<()> {
     let place = TempDir::new()?;
     let (mut go, program) = (Command::new("go"), place.path().join("tests"));
     go.args(["test", "-c", "-vet=off", "-o"]).arg(&program);
+    // As in the step `lint`, which then finds gRPC in Go's cache. Optimising would take twice as long.
+    go.args(["-gcflags=all=-N -l -dwarf=false", "-gcflags=std="]);
     run(
         go.current_dir(workspace_root().join("examples/grpc")),
         "the example does not compile",
@@ -477,6 +488,7 @@ fn share_message(sdk: Sdk, workspace: &Path) -> Result<PathBuf> {
 fn hostd_dev_takes_up_an_edit(sdk: Sdk) -> Result<()> {
     let (place, artifacts) = (TempDir::new()?, Artifacts::locate()?);
     let directory = template(&place, sdk.name, &[])?;
+    share_compiled_with_hostctl(&directory.join("target/hostd-dev"))?;
     let address = free_address()?.to_string();
     let mut dev = Command::new(&artifacts.hostd);
     dev.args(["dev", "--plugin", ".", "-a", &address]);
@@ -544,7 +556,7 @@ fn logs_have_their_source_lines(sdk: Sdk, hostctl: &Hostctl) -> Result<()> {
 fn all_nodes_compute_the_same(sdk: Sdk) -> Result<()> {
     let calls =
         std::env::var("HOSTD_TEST_CALLS").map_or(Ok(24_000), |calls| calls.parse::<u64>())?;
-    let mut cluster = Cluster::of(1, &["kv"])?;
+    let mut cluster = cluster_for_fixtures(&["kv"])?;
     let file = build_fixture(sdk, "stress", cluster.directory())?;
     cluster
         .hostctl()

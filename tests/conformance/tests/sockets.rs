@@ -76,6 +76,7 @@ impl Project {
 fn shell(directory: &Path, commands: &str) -> Command {
     let mut shell = Command::new("bash");
     shell.args(["-euc", commands]).current_dir(directory);
+    shell.env("HOSTD", workspace_root());
     for variable in ["SERVER", "PKI", "IDENTITY", "SECRET"] {
         shell.env_remove(format!("HOSTCTL_{variable}"));
     }
@@ -94,7 +95,7 @@ fn go() -> Result<()> {
          go mod tidy
          go build -o example .
          go build -C ../client -o ../project/adapter ./internal/adapter
-         go test -C ../client ./...",
+         go test -C ../client -vet=off ./...",
     )?;
     project.run_example("./example")?;
     project.conforms("./adapter", Login::Certificate)
@@ -107,9 +108,8 @@ fn python() -> Result<()> {
     }
     let project = Project::new("python", "python", "example.py")?;
     project.install(
-        "python3 -m venv env
-         env/bin/pip install --quiet --no-compile ../client pytest
-         env/bin/pytest --quiet ../client",
+        r#""$HOSTD/tests/conformance/python-environment" env ../client pytest
+           env/bin/pytest --quiet ../client"#,
     )?;
     project.run_example("env/bin/python example.py")?;
     let adapter = "env/bin/python ../client/tests/adapter.py";
@@ -123,12 +123,12 @@ fn typescript() -> Result<()> {
         return Ok(());
     }
     let project = Project::new("typescript", "ts", "example.mjs")?;
+    // Installing the library also installs what its tests need, in the library's directory.
     project.install(
         "npm init --yes
          npm install --no-audit --no-fund --install-links ../client
          cp ../client/test/{adapter,browser}.mjs .
          cd ../client
-         npm ci --no-audit --no-fund --ignore-scripts
          npm test",
     )?;
     project.run_example("node example.mjs")?;

@@ -69,8 +69,9 @@ fn shell() -> Result<Outcome> {
 fn python(place: &Path) -> Result<Outcome> {
     let (environment, bindings) = (place.join("venv"), place.join("bindings"));
     let installed = |name: &str, words: &[&str]| command(environment.join("bin").join(name), words);
-    passes(command("python3", &["-m", "venv"]).arg(&environment))?;
-    let mut pip = installed("pip", &["install", "--quiet", "--no-compile"]);
+    let script = workspace_root().join("tests/conformance/python-environment");
+    let mut pip = command(script, &[]);
+    pip.arg(&environment);
     for directory in ["tests/lint", PYTHON_PLUGIN] {
         pip.arg(format!("--requirement={directory}/requirements.txt"));
     }
@@ -101,7 +102,14 @@ fn javascript(place: &Path) -> Result<Outcome> {
     let mut eslint = command(place.join("node_modules/.bin/eslint"), &["--config"]);
     passes(eslint.arg(place.join("eslint.config.mjs")))?;
     for package in TYPESCRIPT_PACKAGES {
-        let install = ["install", "--no-save", "--no-audit", "--no-fund"];
+        // A script would build the client, as its check does before that of any package that uses it.
+        let install = [
+            "install",
+            "--no-save",
+            "--ignore-scripts",
+            "--no-audit",
+            "--no-fund",
+        ];
         for words in [&install[..], &["run", "check"]] {
             passes(command("npm", words).current_dir(workspace_root().join(package)))?;
         }
@@ -138,10 +146,14 @@ fn go() -> Result<Outcome> {
     let files = String::from_utf8_lossy(&unformatted.stdout);
     ensure!(files.is_empty(), "run `gofmt -w` on:\n{files}");
     for manifest in tracked("go.mod")? {
-        let mut vet = command("go", &["vet", "./..."]);
+        // Go compiles all dependencies only to learn their types, in half the time if it does not optimise. The standard
+        // library keeps the usual flags, with which tests have compiled it.
+        let mut vet = command("go", &["vet", "-gcflags=all=-N -l -dwarf=false"]);
+        vet.args(["-gcflags=std=", "./..."]);
         passes(vet.current_dir(workspace_root().join(manifest).with_file_name("")))?;
     }
-    // The part of the SDK that calls hostd is compiled only for WebAssembly.
+    // The part of the SDK that calls hostd is compiled only for WebAssembly. With `-trimpath`, it has the same standard
+    // library as plugins.
     let mut vet = command(
         "go",
         &[
@@ -149,6 +161,7 @@ fn go() -> Result<Outcome> {
             "-C",
             "guest-sdk/go",
             "-tags=hostd",
+            "-trimpath",
             ".",
             "./internal/host",
         ],

@@ -2,6 +2,8 @@
 
 #![allow(dead_code, reason = "each file of tests uses a part")]
 
+use std::fs::DirBuilder;
+use std::os::unix::fs::{DirBuilderExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -17,6 +19,25 @@ pub(crate) fn empty_directory(name: &str) -> Result<PathBuf> {
     }
     std::fs::create_dir_all(&directory)?;
     Ok(directory)
+}
+
+/// Lets the nodes with this data directory use hostctl's cache of compiled code. `hostctl plugin build` has compiled a plugin
+/// already, and with the runtime of Go or JavaScript that takes longer than most tests.
+pub(crate) fn share_compiled_with_hostctl(data: &Path) -> Result<()> {
+    let chosen = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+    let usual = std::env::home_dir().map(|home| home.join(".cache"));
+    std::fs::create_dir_all(data)?;
+    if let Some(caches) = chosen.filter(|path| path.is_absolute()).or(usual) {
+        let shared = caches.join("hostd/compiled");
+        let made = DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&shared);
+        if made.is_ok() {
+            symlink(shared, data.join("compiled"))?;
+        }
+    }
+    Ok(())
 }
 
 /// Copies a directory as a fresh clone has it, without what was built or installed in it.
