@@ -403,7 +403,7 @@ impl Cluster {
 
     /// Publishes which node leads, and passes the members to the transport.
     pub(crate) async fn watch_leadership(self: Arc<Self>, measures: Arc<Measures>) {
-        let mut server = self.raft.server_metrics();
+        let mut server = self.raft.changes();
         let mut nodes = Nodes::new();
         loop {
             let now = self.nodes();
@@ -412,7 +412,8 @@ impl Cluster {
                 nodes = now;
             }
             let leadership = {
-                let server = server.borrow_and_update();
+                server.mark_unchanged();
+                let server = self.raft.server();
                 let leader = server.current_leader.map(|leader| {
                     let node = server.membership_config.membership().get_node(&leader);
                     (

@@ -45,7 +45,7 @@ impl Faults {
     pub(crate) async fn watch_faults(self: Arc<Self>, writer: Arc<LogWriter>, lease: Arc<Lease>) {
         let mut writer = writer.fault();
         let mut apply = self.cluster.state().progress().fault.clone();
-        let mut server = self.cluster.raft().server_metrics();
+        let mut server = self.cluster.raft().changes();
         let raft_ended = async {
             while server.changed().await.is_ok() {}
             let metrics = self.cluster.raft().metrics();

@@ -27,13 +27,11 @@
 
 use std::sync::Arc;
 
-use openraft::async_runtime::WatchReceiver;
-
 use crate::{cluster::Cluster, raft::promise::Promise};
 
 /// Switches openraft's elections on and off. Runs until the replica stops.
 pub(crate) async fn keep_elections(cluster: Arc<Cluster>, promise: Promise) {
-    let mut server = cluster.raft().server_metrics();
+    let mut server = cluster.raft().changes();
     let mut diverged = cluster.state().progress().diverged.clone();
     loop {
         let bound = promise.holds();

@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use hostd_protocol::NodeId;
-use openraft::{ChangeMembers, async_runtime::WatchReceiver};
+use openraft::ChangeMembers;
 use tokio::time::Instant;
 
 use super::{
@@ -21,7 +21,7 @@ use crate::{
 /// Brings each node to its intended role. Runs until the replica stops. Only the leader changes anything; every node
 /// announces its own address.
 pub(crate) async fn keep(cluster: Arc<Cluster>, changes: Arc<MemberChanges>) {
-    let mut server = cluster.raft().server_metrics();
+    let mut server = cluster.raft().changes();
     loop {
         let unfinished = keep_once(&cluster, &changes).await;
         let changed = server.changed();

@@ -25,7 +25,7 @@ pub(crate) async fn keep_majority(cluster: Arc<Cluster>, lease: Arc<Lease>) {
     let timing = cluster.config().timing;
     // An answer to the last heartbeat may still come.
     let time_limit = timing.election_max + timing.heartbeat;
-    let mut server = cluster.raft().server_metrics();
+    let mut server = cluster.raft().changes();
     let mut leads: Option<(u64, Instant)> = None;
     loop {
         let term = leads_others(&cluster);

@@ -8,7 +8,7 @@ use std::{ops::Deref, sync::Arc};
 use hostd_protocol::NodeId;
 use openraft::{
     Config, ConfigError, RaftNetworkFactory,
-    async_runtime::{RecvError, Watch, WatchReceiver},
+    async_runtime::{Watch, WatchReceiver},
     errors::RaftError,
     metrics::RaftServerMetrics,
     network::NetSnapshot,
@@ -32,8 +32,10 @@ pub(crate) type Terms = watch::Receiver<u64>;
 /// Raft, running hostd's machine.
 #[derive(Clone)]
 pub(crate) struct Raft {
-    raft: openraft::Raft<TypeConfig, StateMachine>,
-    server: ServerMetrics,
+    inner: openraft::Raft<TypeConfig, StateMachine>,
+    /// Always reads what Raft has published last.
+    server: MetricsReceiver,
+    terms: Terms,
 }
 
 impl Raft {
@@ -52,19 +54,20 @@ impl Raft {
         let (changes, terms) = watch::channel(0);
         let raft = openraft::Raft::build(id, config, network(terms.clone()), log, machine).await?;
         tokio::spawn(publish_changes(raft.server_metrics(), changes));
-        let server = ServerMetrics {
-            current: raft.server_metrics(),
-            changes: terms,
-        };
-        Ok(Self { raft, server })
+        let server = raft.server_metrics();
+        Ok(Self {
+            inner: raft,
+            server,
+            terms,
+        })
     }
 
-    /// Vote, role, leader and members.
-    pub(crate) fn server_metrics(&self) -> ServerMetrics {
-        self.server.clone()
+    /// Notifies of changes of [`Self::server`]. A message of the leader does not count as one.
+    pub(crate) fn changes(&self) -> Terms {
+        self.terms.clone()
     }
 
-    /// The same at this moment. Raft waits while the result exists.
+    /// Vote, role, leader and members at this moment. Raft waits while the result exists.
     pub(crate) fn server(&self) -> Borrowed<'_> {
         self.server.borrow_watched()
     }
@@ -74,7 +77,7 @@ impl Deref for Raft {
     type Target = openraft::Raft<TypeConfig, StateMachine>;
 
     fn deref(&self) -> &Self::Target {
-        &self.raft
+        &self.inner
     }
 }
 
@@ -90,27 +93,5 @@ async fn publish_changes(mut metrics: MetricsReceiver, changes: watch::Sender<u6
             changes.send_replace(now.vote.leader_id.term);
             published = Some(now);
         }
-    }
-}
-
-/// Always reads what Raft has published last, but a message of the leader does not count as a change.
-#[derive(Clone)]
-pub(crate) struct ServerMetrics {
-    current: MetricsReceiver,
-    changes: Terms,
-}
-
-impl WatchReceiver<WatchOf<TypeConfig>, Metrics> for ServerMetrics {
-    async fn changed(&mut self) -> Result<(), RecvError> {
-        self.changes.changed().await.map_err(|_| RecvError(()))
-    }
-
-    fn borrow_watched(&self) -> Borrowed<'_> {
-        self.current.borrow_watched()
-    }
-
-    fn borrow_and_update(&mut self) -> Borrowed<'_> {
-        self.changes.mark_unchanged();
-        self.current.borrow_watched()
     }
 }

@@ -13,7 +13,6 @@ use futures_util::future::BoxFuture;
 use hostd_protocol::{Command, Failure, FailureCode};
 use openraft::{
     LinearizerOption,
-    async_runtime::WatchReceiver,
     errors::{LinearizableReadError, RaftError},
 };
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -199,7 +198,7 @@ impl ReadPath {
     async fn confirm_leadership(&self, first: Message) -> Result<(), Refusal> {
         let deadline = Instant::now() + self.cluster.config().unavailable_after;
         let mut acknowledged = self.lease.acknowledgements.subscribe();
-        let mut server = self.cluster.raft().server_metrics();
+        let mut server = self.cluster.raft().changes();
         loop {
             let voters = self.cluster.known(|known| {
                 let is_current = known.vote.leader_id().term <= first.term;

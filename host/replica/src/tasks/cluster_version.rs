@@ -8,7 +8,6 @@
 use std::{sync::Arc, time::Duration};
 
 use hostd_protocol::{Command, EngineIdentity};
-use openraft::async_runtime::WatchReceiver;
 use tokio::time::{Instant, timeout};
 
 use super::checkpointer::Checkpoints;
@@ -37,7 +36,7 @@ pub(crate) struct Upgrader {
 impl Upgrader {
     /// Runs until the replica stops. Only the leader does anything.
     pub(crate) async fn keep_raising(self) {
-        let mut server = self.cluster.raft().server_metrics();
+        let mut server = self.cluster.raft().changes();
         let mut known = self.term_and_membership();
         let mut since = Instant::now();
         loop {

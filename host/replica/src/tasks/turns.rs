@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use openraft::async_runtime::WatchReceiver;
 use tokio::{sync::watch, time::Instant};
 
 use crate::{cluster::Cluster, messages::Refusal};
@@ -47,7 +46,7 @@ impl<'a> Turns<'a> {
 
     /// Waits until the leader is `here`, or is not. Returns `false` if the replica has stopped.
     pub(super) async fn until_leader_is(&self, here: bool) -> bool {
-        let mut server = self.cluster.raft().server_metrics();
+        let mut server = self.cluster.raft().changes();
         while self.cluster.is_leader() != here {
             if server.changed().await.is_err() {
                 return false;
