@@ -111,7 +111,7 @@ pub(crate) struct Options {
     pub(crate) chart: Option<PathBuf>,
 
     /// transfer: connections from Node.js to PostgreSQL
-    #[arg(long, value_name = "N", default_value = "32", value_parser = clap::value_parser!(u64).range(1..=200))]
+    #[arg(long, value_name = "N", default_value = "64", value_parser = clap::value_parser!(u64).range(1..=200))]
     pub(crate) pool: u64,
 
     /// memory: writes to its 1 000 keys [default: 1000000, quick: 100000]
