@@ -287,6 +287,34 @@ fn a_new_plugin_builds_and_passes_its_tests() {
 }
 
 #[test]
+fn an_integer_that_overflows_fails_the_call_unless_the_project_lets_it_wrap() {
+    let author = Author::new();
+    author.done(&["plugin", "new", "stock"]);
+    let source = "use hostd_sdk::prelude::*; struct Stock; #[plugin] impl Stock {\n\
+        /// Takes from a stock of three.\n#[write] fn take(count: u32) -> u32 { 3 - count } }";
+    author.write("stock/src/lib.rs", source);
+    let script = "stock/tests/scripts/take.script";
+    author.write(script, "> take 5\n---\n");
+    let take = || {
+        let said = author.hostctl(&["plugin", "test", "stock", "take", "--bless"]);
+        assert_eq!(said.code, 0, "{}", said.error);
+        (author.read(script), said.error.contains("integers wrap"))
+    };
+    let (reply, warns) = take();
+    assert!(reply.contains("subtract with overflow"), "{reply}");
+    assert!(!warns);
+
+    for (decision, should_warn) in [("#", true), ("overflow-checks = false", false)] {
+        let manifest = author.read("stock/Cargo.toml");
+        author.edit("stock/Cargo.toml", "overflow-checks = true", decision);
+        let (reply, warns) = take();
+        assert!(reply.contains("4294967294"), "{reply}");
+        assert_eq!(warns, should_warn);
+        author.write("stock/Cargo.toml", &manifest);
+    }
+}
+
+#[test]
 fn common_crates_work_in_a_plugin() {
     let author = Author::new();
     author.done(&["plugin", "new", "common"]);

@@ -133,3 +133,24 @@ pub(crate) fn crates_in(directory: &str) -> Result<Vec<PathBuf>> {
     crates.sort();
     Ok(crates)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_shipped_plugin_has_overflow_checks() {
+        let manifest = std::fs::read_to_string(workspace_root().join("Cargo.toml")).unwrap();
+        let checked: Vec<_> = (manifest.lines())
+            .filter_map(|line| line.split_once(" = { overflow-checks = true"))
+            .filter_map(|(spec, _)| spec.trim_matches('"').split('@').next())
+            .collect();
+        for plugin in examples().unwrap() {
+            assert!(
+                checked.iter().any(|name| plugin.ends_with(name)),
+                "add {} to [profile.release.package]",
+                plugin.display()
+            );
+        }
+    }
+}

@@ -16,8 +16,9 @@ pub const SUPPORTED: &[(&str, u32)] = &[
     ("48.0.11", 11),
     ("48.0.12", 12),
     ("48.0.12", 13),
-    // hostd 0.5.0 is released with this version. The next changed result adds version 15.
     ("48.0.12", 14),
+    // This version is not released yet, so changed results go into it.
+    ("48.0.12", 15),
 ];
 
 /// Dates can be corrected, and all members can ask the leader for the cluster's time.
@@ -122,3 +123,12 @@ pub const VERSION_RATE_LIMITS: u32 = 14;
 pub const VERSION_RELATIONS: u32 = 14;
 /// A table can have a key space of its own, so that a migration or an operator can replace it alone.
 pub const VERSION_TABLE_SPACES: u32 = 14;
+
+/// Indexes can be partial, and can ignore case.
+pub const VERSION_PARTIAL_INDEXES: u32 = 15;
+
+/// An argument is refused if its type would round it, or if its JSON repeats a name.
+pub const VERSION_EXACT_ARGUMENTS: u32 = 15;
+
+/// Raw writes cannot change the rows that the host manages, and clearing a database leaves kept rows.
+pub const VERSION_PROTECTED_ROWS: u32 = 15;

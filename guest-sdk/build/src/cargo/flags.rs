@@ -29,10 +29,8 @@ const NATIVE: [&str; 3] = ["link", "target-cpu", "target-feature"];
 
 /// The flags for the crate in `directory`.
 pub(super) fn of(toolchain: &Toolchain, directory: &Path) -> Result<Vec<String>> {
-    let user = std::env::home_dir().map(|home| home.join(".cargo"));
-    let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
-    let home = home.or_else(|| user.clone());
-    let own = own(&configurations(directory, &[home.clone(), user])?);
+    let [home, _] = homes();
+    let own = own(&configurations(directory, &homes())?);
 
     let mut flags: Vec<String> = (toolchain.rust_flags().iter())
         .map(|flag| (*flag).to_owned())
@@ -50,8 +48,15 @@ pub(super) fn of(toolchain: &Toolchain, directory: &Path) -> Result<Vec<String>>
     Ok(flags)
 }
 
+/// The directories that can have the user's own configuration: cargo's home, and the default for it.
+pub(super) fn homes() -> [Option<PathBuf>; 2] {
+    let default = std::env::home_dir().map(|home| home.join(".cargo"));
+    let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
+    [home.or_else(|| default.clone()), default]
+}
+
 /// Cargo's configuration files in `directory` and above it, the outermost first.
-fn configurations(directory: &Path, skipped: &[Option<PathBuf>]) -> Result<Vec<Table>> {
+pub(super) fn configurations(directory: &Path, skipped: &[Option<PathBuf>]) -> Result<Vec<Table>> {
     let mut tables = Vec::new();
     for place in directory.ancestors().map(|above| above.join(".cargo")) {
         let files = ["config", "config.toml"].map(|name| place.join(name));

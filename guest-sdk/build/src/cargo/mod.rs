@@ -5,6 +5,7 @@ mod defaults;
 mod dwarf;
 mod flags;
 pub(crate) mod inputs;
+mod overflow;
 mod turn;
 
 use std::path::{Path, PathBuf};
@@ -144,6 +145,9 @@ pub(crate) fn compile(
     let _turn = turn::take(toolchain, package, options)?;
     let file = rustc(toolchain, package, options)?;
     let directory = package.manifest.parent().unwrap_or(&package.workspace);
+    if let Some(warning) = overflow::warning(toolchain, package)? {
+        eprintln!("warning: {warning}");
+    }
     let keeps_names = options.keep_names || !options.release;
     let read = || dwarf::split(&std::fs::read(&file)?, directory, keeps_names);
     read().with_context(|| format!("cannot read {}", file.display()))

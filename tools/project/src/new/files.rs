@@ -52,6 +52,10 @@ const OWN_WORKSPACE: &str = r#"
 [workspace]
 # The copy of the SDK is a workspace of its own.
 exclude = ["hostd-sdk"]
+
+[profile.release]
+# An integer that overflows fails the call. Without this, 3u32 - 5 is 4294967294.
+overflow-checks = true
 "#;
 
 /// The installed guide, seen from the directory of this program.

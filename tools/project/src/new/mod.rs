@@ -58,7 +58,7 @@ impl Project {
         let sdk = checkout.map_or_else(|| Sdk::copy(&canonical, root, language), Ok)?;
         let files = files::write(directory, name, language, &sdk, root.is_some(), tables)?;
         let shares_sdk = matches!(sdk, Sdk::Copy { .. });
-        let joined = root.map(|root| workspace::join(root, &canonical, language, shares_sdk));
+        let joined = root.map(|root| workspace::join(root, &canonical, name, language, shares_sdk));
         Ok(Self {
             name: name.to_owned(),
             sdk,

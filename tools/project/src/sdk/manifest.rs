@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use toml_edit::{Array, DocumentMut, InlineTable, Item, TableLike, value};
+use toml_edit::{Array, DocumentMut, InlineTable, Item, Table, TableLike, value};
 
 use super::dependencies::{for_each_list, package};
 use super::sources::{DIRECTORY, path_of};
@@ -81,6 +81,30 @@ pub(super) fn add_dependency(parent: &mut Item, kind: &str, name: &str, path: &s
     }
 }
 
+/// Turns on overflow checks for one member of a workspace, unless all members have them. The others may be native programs,
+/// whose settings stay.
+pub(super) fn check_overflows(manifest: &mut DocumentMut, member: &str) {
+    let profile = manifest.get("profile");
+    let for_all = profile.and_then(|profile| profile.get("release")?.get("overflow-checks"));
+    if for_all.and_then(Item::as_bool) == Some(true) {
+        return;
+    }
+    let mut parent: &mut dyn TableLike = manifest.as_table_mut();
+    for key in ["profile", "release", "package", member] {
+        let mut missing = Table::new();
+        missing.set_implicit(true);
+        // `insert` also fits a table into an inline one.
+        if !parent.contains_key(key) {
+            parent.insert(key, missing.into());
+        }
+        let Some(child) = table(parent, key) else {
+            return;
+        };
+        parent = child;
+    }
+    parent.entry("overflow-checks").or_insert(value(true));
+}
+
 fn table<'a>(parent: &'a mut dyn TableLike, key: &str) -> Option<&'a mut dyn TableLike> {
     parent.get_mut(key)?.as_table_like_mut()
 }
@@ -118,6 +142,33 @@ mod tests {
     fn changed(text: &str) -> Option<String> {
         let mut manifest = text.parse().unwrap();
         use_copy(&mut manifest).then(|| manifest.to_string())
+    }
+
+    #[test]
+    fn a_new_member_gets_overflow_checks_and_the_others_keep_their_profile() {
+        let checked = |text: &str| {
+            let mut manifest = text.parse().unwrap();
+            check_overflows(&mut manifest, "shop");
+            manifest.to_string()
+        };
+        let added = "\n[profile.release.package.shop]\noverflow-checks = true\n";
+        for before in [
+            "[workspace]\n",
+            "[profile.release]\noverflow-checks = false\n",
+        ] {
+            assert_eq!(checked(before), format!("{before}{added}"));
+        }
+        let inline: DocumentMut = checked("profile = { release = { lto = true } }")
+            .parse()
+            .unwrap();
+        let setting = &inline["profile"]["release"]["package"]["shop"]["overflow-checks"];
+        assert_eq!(setting.as_bool(), Some(true));
+        for decided in [
+            "[profile.release]\noverflow-checks = true\n",
+            "[profile.release.package.shop]\noverflow-checks = false\n",
+        ] {
+            assert_eq!(checked(decided), decided);
+        }
     }
 
     #[test]

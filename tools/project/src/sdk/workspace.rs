@@ -127,6 +127,7 @@ fn go_words(file: &Path) -> Vec<Vec<String>> {
 pub(crate) fn join(
     root: &Path,
     directory: &Path,
+    name: &str,
     language: Language,
     shares_sdk: bool,
 ) -> Result<Vec<String>, Error> {
@@ -140,6 +141,7 @@ pub(crate) fn join(
                 if !members.iter().any(|pattern| matches(pattern, &member)) {
                     manifest::add_path(manifest, "members", &member);
                 }
+                manifest::check_overflows(manifest, name);
                 if shares_sdk {
                     let path = format!("{DIRECTORY}/{}", language.sdk_directory());
                     let workspace = &mut manifest["workspace"];
