@@ -1,76 +1,132 @@
-// Assembles the few instructions that patches of the engine need. Code is text with one character for each byte.
+// Finds and replaces instructions in the engine's functions. Both are written in the folded text format of WebAssembly:
+//
+//     (i32.store offset=8 $at (i32.add (call $next) 1))
+//
+// As an argument, `$at` is short for `(local.get $at)`, and `1` for `(i32.const 1)`. A block or loop has a label and a key of
+// `TYPES`. Arguments that are left out are on the stack already. In a pattern, a name stands for any local, function or offset,
+// but for the same one each time.
 
-/** @type {Record<string, number>} */
-const OPCODES = {
-  block: 0x02, loop: 0x03, br: 0x0c, br_if: 0x0d, return: 0x0f, call: 0x10, call_indirect: 0x11,
-  "local.set": 0x21, "local.tee": 0x22, "global.get": 0x23, "global.set": 0x24,
-  "i32.load": 0x28, "i64.load": 0x29, "i32.load8_u": 0x2d, "i32.load16_u": 0x2f,
-  "i32.store": 0x36, "i64.store": 0x37, "i32.store16": 0x3b, "i32.const": 0x41, "i64.const": 0x42,
-  "i32.eqz": 0x45, "i32.eq": 0x46, "i32.ne": 0x47, "i32.lt_u": 0x49, "i32.gt_s": 0x4a, "i32.le_s": 0x4c, "i32.ge_s": 0x4e,
-  "i32.ge_u": 0x4f, "i64.ne": 0x52, "i64.lt_u": 0x54,
-  "i32.add": 0x6a, "i32.sub": 0x6b, "i32.mul": 0x6c, "i32.and": 0x71, "i32.shl": 0x74, "i32.shr_u": 0x76, "i32.wrap_i64": 0xa7,
-};
-
-/** @type {Record<string, string>} */
-export const TYPES = { i32: "\x7f", i64: "\x7e", none: "\x40" };
+import { TYPES, known } from "./wasm.mjs";
 
 /**
- * Assembles the folded text format. As an operand, `$name` is short for `(local.get $name)`, and `1` for `(i32.const 1)`. Each
- * block and loop has a label and a key of {@link TYPES}.
- *
- * @param {string} text
- * @param {Record<string, number>} locals Their indexes, by names without `$`.
+ * @typedef {import("./wasm.mjs").Func} Func
+ * @typedef {{ name: string, operands: (number | bigint | string)[] }} Template An instruction whose operands can be names.
+ * @typedef {Record<string, number | bigint>} Names The values of names, without their `$`.
  */
-export function assemble(text, locals) {
-  const tokens = [...(text.replace(/;;.*/g, "").match(/[()]|[^\s()]+/g) ?? [])];
-  const next = () => known(tokens.shift(), "the end");
-  const local = (/** @type {string} */ name) => leb128(known(locals[name.slice(1)], name));
 
-  /** @type {(labels: string[]) => string} */
+/** @param {string} text */
+function parse(text) {
+  const tokens = [...(text.replace(/;;.*/g, "").match(/[()]|[^\s()]+/g) ?? []), ")"];
+  const next = () => known(tokens.shift(), `end of ${text}`);
+  const operand = (/** @type {string} */ token) => (token.startsWith("$") ? token.slice(1) : Number(token));
+  const end = { name: "end", operands: [] };
+
+  /** @type {(labels: string[]) => Template[]} */
   const rest = (labels) => {
-    let code = "";
+    const code = [];
     for (let token = next(); token !== ")"; token = next()) {
-      if (token === "(") code += instruction(next(), labels);
-      else code += token.startsWith("$") ? `\x20${local(token)}` : `\x41${leb128(Number(token))}`;
+      if (token === "(") code.push(...instruction(next(), labels));
+      else code.push({ name: token.startsWith("$") ? "local.get" : "i32.const", operands: [operand(token)] });
     }
     return code;
   };
 
-  /** @type {(name: string, labels: string[]) => string} */
+  /** @type {(name: string, labels: string[]) => Template[]} */
   const instruction = (name, labels) => {
-    let code = String.fromCharCode(known(OPCODES[name], name));
     if (name === "block" || name === "loop") {
       const label = next();
-      return `${code}${TYPES[next()]}${rest([label, ...labels])}\x0b`;
+      return [{ name, operands: [known(TYPES[next()], "type of block")] }, ...rest([label, ...labels]), end];
     }
-    if (name.startsWith("br")) code += leb128(labels.indexOf(next()));
-    else if (name.startsWith("local")) code += local(next());
-    else if (/load|store/.test(name)) code += `\0${leb128(tokens[0]?.startsWith("offset=") ? Number(next().slice(7)) : 0)}`;
-    else if (/global|const|call/.test(name)) code += leb128(Number(next())) + (name === "call_indirect" ? "\0" : "");
-    return rest(labels) + code;
+    // `(if CONDITION (then …) (else …))` is the condition, `if`, the first branch, `else`, the second, and `end`.
+    if (name === "if") return [...rest(labels), end];
+    if (name === "then") return [{ name: "if", operands: [Number(TYPES.none)] }, ...rest(["", ...labels])];
+    if (name === "else") return [{ name, operands: [] }, ...rest(["", ...labels])];
+    const operands = immediates(name, labels);
+    return [...rest(labels), { name, operands }];
   };
 
-  tokens.push(")");
+  /** @type {(name: string, labels: string[]) => Template["operands"]} */
+  const immediates = (name, labels) => {
+    if (/load|store/.test(name)) return [tokens[0]?.startsWith("offset=") ? operand(next().slice("offset=".length)) : 0];
+    if (!/^(br|call|local|global)|const/.test(name)) return [];
+    const token = next();
+    if (name === "i64.const") return [BigInt(token)];
+    if (name === "call_indirect") return [operand(token), 0];
+    return [name.startsWith("br") && labels.includes(token) ? labels.indexOf(token) : operand(token)];
+  };
+
   return rest([]);
 }
 
 /**
- * @template T
- * @param {T | undefined} value
- * @param {string} name
+ * @param {string} text
+ * @param {Names} names
+ * @returns {Func["code"]}
  */
-function known(value, name) {
-  if (value === undefined) throw new Error(`cannot assemble ${name}`);
-  return value;
+export function assemble(text, names) {
+  const resolve = (/** @type {Template["operands"][0]} */ it) => (typeof it === "string" ? known(names[it], `name $${it}`) : it);
+  return parse(text).map(({ name, operands }) => ({ name, operands: operands.map(resolve) }));
 }
 
 /**
- * Encodes an integer. A natural number can be read with or without a sign.
+ * The places where a pattern occurs. They do not overlap.
  *
- * @param {number} number
- * @returns {string}
+ * @param {Func[]} functions
+ * @param {string} text
+ * @param {Names} given Names whose values are known.
  */
-export function leb128(number) {
-  if (number >= -0x40 && number < 0x40) return String.fromCharCode(number & 0x7f);
-  return String.fromCharCode(0x80 | (number & 0x7f)) + leb128(Math.floor(number / 0x80));
+export function find(functions, text, given = {}) {
+  const pattern = parse(text);
+  const places = [];
+  for (const func of functions) {
+    const { code } = func;
+    for (let start = 0; start + pattern.length <= code.length; start++) {
+      let length = 0;
+      while (length < pattern.length && code[start + length]?.name === pattern[length]?.name) length++;
+      const names = length === pattern.length && bind(pattern, code.slice(start, start + length), given);
+      if (!names) continue;
+      places.push({ func, start, length, names });
+      start += length - 1;
+    }
+  }
+  return places;
+}
+
+/**
+ * The values that make a pattern's operands those of the code, if there are any.
+ *
+ * @param {Template[]} pattern
+ * @param {Func["code"]} code
+ * @param {Names} given
+ */
+function bind(pattern, code, given) {
+  const names = { ...given };
+  const fits = pattern.every(({ operands }, at) =>
+    operands.every((wanted, position) => {
+      const found = known(code[at]?.operands[position], "operand");
+      return found === (typeof wanted === "string" ? (names[wanted] ??= found) : wanted);
+    }),
+  );
+  return fits ? names : undefined;
+}
+
+/**
+ * The place of a pattern that must occur exactly once.
+ *
+ * @param {Parameters<typeof find>} search
+ */
+export function findOne(...search) {
+  const [place, ...others] = find(...search);
+  if (place && others.length === 0) return place;
+  throw new Error(`this code must occur once, but occurs ${place ? others.length + 1 : 0} times: ${search[1]}`);
+}
+
+/**
+ * Replaces the code at places that one search has found. The new code can use the pattern's names.
+ *
+ * @param {ReturnType<typeof find>} places
+ * @param {string} text
+ */
+export function replace(places, text) {
+  for (const { func, start, length, names } of places.toReversed()) func.code.splice(start, length, ...assemble(text, names));
 }

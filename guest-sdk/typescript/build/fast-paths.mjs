@@ -1,136 +1,223 @@
-// Fast paths for the engine's most frequent functions. The engine is compiled for size, so it calls a function for each small
-// step, and with fuel a call costs more than most steps. Indexes and offsets are those of the version that package.json pins.
+// Makes the engine faster without changing its results. It is compiled for size, so it calls a function for each small step.
+// docs/internals/javascript-engine.md has what each pass saves.
 
+import { assemble, find, findOne, replace } from "./assemble.mjs";
 import { IMMORTAL } from "./heap.mjs";
+import LAYOUT from "./layout.mjs";
+import { known } from "./wasm.mjs";
 
 /**
+ * @typedef {import("./wasm.mjs").Module} Module
+ * @typedef {import("./wasm.mjs").Func} Func
+ *
  * @typedef {object} FastPath
- * @property {number} index The index of the function.
- * @property {string} parameters Their names.
- * @property {string} [locals] `value` is an i64, and all others are i32.
- * @property {"i32" | "i64"} [result]
- * @property {string} code For assemble.mjs. It can leave by `$done`, or by `$slow` for the engine's own code.
- * @property {{ index: number, parameters: number, calls: number }} [inlined] The function that gets a copy at each call.
+ * @property {string} signature That of the function, with names: `context:i32 value:i64 -> i32`.
+ * @property {string} [locals] More names with types.
+ * @property {string} code It can leave by `$done`, or by `$slow` for the engine's own code.
  */
 
-/** `JS_CallInternal` and `free_gc_object`. */
-const [INTERPRETER, FREE_OBJECT] = [{ index: 93, parameters: 7 }, { index: 47, parameters: 2 }];
+const { tag, classes, runtime, arena, header, object, native, bound } = LAYOUT;
 
-/** The index of a global that patches.mjs adds: the jumps and calls until the next poll. In the context, it would dirty a page. */
-export const POLL_COUNTER = 1;
+const hasNoCount = (/** @type {string} */ value) => `(i64.lt_u ${value} (i64.const ${tag.bigInt * 2 ** 32}))`;
 
-/** The engine's table has so many functions, and the glue's follow. */
-const FIRST_NATIVE = 533;
-
-/** Only values with a tag from -9 to -1 have a reference count. */
-const hasNoCount = (/** @type {string} */ value) => `(i64.lt_u ${value} (i64.const ${-9 * 2 ** 32}))`;
-
+/** Releases `$value`, unless that frees it. */
 const RELEASE = `
   (br_if $done ${hasNoCount("$value")})
-  (local.set $count (i32.load (local.tee $at (i32.sub (i32.wrap_i64 $value) 4))))
+  (local.set $count (i32.load (local.tee $at (i32.sub (i32.wrap_i64 $value) ${header.countBefore}))))
   (br_if $done (i32.eq $count ${IMMORTAL}))
   (br_if $slow (i32.le_s $count 1))
   (i32.store $at (i32.sub $count 1))`;
 
-/** @type {Record<string, FastPath>} */
-export const FAST_PATHS = {
-  JS_FreeValue: { index: 40, parameters: "context value", locals: "at count", code: RELEASE, inlined: { ...INTERPRETER, calls: 130 } },
-  JS_FreeValueRT: { index: 41, parameters: "runtime value", locals: "at count", code: RELEASE },
-  free_property: {
-    index: 53,
-    parameters: "runtime slot flags",
-    locals: "value at count",
+/**
+ * `count++` and `count--` leave an immortal object alone, so that its page stays clean.
+ *
+ * @param {Module} engine
+ */
+export function skipImmortalCounts(engine) {
+  const address = `(local.tee $at (i32.sub ${header.countBefore}))`;
+  let changed = 0;
+  for (const operator of ["i32.add", "i32.sub"]) {
+    // The compiler can keep the old or the new count in a local.
+    for (const kept of [[], ["$old"], ["$new"], ["$old", "$new"]]) {
+      const keep = (/** @type {string} */ local) => (kept.includes(local) ? `(local.tee ${local})` : "");
+      const change = `(i32.load $at) ${keep("$old")} (${operator} 1) ${keep("$new")} (i32.store)`;
+      const otherwise = kept.length > 0 ? `(else ${kept.map((local) => `(local.set ${local} ${IMMORTAL})`).join("")})` : "";
+      const places = find(engine.functions, address + change);
+      replace(places, `(if (i32.ne (i32.load ${address}) ${IMMORTAL}) (then $at ${change}) ${otherwise})`);
+      changed += places.length;
+    }
+  }
+  // A count that is missed costs only a page, but the engine has hundreds.
+  if (changed < 400) throw new Error(`only ${changed} changes of reference counts were found`);
+}
+
+/**
+ * Before each opcode, the interpreter tests a flag of the runtime for printing it. Nothing sets that flag.
+ *
+ * @param {Module} engine
+ */
+export function dropTracing(engine) {
+  const setter = findOne([engine.exported("JS_SetDumpFlags")], "(i32.store16 offset=$flags)");
+  const test = "(if (i32.and (i32.load8_u offset=$flags) 128) (then (call $dump $context $pc $function 0)))";
+  const func = interpreter(engine);
+  const dump = known(find([func], test, setter.names)[0], "test of the flag").names.dump;
+  for (const runtime of ["(i32.load $at)", "(i32.load (i32.add $owner 8))"]) replace(find([func], runtime + test, setter.names), "");
+  replace(find([func], test, setter.names), "(drop)");
+  if (engine.callees(func).includes(engine.at(dump))) throw new Error("the interpreter still prints opcodes");
+}
+
+/** @param {Module} engine */
+export function releaseValues(engine) {
+  const path = { signature: "owner:i32 value:i64 ->", locals: "at:i32 count:i32", code: RELEASE };
+  prepend(engine.exported("JS_FreeValueRT"), path);
+  prepend(engine.exported("JS_FreeValue"), path);
+  inline(engine.exported("JS_FreeValue"), path, interpreter(engine));
+}
+
+/** @param {Module} engine */
+export function releaseProperties(engine) {
+  const call = `(call $free_property $runtime (i32.add $offset $values) (i32.shr_u (i32.load (i32.add $offset $properties)) 26))`;
+  const { func, names } = findOne(engine.callees(engine.exported("JS_FreeValueRT")), call);
+  const path = {
+    signature: "runtime:i32 slot:i32 flags:i32 ->",
+    locals: "value:i64 at:i32 count:i32",
     code: `(br_if $slow (i32.shr_u $flags 4)) (local.set $value (i64.load $slot)) ${RELEASE}`,
-    inlined: { ...FREE_OBJECT, calls: 1 },
-  },
-  set_value: {
-    index: 110,
-    parameters: "context slot value",
+  };
+  prepend(engine.at(names.free_property), path);
+  inline(engine.at(names.free_property), path, func);
+}
+
+/**
+ * `set_value` releases the old value of a variable, which is mostly a number or undefined.
+ *
+ * @param {Module} engine
+ */
+export function setVariables(engine) {
+  const body = "(local.set $old (i64.load $slot)) (i64.store $slot $value) (call $JS_FreeValue $context $old)";
+  const given = { context: 0, slot: 1, value: 2, JS_FreeValue: engine.exported("JS_FreeValue").index };
+  const { func, length } = findOne(engine.callees(interpreter(engine)), body, given);
+  if (func.code.length !== length + 1) throw new Error("set_value does more than it did");
+  const path = {
+    signature: "context:i32 slot:i32 value:i64 ->",
     code: `(br_if $slow (i32.eqz ${hasNoCount("(i64.load $slot)")})) (i64.store $slot $value)`,
-    inlined: { ...INTERPRETER, calls: 46 },
-  },
-  js_poll_interrupts: {
-    index: 94,
-    parameters: "context",
-    result: "i32",
-    code: `
-      (br_if $slow (i32.le_s (global.get ${POLL_COUNTER}) 1))
-      (global.set ${POLL_COUNTER} (i32.sub (global.get ${POLL_COUNTER}) 1))
-      0`,
-    inlined: { ...INTERPRETER, calls: 10 },
-  },
-  // A block of up to 128 bytes, from an arena that stays in its list; heap.mjs describes those. The SDK sets no limit of memory.
-  js_malloc_rt: {
-    index: 21,
-    parameters: "runtime size",
-    locals: "bytes list arena used index block",
-    result: "i32",
+  };
+  prepend(func, path);
+  inline(func, path, interpreter(engine));
+}
+
+/**
+ * `js_poll_interrupts` counts jumps and calls down in the context, which dirties its page. This counts them in a global. The
+ * context's own counter stays expired.
+ *
+ * @param {Module} engine
+ */
+export function countPollsInGlobal(engine) {
+  const INTERVAL = 10_000;
+  const countDown = "(i32.store offset=$counter $context (i32.sub (local.tee $left (i32.load offset=$counter $context)) 1)) (i32.le_s $left 1)";
+  const { func, names } = findOne(engine.callees(interpreter(engine)), countDown, { context: 0 });
+  const restart = findOne(engine.callees(func), `(i32.store offset=$counter $context ${INTERVAL})`, names);
+  const counter = engine.addGlobal(INTERVAL);
+  replace([restart], `(i32.store offset=$counter $context 0) (global.set ${counter} ${INTERVAL})`);
+  const path = {
+    signature: "context:i32 -> i32",
+    code: `(br_if $slow (i32.le_s (global.get ${counter}) 1)) (global.set ${counter} (i32.sub (global.get ${counter}) 1)) 0`,
+  };
+  prepend(func, path);
+  inline(func, path, interpreter(engine));
+}
+
+/**
+ * Allocates and frees a block of up to 128 bytes in an arena that stays in its list. The SDK sets no limit of memory.
+ *
+ * @param {Module} engine
+ */
+export function allocateSmallBlocks(engine) {
+  const count = (/** @type {string} */ operator) => `
+    (i32.store offset=${runtime.blockCount} $runtime (${operator} (i32.load offset=${runtime.blockCount} $runtime) 1))
+    (i32.store offset=${runtime.heapBytes} $runtime (${operator} (i32.load offset=${runtime.heapBytes} $runtime) $bytes))`;
+  prepend(engine.exported("js_malloc_rt"), {
+    signature: "runtime:i32 size:i32 -> i32",
+    locals: "bytes:i32 list:i32 arena:i32 used:i32 index:i32 block:i32",
     code: `
       (br_if $slow (i32.ge_u (local.tee $bytes (i32.and (i32.sub $size 1) -8)) 120))
-      (local.set $arena (i32.load offset=4 (local.tee $list (i32.add (i32.add $runtime 288) $bytes))))
+      (local.set $arena (i32.load offset=4 (local.tee $list (i32.add (i32.add $runtime ${runtime.arenasWithRoom}) $bytes))))
       (br_if $slow (i32.eq $arena $list))
-      (br_if $slow (i32.eq (local.tee $used (i32.add (i32.load16_u offset=18 $arena) 1)) (i32.load16_u offset=20 $arena)))
-      (i32.store16 offset=18 $arena $used)
-      (local.set $block
-        (i32.add $arena (i32.mul (local.tee $index (i32.load16_u offset=22 $arena)) (local.tee $bytes (i32.add $bytes 16)))))
-      (i32.store16 offset=22 $arena (i32.load16_u offset=24 $block))
-      (i32.store16 offset=24 $block $index)
-      (i32.store offset=20 $runtime (i32.add (i32.load offset=20 $runtime) 1))
-      (i32.store offset=24 $runtime (i32.add (i32.load offset=24 $runtime) $bytes))
-      (i32.add $block 32)`,
-  },
-  js_free_rt: {
-    index: 22,
-    parameters: "runtime address",
-    locals: "bytes arena used index block",
+      (local.set $used (i32.add (i32.load16_u offset=${arena.usedCount} $arena) 1))
+      (br_if $slow (i32.eq $used (i32.load16_u offset=${arena.blockCount} $arena)))
+      (i32.store16 offset=${arena.usedCount} $arena $used)
+      (local.set $index (i32.load16_u offset=${arena.firstFree} $arena))
+      (local.set $block (i32.add $arena (i32.mul $index (local.tee $bytes (i32.add $bytes 16)))))
+      (i32.store16 offset=${arena.firstFree} $arena (i32.load16_u offset=${arena.blocks} $block))
+      (i32.store16 offset=${arena.blocks} $block $index)
+      ${count("i32.add")}
+      (i32.add $block ${arena.blocks + header.bytes})`,
+  });
+  prepend(engine.exported("js_free_rt"), {
+    signature: "runtime:i32 address:i32 ->",
+    locals: "bytes:i32 arena:i32 used:i32 index:i32 block:i32",
     code: `
       (br_if $done (i32.eqz $address))
-      (br_if $slow (i32.eq (local.tee $index (i32.load16_u (local.tee $block (i32.sub $address 8)))) 0xffff))
-      (br_if $slow (i32.gt_s (local.tee $bytes (i32.add (i32.shl (i32.load8_u offset=2 $block) 3) 16)) 128))
-      (local.set $used (i32.load16_u offset=18 (local.tee $arena (i32.sub (i32.sub $block (i32.mul $index $bytes)) 24))))
-      (br_if $slow (i32.eq $used (i32.load16_u offset=20 $arena)))
+      ;; A large block is in no arena.
+      (br_if $slow (i32.eq (local.tee $index (i32.load16_u (local.tee $block (i32.sub $address ${header.bytes})))) 0xffff))
+      (br_if $slow (i32.gt_s (local.tee $bytes (i32.add (i32.shl (i32.load8_u offset=${header.sizeIndex} $block) 3) 16)) 128))
+      (local.tee $arena (i32.sub (i32.sub $block (i32.mul $index $bytes)) ${arena.blocks}))
+      (br_if $slow (i32.eq (local.tee $used (i32.load16_u offset=${arena.usedCount})) (i32.load16_u offset=${arena.blockCount} $arena)))
       (br_if $slow (i32.eq $used 1))
-      (i32.store16 offset=18 $arena (i32.sub $used 1))
-      (i32.store16 $block (i32.load16_u offset=22 $arena))
-      (i32.store16 offset=22 $arena $index)
-      (i32.store offset=20 $runtime (i32.sub (i32.load offset=20 $runtime) 1))
-      (i32.store offset=24 $runtime (i32.sub (i32.load offset=24 $runtime) $bytes))`,
-  },
-  // A function of the glue that is bound only to `this`, as the methods of tables are, needs no frames.
-  js_call_bound_function: {
-    index: 559,
-    parameters: "context callee this count arguments flags",
-    locals: "bound target",
-    result: "i64",
+      (i32.store16 offset=${arena.usedCount} $arena (i32.sub $used 1))
+      (i32.store16 $block (i32.load16_u offset=${arena.firstFree} $arena))
+      (i32.store16 offset=${arena.firstFree} $arena $index)
+      ${count("i32.sub")}`,
+  });
+}
+
+/**
+ * A function of the glue that is bound only to `this`, as the methods of tables are, needs no frames.
+ *
+ * @param {Module} engine
+ */
+export function callBoundNatives(engine) {
+  const call = `(call $JS_Call $context (i64.load $bound) (i64.load offset=${bound.this} $bound) $count $arguments)`;
+  const constructs = engine.functions.filter((func) => engine.callees(func).includes(engine.exported("JS_CallConstructor2")));
+  const { func } = findOne(constructs, call, { JS_Call: engine.exported("JS_Call").index });
+  prepend(func, {
+    signature: "context:i32 callee:i64 this:i64 count:i32 arguments:i32 flags:i32 -> i64",
+    locals: "bound:i32 target:i32",
     code: `
-      (br_if $slow (i32.load offset=16 (local.tee $bound (i32.load offset=24 (i32.wrap_i64 $callee)))))
-      ;; Class 12 is that of native functions.
-      (br_if $slow (i32.ne (i32.load16_u offset=10 (local.tee $target (i32.load $bound))) 12))
-      (br_if $slow (i32.lt_u (i32.load offset=28 $target) ${FIRST_NATIVE}))
-      (call_indirect 1 $context (i64.load offset=8 $bound) $count $arguments (i32.load offset=28 $target))`,
-  },
-  // Compares the two values below the top of the stack, if both are bigints of 32 bits, which have the tag 7.
-  js_relational_slow: {
-    index: 123,
-    parameters: "context top opcode",
-    locals: "at left right",
-    result: "i32",
+      (br_if $slow (i32.load offset=${bound.argumentCount} (local.tee $bound (i32.load offset=${object.data} (i32.wrap_i64 $callee)))))
+      (br_if $slow (i32.ne (i32.load16_u offset=${object.class} (local.tee $target (i32.load $bound))) ${classes.nativeFunction}))
+      ;; The glue's functions follow the engine's in the table.
+      (br_if $slow (i32.lt_u (i32.load offset=${native.pointer} $target) ${engine.tableSize}))
+      (call_indirect ${engine.types.indexOf("i32 i64 i32 i32 -> i64")}
+        $context (i64.load offset=${bound.this} $bound) $count $arguments (i32.load offset=${native.pointer} $target))`,
+  });
+}
+
+/** @param {Module} engine */
+export function compareShortBigInts(engine) {
+  const { func } = findOne(engine.functions, `(i32.eqz (i32.and (i32.ne $l -9) (i32.ne $l 7))) (i32.eq $r -7)`);
+  prepend(func, {
+    signature: "context:i32 top:i32 opcode:i32 -> i32",
+    locals: "at:i32 left:i32 right:i32",
     code: `
       (br_if $slow (i32.ne (i32.load offset=4 (local.tee $at (i32.sub $top 16))) 7))
       (br_if $slow (i32.ne (i32.load offset=12 $at) 7))
       (local.set $left (i32.load $at))
       (local.set $right (i32.load offset=8 $at))
-      ;; From the right, the octal digits are for the opcodes <, <=, > and >=. Their bits are for less, equal and greater.
       (i32.store $at (i32.and 1 (i32.shr_u 0o6431
         (i32.add (i32.mul (i32.sub $opcode 165) 3) (i32.add (i32.ge_s $left $right) (i32.gt_s $left $right))))))
       (i32.store offset=4 $at 1)
       0`,
-  },
-  // Skips equal words. The engine's own code takes one byte at a time.
-  memcmp: {
-    index: 366,
-    parameters: "left right size",
-    result: "i32",
+  });
+}
+
+/**
+ * Skips equal words. The engine's `memcmp` takes one byte at a time.
+ *
+ * @param {Module} engine
+ */
+export function compareWords(engine) {
+  prepend(engine.exported("memcmp"), {
+    signature: "left:i32 right:i32 size:i32 -> i32",
     code: `
       (loop $next i32
         (br_if $slow (i32.lt_u $size 8))
@@ -139,5 +226,67 @@ export const FAST_PATHS = {
         (local.set $right (i32.add $right 8))
         (local.set $size (i32.sub $size 8))
         (br $next))`,
-  },
-};
+  });
+}
+
+/**
+ * `JS_CallInternal`, which is all that `JS_Call` calls.
+ *
+ * @param {Module} engine
+ */
+function interpreter(engine) {
+  return engine.at(findOne([engine.exported("JS_Call")], "(call $JS_CallInternal)").names.JS_CallInternal);
+}
+
+/**
+ * Begins a function with a fast path.
+ *
+ * @param {Func} func
+ * @param {FastPath} path
+ */
+function prepend(func, path) {
+  const { parameters, around } = outline(func, path);
+  const names = { ...Object.fromEntries(parameters.map((name, index) => [name, index])), ...addLocals(func, path.locals ?? "") };
+  func.code.unshift(...assemble(`(block $own none ${around("(br $own)")} (return))`, names));
+}
+
+/**
+ * Puts a copy of a function's fast path at each call of it in another function.
+ *
+ * @param {Func} func
+ * @param {FastPath} path
+ * @param {Func} caller
+ */
+function inline(func, path, caller) {
+  const { parameters, around } = outline(func, path);
+  const calls = find([caller], `(call ${func.index})`, addLocals(caller, `${path.signature} ${path.locals ?? ""}`));
+  if (calls.length === 0) throw new Error("there is no call to inline");
+  const taken = parameters.map((name) => `(local.set $${name})`).reverse();
+  replace(calls, taken.join("") + around(`(call ${func.index} $${parameters.join(" $")})`));
+}
+
+/**
+ * The names of a fast path's parameters, and its code around that for the slow case.
+ *
+ * @param {Func} func
+ * @param {FastPath} path
+ */
+function outline(func, { signature, code }) {
+  if (signature.replace(/\w+:/g, "") !== func.signature) throw new Error(`the function is ${func.signature}, not ${signature}`);
+  const result = /-> (\w+)/.exec(signature)?.[1] ?? "none";
+  return {
+    parameters: signature.match(/\w+(?=:)/g) ?? [],
+    around: (/** @type {string} */ slow) => `(block $done ${result} (block $slow none ${code} (br $done)) ${slow})`,
+  };
+}
+
+/**
+ * Adds a local for each `name:type`, and returns their indexes.
+ *
+ * @param {Func} func
+ * @param {string} declarations
+ */
+function addLocals(func, declarations) {
+  const locals = [...declarations.matchAll(/(\w+):(\w+)/g)];
+  return Object.fromEntries(locals.map(([, name, type]) => [name, func.locals.push(String(type)) - 1]));
+}

@@ -1,5 +1,6 @@
-// Prepares the heap of a snapshot, so that a call writes few pages: hostd copies each of them back afterwards. The offsets are
-// those of the engine's version that package.json pins.
+// Prepares the heap of a snapshot, so that a call writes few pages: hostd copies each of them back afterwards.
+
+import LAYOUT from "./layout.mjs";
 
 /**
  * The reference count of an immortal object, which does not change, as in Python (PEP 683). hostd copies back the pages that a
@@ -10,11 +11,7 @@ export const IMMORTAL = 0x3a5c_7e11;
 
 /** @typedef {import("node:buffer").Buffer} Buffer */
 
-/** The runtime's lists: for each size of blocks all arenas, and those with a free block; and all that the collector visits. */
-const [ARENAS, ARENAS_WITH_ROOM, COLLECTED] = [40, 288, 596];
-
-/** Each block begins with a header, which ends with the kind of a collected object (1 byte) and a reference count (4 bytes). */
-const HEADER_BYTES = 8;
+const { runtime: RUNTIME, arena: ARENA, header: HEADER, shape: SHAPE } = LAYOUT;
 
 /** The sizes of small blocks, with their headers. An arena of 4 KiB has blocks of one size. */
 const BLOCK_SIZES = [
@@ -32,18 +29,15 @@ const BLOCK_SIZES = [
  */
 export function fillArenas(engine, runtime, allocate) {
   for (const [index, size] of BLOCK_SIZES.entries()) {
-    while (!links(engine.memory, runtime + ARENAS_WITH_ROOM + 8 * index).next().done) allocate(size - HEADER_BYTES);
+    while (!links(engine.memory, runtime + RUNTIME.arenasWithRoom + 8 * index).next().done) allocate(size - HEADER.bytes);
     // This begins a new arena, and keeps the engine from freeing it.
-    allocate(size - HEADER_BYTES);
+    allocate(size - HEADER.bytes);
   }
 }
 
 /**
  * Divides a page into short arenas for the smallest sizes, which the engine uses first. A small call then writes this one page,
  * instead of one for each size.
- *
- * An arena has: 0 its link among those with a free block, 16 the index of its size, 18 the number of used blocks, 20 that of all,
- * 22 the index of the first free one, 24 the blocks. A block has: 0 its index, or that of the next free one, 2 the index of its size.
  *
  * @param {Buffer} memory
  * @param {number} runtime
@@ -54,19 +48,19 @@ export function addShortArenas(memory, runtime, page) {
   const counts = [8, 16, 12, 12, 24, 6, 6, 4, 4];
   let arena = page;
   for (const [index, count] of counts.entries()) {
-    const head = runtime + ARENAS_WITH_ROOM + 8 * index;
+    const head = runtime + RUNTIME.arenasWithRoom + 8 * index;
     const next = memory.readUint32LE(head + 4);
     memory.writeUint32LE(head, arena);
     memory.writeUint32LE(next, arena + 4);
     for (const link of [head + 4, next]) memory.writeUint32LE(arena, link);
-    memory.writeUint8(index, arena + 16);
+    memory.writeUint8(index, arena + ARENA.sizeIndex);
     // One more block counts as used, so that the engine never frees the arena.
-    memory.writeUint16LE(1, arena + 18);
-    memory.writeUint16LE(count + 1, arena + 20);
-    arena += 24;
+    memory.writeUint16LE(1, arena + ARENA.usedCount);
+    memory.writeUint16LE(count + 1, arena + ARENA.blockCount);
+    arena += ARENA.blocks;
     for (let block = 1; block <= count; block++, arena += 16 + 8 * index) {
       memory.writeUint16LE(block < count ? block : 0xffff, arena);
-      memory.writeUint8(index, arena + 2);
+      memory.writeUint8(index, arena + HEADER.sizeIndex);
     }
   }
 }
@@ -78,12 +72,12 @@ export function addShortArenas(memory, runtime, page) {
  * @param {number} runtime
  */
 export function makeImmortal(memory, runtime) {
-  const [SHAPE, IS_SHARED] = [2, 8];
-  const objects = [...links(memory, runtime + COLLECTED)];
-  const ownShapes = new Set(objects.filter((at) => (memory.readUint8(at - 5) & 0x7f) === SHAPE && !memory[at + IS_SHARED]));
+  const objects = [...links(memory, runtime + RUNTIME.collected)];
+  const shapes = objects.filter((at) => (memory.readUint8(at - HEADER.kindBefore) & 0x7f) === HEADER.shapeKind);
+  const ownShapes = new Set(shapes.filter((at) => !memory[at + SHAPE.isShared]));
   // Other content than objects does not use its count, and a new object sets it.
   for (const block of [...objects, ...smallBlocks(memory, runtime)]) {
-    if (!ownShapes.has(block)) memory.writeUint32LE(IMMORTAL, block - 4);
+    if (!ownShapes.has(block)) memory.writeUint32LE(IMMORTAL, block - HEADER.countBefore);
   }
 }
 
@@ -92,12 +86,11 @@ export function makeImmortal(memory, runtime) {
  * @param {number} runtime
  */
 function* smallBlocks(memory, runtime) {
-  // From an arena's link on.
-  const [BLOCK_COUNT, BLOCKS] = [12, 16];
   for (const [index, size] of BLOCK_SIZES.entries()) {
-    for (const link of links(memory, runtime + ARENAS + 8 * index)) {
-      const count = memory.readUint16LE(link + BLOCK_COUNT);
-      for (let block = 0; block < count; block++) yield link + BLOCKS + block * size + HEADER_BYTES;
+    for (const link of links(memory, runtime + RUNTIME.arenas + 8 * index)) {
+      const arena = link - ARENA.link;
+      const count = memory.readUint16LE(arena + ARENA.blockCount);
+      for (let block = 0; block < count; block++) yield arena + ARENA.blocks + block * size + HEADER.bytes;
     }
   }
 }

@@ -10,10 +10,10 @@ import { setFlagsFromString } from "node:v8";
 import { BundleError, bundle } from "./bundle.mjs";
 import { storeDescription } from "./describe.mjs";
 import { Engine } from "./engine.mjs";
-import { patchEngine } from "./patches.mjs";
+import { patchedEngine } from "./patches.mjs";
 import { adviseOnPackages, unusedImports } from "./imports.mjs";
 import { anchorPatterns } from "./patterns.mjs";
-import { BuildError, checkTypes, requireInPlugin, tool } from "./tools.mjs";
+import { BuildError, checkTypes, requireInPlugin } from "./tools.mjs";
 
 /** To collect garbage among so many objects takes about a quarter of a command's fuel. */
 const OBJECTS_MAX = 50_000;
@@ -28,7 +28,7 @@ async function snapshot(work) {
   if (manifest.workspaces && !manifest.main && !existsSync("src/plugin.ts")) {
     throw new BundleError("this is a workspace; name the directory of one of its plugins");
   }
-  const binary = patchEngine(await readFile(join(tool("quickjs-wasi"), "quickjs.wasm")));
+  const binary = await patchedEngine();
   const { code, lines, locales, formats, warnings } = await bundle(manifest.main ?? "src/plugin.ts");
   adviseOnPackages(lines.files);
   const engine = new Engine(binary, await readFile(join(work, "glue.wasm")));
