@@ -65,6 +65,9 @@ func exportSchema() unsafe.Pointer {
 	if declared.requireTriggers != nil {
 		declared.requireTriggers()
 	}
+	if declared.requireIndexes != nil {
+		declared.requireIndexes()
+	}
 	if source.RequireRelations != nil {
 		source.RequireRelations()
 	}

@@ -51,6 +51,8 @@ type declarations struct {
 	drops []string
 	// requireTriggers is set by a route or a schedule. Without one, the linker drops the import that it calls.
 	requireTriggers func()
+	// requireIndexes is set in the same way by an index that is partial or ignores case.
+	requireIndexes func()
 	// pending is set by an invariant.
 	pending *pendingImports
 	// isComplete is set when hostd first calls the plugin.

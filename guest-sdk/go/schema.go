@@ -81,7 +81,9 @@ func fieldNames(fields []codec.Field) string {
 func (t *table) schema(types *codec.Types) string {
 	indexes := codec.Array(t.indexes, func(i *index) string {
 		return codec.Object("name", codec.Quote(i.name), "fields", fieldNames(i.fields),
-			"unique", strconv.FormatBool(i.isUnique), "totals", i.totals.schema())
+			"unique", strconv.FormatBool(i.isUnique), "totals", i.totals.schema(),
+			"ignore_case", codec.If(len(i.ignoreCase) > 0, fieldNames(i.ignoreCase)),
+			"where", codec.If(len(i.conditions) > 0, "["+strings.Join(i.conditions, ",")+"]"))
 	})
 	return codec.Object("name", codec.Quote(t.name), "row", types.Describe(t.row), "key", fieldNames(t.key),
 		"indexes", indexes, "watchable", strconv.FormatBool(t.isWatchable),

@@ -127,6 +127,9 @@ type index struct {
 	fields   []codec.Field
 	isUnique bool
 	totals   *totals
+	// ignoreCase has some of the fields, and conditions has JSON.
+	ignoreCase []codec.Field
+	conditions []string
 	// number is 1 for the first index of its table.
 	number uint32
 }
@@ -149,8 +152,10 @@ func (t *Table[K, R]) UniqueIndex(name string, fields ...string) *Index[R] {
 	return i
 }
 
+func (i *index) place(t *table) string { return "index " + i.name + " of the table " + t.name }
+
 func (t *table) declareIndex(i *index, fields []string) {
-	place := "index " + i.name + " of the table " + t.name
+	place := i.place(t)
 	declare(place)
 	if len(fields) == 0 {
 		codec.Mistake(place, "name its fields after its own name")
@@ -162,11 +167,9 @@ func (t *table) declareIndex(i *index, fields []string) {
 		}
 		i.fields = append(i.fields, f)
 	}
-	isSame := func(a, b codec.Field) bool { return a.Name == b.Name }
-	for _, other := range t.indexes {
-		if other.name == i.name || other.isUnique == i.isUnique && slices.EqualFunc(other.fields, i.fields, isSame) {
-			codec.Mistake(place, "the index %s has the same name or the same fields", other.name)
-		}
+	// hostd refuses two indexes with the same entries. Conditions that tell them apart can still follow here.
+	if slices.ContainsFunc(t.indexes, func(other *index) bool { return other.name == i.name }) {
+		codec.Mistake(place, "another index has this name")
 	}
 	t.indexes = append(t.indexes, i)
 	i.number = uint32(len(t.indexes))

@@ -3,7 +3,7 @@
 use wit_parser::{Resolve, SourceMap, WorldId, WorldKey};
 
 /// Each file's name and its text.
-pub const FILES: [(&str, &str); 22] = [
+pub const FILES: [(&str, &str); 23] = [
     ("caller.wit", include_str!("../../../wit/caller.wit")),
     ("calls.wit", include_str!("../../../wit/calls.wit")),
     ("claims.wit", include_str!("../../../wit/claims.wit")),
@@ -12,6 +12,7 @@ pub const FILES: [(&str, &str); 22] = [
     ("deadlines.wit", include_str!("../../../wit/deadlines.wit")),
     ("events.wit", include_str!("../../../wit/events.wit")),
     ("hashes.wit", include_str!("../../../wit/hashes.wit")),
+    ("indexes.wit", include_str!("../../../wit/indexes.wit")),
     ("log.wit", include_str!("../../../wit/log.wit")),
     ("outbox.wit", include_str!("../../../wit/outbox.wit")),
     ("pending.wit", include_str!("../../../wit/pending.wit")),
@@ -28,7 +29,7 @@ pub const FILES: [(&str, &str); 22] = [
     ("zones.wit", include_str!("../../../wit/zones.wit")),
 ];
 
-/// The files, read, and one of their worlds: `plugin`, `extended`, `typed-plugin`, `application` or `logic`.
+/// The files, read, and one of their worlds: `plugin`, `extended`, `typed-plugin`, `application`, `logic` or `backend`.
 pub fn parsed(world: &str) -> (Resolve, WorldId) {
     let mut sources = SourceMap::new();
     for (path, text) in FILES {
@@ -45,7 +46,7 @@ pub fn parsed(world: &str) -> (Resolve, WorldId) {
     (resolve, world)
 }
 
-/// The world `logic`, without the optional exports that a module lacks. A project can have a copy of an older SDK.
+/// The world `backend`, without the optional exports that a module lacks. A project can have a copy of an older SDK.
 pub(crate) fn for_exports(present: &[&str]) -> (Resolve, WorldId) {
     const OPTIONAL: [&str; 5] = [
         "shared-buffer",
@@ -54,7 +55,7 @@ pub(crate) fn for_exports(present: &[&str]) -> (Resolve, WorldId) {
         "resets-memory",
         "initialize",
     ];
-    let (mut resolve, world) = parsed("logic");
+    let (mut resolve, world) = parsed("backend");
     for name in OPTIONAL.into_iter().filter(|name| !present.contains(name)) {
         let exports = &mut resolve.worlds[world].exports;
         exports.shift_remove(&WorldKey::Name(name.into()));

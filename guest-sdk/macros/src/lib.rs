@@ -427,6 +427,8 @@ pub fn from_reply(item: TokenStream) -> TokenStream {
 /// | `#[table(watchable)]` | Clients may watch and read the rows without being admins. |
 /// | `#[index(name = (a, b))]` | An index by these fields, with the constant `Self::NAME`. One field needs no parentheses. One may be a `Vec`: each item then finds the row. |
 /// | `#[index(unique(name = a))]` | No two rows have the same values, unless one of the values is `None`. |
+/// | `#[index(name = (a, lower(b)))]` | The index sorts, finds and compares the text `b` without regard to case. |
+/// | `#[index(name = a where b.is_none() && c == 5)]` | The index has only the rows that meet all conditions. There are also `b.is_some()`, and `d` and `!d` for a `bool`. |
 /// | `#[secret]` | Watches, `hostctl data`, dry runs and logs leave the field out. A command that returns the record does not. |
 /// | `#[rename("…")]` | The name of the field or variant in stored data, arguments and replies. |
 /// | `#[default_value(5)]` | What a required field has where stored data or JSON lacks it. It must be the same in every call. |

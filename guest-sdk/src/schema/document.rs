@@ -160,6 +160,9 @@ fn table(json: &mut Json, types: &mut Types, table: &TableInfo) {
         if let Some((_, totals)) = relations.totals.iter().find(|one| one.0 == index.name) {
             json.key("totals").raw(totals);
         }
+        if let Some((_, members)) = relations.refinements.iter().find(|one| one.0 == index.name) {
+            json.raw(members);
+        }
         json.flag("unique", index.unique).append("}");
     });
     json.flag("watchable", table.watchable).append("}");

@@ -4,6 +4,8 @@
 //! trait of the [state](crate::state) by hand has to describe itself; if it does not, its type is [`Type::Any`].
 
 mod document;
+#[doc(hidden)]
+pub mod indexes;
 mod info;
 mod json;
 #[doc(hidden)]

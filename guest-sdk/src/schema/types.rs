@@ -114,6 +114,8 @@ pub(super) struct Relations {
     pub(super) references: Vec<String>,
     /// Each with the name of its index.
     pub(super) totals: Vec<(&'static str, String)>,
+    /// The members `ignore_case` and `where`, each pair with the name of its index.
+    pub(super) refinements: Vec<(&'static str, String)>,
 }
 
 #[derive(Debug)]

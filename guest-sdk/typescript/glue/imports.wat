@@ -55,6 +55,8 @@
 (import "hostd:plugin/events@0.1.0" "publish" (func $events.publish (param i32 i32 i32 i32)))
 (import "hostd:plugin/hashes@0.1.0" "digest" (func $hashes.digest (param i32 i32 i32 i32)))
 (import "hostd:plugin/hashes@0.1.0" "hmac" (func $hashes.hmac (param i32 i32 i32 i32 i32 i32)))
+;; A marker, as `triggers` is.
+(import "hostd:plugin/indexes@0.1.0" "require" (func))
 (import "hostd:plugin/log@0.1.0" "write" (func $log.write (param i32 i32 i32)))
 (import "hostd:plugin/outbox@0.1.0" "send"
   (func $outbox.send (param i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32)))

@@ -33,6 +33,7 @@ export { type Setting, setting } from "./setting";
 export type { Counter, KeyRange, ReadCounter, ReadState, State } from "./state";
 export { type ReadTable, type Table, type TableDefinition, type TableOptions, table } from "./table";
 export type { Bounds, Query } from "./table/query";
+export type { Condition, IndexOptions } from "./table/refinements";
 export type { Reference, Totals } from "./table/relations";
 export { duration } from "./time";
 export { type ReadTimer, type Timer, type TimerId, type Wake, wake } from "./timer";

@@ -74,6 +74,7 @@ test("a plugin without tables does not import them, and takes cursors for its ca
     "hostd:plugin/settings@0.1.0",
     "hostd:plugin/pending@0.1.0",
     "hostd:plugin/relations@0.1.0",
+    "hostd:plugin/indexes@0.1.0",
   ]);
   for (const after of ["cFQMJ35G2", ".cFQMJ35G2", "cFQIAwqCfSg.cFQMJ35G2"]) {
     assert.deepEqual(parse({ after: t.cursor }, after), { after });

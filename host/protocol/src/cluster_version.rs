@@ -124,7 +124,7 @@ pub const VERSION_RELATIONS: u32 = 14;
 /// A table can have a key space of its own, so that a migration or an operator can replace it alone.
 pub const VERSION_TABLE_SPACES: u32 = 14;
 
-/// Indexes can be partial, and can ignore case.
+/// Plugins can import `indexes`: their indexes can be partial, and can ignore case.
 pub const VERSION_PARTIAL_INDEXES: u32 = 15;
 
 /// An argument is refused if its type would round it, or if its JSON repeats a name.

@@ -290,6 +290,34 @@ pub struct Index {
     /// The counts and sums that it keeps.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub totals: Option<Totals>,
+    /// Those of its fields that it sorts, finds and compares in lowercase. They are text, or a list of text.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ignore_case: Vec<String>,
+    /// It has only the rows that meet all of these. With any, it is a *partial* index.
+    #[serde(rename = "where", skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+}
+
+/// What a row must meet to be in a partial index.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Condition {
+    /// Any field of the row.
+    pub field: String,
+    /// What holds for that field.
+    pub is: Test,
+}
+
+/// What a [`Condition`] asks of its field.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Test {
+    /// The optional field has no value.
+    Absent,
+    /// The optional field has a value.
+    Present,
+    /// The field has exactly this value: the value encoding without the `01` of an option, in hexadecimal.
+    Equal(String),
 }
 
 /// An index counts its rows: all of them, those with each value of its first field, of its first two fields, and so on.

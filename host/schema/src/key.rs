@@ -3,7 +3,7 @@
 
 use crate::scalar::{self, Scalar};
 use crate::value::{self, malformed};
-use crate::{Dates, Invalid, Type};
+use crate::{Dates, Invalid, Type, case};
 
 /// An absent value. It sorts first.
 pub(crate) const NONE: u8 = 0x00;
@@ -165,6 +165,13 @@ pub(crate) fn normalize(mut key: &mut [u8]) {
                 *digits = (SIGN | NAN).to_be_bytes();
             }
         }
+    }
+}
+
+/// Turns the last part, which begins at `start`, into lowercase if it is a text. Its code, escapes and end are no letters.
+pub(crate) fn fold(key: &mut Vec<u8>, start: usize) {
+    if key.get(start) == Some(&TEXT) {
+        case::fold(key, start);
     }
 }
 

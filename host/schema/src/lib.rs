@@ -11,6 +11,7 @@ mod advice;
 mod arguments;
 pub mod calendar;
 mod call;
+mod case;
 mod cell;
 mod column;
 mod compare;
@@ -20,6 +21,7 @@ mod defaults;
 mod document;
 mod encode;
 mod id_field;
+mod index;
 mod invalid;
 mod invariants;
 mod job;
@@ -63,9 +65,9 @@ pub use cell::Cell;
 pub use column::Column;
 pub use compare::{Finding, Plugins, Report, Severity, Upgrade};
 pub use document::{
-    Argument, Command, Conversion, Deduplicate, Field, ForeignKey, Handler, Index, Job, Kind,
-    Missed, OnDelete, Route, Schedule, Schema, Signature, SignatureStyle, Table, Topic, Totals,
-    Type, Variant,
+    Argument, Command, Condition, Conversion, Deduplicate, Field, ForeignKey, Handler, Index, Job,
+    Kind, Missed, OnDelete, Route, Schedule, Schema, Signature, SignatureStyle, Table, Test, Topic,
+    Totals, Type, Variant,
 };
 pub use id_field::IdField;
 pub use invalid::Invalid;

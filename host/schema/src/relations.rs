@@ -28,13 +28,16 @@ impl Schema {
         self.tables = tables;
     }
 
-    /// The first order that begins with the fields of a reference: 0 for the primary key, 1 for the first index.
+    /// The first order that has all rows, and begins with the exact fields of a reference: 0 for the primary key, 1 for the first index.
     pub fn order_of(&self, table: &Table, reference: &ForeignKey) -> Option<usize> {
         // A row without items is not in an index over a list.
         let is_list = |name: &String| matches!(self.type_of(table, name), Ok((Type::List(_), _)));
-        std::iter::once(&table.key)
-            .chain(table.indexes.iter().map(|index| &index.fields))
-            .position(|fields| fields.starts_with(&reference.fields) && !fields.iter().any(is_list))
+        let indexes = table.indexes.iter().map(|it| (&it.fields, it.is_plain()));
+        std::iter::once((&table.key, true))
+            .chain(indexes)
+            .position(|(fields, is_plain)| {
+                is_plain && fields.starts_with(&reference.fields) && !fields.iter().any(is_list)
+            })
     }
 
     /// Whether the rows of this version certainly keep a reference of the next one. A new default lets rows refer to
@@ -140,7 +143,11 @@ impl Schema {
     }
 
     /// The resolved type of a field without its option, and whether it has one.
-    fn type_of<'a>(&'a self, table: &'a Table, name: &str) -> Result<(&'a Type, bool), String> {
+    pub(crate) fn type_of<'a>(
+        &'a self,
+        table: &'a Table,
+        name: &str,
+    ) -> Result<(&'a Type, bool), String> {
         let field = self.field(table, name);
         let field =
             field.ok_or_else(|| format!("the rows of `{}` have no field `{name}`", table.name))?;

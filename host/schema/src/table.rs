@@ -55,6 +55,7 @@ impl Table {
         if index.basis > 0 {
             let _ = write!(definition, " basis {}", index.basis);
         }
+        definition.push_str(&index.refinements());
         let mut prefix = [INDEX_TAG; 5];
         prefix[1..].copy_from_slice(&value::hash(&definition).to_be_bytes());
         prefix
@@ -213,7 +214,7 @@ impl Schema {
     }
 
     /// The whole state key of a row's entry in an index. The entry's value is the primary key. It is for clients, and knows
-    /// only encoding 0; hostd itself uses a [`Layout`](crate::Layout).
+    /// only plain indexes in encoding 0; hostd itself uses a [`Layout`](crate::Layout).
     pub fn index_key(
         &self,
         table: &Table,
@@ -221,7 +222,7 @@ impl Schema {
         primary_key: &[u8],
         row: &[u8],
     ) -> Result<Vec<u8>, Invalid> {
-        if index.encoding > 0 {
+        if index.encoding > 0 || !index.is_plain() {
             return Err(Invalid::new("has entries that only hostd makes").within(&index.name));
         }
         let mut key = table.index_prefix(index).to_vec();
@@ -270,7 +271,8 @@ impl Schema {
     /// See [`Index::basis`]. `ranks` has the hashes of the enums so far, because many indexes can share a large one.
     fn basis(&self, table: &Table, index: &Index, ranks: &mut BTreeMap<*const Type, u32>) -> u32 {
         let sums = index.totals.iter().flat_map(|totals| &totals.sums);
-        let names: BTreeSet<_> = index.fields.iter().chain(sums).collect();
+        let tested = index.conditions.iter().map(|it| &it.field);
+        let names: BTreeSet<_> = index.fields.iter().chain(sums).chain(tested).collect();
         let mut text = String::new();
         for field in names.into_iter().filter_map(|name| self.field(table, name)) {
             if let Some(default) = &field.default {

@@ -223,6 +223,7 @@ impl<'a> Validator<'a> {
         for index in &table.indexes {
             any_name(&index.name)
                 .and_then(|()| self.key_fields(table, &index.fields, 1))
+                .and_then(|_| self.schema.validate_refinements(table, index))
                 .map_err(at("index", &index.name))?;
             let prefix = table.index_prefix(index);
             if let Some((other_table, other)) =

@@ -304,7 +304,11 @@ fn print_tables(schema: &Schema, sizes: &[TableSize], format: Format) -> io::Res
     }
     let has_references = schema.tables.iter().any(|it| !it.references.is_empty());
     let rows = schema.tables.iter().map(|table| {
-        let indexes: Vec<String> = table.indexes.iter().map(index_words).collect();
+        let indexes: Vec<String> = table
+            .indexes
+            .iter()
+            .map(|it| index_words(schema, table, it))
+            .collect();
         let mut cells = vec![
             table.name.clone(),
             table.key.join(", "),
@@ -348,15 +352,15 @@ fn reference_words(reference: &ForeignKey) -> String {
     }
 }
 
-fn index_words(index: &Index) -> String {
+fn index_words(schema: &Schema, table: &hostd_schema::Table, index: &Index) -> String {
     let unique = if index.unique { "unique " } else { "" };
     let totals = match &index.totals {
         None => String::new(),
         Some(totals) if totals.sums.is_empty() => " counts".to_owned(),
         Some(totals) => format!(" sums({})", totals.sums.join(", ")),
     };
-    let fields = index.fields.join(", ");
-    format!("{unique}{}({fields}){totals}", index.name)
+    let fields = schema.index_text(table, index);
+    format!("{unique}{}{fields}{totals}", index.name)
 }
 
 /// The fields of a table that are not secret, in their declared order.

@@ -36,7 +36,14 @@ pub(super) fn run(global: &Global, arguments: World) -> Result<(), Exit> {
     for (name, text) in wit::FILES {
         write(format!("wit/{name}"), text.as_bytes())?;
     }
-    for world in ["plugin", "extended", "typed-plugin", "application", "logic"] {
+    for world in [
+        "plugin",
+        "extended",
+        "typed-plugin",
+        "application",
+        "logic",
+        "backend",
+    ] {
         for (name, content) in for_c(world)?.iter() {
             write(format!("c/{name}"), content)?;
         }

@@ -94,3 +94,25 @@ func (t *Type) appendConverted(out []byte, given *Type, p unsafe.Pointer) []byte
 func (f *Field) AppendTag(out []byte) []byte {
 	return append(out, byte(f.tag), byte(f.tag>>8), byte(f.tag>>16))
 }
+
+// EncodeConstant returns a value as a field of this type stores it, without its option. It takes what a query does, but no
+// number that the field cannot hold. A string is read as an argument of the type.
+func (t *Type) EncodeConstant(value any) (encoded []byte, ok bool) {
+	wanted, isList := t.Indexed()
+	if isList || !wanted.IsScalar() {
+		return nil, false
+	}
+	if given := reflect.Indirect(reflect.ValueOf(value)); given.Kind() == reflect.String && wanted.Kind != Time {
+		parsed := wanted.New()
+		if ParseArgument(wanted, given.String(), parsed) != "" {
+			return nil, false
+		}
+		return wanted.Append([]byte{}, parsed), true
+	}
+	part := t.AppendOperand([]byte{}, value)
+	if len(part) == 0 || part[0] != partByValue {
+		return nil, false
+	}
+	encoded, _ = cutChild(part[1:])
+	return encoded, true
+}

@@ -32,6 +32,7 @@ func Unhold()                      {}
 func Log(_ uint32, message string) { println(message) }
 func RequireTriggers()             {}
 func RequireRelations()            {}
+func RequireIndexes()              {}
 func Settle()                      {}
 
 func Call(string, []Token) ([]Token, *Rejection) { panic(absent) }

@@ -1,5 +1,6 @@
 //! Implements `#[derive(Record)]`.
 
+mod refinements;
 mod relations;
 mod shape;
 mod table;
@@ -386,6 +387,14 @@ mod tests {
             ("index(x = (b, b))", "`b` already"),
             ("index(x = a, unique(x = b))", "two indexes have this name"),
             ("index(x = b, y = (b))", "`x` has the same entries"),
+            ("index(x = upper(b))", "`lower(field)`"),
+            ("index(x = b where c.is_none())", "no field `c`"),
+            ("index(x = b where a > 1)", "joined by `&&`"),
+            ("index(x = b where a == 1 || a == 2)", "joined by `&&`"),
+            (
+                "index(x = b where a == 1, y = b where a == 1)",
+                "`x` has the same entries",
+            ),
             ("references(B)", "`fields = (a, b)`"),
             ("references(\"b\")", "the other table's struct"),
             ("references(B, fields = c)", "no field `c`"),

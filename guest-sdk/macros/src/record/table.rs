@@ -7,7 +7,8 @@ use syn::meta::ParseNestedMeta;
 use syn::spanned::Spanned as _;
 use syn::{DeriveInput, Error, Ident, LitStr, Result, token};
 
-use super::shape::{Field, field_list, find_fields, named};
+use super::refinements::Refinements;
+use super::shape::{Field, named};
 use super::{fnv, last_name, relations, snake_case};
 
 /// The attributes of a struct that only a table can have.
@@ -27,6 +28,7 @@ struct Index<'fields> {
     ident: Ident,
     fields: Vec<&'fields Field>,
     is_unique: bool,
+    refinements: Refinements,
 }
 
 /// The implementation of `Row` and the constants of the indexes; nothing if the struct is not a table.
@@ -68,7 +70,10 @@ pub(super) fn expand(input: &DeriveInput, fields: &[Field]) -> Result<TokenStrea
     }
     let indexes = table.indexes.iter();
     let indexes: Vec<_> = indexes.map(|one| (&one.ident, one.fields.len())).collect();
-    let relations = relations::declare(&input.attrs, fields, &indexes)?;
+    let mut relations = relations::declare(&input.attrs, fields, &indexes)?;
+    for index in &table.indexes {
+        relations.extend(index.refinements.declare(&index.ident.unraw().to_string()));
+    }
     Ok(table.expand(input, fields, &relations))
 }
 
@@ -115,16 +120,22 @@ impl<'fields> Table<'fields> {
     ) -> Result<()> {
         let expected = "expected `name = field`, `name = (field, …)`, or these in `unique(…)`";
         let ident = meta.path.require_ident()?.clone();
-        let idents = field_list(meta).ok().filter(|idents| !idents.is_empty());
-        let idents = idents.ok_or_else(|| Error::new(ident.span(), expected))?;
-        let fields = find_fields(all, &idents)?;
+        let expected = || Error::new(ident.span(), expected);
+        let input = meta.value().map_err(|_| expected())?;
+        let (fields, refinements) = Refinements::parse(input, all)?;
+        if fields.is_empty() {
+            return Err(expected());
+        }
         let name = |field: &&'fields Field| field.name();
         for other in &self.indexes {
             if other.ident == ident {
                 return Err(Error::new(ident.span(), "two indexes have this name"));
             }
             let has_same_fields = other.fields.iter().map(name).eq(fields.iter().map(name));
-            if has_same_fields && other.is_unique == is_unique {
+            if has_same_fields
+                && other.is_unique == is_unique
+                && other.refinements.is_like(&refinements)
+            {
                 let message = format!("the index `{}` has the same entries", other.ident);
                 return Err(Error::new(ident.span(), message));
             }
@@ -133,6 +144,7 @@ impl<'fields> Table<'fields> {
             ident,
             fields,
             is_unique,
+            refinements,
         });
         Ok(())
     }

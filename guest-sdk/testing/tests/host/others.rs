@@ -51,6 +51,12 @@ fn decimals_uuids_ranks_and_defaults_follow_their_script() {
 }
 
 #[test]
+fn partial_indexes_and_those_that_ignore_case_follow_their_script() {
+    let scripts = root().join("tests/fixtures/members/tests/scripts");
+    run_scripts(&fixture("members"), scripts);
+}
+
+#[test]
 fn a_plugin_that_is_not_found_says_what_to_do() {
     let script = Path::new(env!("CARGO_TARGET_TMPDIR")).join("missing_plugins.script");
     std::fs::write(

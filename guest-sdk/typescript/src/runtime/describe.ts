@@ -63,6 +63,7 @@ export function describe(plugin: PluginOptions, commands: Installed[], manifest:
       ...(plugin.settings?.length ? [] : ["hostd:plugin/settings@0.1.0"]),
       ...(invariantsOf(plugin).size > 0 ? [] : ["hostd:plugin/pending@0.1.0"]),
       ...(relations.isImported ? [] : ["hostd:plugin/relations@0.1.0"]),
+      ...(plugin.tables?.some(({ layout }) => layout.indexes.some((index) => index.refinements)) ? [] : ["hostd:plugin/indexes@0.1.0"]),
     ],
   };
 }
@@ -104,11 +105,12 @@ function schema(plugin: PluginOptions, commands: Installed[], types: Types): obj
       name: layout.name,
       row: types.of(layout.row),
       key: layout.key.map(({ name }) => name),
-      indexes: layout.indexes.map(({ name, unique, parts }) => ({
+      indexes: layout.indexes.map(({ name, unique, parts, refinements }) => ({
         name,
         unique,
         fields: parts.map(({ name }) => name),
         totals: layout.totals.get(name),
+        ...refinements,
       })),
       watchable,
       ...(layout.references.length > 0 && { references: referencesOf(layout) }),

@@ -3,11 +3,13 @@
 import { type Type, plain } from "../types";
 import { Layout } from "./layout";
 import type { ItemOf, Query, Summable } from "./query";
+import type { IndexOptions } from "./refinements";
 import type { Reference, Totals } from "./relations";
 import type { Rows } from "./rows";
 
 type Names<Row> = readonly [keyof Row & string, ...(keyof Row & string)[]];
-type Indexes<Row> = Record<string, Names<Row>>;
+type Indexes<Row> = Record<string, Names<Row> | IndexOptions<Row>>;
+type FieldsOf<Index> = Index extends { fields: infer F } ? F : Index;
 type TypesOf<Row, N> = { -readonly [I in keyof N]: Row[N[I] & keyof Row] };
 type Single<F> = F extends [infer Only] ? Only : Readonly<F>;
 
@@ -57,7 +59,7 @@ export interface TableDefinition<Row = unknown, Key = unknown, I = unknown> {
 export interface TableOptions<K, I, U, Field extends string = never, Summed extends string = never> {
   /** The fields of the primary key. They cannot be optional, floats or secret. */
   key: K;
-  /** Further orders of the rows: the fields of each, by its name. One can be a list, whose items are then indexed. */
+  /** Further orders of the rows, by name: the fields of each, or its {@link IndexOptions}. One field can be a list, whose items are then indexed. */
   indexes?: I;
   /** Indexes in which no two rows have the same values, unless one of the values is absent. */
   unique?: U;
@@ -81,6 +83,6 @@ export function table<
   name: string,
   row: Type<Row>,
   options: TableOptions<K, I, U, NoInfer<keyof Row & string>, NoInfer<Summable<Row>>>,
-): TableDefinition<Row, TypesOf<Row, K>, { [N in keyof (I & U)]: TypesOf<Row, (I & U)[N]> }> {
+): TableDefinition<Row, TypesOf<Row, K>, { [N in keyof (I & U)]: TypesOf<Row, FieldsOf<(I & U)[N]>> }> {
   return { layout: new Layout(name, plain(row, "a row"), options), watchable: options.watchable ?? false };
 }

@@ -7,6 +7,7 @@ import { Writer, decodeValue, encodeValue } from "../codec/value";
 import { within } from "../misfit";
 import { type Plan, native } from "../native";
 import { type ConvertedShape, type IntegerShape, type RecordShape, type Shape, checkArray, isAbsent, isSortable } from "../shape";
+import { checkIndex } from "./refinements";
 import { type Reference, type Totals, checkReferences, checkTotals } from "./relations";
 
 // The first byte of a part: see wit/tables.wit.
@@ -31,7 +32,7 @@ export interface Part {
   secret: boolean;
 }
 
-type Indexes = Record<string, readonly string[]>;
+type Indexes = Record<string, readonly string[] | object>;
 
 interface Options {
   key: readonly string[];
@@ -47,7 +48,7 @@ export class Layout {
   readonly id: number;
   readonly row: RecordShape;
   readonly key: Part[];
-  readonly indexes: { name: string; unique: boolean; parts: Part[] }[];
+  readonly indexes: { name: string; unique: boolean; parts: Part[]; refinements: object | undefined }[];
   readonly totals: Map<string, Totals>;
   readonly references: ReturnType<typeof checkReferences>;
   readonly isStrict: boolean;
@@ -97,7 +98,10 @@ export class Layout {
   }
 
   private indexesOf(indexes: Indexes | undefined, unique: boolean): Layout["indexes"] {
-    return Object.entries(indexes ?? {}).map(([name, fields]) => ({ name, unique, parts: this.parts(fields, 1) }));
+    return Object.entries(indexes ?? {}).map(([name, index]) => {
+      const { fields, refinements } = checkIndex(`the index '${name}' of the table '${this.name}'`, this.row, index);
+      return { name, unique, parts: this.parts(fields, 1), refinements };
+    });
   }
 
   /** The `fields` of wit/tables.wit. */

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::{
-    VERSION_DATABASES, VERSION_PENDING, VERSION_RELATIONS, VERSION_SCHEMA, VERSION_SETTINGS,
-    VERSION_TABLES, VERSION_TIMESTAMPS,
+    VERSION_DATABASES, VERSION_PARTIAL_INDEXES, VERSION_PENDING, VERSION_RELATIONS, VERSION_SCHEMA,
+    VERSION_SETTINGS, VERSION_TABLES, VERSION_TIMESTAMPS,
 };
 use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::{PluginDescription, codec};
@@ -136,7 +136,7 @@ impl Engine {
                 (derived, Some(problem))
             }
         };
-        let has_host_tables = has("tables");
+        let has_host_tables = has("tables") || has("indexes");
         if has_host_tables {
             schema = schema.with_host_tables().map_err(PluginError::Schema)?;
         }
@@ -184,6 +184,7 @@ impl Engine {
         let asks_claims = has("claims");
         let asks_more = asks_claims || has("deadlines");
         let cluster_version_min = match (is_typed || reaches_out || asks_more, is_extended) {
+            _ if has("indexes") => VERSION_PARTIAL_INDEXES,
             _ if has_relations || schema.needs_version_14() => VERSION_RELATIONS,
             _ if has("pending") => VERSION_PENDING,
             _ if has_settings => VERSION_SETTINGS,
@@ -215,7 +216,10 @@ impl Engine {
             has_host_tables,
             converts_only_listed: converts_only_listed(&exported),
             is_application,
-            has_imports_of_14: has_relations || has_settings || has("pending"),
+            has_imports_since_14: ["relations", "settings", "pending", "indexes"]
+                .into_iter()
+                .any(has),
+            index_problem: index_problem(&exported).filter(|_| !has("indexes")),
             needs_zones,
             shapes: Shape::all_of(&schema),
             schema,
@@ -253,6 +257,9 @@ impl Engine {
             if !has("relations") && let Some(rest) = without_relations(&text) {
                 let (plugin, import) = (&description.name, imports::full_name("relations"));
                 tracing::warn!(plugin, "references, totals, defaults and ranks are ignored without the import {import}");
+                text = rest;
+            }
+            if !has("indexes") && let Some(rest) = without_refinements(&text) {
                 text = rest;
             }
             let schema = Schema::new(description, Some(&*text).filter(|text| !text.is_empty()))?;
@@ -369,6 +376,30 @@ fn without_relations(exported: &str) -> Option<String> {
         }
     }
     has_any.then(|| document.to_string())
+}
+
+/// As [`without_triggers`], for the properties that need `indexes`.
+fn without_refinements(exported: &str) -> Option<String> {
+    if exported.len() > hostd_schema::SCHEMA_BYTES_MAX {
+        return None;
+    }
+    let mut document: serde_json::Value = serde_json::from_str(exported).ok()?;
+    let tables = document.get_mut("tables")?.as_array_mut()?.iter_mut();
+    let removed = tables
+        .filter_map(|table| table.get_mut("indexes")?.as_array_mut())
+        .flatten()
+        .filter_map(serde_json::Value::as_object_mut)
+        .flat_map(|index| ["where", "ignore_case"].map(|name| index.remove(name)));
+    (removed.flatten().count() > 0).then(|| document.to_string())
+}
+
+/// Why a plugin with this schema must import `indexes`, if it must.
+fn index_problem(exported: &str) -> Option<PluginError> {
+    without_refinements(exported)?;
+    Some(PluginError::Schema(format!(
+        "an index has `where` or `ignore_case`, so the component must import {}",
+        imports::full_name("indexes")
+    )))
 }
 
 /// An argument with a secret field is secret as a whole, wherever calls are shown.

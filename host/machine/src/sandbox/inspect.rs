@@ -40,6 +40,7 @@ impl Engine {
         let first = match self.compile(component) {
             Ok(plugin) => {
                 let problem = plugin.schema_problem().or(plugin.invariants.as_ref().err());
+                let problem = problem.or(plugin.index_problem.as_ref());
                 return Ok(Inspection {
                     problems: problem.cloned().into_iter().collect(),
                     schema: problem.is_none().then(|| Schema::clone(plugin.schema())),

@@ -27,14 +27,16 @@ pub struct Plugin {
     /// Older cluster versions ignore them, so a plugin with wrong ones still compiles.
     pub(crate) invariants: Result<Vec<Invariant>, PluginError>,
     pub(super) layouts: Arc<Layouts>,
-    /// Whether it imports `tables`.
+    /// Whether it imports `tables` or `indexes`, so that the host keeps its indexes.
     pub(crate) has_host_tables: bool,
     /// Whether `migrate-key` returns each key as it is, unless a conversion of the schema names its table or job.
     pub(crate) converts_only_listed: bool,
     /// Whether it imports something of the world `application`, or of a later one.
     pub(crate) is_application: bool,
-    /// Whether it has an import that is new in cluster version 14.
-    pub(crate) has_imports_of_14: bool,
+    /// Whether it has an import that is new in cluster version 14, or later.
+    pub(crate) has_imports_since_14: bool,
+    /// It declares conditions or case rules of indexes without their import. Cluster versions before 15 ignore them.
+    pub(crate) index_problem: Option<PluginError>,
     /// Whether it imports `zones`, or has a schedule in one.
     pub(crate) needs_zones: bool,
     pub(super) shapes: Vec<Shape>,

@@ -290,8 +290,7 @@ impl Upgrade<'_> {
             for index in &table.indexes {
                 let mut others = before.indexes.iter();
                 if others.any(|one| {
-                    (&one.fields, one.unique) == (&index.fields, index.unique)
-                        && (one.encoding, one.basis) != (index.encoding, index.basis)
+                    one.is_like(index) && (one.encoding, one.basis) != (index.encoding, index.basis)
                 }) {
                     let place = format!("table {}, index {}", table.name, index.name);
                     let change = "has another encoding, and is rebuilt while writes go on";
@@ -301,7 +300,7 @@ impl Upgrade<'_> {
             for (having, lacking, change) in changes {
                 for index in &having.indexes {
                     let mut others = lacking.indexes.iter();
-                    if !others.any(|one| one.fields == index.fields && one.unique == index.unique) {
+                    if !others.any(|one| one.is_like(index)) {
                         let place = format!("table {}, index {}", table.name, index.name);
                         report.add(Severity::Safe, place, change, "");
                     }
@@ -528,7 +527,7 @@ fn compare_relations([old, new]: [&Table; 2], report: &mut Report) {
     for index in &new.indexes {
         // The name does not identify an index: a declared one can replace the one that hostd added for a reference.
         let alike: Vec<_> = (old.indexes.iter())
-            .filter(|it| it.fields == index.fields && it.unique == index.unique)
+            .filter(|it| it.is_like(index))
             .collect();
         if !alike.is_empty() && alike.iter().all(|it| it.totals != index.totals) {
             let change = if alike.iter().any(|it| it.name == index.name) {

@@ -1,5 +1,6 @@
 //! Tables, prepared for each read and write: where a row and its index entries are, and which keys a query selects.
 
+mod conditions;
 mod cursor;
 mod links;
 mod selection;

@@ -167,6 +167,7 @@ impl<'a> Selection<'a> {
         self.layout.split(row, &mut fields)?;
         let (mut is_first, mut steps) = (true, self.items.len());
         if let Some(first) = &self.first {
+            steps += self.order.condition_steps;
             self.layout.entries(
                 self.order,
                 (row, &fields),
@@ -174,7 +175,7 @@ impl<'a> Selection<'a> {
                 &mut buffer,
                 |other, _| {
                     is_first &= !(&first[..]..entry).contains(&other);
-                    steps += ITEM_STEPS + other.len();
+                    steps += ITEM_STEPS + (1 + self.order.fold_steps) * other.len();
                 },
             )?;
         }
@@ -188,13 +189,12 @@ impl<'a> Selection<'a> {
             while !items.is_empty() {
                 buffer.clear();
                 self.layout
-                    .types
-                    .push_key(list.ty, take_child(&mut items)?, &mut buffer)?;
+                    .push_key(list, take_child(&mut items)?, &mut buffer)?;
                 self.order.normalize(&mut buffer);
                 if let Ok(at) = self.items.binary_search(&buffer) {
                     found[at] = true;
                 }
-                steps += ITEM_STEPS;
+                steps += ITEM_STEPS + self.order.fold_steps * buffer.len();
             }
         }
         Ok((is_first && !found.contains(&false), steps))

@@ -3,16 +3,19 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use super::conditions::Wanted;
 use super::links::{End, Link, Links};
 use super::types::{Glance, Member, Node, Place, Types, split};
 use crate::value::{self, Codec, Tag, VALUE_STEPS, malformed, take_child, take_field};
-use crate::{Dates, Index, Invalid, Schema, Table, Type, key};
+use crate::{Condition, Dates, Index, Invalid, Schema, Table, Type, key};
 
 /// The most items of an indexed list, and the most bytes of their entries. Fixed by the cluster version.
 const ITEMS_MAX: usize = 10_000;
 const ENTRIES_BYTES_MAX: usize = 1 << 20;
 /// Begins a part of a plugin's key that is in the value encoding. No part in the key encoding begins so.
 const BY_VALUE: u8 = 0xfe;
+/// Steps of turning one byte into lowercase. Fixed by the cluster version.
+const FOLD_STEPS: usize = 8;
 
 /// The layouts of all tables of a schema.
 #[derive(Debug, Default)]
@@ -49,6 +52,14 @@ pub struct Order {
     pub depth: Option<usize>,
     /// The fields that it sums.
     pub(super) sums: Vec<usize>,
+    /// What the fields of a row must have for it to be in a partial index.
+    conditions: Vec<(usize, Wanted)>,
+    /// Steps of testing a row against all conditions: about one for each instruction.
+    pub condition_steps: usize,
+    /// Steps for each byte of an entry or a query's key that ignoring case adds.
+    pub fold_steps: usize,
+    /// Its [`Schema::index_text`], unless it is the primary key or a plain index. Messages name it.
+    pub refined: Option<String>,
 }
 
 /// A field of a row or of an order.
@@ -58,6 +69,7 @@ pub(super) struct Part {
     /// For the list of an order, the type of its items.
     pub(super) ty: usize,
     is_optional: bool,
+    ignores_case: bool,
     tag: Tag,
     glance: Glance,
 }
@@ -108,6 +120,7 @@ impl Layouts {
                     field,
                     ty,
                     is_optional,
+                    ignores_case: false,
                     tag: member.tag,
                     glance: Glance::of(&types.nodes[ty]),
                 }
@@ -176,15 +189,30 @@ impl Order {
         self.list.is_some()
     }
 
-    /// Whether two rows have the same values in its fields.
+    /// Whether two rows have the same values in its fields, and in those of its conditions.
     pub fn is_same(&self, one: (&[u8], &Fields), other: (&[u8], &Fields)) -> bool {
-        let mut parts = self.parts.iter();
-        parts.all(|part| one.1.get(one.0, part.field) == other.1.get(other.0, part.field))
+        let is_same = |field| one.1.get(one.0, field) == other.1.get(other.0, field);
+        self.parts.iter().all(|part| is_same(part.field))
+            && self.conditions.iter().all(|(field, _)| is_same(*field))
+    }
+
+    /// What the state keys with these leading fields begin with. The fields are in the key encoding.
+    pub fn key_of(&self, mut fields: &[u8]) -> Vec<u8> {
+        let mut out = self.prefix.clone();
+        for part in &self.parts {
+            let (start, bytes) = (out.len(), key::part_bytes(fields).unwrap_or(0));
+            out.extend_from_slice(fields.split_off(..bytes).unwrap_or_default());
+            if part.ignores_case {
+                key::fold(&mut out, start);
+            }
+        }
+        self.normalize(&mut out[self.prefix.len()..]);
+        out
     }
 
     /// Brings parts in the key encoding into the encoding of this index.
     #[inline]
-    pub fn normalize(&self, parts: &mut [u8]) {
+    pub(super) fn normalize(&self, parts: &mut [u8]) {
         if self.index.as_ref().is_some_and(|index| index.encoding > 0) {
             key::normalize(parts);
         }
@@ -202,8 +230,18 @@ impl Layout {
             if let Node::List(item) = self.types.nodes[part.ty] {
                 (part.ty, list) = (item, Some(parts.len()));
             }
+            let name = &self.members()[field].name;
+            part.ignores_case = index.is_some_and(|index| index.ignore_case.contains(name));
             parts.push(part);
         }
+        let prepare = |Condition { field, is }: &Condition| {
+            let field = position(field)?;
+            let ty = &self.types.nodes[self.columns[field].ty];
+            Some((field, Wanted::new(is, ty)))
+        };
+        let conditions = index.iter().flat_map(|index| &index.conditions);
+        let conditions: Vec<_> = conditions.filter_map(prepare).collect();
+        let refinements = index.map(Index::refinements).unwrap_or_default();
         let kind = index.map_or("key", |index| if index.unique { "unique" } else { "index" });
         let totals = index.and_then(|index| index.totals.as_ref());
         Order {
@@ -217,10 +255,18 @@ impl Layout {
                 .collect(),
             prefix: index.map_or_else(|| table.prefix(), |index| table.index_prefix(index).into()),
             index: index.cloned(),
+            condition_steps: conditions.iter().map(|it| it.1.steps()).sum(),
+            conditions,
+            fold_steps: FOLD_STEPS * usize::from(parts.iter().any(|part| part.ignores_case)),
+            refined: (index.filter(|index| !index.is_plain()))
+                .map(|index| self.schema.index_text(table, index)),
             parts,
             list,
-            id: value::hash(&format!("{}({}) {kind}", table.name, names.join(",")))
-                ^ index.map_or(0, |index| index.basis),
+            id: value::hash(&format!(
+                "{}({}) {kind}{refinements}",
+                table.name,
+                names.join(",")
+            )) ^ index.map_or(0, |index| index.basis),
         }
     }
 
@@ -418,6 +464,9 @@ impl Layout {
             };
             let encoded = bytes.and_then(|bytes| given.split_off(..bytes));
             out.extend_from_slice(encoded.ok_or_else(malformed)?);
+            if part.ignores_case {
+                key::fold(out, start);
+            }
         }
         order.normalize(&mut out[start..]);
         Ok(())
@@ -429,7 +478,7 @@ impl Layout {
             key::push_natural(value, out);
             return Ok(());
         }
-        if matches!(part.glance, Glance::Text) {
+        if matches!(part.glance, Glance::Text) && !part.ignores_case {
             key::push_text(value, out);
             return Ok(());
         }
@@ -438,8 +487,23 @@ impl Layout {
 
     #[inline(never)]
     fn push_any_value(&self, part: &Part, value: &[u8], out: &mut Vec<u8>) -> Result<(), Invalid> {
-        let pushed = self.types.push_key(part.ty, value, out);
+        let pushed = self.push_key(part, value, out);
         pushed.map_err(|error| error.within(&self.members()[part.field].name))
+    }
+
+    /// Appends a value as the keys of an order have it.
+    pub(super) fn push_key(
+        &self,
+        part: &Part,
+        value: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<(), Invalid> {
+        let start = out.len();
+        self.types.push_key(part.ty, value, out)?;
+        if part.ignores_case {
+            key::fold(out, start);
+        }
+        Ok(())
     }
 
     /// Returns whether no field is absent.
@@ -466,6 +530,7 @@ impl Layout {
 
     /// Gives `visit` the key of each entry that a row has in an index, after what `out` has already, and whether no other
     /// row may have that key. An item that is twice in its list comes twice. The value of an entry is the primary key.
+    /// A row that does not meet the conditions of a partial index has no entries.
     pub fn entries(
         &self,
         order: &Order,
@@ -474,6 +539,10 @@ impl Layout {
         out: &mut Vec<u8>,
         mut visit: impl FnMut(&[u8], bool),
     ) -> Result<(), Invalid> {
+        let mut conditions = order.conditions.iter();
+        if !conditions.all(|(field, wanted)| wanted.accepts(self.value(row, *field))) {
+            return Ok(());
+        }
         let outside = out.len();
         out.extend_from_slice(&order.prefix);
         let is_unique = order.index.as_ref().is_some_and(|index| index.unique);

@@ -1,6 +1,6 @@
 //! Tables in Go: a struct and a variable for each, and their references in `init`.
 
-use hostd_schema::{Field, OnDelete, Type};
+use hostd_schema::{Condition, Field, Index, OnDelete, Table, Test, Type};
 
 use super::{Names, is_decimal, is_plain, scalar};
 use crate::go::quote;
@@ -112,9 +112,10 @@ fn table(out: &mut String, references: &mut String, names: &mut Names<'_>, at: u
         let unique = if index.unique { "Unique" } else { "" };
         emit!(
             out,
-            "var {name} = {variable}.{unique}Index({}, {})",
+            "var {name} = {variable}.{unique}Index({}, {}){}",
             quote(&index.name),
-            listed(&index.fields)
+            listed(&index.fields),
+            refinements(names, table, index)
         );
     }
     for reference in &table.references {
@@ -129,6 +130,33 @@ fn table(out: &mut String, references: &mut String, names: &mut Names<'_>, at: u
             "\t{variable}.References({other}, hostd.{action}, {})",
             listed(&reference.fields)
         );
+    }
+}
+
+/// The calls that make an index ignore case, or partial.
+fn refinements(names: &Names<'_>, table: &Table, index: &Index) -> String {
+    let identifiers = names.members(table, Case::GoPascal, "");
+    let ignore_case = index.ignore_case.iter();
+    let ignore_case = ignore_case.map(|it| format!(".IgnoreCase({})", quote(&identifiers[it])));
+    let test = |condition: &Condition| {
+        let name = quote(&identifiers[&condition.field]);
+        match names.condition(table, condition) {
+            (field, Some(text)) => format!(".Where({name}, {})", literal(scalar(&field.ty), text)),
+            _ if condition.is == Test::Absent => format!(".Where({name}, nil)"),
+            _ => format!(".WherePresent({name})"),
+        }
+    };
+    ignore_case
+        .chain(index.conditions.iter().map(test))
+        .collect()
+}
+
+fn literal(ty: &Type, text: String) -> String {
+    match ty {
+        Type::Bool | Type::I16 | Type::I32 => text,
+        Type::I64 => format!("int64({text})"),
+        // `Where` reads text as a value of the field's type.
+        _ => quote(&text),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Declares tables in the language of a plugin, for `hostctl plugin new --from`. Its author goes on editing this source.
 //!
-//! It takes what a relational database has: rows of scalars, ordered enums, options and lists.
+//! It takes what a relational database has: rows of scalars, ordered enums, options and lists. The constants of partial indexes
+//! can be booleans, integers, decimals, text, enums, UUIDs, dates and timestamps.
 
 mod go;
 mod rust;
@@ -8,7 +9,7 @@ mod typescript;
 
 use std::collections::BTreeMap;
 
-use hostd_schema::{Field, Schema, Table, Type};
+use hostd_schema::{Condition, Field, Schema, Table, Test, Type};
 
 use crate::names::{Case, Name, Scope};
 
@@ -138,6 +139,34 @@ impl<'a> Names<'a> {
     fn default(&self, field: &Field) -> Option<String> {
         let json = self.schema.default_json(field)?;
         Some(json.as_str().map_or_else(|| json.to_string(), String::from))
+    }
+
+    /// The field of a condition, and its constant in the form of [`Self::default`] if it has one.
+    fn condition(&self, table: &'a Table, condition: &Condition) -> (&'a Field, Option<String>) {
+        let mut fields = self.schema.row_fields(table).iter();
+        let field = fields.find(|it| it.name == condition.field);
+        let constant = matches!(condition.is, Test::Equal(_)).then(|| {
+            let json = self.schema.constant_json(table, condition);
+            let json = json.expect("a constant has the type of its field, which is not secret");
+            json.as_str().map_or_else(|| json.to_string(), String::from)
+        });
+        (
+            field.expect("a condition names a field of its table"),
+            constant,
+        )
+    }
+
+    /// The types of all defaults and constants, without their options.
+    fn literal_types(&self) -> Vec<&Type> {
+        let defaults = self.fields().filter(|it| it.default.is_some());
+        let mut types: Vec<_> = defaults.map(|it| &it.ty).collect();
+        for table in &self.schema.tables {
+            for condition in table.indexes.iter().flat_map(|it| &it.conditions) {
+                let (field, constant) = self.condition(table, condition);
+                types.extend(constant.map(|_| scalar(&field.ty)));
+            }
+        }
+        types
     }
 }
 

@@ -1,8 +1,8 @@
 //! Tables in Rust: a struct with attributes for each.
 
-use hostd_schema::{Field, ForeignKey, OnDelete, Table, Type};
+use hostd_schema::{Condition, Field, ForeignKey, Index, OnDelete, Table, Test, Type};
 
-use super::{Names, is_decimal, is_plain};
+use super::{Names, is_decimal, is_plain, scalar};
 use crate::names::{Case, Scope};
 use crate::rust::{KEYWORDS, comment, quote};
 use crate::text::emit;
@@ -10,7 +10,6 @@ use crate::text::emit;
 pub(super) const RESERVED: &str = "Date Decimal Option Record Self String Timestamp Uuid Vec";
 
 pub(super) fn source(names: &mut Names<'_>) -> String {
-    let defaults = || names.fields().filter(|it| it.default.is_some());
     let imports = [
         ("Date", names.has(&Type::Date)),
         ("Decimal", names.fields().any(is_decimal)),
@@ -19,7 +18,10 @@ pub(super) fn source(names: &mut Names<'_>) -> String {
         ("Uuid", names.has(&Type::Uuid)),
         (
             "decimal",
-            defaults().any(|it| matches!(it.ty, Type::Decimal(_))),
+            names
+                .literal_types()
+                .iter()
+                .any(|it| matches!(it, Type::Decimal(_))),
         ),
     ];
     let imports: Vec<_> = imports.iter().filter(|it| it.1).map(|it| it.0).collect();
@@ -81,7 +83,7 @@ fn structure(out: &mut String, names: &Names<'_>, table: &Table, row: &str) {
             out,
             "#[index({open}{} = {}{close})]",
             index.name,
-            tuple(&index.fields)
+            definition(names, table, index)
         );
     }
     for reference in table.references.iter().filter(|it| it.fields.len() > 1) {
@@ -119,6 +121,39 @@ fn structure(out: &mut String, names: &Names<'_>, table: &Table, row: &str) {
     emit!(out, "}}");
 }
 
+/// The fields of an index, and its conditions.
+fn definition(names: &Names<'_>, table: &Table, index: &Index) -> String {
+    let members = names.members(table, Case::Snake, KEYWORDS);
+    let part = |name: &String| {
+        if index.ignore_case.contains(name) {
+            format!("lower({})", members[name])
+        } else {
+            members[name].clone()
+        }
+    };
+    let test = |condition: &Condition| {
+        let (member, (field, constant)) = (
+            &members[&condition.field],
+            names.condition(table, condition),
+        );
+        let constant = constant.and_then(|text| literal(names, scalar(&field.ty), text));
+        match (constant, &field.ty) {
+            (None, _) if condition.is == Test::Absent => format!("{member}.is_none()"),
+            (None, _) => format!("{member}.is_some()"),
+            (Some(value), Type::Option(_)) => format!("{member} == Some({value})"),
+            (Some(value), _) => format!("{member} == {value}"),
+        }
+    };
+    let parts: Vec<_> = index.fields.iter().map(part).collect();
+    let fields = group(&Vec::from_iter(parts.iter().map(String::as_str)), '(', ')');
+    let tests: Vec<_> = index.conditions.iter().map(test).collect();
+    if tests.is_empty() {
+        fields
+    } else {
+        format!("{fields} where {}", tests.join(" && "))
+    }
+}
+
 /// One item alone, or several in brackets.
 fn group(items: &[&str], open: char, close: char) -> String {
     match items {
@@ -135,8 +170,11 @@ fn variants<'a>(names: &Names<'a>, name: &str) -> impl Iterator<Item = (&'a str,
 }
 
 fn default(names: &Names<'_>, field: &Field) -> Option<String> {
-    let text = names.default(field)?;
-    Some(match &field.ty {
+    literal(names, &field.ty, names.default(field)?)
+}
+
+fn literal(names: &Names<'_>, ty: &Type, text: String) -> Option<String> {
+    Some(match ty {
         Type::Text => quote(&text),
         Type::Decimal(_) => format!("decimal!({text})"),
         Type::F32 | Type::F64 => format!("{:?}", text.parse::<f64>().ok()?),

@@ -1,8 +1,8 @@
 //! Tables in TypeScript: a record and a table for each.
 
-use hostd_schema::{Field, OnDelete, Table, Type};
+use hostd_schema::{Condition, Field, Index, OnDelete, Table, Test, Type};
 
-use super::{Names, is_decimal};
+use super::{Names, is_decimal, scalar};
 use crate::text::{emit, list};
 use crate::typescript::{comment, quote};
 
@@ -15,7 +15,7 @@ pub(super) fn source(names: &mut Names<'_>) -> String {
         (Type::Date, "CalendarDate, "),
         (Type::Timestamp, "Timestamp, "),
     ] {
-        if names.fields().any(|it| it.ty == ty && it.default.is_some()) {
+        if names.literal_types().contains(&&ty) {
             out.push_str(class);
         }
     }
@@ -41,11 +41,7 @@ pub(super) fn source(names: &mut Names<'_>) -> String {
     {
         emit!(out, "\nexport const {row} = t.record(\"{row}\", {{");
         for field in names.schema.row_fields(table) {
-            let key = if field.name.is_ascii() {
-                field.name.clone()
-            } else {
-                quote(&field.name)
-            };
+            let key = property(&field.name);
             comment(&mut out, STEP, &field.summary);
             emit!(
                 out,
@@ -59,7 +55,7 @@ pub(super) fn source(names: &mut Names<'_>) -> String {
             "}});\n\nexport const {variable} = table({}, {row}, {{",
             quote(&table.name)
         );
-        options(&mut out, table);
+        options(&mut out, names, table);
         emit!(out, "}});");
     }
     emit!(
@@ -70,21 +66,48 @@ pub(super) fn source(names: &mut Names<'_>) -> String {
     out
 }
 
-fn options(out: &mut String, table: &Table) {
-    let array = |fields: &[String]| {
-        format!(
-            "[{}]",
-            fields
-                .iter()
-                .map(|it| quote(it))
-                .collect::<Vec<_>>()
-                .join(", ")
-        )
+fn property(name: &str) -> String {
+    if name.is_ascii() {
+        name.into()
+    } else {
+        quote(name)
+    }
+}
+
+fn array(fields: &[String]) -> String {
+    let names: Vec<_> = fields.iter().map(|it| quote(it)).collect();
+    format!("[{}]", names.join(", "))
+}
+
+/// The fields of an index, or its options.
+fn definition(names: &Names<'_>, table: &Table, index: &Index) -> String {
+    if index.is_plain() {
+        return array(&index.fields);
+    }
+    let test = |condition: &Condition| {
+        let test = match names.condition(table, condition) {
+            (field, Some(text)) => format!("{{ eq: {} }}", literal(scalar(&field.ty), text)),
+            _ if condition.is == Test::Absent => quote("absent"),
+            _ => quote("present"),
+        };
+        format!("{}: {test}", property(&condition.field))
     };
+    let mut options = vec![format!("fields: {}", array(&index.fields))];
+    if !index.ignore_case.is_empty() {
+        options.push(format!("ignoreCase: {}", array(&index.ignore_case)));
+    }
+    if !index.conditions.is_empty() {
+        let tests: Vec<_> = index.conditions.iter().map(test).collect();
+        options.push(format!("where: {{ {} }}", tests.join(", ")));
+    }
+    format!("{{ {} }}", options.join(", "))
+}
+
+fn options(out: &mut String, names: &Names<'_>, table: &Table) {
     let indexes = |unique| {
         let indexes = table.indexes.iter().filter(|it| it.unique == unique);
         indexes
-            .map(|it| format!("{}: {}", it.name, array(&it.fields)))
+            .map(|it| format!("{}: {}", it.name, definition(names, table, it)))
             .collect::<Vec<_>>()
     };
     let references = table.references.iter().map(|it| {
@@ -113,16 +136,19 @@ fn options(out: &mut String, table: &Table) {
 }
 
 fn default(names: &Names<'_>, field: &Field) -> Option<String> {
-    let text = names.default(field)?;
-    let value = match field.ty {
+    let value = literal(&field.ty, names.default(field)?);
+    Some(format!(".default({value})"))
+}
+
+fn literal(ty: &Type, text: String) -> String {
+    match ty {
         Type::Text | Type::Uuid | Type::Ref(_) => quote(&text),
         Type::I64 => format!("{text}n"),
         Type::Decimal(_) => format!("Big({})", quote(&text)),
         Type::Date => format!("CalendarDate.parse({})", quote(&text)),
         Type::Timestamp => format!("Timestamp.parse({})", quote(&text)),
         _ => text,
-    };
-    Some(format!(".default({value})"))
+    }
 }
 
 fn ty(names: &Names<'_>, of: &Type) -> String {

@@ -240,6 +240,10 @@ impl Table {
     /// `None` if this order cannot be used.
     fn path(&self, order: usize, terms: &[Term], wanted: &[usize]) -> Option<Path> {
         let index = self.source.layout().orders[order].index.as_ref();
+        // Such an index lacks rows, or has them in another order than SQL compares in.
+        if index.is_some_and(|it| !it.is_plain()) {
+            return None;
+        }
         let own = index.map_or(&[][..], |it| &it.fields);
         let columns: Vec<_> = self
             .positions(own)

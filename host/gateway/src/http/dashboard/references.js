@@ -16,7 +16,8 @@ const nameOf = ({ child, fields }) => `${child.name}.${fields.join("+")}`;
 /** The index that finds the referring rows, or "" for the primary key. The node sees to it that there is one. */
 function indexOf(schema, { child, fields }) {
   const finds = (order) => fields.every((name, at) => order.fields[at] === name) && order.fields.every((name) => kindOf(schema, child, name) !== "list");
-  return [{ name: "", fields: child.key }, ...child.indexes].find(finds)?.name;
+  const plain = child.indexes.filter((index) => !index.where && !index.ignore_case);
+  return [{ name: "", fields: child.key }, ...plain].find(finds)?.name;
 }
 
 /** Makes a link of a field's cell, if it refers to a row. @type {(plugin: string, schema: any, table: any) => (cell: Node, name: string, row: any) => Node} */

@@ -23,7 +23,8 @@ const previous = new Map();
 
 /** @type {(table: any, selection: Selection) => HTMLElement} */
 function filters(table, selection) {
-  const fields = table.indexes.find(({ name }) => name === selection.index)?.fields ?? table.key;
+  const chosen = table.indexes.find(({ name }) => name === selection.index);
+  const fields = chosen?.fields ?? table.key;
   const inputs = fields.map((_, at) => make("input", { id: `key-${at}`, value: selection.key[at], placeholder: "any", autocomplete: "off", autocapitalize: "off" }));
   const entered = () => inputs.filter((input) => input.value && !input.disabled).map((input) => input.value);
   const history = button("History", () => go({ ...selection, key: entered(), history: entered() }));
@@ -38,11 +39,12 @@ function filters(table, selection) {
     go({ ...selection, key: entered() });
   };
   update();
-  const orders = [["", "primary key"], ...table.indexes.map(({ name }) => [name, name])];
+  const partial = (where) => (where ? ` (only some rows, by ${where.map(({ field }) => field).join(", ")})` : "");
+  const orders = [["", "primary key"], ...table.indexes.map(({ name, where }) => [name, name + partial(where)])];
   const index = select(orders, selection.index, { id: "index", onchange: () => go({ index: index.value, reverse: selection.reverse }) });
   return make("form.filters", { onsubmit, oninput: update },
     table.indexes.length > 0 && labelled("sorted by", index),
-    ...inputs.map((input, at) => labelled(fields[at], input)),
+    ...inputs.map((input, at) => labelled(fields[at] + (chosen?.ignore_case?.includes(fields[at]) ? " (any case)" : ""), input)),
     make("button", { id: "find" }, "Find"),
     !selection.index && inputs.length > 0 && history,
     toggle("Last first", "reverse", selection.reverse, (reverse) => go({ ...selection, reverse })));

@@ -139,7 +139,10 @@ impl<'a> Indexes<'a> {
                 let problem = match write.as_deref().map(keys) {
                     None => continue,
                     Some(Ok(new)) if new.iter().all(|key| key.len() as u64 <= key_bytes_max) => {
-                        added.extend(new.iter().map(|key| (in_space(key), table, index, primary)));
+                        added.extend(
+                            new.iter()
+                                .map(|key| (in_space(key), table, index, order, primary)),
+                        );
                         continue;
                     }
                     Some(Ok(_)) => {
@@ -153,7 +156,7 @@ impl<'a> Indexes<'a> {
                 )));
             }
         }
-        for (key, table, index, primary) in added {
+        for (key, table, index, order, primary) in added {
             // Nearly all entries are new. Asking for a revision does not fill the cache with that.
             if (entries.contains_key(&key) || layers.revision(&key)?.is_some())
                 && let Some(other) = layers
@@ -166,7 +169,10 @@ impl<'a> Indexes<'a> {
                     index.name,
                     row_name(self.schema, table, &other),
                     row_name(self.schema, table, primary),
-                    index.fields.join(" and "),
+                    order
+                        .refined
+                        .clone()
+                        .unwrap_or_else(|| index.fields.join(" and ")),
                 )));
             }
             entries.insert(key, Some(primary.into()));

@@ -179,6 +179,7 @@ impl Tables<'_> {
             let message = format!("the table '{}' has no such index", table.table().name);
             Rejection::new(RejectionCode::Trapped, message)
         })?;
+        spend(&mut self.fuel, order.fold_steps * conditions.len())?;
         let selection = Selection::new(table, order, &self.space, conditions);
         let mut selection =
             selection.map_err(|invalid| refusals::misuse(table, "a query", &invalid))?;

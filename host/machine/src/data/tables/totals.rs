@@ -46,12 +46,16 @@ pub(super) fn decode(stored: &[u8]) -> Total {
     Total::decode(stored).unwrap_or_default()
 }
 
-/// Fuel of finding a row's groups in an index over a list. Each item has its own, also where no total changes in the end.
-fn list_fuel((table, order): (&Layout, &Order), row: (&[u8], &Fields)) -> usize {
-    let mut fuel = 0;
-    if let Some(depth) = order.depth.filter(|_| order.has_list()) {
+/// Fuel of finding a row's groups in an index that is partial, ignores case or is over a list. It is due also where no total
+/// changes in the end. Each item of a list has its own groups.
+fn groups_fuel((table, order): (&Layout, &Order), row: (&[u8], &Fields)) -> usize {
+    let mut fuel = order.condition_steps;
+    if let Some(depth) = order
+        .depth
+        .filter(|_| order.has_list() || order.fold_steps > 0)
+    {
         let _ = table.entries(order, row, &[], &mut Vec::new(), |entry, _| {
-            fuel += (depth + 1) * (ENTRY_FUEL + entry.len());
+            fuel += (depth + 1) * (ENTRY_FUEL + entry.len()) + order.fold_steps * entry.len();
         });
     }
     fuel
@@ -81,7 +85,7 @@ impl Tables<'_> {
             }
             for (row, times) in [(old, -1), (new, 1)] {
                 if let Some(row) = row {
-                    spend(&mut self.fuel, list_fuel((table, order), row))?;
+                    spend(&mut self.fuel, groups_fuel((table, order), row))?;
                     deltas.add((table, order), &self.space, row, times);
                 }
             }

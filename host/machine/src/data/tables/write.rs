@@ -155,10 +155,13 @@ impl Tables<'_> {
                 && let Some(owner) = self.read(entry, false)?
                 && old.is_none_or(|(own, _)| *own != *owner)
             {
+                let refined = table.orders[*index + 1].refined.as_ref();
                 let (owner, table) = (table.key_text(&owner), table.table());
                 return Err(Stop::Duplicate(format!(
-                    "the row '{owner}' of the table '{}' has the same values in the unique index '{}'",
-                    table.name, table.indexes[*index].name
+                    "the row '{owner}' of the table '{}' has the same values in the unique index '{}'{}",
+                    table.name,
+                    table.indexes[*index].name,
+                    refined.map(|it| format!(" on {it}")).unwrap_or_default()
                 )));
             }
         }
@@ -208,7 +211,7 @@ impl Tables<'_> {
             {
                 continue;
             }
-            let mut fuel = 0;
+            let (mut fuel, byte_fuel) = (order.condition_steps, 1 + order.fold_steps);
             if let Some((primary_key, row)) = old {
                 scratch.key.truncate(outside);
                 let _ = table.entries(
@@ -217,7 +220,7 @@ impl Tables<'_> {
                     primary_key,
                     &mut scratch.key,
                     |entry, _| {
-                        fuel += ENTRY_FUEL + entry.len();
+                        fuel += ENTRY_FUEL + byte_fuel * entry.len();
                         scratch.removed.push(entry.into());
                     },
                 );
@@ -231,7 +234,7 @@ impl Tables<'_> {
                     primary_key,
                     &mut scratch.key,
                     |entry, is_exclusive| {
-                        fuel += ENTRY_FUEL + entry.len() + primary_key.len();
+                        fuel += ENTRY_FUEL + byte_fuel * entry.len() + primary_key.len();
                         longest = longest.max(entry.len() - outside);
                         scratch
                             .added

@@ -13,7 +13,8 @@ mod spaces;
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::{
-    VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_SCHEMA, VERSION_TABLES, VERSION_VERDICTS,
+    VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_PARTIAL_INDEXES, VERSION_SCHEMA, VERSION_TABLES,
+    VERSION_VERDICTS,
 };
 use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
 use hostd_protocol::{Activated, Limits, Outcome, PluginChange, Rejection, RejectionCode, Reply};
@@ -197,7 +198,7 @@ impl Machine {
                 return Ok(Ok(plugin));
             }
             // As on an older node, which looks at the imports first.
-            Ok(plugin) if plugin.has_imports_of_14 => PluginError::UNKNOWN_IMPORT,
+            Ok(plugin) if plugin.has_imports_since_14 => PluginError::UNKNOWN_IMPORT,
             Ok(plugin)
                 if plugin.schema().needs_version_14()
                     && (!plugin.is_application || self.cluster_version() >= VERSION_TABLES) =>
@@ -238,6 +239,11 @@ impl Machine {
         }
         if let Err(problem) = &plugin.invariants
             && self.cluster_version() >= VERSION_VERDICTS
+        {
+            return refuse(RejectionCode::InvalidArgument, problem.kind().into());
+        }
+        if let Some(problem) = &plugin.index_problem
+            && self.cluster_version() >= VERSION_PARTIAL_INDEXES
         {
             return refuse(RejectionCode::InvalidArgument, problem.kind().into());
         }

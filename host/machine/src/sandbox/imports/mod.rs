@@ -22,6 +22,7 @@ const INTERFACES: &[(&str, Option<Add>)] = &[
     ("deadlines", Some(crate::time::imports::add_deadlines)),
     ("events", Some(crate::watch::imports::add)),
     ("hashes", Some(hashes::add)),
+    ("indexes", Some(add_marker)),
     ("log", Some(crate::plugins::logs::imports::add)),
     ("outbox", Some(crate::outbox::imports::add)),
     ("pending", Some(crate::outbox::pending::imports::add)),
@@ -65,8 +66,8 @@ pub(super) fn add_all(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
     Ok(())
 }
 
-/// `typed` and `triggers` do nothing. A hostd without schemas, or without routes and schedules, lacks them, and so refuses the
-/// plugin.
+/// `typed`, `triggers` and `indexes` do nothing. A hostd that would ignore a part of the schema lacks its import, and so refuses
+/// the plugin.
 fn add_marker(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
     interface.func_wrap("require", |mut store, (): ()| charge(&mut store, 0))
 }

@@ -129,6 +129,14 @@ impl<'a> Reader<'a> {
             );
             Rejection::new(RejectionCode::NotFound, message)
         })?;
+        // An older client does not see these properties in the schema, and would take the index for all rows in exact order.
+        if let Some(index) = order.index.as_ref().filter(|index| !index.is_plain()) {
+            let message = format!(
+                "the index {} of {} is partial or ignores case, so it cannot be scanned; upgrade hostctl",
+                index.name, table.name
+            );
+            return Err(Rejection::new(RejectionCode::InvalidArgument, message));
+        }
         let mut sorted_by = table
             .key
             .iter()

@@ -147,9 +147,11 @@ impl<'a> Scan<'a> {
         self.index.map_or(&self.table.key, |index| &index.fields)
     }
 
-    /// Whether the rows are sorted by a secret field. Their order alone tells something about it.
+    /// Whether the rows are sorted or selected by a secret field. Their order or presence alone tells something about it.
     fn is_by_secret(&self) -> bool {
+        let mut conditions = self.index.iter().flat_map(|index| &index.conditions);
         self.has_secret(self.fields())
+            || conditions.any(|it| self.has_secret(std::slice::from_ref(&it.field)))
     }
 
     /// Whether a later version has made a field of the primary key secret. Such a state is past and never changes, so its
@@ -284,7 +286,7 @@ impl<'a> Scan<'a> {
                 parts.len()
             )));
         }
-        let mut encoded = self
+        let encoded = self
             .schema
             .encode_key_parts(self.table, fields, &parts, self.dates)
             .map_err(|error| {
@@ -292,8 +294,7 @@ impl<'a> Scan<'a> {
                     "{error}; `hostctl plugin schema {plugin}` shows the types"
                 ))
             })?;
-        self.order.normalize(&mut encoded);
-        Ok([self.prefix(), &encoded].concat())
+        Ok(self.order.key_of(&encoded))
     }
 
     fn row(&self, primary_key: &[u8]) -> Result<Option<Row>, Fault> {

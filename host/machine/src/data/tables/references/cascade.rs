@@ -135,7 +135,20 @@ impl Tables<'_> {
                 let row = link
                     .cleared(&row)
                     .map_err(|it| refusals::unreadable(table, &it))?;
-                self.write(table, &row, Mode::Put)?;
+                // Without the reference, the row can enter a partial unique index.
+                self.write(table, &row, Mode::Put)
+                    .map_err(|stop| match stop {
+                        Stop::Duplicate(message) => {
+                            let (row, fields) =
+                                (name(table, &child), link.declared.fields.join(", "));
+                            let message = format!(
+                                "the row {row} cannot lose its reference `{fields}`: {message}"
+                            );
+                            Rejection::new(RejectionCode::Rejected("duplicate".into()), message)
+                                .into()
+                        }
+                        stop => stop,
+                    })?;
                 done.updated.insert(key);
             }
         }
