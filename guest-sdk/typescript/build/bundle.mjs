@@ -6,8 +6,9 @@ import { join, resolve } from "node:path";
 import { localeData } from "./cldr.mjs";
 import { formatUses } from "./formats.mjs";
 import { MARKS, guardMissing, modulesFor } from "./globals.mjs";
-import { markLoops, sourceLines } from "./lines.mjs";
+import { markLoops, ownSource, sourceLines } from "./lines.mjs";
 import { builtins, isPackage, libraries } from "./modules.mjs";
+import { OPTIONS, arrange, checkDecorators, entryOf, refusals, restoreDeadZones } from "./semantics.mjs";
 import { BuildError, SDK, requireInPlugin, tool } from "./tools.mjs";
 
 /** A line of a template, such as an item of a list in Markdown, can begin as a comment does. */
@@ -23,7 +24,7 @@ export class BundleError extends BuildError {}
  * @param {string} entry
  */
 export async function bundle(entry) {
-  const source = (/** @type {string} */ module) => JSON.stringify(join(SDK, `src/${module}.ts`));
+  const source = (/** @type {string} */ module) => join(SDK, `src/${module}.ts`);
   const plugin = `require(${JSON.stringify(resolve(entry))}).default`;
   /** @type {Set<string>} */
   const required = new Set();
@@ -33,25 +34,18 @@ export async function bundle(entry) {
   const texts = used.code.split("\n").map((text) => (COMMENT.test(text) ? "" : text));
   const [all, own] = [texts.join("\n"), texts.filter((_, line) => ownPlace(used.lines, line)).join("\n")];
   const modules = modulesFor(all);
+  checkDecorators(all);
 
-  const contents = `
-    import { load as loadWith } from ${source("runtime/load")};
-    import { whileLoading } from ${source("runtime/unsupported")};
-    export { whileLoading };
-    export { dispatch, sample, track } from ${source("runtime/dispatch")};
-    export { loadingPlace } from ${source("runtime/stack")};
-    export const load = (input) => whileLoading(() => loadWith(input, () => {
-      ${modules.map((module) => `require(${source(module)});`).join("")}
-      return ${plugin};
-    }));`;
+  const contents = entryOf(source("runtime/start"), modules.map(source), resolve(entry));
   const { code, lines } = await compile(contents, required, {
+    ...OPTIONS,
     // Shared code gets the plugin's SDK, also if npm has installed another plugin's copy above it.
     alias: { "@hostd/sdk": join(SDK, "src/index.ts") },
-    define: MARKS,
+    define: { ...MARKS, "import.meta": "__importMeta" },
     plugins: [libraries(), builtins(required, false)],
   });
   return {
-    ...guardMissing(code, (line) => ownPlace(lines, line)),
+    ...guardMissing(arrange(code), (line) => ownPlace(lines, line)),
     lines,
     formats: formatUses(all),
     locales: await localeData(modules, all, own),
@@ -67,9 +61,11 @@ export async function bundle(entry) {
 async function compile(contents, required, options) {
   /** @type {typeof import("esbuild")} */
   const esbuild = requireInPlugin(tool("esbuild"));
-  let files;
+  const bundleError = async (/** @type {import("esbuild").PartialMessage[]} */ errors) =>
+    new BundleError((await esbuild.formatMessages(errors, { kind: "error" })).join("").trim());
+  let files, warnings;
   try {
-    ({ outputFiles: files } = await esbuild.build({
+    ({ outputFiles: files, warnings } = await esbuild.build({
       ...options,
       stdin: { contents, resolveDir: resolve() },
       absWorkingDir: resolve(),
@@ -77,10 +73,8 @@ async function compile(contents, required, options) {
       write: false,
       bundle: true,
       format: "iife",
-      globalName: "__sdk",
       platform: "browser",
       target: "es2023",
-      banner: { js: '"use strict";' },
       sourcemap: "external",
       sourcesContent: false,
       logLevel: "silent",
@@ -95,12 +89,15 @@ async function compile(contents, required, options) {
       if (module && location) required.add(`${resolve(location.file)} ${module}`);
     }
     if (required.size > known) return compile(contents, required, options);
-    throw new BundleError((await esbuild.formatMessages(errors, { kind: "error" })).join("").trim());
+    throw await bundleError(errors);
   }
+  const refused = refusals(warnings);
+  if (refused.length > 0) throw await bundleError(refused);
   const [map = "", code = ""] = [".map", ".js"].map((end) => files.find((file) => file.path.endsWith(end))?.text);
   const sourceMap = new SourceMap(JSON.parse(map));
   const lines = sourceLines(code, sourceMap);
-  return { code: markLoops(code, sourceMap, lines), lines };
+  const written = ownSource(sourceMap, lines);
+  return { code: markLoops(restoreDeadZones(code, written), written, lines), lines };
 }
 
 /**

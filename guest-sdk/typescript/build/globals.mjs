@@ -3,7 +3,8 @@
 /** The modules of src/ that install globals, in the order in which they load, and the words that ask for each. */
 const PROVIDED = {
   "globals/global": /\bglobal\b/,
-  "globals/date": /\bDate\b/,
+  // `toDate` of a timestamp makes a date too.
+  "globals/date": /\b(to)?Date\b/,
   "globals/console": /\bconsole\b/,
   "globals/clone": /\bstructuredClone\b/,
   "globals/buffer": /\bBuffer\b/,

@@ -1,7 +1,7 @@
 // Finds the build's tools. They are installed in the plugin's directory, because the SDK can be a link to a checkout
 // that has no packages of its own.
 
-import { execFile } from "node:child_process";
+import { execFile, execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join, resolve } from "node:path";
@@ -45,6 +45,17 @@ export function tool(name) {
   return directory;
 }
 
+/** The script of the plugin's TypeScript compiler. */
+function compiler() {
+  const directory = tool("typescript");
+  return join(directory, manifest(directory).bin.tsc);
+}
+
+/** @returns {Record<string, unknown>} Those of tsconfig.json, and of the files that it extends. */
+export function compilerOptions() {
+  return JSON.parse(execFileSync(process.execPath, [compiler(), "--showConfig"], { encoding: "utf8" })).compilerOptions;
+}
+
 /** Runs the plugin's TypeScript compiler, and fails with its errors. */
 export async function checkTypes() {
   if (!existsSync("tsconfig.json")) {
@@ -52,8 +63,7 @@ export async function checkTypes() {
       "there is no tsconfig.json; copy the one that `hostctl plugin new DIR --lang typescript` writes",
     );
   }
-  const directory = tool("typescript");
-  const command = [join(directory, manifest(directory).bin.tsc), "--noEmit", "--pretty", "false"];
+  const command = [compiler(), "--noEmit", "--pretty", "false"];
   // Most of a full check is for the SDK's sources. The compiler compares contents, and ignores a damaged file.
   command.push("--incremental", "--tsBuildInfoFile", "target/hostd.tsbuildinfo");
   await new Promise((done, fail) => {

@@ -1,6 +1,7 @@
 // How commands are declared.
 
 import type { Context, View } from "./context";
+import { traceOf } from "./runtime/stack";
 import type { RouteOptions, TriggerOptions } from "./triggers";
 import type { Fields, Type, Values } from "./types";
 
@@ -54,12 +55,12 @@ export const COMMAND_OPTIONS = {
 export function write<A extends Fields = Record<never, never>, R = void, const Code extends string = never>(
   options: CommandOptions<Context<NoInfer<Code>>, A, R, Code> & TriggerOptions,
 ): Command {
-  return { ...options, writes: true, declaration: new Error().stack } as Command;
+  return { ...options, writes: true, declaration: traceOf(new Error()) } as Command;
 }
 
 /** Declares a command that only reads. It runs on one node. */
 export function read<A extends Fields = Record<never, never>, R = void, const Code extends string = never>(
   options: CommandOptions<View<NoInfer<Code>>, A, R, Code> & RouteOptions,
 ): Command {
-  return { ...options, writes: false, declaration: new Error().stack } as Command;
+  return { ...options, writes: false, declaration: traceOf(new Error()) } as Command;
 }

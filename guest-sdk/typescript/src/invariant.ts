@@ -6,6 +6,7 @@ import { native } from "./native";
 import { checkOptions } from "./options";
 import type { Handler } from "./outbox/handler";
 import { type Pending, type PendingRequest, pending, pendingRequests } from "./outbox/pending";
+import { traceOf } from "./runtime/stack";
 import type { TableDefinition } from "./table";
 
 /** What an invariant gets. A request is pending until it has ended, also while it waits for an operator after a failure. */
@@ -51,7 +52,7 @@ export function invariant<Row = undefined>(options: InvariantOptions<Row>): Inva
   }
   const view: InvariantView = Object.freeze({ ...(context as View<string>), pending, pendingRequests });
   const check = () => run(view, layout?.decode(layout.row, native.word(0)) as Row);
-  const made = { help, each, check, declaration: String(new Error().stack) };
+  const made = { help, each, check, declaration: traceOf(new Error()) };
   declared.add(made);
   return made;
 }

@@ -115,8 +115,6 @@ for (const name of Object.keys(Buffer.prototype).filter((name) => name.includes(
   Buffer.prototype[name.replace("UInt", "Uint")] = Buffer.prototype[name];
 Buffer.prototype.toLocaleString = Buffer.prototype.toString;
 defineUnsupported(Buffer, "Buffer", ["copyBytesFrom"], "use Buffer.from");
-// The bundler renames what has the name of a global.
-define(Buffer, { name: "Buffer" });
 define(globalThis, { Buffer });
 
 export { Buffer, kMaxLength };

@@ -49,6 +49,4 @@ define(URLSearchParams.prototype, {
   },
 });
 defineUnsupported(URL, "URL", ["createObjectURL", "revokeObjectURL"], "serve the bytes from a route");
-define(URL, { name: "URL" });
-define(URLSearchParams, { name: "URLSearchParams" });
 define(globalThis, { URL, URLSearchParams });

@@ -1,6 +1,6 @@
 // `Intl.Locale`. Without its weeks, date libraries assume that every week begins on Monday.
 
-import { defineClasses, defineUnsupported, unsupported } from "../runtime/unsupported";
+import { defineClasses, defineUnsupported, defineUnsupportedValues, unsupported } from "../runtime/unsupported";
 import { type Options, type Texts, defined, idOf, intl, section, tagsOf } from "./locale";
 
 class Locale {
@@ -35,7 +35,7 @@ class Locale {
 }
 
 for (const name of ["calendars", "collations", "hourCycles", "numberingSystems", "textInfo", "timeZones"]) {
-  Object.defineProperty(Locale.prototype, name, { get: () => unsupported(`Intl.Locale.${name}`) });
+  defineUnsupportedValues(Locale.prototype, "Intl.Locale", [name]);
   defineUnsupported(Locale.prototype, "Intl.Locale", [`get${name[0]!.toUpperCase()}${name.slice(1)}`]);
 }
 defineUnsupported(Locale.prototype, "Intl.Locale", ["maximize", "minimize"]);

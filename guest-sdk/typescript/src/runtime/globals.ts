@@ -3,7 +3,8 @@
 import { crypto } from "../crypto/web";
 import { TextDecoder, TextEncoder } from "../globals/text";
 import { native } from "../native";
-import { MENTION, define, defineUnsupported, refuse } from "./unsupported";
+import { installReflection } from "./reflection";
+import { MENTION, define, defineClasses, defineUnsupported, defineUnsupportedValues, refuse } from "./unsupported";
 
 // The collector runs at times that depend on earlier commands. With these two classes, no code can see when.
 class WeakRef<T> {
@@ -42,7 +43,8 @@ export function installGlobals(): void {
   Math.random = native.randomFloat;
   // The author's line must be in the trace, below the SDK's calls.
   Object.assign(Error, { stackTraceLimit: 32 });
-  Object.assign(globalThis, { crypto, TextEncoder, TextDecoder, WeakRef, FinalizationRegistry });
+  Object.assign(globalThis, { crypto });
+  defineClasses(globalThis, { TextEncoder, TextDecoder, WeakRef, FinalizationRegistry });
   for (const name of ["setTimeout", "setInterval", "setImmediate"]) {
     Object.assign(globalThis, { [name]: refused(name, "a command runs to its end at once; use ctx.timer or a job") });
   }
@@ -53,6 +55,10 @@ export function installGlobals(): void {
   define(globalThis, { __missing: (text: string, isFatal: boolean) => refuse(new ReferenceError(text), isFatal) });
   // build/lines.mjs puts a call of this before each loop.
   define(globalThis, { __loop: Boolean });
+  installReflection();
+  // The SDK's own patterns and those of earlier commands would overwrite the last match.
+  const lastMatch = "$1 $2 $3 $4 $5 $6 $7 $8 $9 input $_ lastMatch $& lastParen $+ leftContext $` rightContext $'";
+  defineUnsupportedValues(RegExp, "RegExp", lastMatch.split(" "), "use the result of `exec` or `match`");
   // The engine has these methods, but ignores the locale.
   defineUnsupported(String.prototype, "String", ["localeCompare", "toLocaleLowerCase", "toLocaleUpperCase"], MENTION);
   defineUnsupported(Date.prototype, "Date", ["toLocaleString", "toLocaleDateString", "toLocaleTimeString"], MENTION);

@@ -47,28 +47,59 @@ function prefixOf(calls: string[]): string {
 
 const errors = Error as unknown as { stackTraceLimit: number; captureStackTrace(to: object, above: unknown): void };
 
-/** `PATH:LINE: ` of the author's code that has called this running function, or nothing. */
-export function sourcePrefix(called: unknown): string {
-  // Each frame costs about 10 000 units of fuel, and the first is usually the author's.
+const { captureStackTrace } = errors;
+const engineTrace = Object.getOwnPropertyDescriptor(Error.prototype, "stack")?.get;
+
+/** The traces of the objects that were given to `Error.captureStackTrace`. */
+export const captured = new WeakMap<object, string>();
+
+/** The engine's trace of an error, with positions in the bundle. Programs see another `stack`: see ./reflection.ts. */
+export function traceOf(error: Error): string {
+  return String(captured.get(error) ?? engineTrace?.call(error) ?? error.stack);
+}
+
+/** The engine's trace of the calls that have led to this running function. Each costs about 10 000 units of fuel. */
+export function traceAbove(called: unknown, calls: number): string {
   const trace = { stack: "" };
   const limit = errors.stackTraceLimit;
-  errors.stackTraceLimit = 1;
-  errors.captureStackTrace(trace, called);
+  errors.stackTraceLimit = calls;
+  captureStackTrace(trace, called);
   errors.stackTraceLimit = limit;
-  const place = placeOf(String(trace.stack).split(BUNDLE)[1] ?? "");
-  return place && !place.includes("node_modules/") ? `${place}: ` : prefixOf(placesIn(String(new Error().stack)));
+  return trace.stack;
+}
+
+/** The place of the innermost call of a trace that is in the bundle, unless it is in the SDK or in a package. */
+export function ownCaller(trace: string): string | undefined {
+  const place = placeOf(String(trace).split(BUNDLE)[1] ?? "");
+  return place?.includes("node_modules/") ? undefined : place;
+}
+
+/** The lines of a trace with the places in the sources, without the calls in the SDK and in the engine. */
+export function inSources(trace: string): string[] {
+  return trace.split("\n").flatMap((call) => {
+    const [head, position = ""] = call.split(BUNDLE);
+    const place = placeOf(position);
+    return place ? `${head}${place})` : [];
+  });
+}
+
+/** `PATH:LINE: ` of the author's code that has called this running function, or nothing. */
+export function sourcePrefix(called: unknown): string {
+  // The first call is usually the author's.
+  const place = ownCaller(traceAbove(called, 1));
+  return place ? `${place}: ` : prefixOf(placesIn(traceOf(new Error())));
 }
 
 /** The places of the running calls, without those in packages. If there are none, that of the trace `fallback`. */
 export function runningPlaces(fallback: string): string[] {
-  const own = placesIn(String(new Error().stack)).filter((place) => !place.includes("node_modules/"));
+  const own = placesIn(traceOf(new Error())).filter((place) => !place.includes("node_modules/"));
   return own.length > 0 ? [...new Set(own)] : placesIn(fallback).slice(0, 1);
 }
 
 /** While modules load: the line that runs in the innermost one, or the author's line that this has called. */
 export function loadingPlace(): string {
-  // The bundler wraps each module in one of these functions.
-  const [inModule = ""] = String(new Error().stack).split(/at __(?:init|require)/);
+  // The bundler wraps each module that loads on demand in one of these functions.
+  const [inModule = ""] = traceOf(new Error()).split(/at __(?:init|require)/);
   return prefixOf(placesIn(inModule)).slice(0, -2);
 }
 
@@ -78,7 +109,7 @@ export function explain(error: unknown, fallback = ""): { prefix: string; summar
   const text = isError
     ? `${error.name}: ${error.message}`.slice(0, TEXT_MAX)
     : `a value of the type ${typeof error} was thrown; throw an Error or a Rejection`;
-  const own = isError ? placesIn(String(error.stack)) : [];
+  const own = isError ? placesIn(traceOf(error)) : [];
   const calls = own.length > 0 ? own : placesIn(fallback).slice(0, 1);
   const prefix = prefixOf(calls);
   return { prefix, summary: prefix + text, trace: [text, ...new Set(calls)].join("\n    at ") };

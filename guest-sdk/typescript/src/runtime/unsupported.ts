@@ -41,10 +41,17 @@ export function defineUnsupported(target: object, owner: string, names: string[]
   for (const name of names) define(target, { [name]: () => unsupported(`${owner}.${name}`, advice) });
 }
 
+/** Adds properties that fail by name when they are read. A polyfill can replace them. */
+export function defineUnsupportedValues(target: object, owner: string, names: string[], advice?: string): void {
+  for (const name of names) {
+    Object.defineProperty(target, name, { get: () => unsupported(`${owner}.${name}`, advice), configurable: true });
+  }
+}
+
 /** Advice for what the build has left out. */
 export const MENTION = "the build adds it only if the plugin's source has its name";
 
-/** Adds classes under their names, which the bundler changes in the code. */
+/** Adds classes under these names. */
 export function defineClasses(target: object, classes: Record<string, { prototype: object }>, prefix = ""): void {
   for (const [name, type] of Object.entries(classes)) {
     define(type, { name });

@@ -155,6 +155,26 @@ test("the build names what is missing, and leaves feature tests alone", async ()
   assert.match((await bundleOf('export { read } from "reader"')).code, /missing:fs/);
 });
 
+test("the build refuses what it cannot bundle faithfully", async () => {
+  await assert.rejects(bundleOf('const a = 1;\nexport default () => eval("a")'), /no direct eval.*sample.js:2/s);
+  mkdirSync("target/node_modules/pure", { recursive: true });
+  writeFileSync("target/node_modules/pure/package.json", '{ "sideEffects": false }');
+  writeFileSync("target/node_modules/pure/index.js", "globalThis.registered = true");
+  await assert.rejects(bundleOf('import "pure"; export default 1'), /would drop this import.*sample.js:1/s);
+
+  mkdirSync("target/decorated", { recursive: true });
+  writeFileSync("target/decorated/a.ts", 'const d = (it: object) => Reflect.get(it, "design:type"); @d export default class {}');
+  const compilerOptions = { experimentalDecorators: true, emitDecoratorMetadata: true };
+  writeFileSync("target/decorated/tsconfig.json", JSON.stringify({ compilerOptions }));
+  const script = 'import("../../../../build/bundle.mjs").then(({ bundle }) => bundle("a.ts"))';
+  const build = () => execFileSync(process.execPath, ["-e", script], { cwd: "target/decorated", stdio: "pipe" });
+  assert.throws(build, /a plugin has no emitDecoratorMetadata/);
+});
+
+test("a date from a timestamp is as in Node.js, also if the plugin does not mention the class", async () => {
+  assert.match((await bundleOf("export default (time) => `${time.toDate()}`")).code, /Coordinated Universal Time/);
+});
+
 test("what is missing fails by name", () => {
   for (const [name, expected] of Object.entries(ATTEMPTS)) assert.match(replies[`attempt ${name}`], expected);
 });
