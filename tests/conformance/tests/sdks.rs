@@ -386,7 +386,7 @@ fn globals_and_packages_answer_as_in_node() -> Result<()> {
     if !has(&[TYPESCRIPT.tool]) {
         return Ok(());
     }
-    let script = r#"npm ci --ignore-scripts --no-audit --no-fund && node run.mjs "$0""#;
+    let script = r#"npm ci --ignore-scripts --no-audit --no-fund && node run.mjs "$0" && node language.mjs "$0""#;
     let mut shell = Command::new("sh");
     shell.args(["-c", script]).arg(Artifacts::locate()?.hostctl);
     shell.current_dir(TYPESCRIPT.directory().join("test/differential"));

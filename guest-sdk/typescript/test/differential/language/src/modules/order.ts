@@ -1,0 +1,2 @@
+/** The modules, in the order in which they have run. */
+export const order: string[] = [];
