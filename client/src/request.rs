@@ -31,7 +31,7 @@ const ATTEMPT_TIMEOUT_MAX: Duration = Duration::from_mins(1);
 /// The shortest time for a request that may wait for a compilation. A node reports its progress well within it.
 const ATTEMPT_TIMEOUT_COMPILING: Duration = Duration::from_secs(5);
 
-/// Pauses after a node answered that it cannot decide now.
+/// Pauses after a node answered that it cannot decide now, and after lost connections.
 const BACKOFF: ExponentialBackoff =
     ExponentialBackoff::new(Duration::from_millis(10), Duration::from_millis(100));
 
@@ -172,6 +172,7 @@ pub(crate) fn resume<'a>(
             passed_over: None,
             last_error: None,
             uncertain: false,
+            has_lost_connection: false,
         };
         if let Some(mut attempt) = made.or_else(|| attempts.begin(request)) {
             attempts.sends = 1;
@@ -219,6 +220,7 @@ struct Attempts<'a> {
     last_error: Option<CallError>,
     /// Whether an attempt may have taken effect although its answer is an error, or missing.
     uncertain: bool,
+    has_lost_connection: bool,
 }
 
 impl Attempts<'_> {
@@ -285,7 +287,10 @@ impl Attempts<'_> {
                         self.pending.push((route.node, pending));
                         self.attempt_timeout = (self.attempt_timeout * 2).min(ATTEMPT_TIMEOUT_MAX);
                     }
-                    Err(_) => self.cluster.unsettle(&route.node),
+                    Err(_) => {
+                        self.cluster.unsettle(&route.node);
+                        self.pause_after_loss();
+                    }
                 }
                 Ok(())
             }
@@ -333,7 +338,7 @@ impl Attempts<'_> {
                 if !self.plan.repeatable {
                     return Some(Err(failure::lost(node.address(), ended.message())));
                 }
-                self.next = Instant::now();
+                self.pause_after_loss();
                 None
             }
         }
@@ -414,6 +419,16 @@ impl Attempts<'_> {
     fn pause(&mut self) {
         let pause = self.backoff.next_pause();
         self.wait(pause);
+    }
+
+    /// After one lost connection the next node is asked at once. Further losses get pauses, because a node may close every
+    /// connection.
+    fn pause_after_loss(&mut self) {
+        if std::mem::replace(&mut self.has_lost_connection, true) {
+            self.pause();
+        } else {
+            self.next = Instant::now();
+        }
     }
 
     /// The error when the deadline has passed.

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use hostd_client::{CallOptions, Client, FailureCode, MemberChange, Watch};
+use hostd_client::{CallOptions, Client, Credentials, FailureCode, MemberChange, Watch};
+use hostd_gateway::Listeners;
+use hostd_quic::Close;
 
 use crate::paused_world;
 use crate::support::{FakeNode, WITHIN, World, eventually, integer};
@@ -407,4 +409,29 @@ async fn dropping_a_call_does_not_affect_others() {
     );
     world.cluster.release();
     assert!(client.call("ticket", NONE).await.is_ok());
+}
+
+#[tokio::test]
+async fn a_node_that_closes_every_connection_is_dialled_again_after_a_pause() {
+    let world = paused_world(1);
+    let credentials = Credentials::from_dir_node(world.pki.path(), 1).unwrap();
+    let listeners = Listeners::bind_quic("127.0.0.1:0".parse().unwrap(), &credentials).unwrap();
+    let builder = world.builder(&[]);
+    let builder = builder.servers([listeners.quic.local_addr().unwrap().to_string()]);
+    let ask = async { builder.connect().await.unwrap().members().await };
+    let close_at_first_request = async {
+        for _ in 0..20 {
+            let connection = listeners.quic.accept().await.unwrap().await.unwrap();
+            let _request = connection.accept_bi().await;
+            Close::Overloaded.close(&connection, "too many connections");
+        }
+    };
+    let begun = tokio::time::Instant::now();
+    tokio::select! {
+        answer = ask => panic!("{answer:?}"),
+        () = close_at_first_request => {}
+    }
+    // The pauses grow to 100 ms.
+    let elapsed = begun.elapsed();
+    assert!(elapsed > Duration::from_secs(1), "{elapsed:?}");
 }
