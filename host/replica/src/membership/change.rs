@@ -83,6 +83,16 @@ impl MemberChanges {
             replaces,
             honours,
         } = joiner;
+        // The entry `Bootstrap` chooses the cluster version, which the node must support.
+        timeout_at(deadline, self.cluster.state().bootstrapped())
+            .await
+            .map_err(|_| {
+                Failure::new(
+                    FailureCode::Overloaded,
+                    "the cluster is still being bootstrapped",
+                )
+            })
+            .map_err(Refusal::untouched)?;
         let view = self.cluster.state().latest();
         let mismatch = |runs| Engine::mismatch(runs, &honours, &format!("node {id}"));
         if let Some(why) = view.runs().and_then(mismatch) {

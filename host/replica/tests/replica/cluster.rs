@@ -422,6 +422,34 @@ async fn a_node_that_does_not_know_the_cluster_version_cannot_join() {
 }
 
 #[tokio::test]
+async fn the_cluster_version_is_checked_for_a_node_that_joins_during_the_bootstrap() {
+    let cluster = Cluster::paused();
+    let newest = engine().honours().last().unwrap().rules;
+    let directory = directory_of(cluster.root.path(), 2);
+    let settings = cluster.config(2, &directory);
+    let transport = Arc::new(cluster.hub.transport(2, &address(2)));
+    let older = Arc::new(engine().up_to_cluster_version(newest - 1));
+    let second = open_as(older, settings, &directory, transport)
+        .await
+        .unwrap();
+    let first = cluster.start(1).await;
+    let join_once_it_leads = async {
+        let mut leadership = first.leadership();
+        leadership.wait_for(|it| it.here).await.unwrap();
+        assert!(first.views().latest().cluster().is_none());
+        second.form(join(&[1], false)).await
+    };
+    let (formed, joined) = tokio::join!(first.form(Formation::Alone), join_once_it_leads);
+    formed.unwrap();
+    let refused = joined.unwrap_err().to_string();
+    assert!(
+        refused.contains(&format!("cluster version {newest}")),
+        "{refused}"
+    );
+    assert_eq!(first.members().len(), 1);
+}
+
+#[tokio::test]
 async fn a_lagging_node_gets_a_snapshot() {
     let cluster = Cluster::paused();
     let root = cluster.root.path().to_owned();
