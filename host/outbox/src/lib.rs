@@ -32,4 +32,6 @@ pub use dispatcher::{Dispatcher, Outbox};
 pub use http::HttpTransport;
 pub use measures::Attempts;
 pub use secrets::read_secret;
-pub use transport::{Attempt, Client, ClientSettings, Offline, Transport};
+pub use transport::{
+    Attempt, AttemptError, Client, ClientSettings, Offline, Transport, TypedClient,
+};

@@ -7,7 +7,7 @@ use hostd_protocol::outbox::{Endpoint, HttpResponse, Undelivered, UndeliveredCod
 use hostd_schema::parse_http_date;
 use serde_json::Value;
 
-use crate::transport::CANNOT_CONNECT;
+use crate::transport::AttemptError;
 
 /// The longest pause after a request's first attempt. It doubles with each further one.
 pub(crate) const BACKOFF_FIRST: Duration = Duration::from_millis(100);
@@ -32,12 +32,22 @@ pub(crate) struct Setback {
 }
 
 impl Setback {
+    /// An attempt that the endpoint may have begun to carry out.
     pub(crate) fn new(code: UndeliveredCode, message: String) -> Self {
         Self {
-            never_began: message.starts_with(CANNOT_CONNECT),
+            never_began: false,
             why: Undelivered { code, message },
             retry_after: Duration::ZERO,
             is_overload: false,
+        }
+    }
+}
+
+impl From<AttemptError> for Setback {
+    fn from(error: AttemptError) -> Self {
+        Self {
+            never_began: matches!(error, AttemptError::NotSent(_)),
+            ..Self::new(UndeliveredCode::Unreachable, error.into())
         }
     }
 }

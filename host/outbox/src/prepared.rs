@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::oauth::{Grant, Token};
 use crate::secrets::{Secrets, mask};
-use crate::transport::{Attempt, Client, ClientSettings, Transport, USER_AGENT};
+use crate::transport::{Attempt, AttemptError, ClientSettings, Transport, TypedClient, USER_AGENT};
 use crate::url;
 
 /// How long secrets are used before their files are read again.
@@ -18,7 +18,7 @@ pub(crate) const SECRETS_TTL: Duration = Duration::from_secs(1);
 
 /// All that is needed to send to an endpoint.
 pub(crate) struct Prepared {
-    client: Client,
+    client: TypedClient,
     /// `None` without OAuth2.
     pub(crate) grant: Option<Grant>,
     settings: ClientSettings,
@@ -50,7 +50,7 @@ impl Prepared {
             Some(before) if before.settings == settings && before.options == options => {
                 (before.client, before.grant)
             }
-            _ => (transport.client(settings.clone()).await?, None),
+            _ => (transport.typed_client(settings.clone()).await?, None),
         };
         let mut grant = None;
         if let Some(url) = options.get(EndpointOptions::OAUTH_TOKEN_URL)
@@ -115,7 +115,7 @@ impl Prepared {
         &self,
         mut attempt: Attempt,
         token: Option<Arc<Token>>,
-    ) -> impl Future<Output = Result<HttpResponse, String>> + use<> {
+    ) -> impl Future<Output = Result<HttpResponse, AttemptError>> + use<> {
         if let Some(token) = &token {
             let bearer = format!("Bearer {}", token.value);
             replace(&mut attempt.headers, [("authorization".into(), bearer)]);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use hostd_outbox::{Attempt, Client, ClientSettings, HttpTransport, Transport as _};
+use hostd_outbox::{Attempt, AttemptError, Client, ClientSettings, HttpTransport, Transport as _};
 use hostd_protocol::outbox::{Endpoint, HttpResponse};
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -400,4 +400,26 @@ async fn a_proxy_opens_a_tunnel_and_its_refusal_is_no_response() {
         error.contains("authorization") && !error.contains("hunter2"),
         "{error}"
     );
+}
+
+#[tokio::test]
+async fn only_a_failure_to_connect_counts_as_not_sent() {
+    // The server closes each connection after its first bytes, which for HTTPS are those of the handshake.
+    let (port, _) = serve(async |mut stream| drop(stream.read_u8().await)).await;
+    let ca = CertificateParams::default().self_signed(&KeyPair::generate().unwrap());
+    let settings = ClientSettings {
+        endpoint: Arc::new(Endpoint {
+            ca: Some(ca.unwrap().pem()),
+            ..endpoint()
+        }),
+        client_certificate: None,
+    };
+    let client = HttpTransport::default()
+        .typed_client(settings)
+        .await
+        .unwrap();
+    let error = client(post("https", port)).await.unwrap_err();
+    assert!(matches!(error, AttemptError::NotSent(_)), "{error:?}");
+    let error = client(post("http", port)).await.unwrap_err();
+    assert!(matches!(error, AttemptError::MaybeSent(_)), "{error:?}");
 }

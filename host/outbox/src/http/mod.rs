@@ -28,7 +28,9 @@ use self::error::describe;
 use self::proxy::ProxyRules;
 use self::resolver::Resolver;
 use crate::policy::CONFLICT;
-use crate::transport::{Attempt, CANNOT_CONNECT, Client, ClientSettings, Transport};
+use crate::transport::{
+    Attempt, AttemptError, Client, ClientSettings, Transport, TypedClient, untyped,
+};
 
 /// How long an unused connection stays open. Most servers and load balancers wait longer.
 const IDLE_MAX: Duration = Duration::from_secs(50);
@@ -79,6 +81,13 @@ impl HttpTransport {
 
 impl Transport for HttpTransport {
     fn client(&self, settings: ClientSettings) -> BoxFuture<'static, Result<Client, String>> {
+        untyped(self.typed_client(settings))
+    }
+
+    fn typed_client(
+        &self,
+        settings: ClientSettings,
+    ) -> BoxFuture<'static, Result<TypedClient, String>> {
         let transport = self.clone();
         Box::pin(async move {
             let tls = tls::config(&settings, &transport.system_roots).await?;
@@ -98,7 +107,8 @@ impl Transport for HttpTransport {
                 pool,
                 body_bytes_max: endpoint.response_bytes_max as usize,
             });
-            let client: Client = Arc::new(move |attempt| Box::pin(client.clone().send(attempt)));
+            let client: TypedClient =
+                Arc::new(move |attempt| Box::pin(client.clone().send(attempt)));
             Ok(client)
         })
     }
@@ -110,17 +120,18 @@ struct HttpClient {
 }
 
 impl HttpClient {
-    async fn send(self: Arc<Self>, attempt: Attempt) -> Result<HttpResponse, String> {
+    async fn send(self: Arc<Self>, attempt: Attempt) -> Result<HttpResponse, AttemptError> {
+        let request = request(&attempt).map_err(AttemptError::MaybeSent)?;
         // The pool takes another connection only if it has written nothing to a closed one.
-        let response = self.pool.request(request(&attempt)?).await;
+        let response = self.pool.request(request).await;
         let response = response.map_err(|error| {
             if error.is_connect() {
-                describe(CANNOT_CONNECT, &error)
+                AttemptError::NotSent(describe("cannot connect", &error))
             } else {
-                describe("no response", &error)
+                AttemptError::MaybeSent(describe("no response", &error))
             }
         })?;
-        self.read(response).await
+        self.read(response).await.map_err(AttemptError::MaybeSent)
     }
 
     /// The rest of a body that is too long is never read: its connection, or its stream, is closed.

@@ -275,7 +275,7 @@ impl Sender {
         let queue = Arc::clone(&self.queue);
         self.attempts.push(Box::pin(async move {
             let result = if let Ok(result) = response.await {
-                result.map_err(|why| Setback::new(UndeliveredCode::Unreachable, why))
+                result.map_err(Setback::from)
             } else {
                 let why = format!("no complete response within {limit:?}");
                 Err(Setback::new(UndeliveredCode::Timeout, why))

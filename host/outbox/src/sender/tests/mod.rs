@@ -309,6 +309,7 @@ async fn a_conflict_is_retried_only_after_an_attempt_of_unknown_outcome() {
     };
     assert_eq!(after(|_| Hang).await, 201);
     assert_eq!(after(|_| Close).await, 201);
+    assert_eq!(after(|_| Answer::CloseLikeRefuse).await, 201);
     assert_eq!(after(|_| Status(504)).await, 201);
     assert_eq!(after(|_| Status(409)).await, 409);
     assert_eq!(after(|_| Status(429)).await, 409);

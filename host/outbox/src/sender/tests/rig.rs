@@ -8,7 +8,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::super::*;
 use crate::queue::Results;
-use crate::transport::{Attempt, Client, ClientSettings};
+use crate::transport::{Attempt, AttemptError, Client, ClientSettings, TypedClient, untyped};
 
 /// How long an answer takes, and a commit.
 const TRIP: Duration = Duration::from_millis(2);
@@ -23,6 +23,8 @@ pub(super) enum Answer {
     Body(u16, &'static str),
     Refuse,
     Close,
+    /// The request has arrived, but the error has the words of [`Answer::Refuse`].
+    CloseLikeRefuse,
     Hang,
 }
 
@@ -141,15 +143,19 @@ impl Queue for Fake {
 }
 
 impl Transport for Fake {
-    fn client(&self, _: ClientSettings) -> BoxFuture<'static, Result<Client, String>> {
+    fn client(&self, settings: ClientSettings) -> BoxFuture<'static, Result<Client, String>> {
+        untyped(self.typed_client(settings))
+    }
+
+    fn typed_client(&self, _: ClientSettings) -> BoxFuture<'static, Result<TypedClient, String>> {
         let fake = self.clone();
-        let client: Client = Arc::new(move |attempt| Box::pin(fake.clone().serve(attempt)));
+        let client: TypedClient = Arc::new(move |attempt| Box::pin(fake.clone().serve(attempt)));
         Box::pin(async { Ok(client) })
     }
 }
 
 impl Fake {
-    async fn serve(self, attempt: Attempt) -> Result<HttpResponse, String> {
+    async fn serve(self, attempt: Attempt) -> Result<HttpResponse, AttemptError> {
         let answer = if attempt.url == TOKEN_URL {
             self.0.lock().token_requests.push(attempt);
             self.0.lock().token
@@ -165,8 +171,11 @@ impl Fake {
             Answer::RetryAfter(status, pause) => {
                 (status, vec![("retry-after".into(), pause.into())], "")
             }
-            Answer::Refuse => return Err("cannot connect".into()),
-            Answer::Close => return Err("no response".into()),
+            Answer::Refuse => return Err(AttemptError::NotSent("cannot connect".into())),
+            Answer::CloseLikeRefuse => {
+                return Err(AttemptError::MaybeSent("cannot connect".into()));
+            }
+            Answer::Close => return Err(AttemptError::MaybeSent("no response".into())),
             Answer::Hang => std::future::pending().await,
         };
         Ok(HttpResponse {
