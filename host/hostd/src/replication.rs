@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use hostd_pki::CurrentCredentials;
 use hostd_protocol::Limits;
-use hostd_quic::Profile;
+use hostd_quic::{Ended, Profile};
 use hostd_replica::network::quic::QuicTransport;
 use hostd_replica::{
     Backup, Bootstrap, Entropy, FormError, Formation, LOG_FILE, OpenError, OpenLogError,
@@ -223,7 +223,7 @@ async fn hint_at_bootstrap() -> Infallible {
 /// What to do if one of two nodes does not trust the other's certificate. A node without a CA makes its own, which is
 /// wrong for a node that joins from another machine.
 fn advice(config: &Config, error: &str) -> Option<String> {
-    if !UNBELIEVED.iter().any(|said| error.contains(said)) {
+    if !Ended::is_other_authority(error) {
         return None;
     }
     let id = config.node_id;
@@ -247,13 +247,6 @@ fn advice(config: &Config, error: &str) -> Option<String> {
          {id}` makes on the machine with ca-key.pem"
     ))
 }
-
-/// Errors of connections whose certificate is of another CA: those of rustls, and that of the other node.
-const UNBELIEVED: [&str; 3] = [
-    "UnknownIssuer",
-    "BadSignature",
-    "this certificate was issued by another authority",
-];
 
 fn transport(
     credentials: &CurrentCredentials,

@@ -52,8 +52,8 @@ pub use plugins::invariants::reads::Audit;
 pub use plugins::invariants::reads::monitor::Monitor;
 pub use plugins::logs::{Kept, PluginLogs, Ring};
 pub use sandbox::{
-    CALL_DEPTH_MAX, CompileError, Engine, Event, Inspection, Plugin, PluginError, UsageMetrics,
-    is_name,
+    CALL_DEPTH_MAX, CompileError, DescriptionProblem, Engine, Event, Inspection, Plugin,
+    PluginError, UsageMetrics, is_name,
 };
 pub use state::verification::{
     FoundRow, Names, Piece, RowLocation, Rows, RowsAnswer, RowsQuestion, Sum, Verifier,

@@ -3,6 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::cause::RejectionCause;
+
 /// A plugin's account of itself, as its `describe` export returned it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PluginDescription {
@@ -249,10 +251,8 @@ impl CommandDescription {
         if fits && whole_groups {
             Ok(())
         } else {
-            Err(format!(
-                "wrong number of arguments; usage: {}",
-                self.usage()
-            ))
+            let usage = &self.usage();
+            Err(RejectionCause::WrongArity { usage }.to_string())
         }
     }
 }

@@ -60,7 +60,29 @@ pub struct Failure {
     pub message: String,
 }
 
+impl Failure {
+    /// The message of a run that has used all of its fuel.
+    pub const OUT_OF_FUEL: &str =
+        "it used all of its fuel; let it check each row of a table, or raise fuel_per_command";
+
+    /// Whether the run has used all of its fuel. A plugin's own message has the verdict [`Verdict::Broken`].
+    pub fn is_out_of_fuel(&self) -> bool {
+        self.verdict == Verdict::Unknown && self.message.starts_with(Self::OUT_OF_FUEL)
+    }
+}
+
 impl Checked {
+    /// The name of the invariant in a line that `Display` has written.
+    pub fn name_in(line: &str) -> Option<&str> {
+        line.strip_prefix("invariant ")?.split(' ').next()
+    }
+
+    /// Whether such a line says that a run has used all of its fuel.
+    pub(crate) fn is_out_of_fuel(line: &str) -> bool {
+        let verdict = line.split([' ', ':']).nth(3);
+        verdict == Some(&Verdict::Unknown.to_string()) && line.contains(Failure::OUT_OF_FUEL)
+    }
+
     /// The worst verdict of its runs.
     pub fn verdict(&self) -> Verdict {
         match (self.broken, self.unknown) {
@@ -114,5 +136,42 @@ impl fmt::Display for Checked {
             }
         }
         write!(formatter, ": {}", one_line(&first.message))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_message_of_an_invariant_is_not_taken_for_hostds() {
+        let failure = |verdict, message: &str| Failure {
+            verdict,
+            key: None,
+            message: message.into(),
+        };
+        assert!(failure(Verdict::Unknown, Failure::OUT_OF_FUEL).is_out_of_fuel());
+        assert!(!failure(Verdict::Broken, Failure::OUT_OF_FUEL).is_out_of_fuel());
+
+        let mut checked = Checked {
+            name: "paid".into(),
+            ..Checked::default()
+        };
+        checked.add(failure(Verdict::Broken, "invariant other is broken"));
+        let line = checked.to_string();
+        assert_eq!(line, "invariant paid is broken: invariant other is broken");
+        assert_eq!(Checked::name_in(&line), Some("paid"));
+
+        for verdict in [Verdict::Unknown, Verdict::Broken] {
+            let mut checked = Checked {
+                name: "paid".into(),
+                ..Checked::default()
+            };
+            checked.add(failure(verdict, Failure::OUT_OF_FUEL));
+            assert_eq!(
+                Checked::is_out_of_fuel(&checked.to_string()),
+                verdict == Verdict::Unknown
+            );
+        }
     }
 }

@@ -10,6 +10,7 @@
 pub mod backoff;
 pub mod backup;
 mod call;
+pub mod cause;
 pub mod cluster_version;
 pub mod codec;
 
@@ -66,8 +67,8 @@ pub use limits::{LimitInfo, Limits};
 pub use live::{LiveRequest, LiveUpdate};
 pub use outcome::{Outcome, Rejection, RejectionCode};
 pub use plugin::{
-    Activated, FailedMigration, MigrationInfo, PluginChange, PluginInfo, STILL_COMPILING,
-    UPLOAD_CHUNK_BYTES, VersionInfo,
+    Activated, FailedMigration, MigrationInfo, PluginChange, PluginInfo, UPLOAD_CHUNK_BYTES,
+    VersionInfo,
 };
 pub use policy::{
     EVERYBODY, Grant, Policy, PolicyChange, ROOT, RULES_FILE_BYTES_MAX, Rule, RuleError,
@@ -78,10 +79,7 @@ pub use request::{FullScan, MemberChange, Request, Response};
 pub use revision::{NoRevision, Revision};
 pub use schema::{Candidate, TablePage, TableQuery, UpgradeCheck};
 pub use show::{hex, show, show_apart, show_bytes};
-pub use snapshot::{
-    NO_SUCH_SNAPSHOT, NOTHING_NEW_TO_SNAPSHOT, SNAPSHOT_IN_PROGRESS, SNAPSHOT_PIECE_BYTES_MAX,
-    SnapshotInfo, SnapshotRequest,
-};
+pub use snapshot::{NO_SUCH_SNAPSHOT, SNAPSHOT_PIECE_BYTES_MAX, SnapshotInfo, SnapshotRequest};
 pub use status::{
     CertificateWarning, ClockComparison, ClockInfo, Health, Member, NodeStatus, PluginStatus,
     RaftInfo, Role, StatusRow,

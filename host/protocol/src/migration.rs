@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{DryRun, Failure, TimeNs};
 
+/// The code with which an upgrade is rejected if the new version can neither read the state nor migrate it.
+pub const UNREADABLE_STATE: &str = "state_version";
+
 /// The first cluster version whose nodes know these messages.
 pub const CLUSTER_VERSION: u32 = crate::cluster_version::VERSION_ACCOUNTING;
 

@@ -2,22 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{CallError, FailureCode, PluginDescription, Reply, TimeNs};
+use crate::{PluginDescription, Reply, TimeNs};
 
 /// Size of the pieces in which a component is uploaded.
 pub const UPLOAD_CHUNK_BYTES: usize = 256 << 10;
-
-/// How the message of an `overloaded` begins if an activation or a dry run waits for a compilation. The compilation goes
-/// on, and nothing else was done: send the request again.
-pub const STILL_COMPILING: &str = "still compiling";
-
-impl CallError {
-    /// Whether this is no failure, but a report of progress: see [`STILL_COMPILING`].
-    pub fn is_still_compiling(&self) -> bool {
-        matches!(self, Self::Failed(failure)
-            if failure.code == FailureCode::Overloaded && failure.message.starts_with(STILL_COMPILING))
-    }
-}
 
 /// A change of the plugins or limits. Each is a log entry. Repeating one has no effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

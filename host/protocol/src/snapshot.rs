@@ -10,9 +10,9 @@ pub const SNAPSHOT_PIECE_BYTES_MAX: u64 = 1 << 20;
 /// What is asked about the snapshots that the answering node keeps: each node has its own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotRequest {
-    /// Take one of the state as it is now, and keep it. Refused with `overloaded`, and a message that
-    /// begins with [`SNAPSHOT_IN_PROGRESS`], while one is being taken; with `invalid_argument` and
-    /// [`NOTHING_NEW_TO_SNAPSHOT`] when the newest one is of this very state. Answered by
+    /// Take one of the state as it is now, and keep it. Refused with `overloaded`, and
+    /// [`SnapshotInProgress`](crate::cause::FailureCause::SnapshotInProgress), while one is being taken; with `invalid_argument` and
+    /// [`NothingNewToSnapshot`](crate::cause::FailureCause::NothingNewToSnapshot) when the newest one is of this very state. Answered by
     /// [`crate::Response::Snapshots`] with that one.
     Now {
         /// How long the node may take, in milliseconds.
@@ -45,12 +45,6 @@ pub enum SnapshotRequest {
         stall_ms: u32,
     },
 }
-
-/// How the message begins while a snapshot is being taken.
-pub const SNAPSHOT_IN_PROGRESS: &str = "in progress";
-
-/// How the message begins if the newest snapshot already has the current state.
-pub const NOTHING_NEW_TO_SNAPSHOT: &str = "nothing new to snapshot";
 
 /// How the message begins if there is no snapshot with the requested id.
 pub const NO_SUCH_SNAPSHOT: &str = "no such snapshot";

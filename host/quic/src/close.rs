@@ -3,6 +3,12 @@
 use hostd_protocol::text::one_line;
 use quinn::{Connection, ConnectionError, VarInt};
 
+/// How the message begins if this side's verifier has refused a certificate.
+const NOT_ACCEPTED: &str = "the other side's certificate is not accepted: ";
+
+/// The TLS alert `unknown_ca`.
+const UNKNOWN_CA: u8 = 48;
+
 /// Application error codes of hostd's connections. A reason for people is sent with the code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Close {
@@ -78,13 +84,19 @@ impl Ended {
             },
             ConnectionError::TransportError(own) => match alert(own.code.into()) {
                 // This side has sent the alert. The text is from its certificate verifier.
-                Some(_) => Self::Credentials(format!(
-                    "the other side's certificate is not accepted: {}",
-                    own.reason
-                )),
+                Some(_) => Self::Credentials(format!("{NOT_ACCEPTED}{}", own.reason)),
                 None => Self::Lost(error.to_string()),
             },
             other => Self::Lost(other.to_string()),
+        }
+    }
+
+    /// Whether a [message](Ended::message) says that the two sides have certificates of different CAs. This is for callers
+    /// that get only the message, in a `Failure`. quinn gives rustls's error only as text.
+    pub fn is_other_authority(message: &str) -> bool {
+        match message.strip_prefix(NOT_ACCEPTED) {
+            Some(why) => why.ends_with(": UnknownIssuer") || why.ends_with(": BadSignature"),
+            None => message == theirs(UNKNOWN_CA),
         }
     }
 
@@ -119,7 +131,7 @@ fn theirs(alert: u8) -> String {
         42 | 43 | 46 | 51 => "it does not accept this certificate",
         44 => "this certificate is revoked",
         45 => "this certificate has expired",
-        48 => "this certificate was issued by another authority",
+        UNKNOWN_CA => "this certificate was issued by another authority",
         116 => "it requires a certificate",
         120 => "it does not know this protocol; check that it is hostd, and its version",
         other => return format!("the other side refused the handshake with TLS alert {other}"),
@@ -137,5 +149,22 @@ mod tests {
             assert_eq!(Close::from_code(close.code()), Some(close));
         }
         assert_eq!(Close::from_code(VarInt::from_u32(99)), None);
+    }
+
+    #[test]
+    fn another_authority_is_recognised_on_both_sides() {
+        use rustls::CertificateError::{BadSignature, Expired, UnknownIssuer};
+        for (refusal, expected) in [
+            (UnknownIssuer, true),
+            (BadSignature, true),
+            (Expired, false),
+        ] {
+            let message = format!("{NOT_ACCEPTED}{}", rustls::Error::from(refusal));
+            assert_eq!(Ended::is_other_authority(&message), expected, "{message}");
+        }
+        assert!(Ended::is_other_authority(&theirs(UNKNOWN_CA)));
+        assert!(!Ended::is_other_authority(
+            "node 2 is at UnknownIssuer:11001"
+        ));
     }
 }

@@ -92,10 +92,29 @@ impl HelloRejection {
             is_permanent: true,
         }
     }
+
+    /// The refusal of a node that belongs to the cluster `other`, by a node of the cluster `own`.
+    pub(crate) fn other_cluster(other: &str, own: &str) -> Self {
+        Self::permanent(format!("{OTHER_CLUSTER}{other}, this node to {own}"))
+    }
+
+    /// Whether a request has failed with [`HelloRejection::other_cluster`]. The transport may say first which side has refused.
+    pub(crate) fn is_other_cluster(failure: &Failure) -> bool {
+        let message = failure.message.as_str();
+        let reason = [REFUSED_THERE, REFUSED_HERE]
+            .iter()
+            .find_map(|side| message.strip_prefix(side));
+        failure.code == FailureCode::InvalidArgument
+            && reason.unwrap_or(message).starts_with(OTHER_CLUSTER)
+    }
 }
 
-/// How the refusal of a node begins that belongs to another cluster.
-pub(crate) const OTHER_CLUSTER: &str = "it belongs to cluster";
+/// How the refusal of a node begins that belongs to another cluster. Nodes of older releases read it too.
+const OTHER_CLUSTER: &str = "it belongs to cluster ";
+
+/// What a node that has dialled puts before a [`HelloRejection`] of the other node, and before its own.
+pub(crate) const REFUSED_THERE: &str = "it refuses this node: ";
+pub(crate) const REFUSED_HERE: &str = "this node refuses it: ";
 
 /// The first frame of a stream.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -665,5 +684,22 @@ mod tests {
         let bytes = [&[0, 3, 1, 2, 1, 1, 3, 9][..], &stored_bytes, &[0]].concat();
         assert_eq!(SnapshotMeta::from(pinned(&head, &bytes).meta), meta);
         pinned(&SnapshotReport::Done(Ok(head.vote)), &[3, 0, 3, 1, 2, 1]);
+    }
+
+    #[test]
+    fn another_cluster_is_recognised_only_by_its_refusal() {
+        let reason = HelloRejection::other_cluster("aa", "bb").reason;
+        assert_eq!(reason, "it belongs to cluster aa, this node to bb");
+        let refused = |message| Failure::new(FailureCode::InvalidArgument, message);
+        for side in ["", REFUSED_THERE, REFUSED_HERE] {
+            assert!(HelloRejection::is_other_cluster(&refused(format!(
+                "{side}{reason}"
+            ))));
+        }
+        // The other side chooses the reason with which it closes a connection.
+        let closed = Refusal::unreached(&reason).failure;
+        assert!(!HelloRejection::is_other_cluster(&closed));
+        let quoted = refused(format!("its address is {reason}"));
+        assert!(!HelloRejection::is_other_cluster(&quoted));
     }
 }

@@ -480,7 +480,8 @@ impl Replica {
     /// have done so, and these are a quorum.
     ///
     /// # Errors
-    /// `invalid_argument` with what is wrong with the component; `overloaded` with [`STILL_COMPILING`](hostd_protocol::STILL_COMPILING).
+    /// `invalid_argument` with what is wrong with the component; `overloaded` with
+    /// [`StillCompiling`](hostd_protocol::cause::FailureCause::StillCompiling).
     #[inline(never)]
     pub fn prepare(
         &self,

@@ -211,7 +211,7 @@ impl Column {
                     let json = match serde_json::from_str(text) {
                         Ok(json) => json,
                         Err(_) if matches!(ty, Type::Enum(_)) => text.into(),
-                        Err(_) => return Err(Invalid::must_be("JSON")),
+                        Err(_) => return Err(Invalid::new(Invalid::NOT_JSON)),
                     };
                     return self.encode(&json, out);
                 }

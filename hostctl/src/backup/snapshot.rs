@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use hostd_backup::{Checked, SnapshotError, SnapshotFile, Syncing, restore};
 use hostd_client::{CallError, Client, Snapshots};
-use hostd_protocol::{NOTHING_NEW_TO_SNAPSHOT, SnapshotInfo, hex};
+use hostd_protocol::cause::FailureCause;
+use hostd_protocol::{SnapshotInfo, hex};
 use indicatif::{ProgressBar, ProgressFinish};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -93,7 +94,7 @@ async fn or_newest(
     taken: Result<SnapshotInfo, CallError>,
 ) -> Result<(SnapshotInfo, bool), Exit> {
     match taken {
-        Err(error) if error.message().starts_with(NOTHING_NEW_TO_SNAPSHOT) => {
+        Err(error) if FailureCause::of_call(&error) == Some(FailureCause::NothingNewToSnapshot) => {
             Ok((node.list().await?.pop().ok_or(error)?, false))
         }
         taken => Ok((taken?, true)),

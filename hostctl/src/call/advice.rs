@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hostd_client::Client;
+use hostd_protocol::cause::{OverLimit, RejectionCause};
 use hostd_protocol::{CallError, Limits, PluginDescription, PluginInfo, Rejection, RejectionCode};
 use tokio::time::timeout;
 
@@ -11,19 +12,6 @@ const ADVICE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The most names that are suggested.
 const SUGGESTIONS_MAX: usize = 3;
-
-/// Beginnings of messages about sizes, and the limit that each is about. All nodes must give the same message, so it
-/// cannot have the value of the plugin's own limit.
-const LIMITS: [(&str, &str); 5] = [
-    ("a key is over the limit", "key_bytes_max"),
-    ("a timer's id is over the limit", "key_bytes_max"),
-    ("a value is over the limit", "value_bytes_max"),
-    ("more events than one command may publish", "events_max"),
-    (
-        "more bytes of events than one command may publish",
-        "event_bytes_max",
-    ),
-];
 
 /// Adds a hint to the error of a call.
 pub(crate) async fn after_call(
@@ -36,8 +24,7 @@ pub(crate) async fn after_call(
         return error;
     };
     let message = match rejection.code {
-        // The message names the commands to choose from.
-        RejectionCode::UnknownCommand if rejection.message.starts_with("several") => None,
+        RejectionCode::UnknownCommand if names_choices(&rejection) => None,
         RejectionCode::UnknownCommand => {
             let plugins = timeout(ADVICE_TIMEOUT, client.commands()).await;
             let plugins = plugins.ok().and_then(Result::ok);
@@ -45,9 +32,7 @@ pub(crate) async fn after_call(
             Some(format!("{}; {advice}", rejection.message))
         }
         RejectionCode::TooLarge => match timeout(ADVICE_TIMEOUT, client.plugins()).await {
-            Ok(Ok((plugins, limits))) => {
-                with_limit(&rejection.message, &plugins, &limits, plugin, command)
-            }
+            Ok(Ok((plugins, limits))) => with_limit(&rejection, &plugins, &limits, plugin, command),
             _ => None,
         },
         _ => None,
@@ -67,17 +52,24 @@ pub(crate) fn in_the_past(
     plugin: Option<&str>,
     command: &str,
 ) {
+    let names_choices = names_choices(rejection);
     let message = &mut rejection.message;
     match rejection.code {
         RejectionCode::ReadOnly => {
             *message += ", and the past can only be read; `hostd dev --from ARCHIVE` starts a copy that takes writes";
         }
-        RejectionCode::UnknownCommand if !message.starts_with("several") => {
+        RejectionCode::UnknownCommand if !names_choices => {
             *message += " at that moment; ";
             *message += &about_name(Some(plugins).filter(|it| !it.is_empty()), plugin, command);
         }
         _ => {}
     }
+}
+
+/// Whether the message names the commands to choose from, and so needs no hint.
+fn names_choices(rejection: &Rejection) -> bool {
+    let cause = RejectionCause::of(rejection);
+    matches!(cause, Some(RejectionCause::AmbiguousCommand { .. }))
 }
 
 /// What to do about a command that no plugin has.
@@ -137,17 +129,21 @@ pub(crate) fn closest(typed: &str, names: impl Iterator<Item = String>) -> Vec<S
 
 /// The message of an error about a size, with the value of the limit.
 fn with_limit(
-    message: &str,
+    rejection: &Rejection,
     plugins: &[PluginInfo],
     cluster: &Limits,
     plugin: Option<&str>,
     command: &str,
 ) -> Option<String> {
-    // Newer nodes have named the limit themselves.
-    let is_open =
-        |(begin, limit): &&(&str, &str)| message.starts_with(begin) && !message.contains(limit);
-    let known = LIMITS.iter().find(is_open);
-    let (reason, limit) = known?;
+    use OverLimit::{EventBytes, Events, Key, TimerId, Value};
+    let reason = OverLimit::of(rejection)?;
+    let limit = reason.limit();
+    // The other messages have the value. Newer nodes add it to these too.
+    if !matches!(reason, Key | TimerId | Value | Events | EventBytes)
+        || rejection.message.contains(limit)
+    {
+        return None;
+    }
     let (plugin, command) = match (plugin, command.split_once('.')) {
         (None, Some((plugin, command))) => (Some(plugin), command),
         (plugin, _) => (plugin, command),
@@ -191,9 +187,13 @@ mod tests {
     #[test]
     fn a_refusal_for_size_names_the_limit() {
         let cluster = Limits::default();
-        let refused = "a value is over the limit; see elsewhere";
-        let message = with_limit(refused, &[], &cluster, None, "kv.set").unwrap();
+        let too_large = |message| Rejection::new(RejectionCode::TooLarge, message);
+        let refused = too_large("a value is over the limit; see elsewhere");
+        let message = with_limit(&refused, &[], &cluster, None, "kv.set").unwrap();
         assert!(message.starts_with("a value is over the limit: value_bytes_max is 8388608;"));
-        assert_eq!(with_limit("too long", &[], &cluster, None, "set"), None);
+        assert_eq!(
+            with_limit(&too_large("too long"), &[], &cluster, None, "set"),
+            None
+        );
     }
 }

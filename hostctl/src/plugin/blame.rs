@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use hostd_backup::{BlameQuery, Cause};
 use hostd_protocol::Logged;
 use hostd_protocol::backup::Target;
+use hostd_protocol::cause::RejectionCause;
 use hostd_protocol::invariants::{Checked, Verdict};
 use hostd_protocol::json::of_logged_command;
 use hostd_protocol::past::{LoggedCommand, RowChange};
@@ -71,7 +72,11 @@ pub(super) async fn run(global: &Global, options: Blame) -> Result<(), Exit> {
     .await
     .map_err(|exit| match exit {
         Exit::Call(error)
-            if options.with.is_none() && error.to_string().contains("has no invariant") =>
+            if options.with.is_none()
+                && matches!(
+                    RejectionCause::of_call(&error),
+                    Some(RejectionCause::NoInvariant { .. })
+                ) =>
         {
             let message = hostd_data::error_message(&error);
             Exit::Usage(format!(

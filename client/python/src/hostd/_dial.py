@@ -148,7 +148,7 @@ def _explain(error: Exception) -> Error:
             return Error("unauthenticated", f"its certificate is not trusted ({error.verify_message}); check pki or ca")
         case InvalidStatus():
             return _explain_status(error.response.status_code, bytes(error.response.body or b""))
-        case ssl.SSLError() if re.search("ALERT.*(CERTIFICATE|UNKNOWN_CA|DECRYPT|DENIED)", str(error)):
+        case ssl.SSLError() if re.search("ALERT.*(CERTIFICATE|UNKNOWN_CA|DECRYPT|DENIED)", error.reason or ""):
             return Error("unauthenticated", f"it refuses the client's certificate ({error.reason}); check pki or cert")
     return Error("unreachable", str(error) or type(error).__name__)
 

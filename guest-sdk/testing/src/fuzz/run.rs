@@ -5,7 +5,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use hostd_machine::{CallRecord, Called};
-use hostd_protocol::invariants::Verdict;
+use hostd_protocol::cause::MigrationFailure;
+use hostd_protocol::invariants::{Failure, Verdict};
 use hostd_protocol::outbox::HttpResponse;
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::{Dates, Schema};
@@ -45,6 +46,8 @@ pub(super) struct Fault {
     pub(super) name: String,
     pub(super) message: String,
     pub(super) shown: Shown,
+    /// Showing it again costs all the fuel of a command.
+    pub(super) is_out_of_fuel: bool,
 }
 
 /// How a script shows a fault.
@@ -248,16 +251,11 @@ impl Run {
             Act::Restart => host.restart(),
             Act::Line(line) => drop(self.story.host_line(line)),
             Act::Upgrade => {
-                done.fault = self.story.upgrade().err().map(|reason| Fault {
-                    // Shrinking must not trade a broken invariant for another reason.
-                    name: if reason.contains(" invariant ") {
-                        "migrated data".into()
-                    } else {
-                        "upgrade".into()
-                    },
-                    message: format!("the upgrade fails: {reason}"),
-                    shown: Shown::Error,
-                });
+                done.fault = self
+                    .story
+                    .upgrade()
+                    .err()
+                    .map(|reason| failed_upgrade(&reason));
                 self.follow_version();
             }
         }
@@ -379,6 +377,7 @@ impl Run {
             return Some(Fault {
                 name: format!("{name} {}", code(rejection)),
                 message,
+                is_out_of_fuel: rejection.code == RejectionCode::FuelExhausted,
                 shown: match act {
                     Act::Advance(_) | Act::Outage(_) => Shown::Failed,
                     _ => Shown::Outcome,
@@ -393,12 +392,30 @@ impl Run {
         all.find(|it| it.verdict() != Verdict::Holds)
             .map(|checked| Fault {
                 message: checked.to_string(),
+                is_out_of_fuel: checked
+                    .failures
+                    .first()
+                    .is_some_and(Failure::is_out_of_fuel),
                 name: match checked.verdict() {
                     Verdict::Unknown => format!("{} unknown", checked.name),
                     _ => checked.name,
                 },
                 shown: Shown::Error,
             })
+    }
+}
+
+fn failed_upgrade(reason: &str) -> Fault {
+    let cause = MigrationFailure::of(reason);
+    Fault {
+        // Shrinking must not trade a broken invariant for another reason.
+        name: match cause {
+            Some(MigrationFailure::Invariants(_)) => "migrated data".into(),
+            _ => "upgrade".into(),
+        },
+        message: format!("the upgrade fails: {reason}"),
+        shown: Shown::Error,
+        is_out_of_fuel: cause.is_some_and(|it| it.is_out_of_fuel()),
     }
 }
 
@@ -420,7 +437,7 @@ fn is_fault(act: &Act, rejection: &Rejection) -> bool {
     );
     let is_about_rows = matches!(code(rejection), "not_found" | "duplicate");
     match act {
-        _ if story::missing_endpoint(&rejection.message).is_some() => false,
+        _ if story::missing_endpoint(rejection).is_some() => false,
         Act::Call(_) => is_crash,
         Act::Advance(_) | Act::Outage(_) => true,
         // A handler rightly fails if it cannot tell what the endpoint has done. And a guess may be nothing that it ever sends.
@@ -448,4 +465,31 @@ pub(super) fn failure(name: &str, rejection: &Rejection) -> String {
 /// A message without its ids and amounts.
 pub(super) fn without_digits(message: &str) -> String {
     message.replace(char::is_numeric, "")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use hostd_protocol::cause::RejectionCause;
+
+    use super::*;
+
+    #[test]
+    fn a_failure_that_quotes_hostd_is_still_a_finding() {
+        let advance = Act::Advance(Duration::from_secs(1));
+        let missing = Rejection::from(RejectionCause::NoEndpoint {
+            endpoint: "mail",
+            plugin: "shop",
+        });
+        assert!(!is_fault(&advance, &missing));
+        let crash = Rejection::new(
+            RejectionCode::Trapped,
+            format!("panic: {}", missing.message),
+        );
+        assert!(is_fault(&advance, &crash));
+
+        let upgrade = failed_upgrade("rejected: the invariant of the car has used all of its fuel");
+        assert_eq!((&*upgrade.name, upgrade.is_out_of_fuel), ("upgrade", false));
+    }
 }

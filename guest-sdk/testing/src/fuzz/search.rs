@@ -176,7 +176,7 @@ impl Search {
         if let Some(name) = done
             .rejections
             .iter()
-            .find_map(|it| missing_endpoint(&it.1.message))
+            .find_map(|it| missing_endpoint(&it.1))
             && is_name(name)
             && (dictionary.has(name) || dictionary.words.is_empty())
         {

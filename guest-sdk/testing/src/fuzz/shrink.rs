@@ -29,7 +29,7 @@ pub(super) fn shrink(run: &mut Run, fault: &Fault) -> Vec<Step> {
         .map(|it| it.0.clone())
         .collect();
     effective.extend(steps.last().cloned());
-    let budget = if fault.message.contains("all of its fuel") {
+    let budget = if fault.is_out_of_fuel {
         EXHAUSTING_STEPS_MAX
     } else {
         STEPS_MAX

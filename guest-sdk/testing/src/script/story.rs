@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use goldenscript::{ArgumentConsumer, Block, Command, Context, Runner};
 use hostd_machine::Engine;
-use hostd_protocol::{Limits, Outcome, Reply, show, show_bytes};
+use hostd_protocol::cause::RejectionCause;
+use hostd_protocol::{Limits, Outcome, Rejection, RejectionCode, Reply, show, show_bytes};
 
 use super::invariants::Guard;
 use super::{Line, http, outbox, settings, words};
@@ -69,10 +70,12 @@ pub(crate) fn base_of(script: &Path) -> PathBuf {
     Path::new(".").join(directory.ancestors().nth(above).unwrap_or(directory))
 }
 
-/// The endpoint whose absence has caused this error.
-pub(crate) fn missing_endpoint(error: &str) -> Option<&str> {
-    let (_, advice) = error.split_once("to add it: hostctl endpoint add ")?;
-    advice.split_whitespace().next()
+/// The endpoint whose absence has caused this rejection.
+pub(crate) fn missing_endpoint(rejection: &Rejection) -> Option<&str> {
+    match RejectionCause::of(rejection)? {
+        RejectionCause::NoEndpoint { endpoint, .. } => Some(endpoint),
+        _ => None,
+    }
 }
 
 impl Story {
@@ -243,7 +246,11 @@ impl Story {
         if let Some(callee) = callee {
             return Some(format!("install {callee}"));
         }
-        Some(format!("endpoint {}", missing_endpoint(output)?))
+        output.lines().find_map(|line| {
+            let (_, message) = line.split_once("(error) not_found ")?;
+            let rejection = Rejection::new(RejectionCode::NotFound, message);
+            Some(format!("endpoint {}", missing_endpoint(&rejection)?))
+        })
     }
 }
 

@@ -19,7 +19,7 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody,
     HttpResponse, HttpService,
 };
-use rustls::{ClientConfig, RootCertStore};
+use rustls::{CertificateError, ClientConfig, RootCertStore};
 use tokio::time::{sleep, timeout};
 
 use super::bucket::is_name;
@@ -210,11 +210,20 @@ async fn within<T, E: Error + 'static>(
         let outermost: &(dyn Error + 'static) = &error;
         let causes = iter::successors(Some(outermost), |&error| error.source());
         let mut text = format!("cannot be reached: {}", causes.last().unwrap_or(outermost));
-        if text.contains("UnknownIssuer") {
+        if is_unknown_issuer(outermost) {
             text += "; name its CA in AWS_CA_BUNDLE";
         }
         io::Error::other(text)
     })
+}
+
+fn is_unknown_issuer(error: &(dyn Error + 'static)) -> bool {
+    // The `source` of an I/O error skips the error that it wraps.
+    if let Some(wrapped) = error.downcast_ref().and_then(io::Error::get_ref) {
+        return is_unknown_issuer(wrapped);
+    }
+    error.downcast_ref() == Some(&rustls::Error::from(CertificateError::UnknownIssuer))
+        || error.source().is_some_and(is_unknown_issuer)
 }
 
 /// The server's own explanation, without the request's secrets.

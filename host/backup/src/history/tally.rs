@@ -10,7 +10,8 @@ use std::{
 use hostd_machine::{Audit, CallRecord, Called, Invariant, Plugin, Replay, View};
 use hostd_protocol::{
     Access, Difference, DryRun, Failure, Rejection, Revision,
-    invariants::Verdict,
+    cause::MigrationFailure,
+    invariants::{Checked, Verdict},
     migration::{MigrationDryRun, MigrationReport, UpgradeOptions},
     trial::{CallGroup, Trial, TriedInvariant},
 };
@@ -69,8 +70,15 @@ impl Tally {
             never_replayed: entry_points(candidate),
         };
         if let Err(mut rejection) = taken {
+            let reason = rejection.message.clone();
+            let failed = match MigrationFailure::of(&reason) {
+                Some(MigrationFailure::Invariants(lines)) => lines,
+                _ => Vec::new(),
+            };
             for Invariant { name: own, .. } in candidate.invariants() {
-                if rejection.message.contains(&format!("invariant {own} is"))
+                if failed
+                    .iter()
+                    .any(|line| Checked::name_in(line) == Some(own))
                     && is_broken(&before, name, own)?
                 {
                     let _ = write!(

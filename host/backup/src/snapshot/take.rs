@@ -7,8 +7,7 @@ use std::{io, ops::Range, sync::Arc};
 use futures_util::future::BoxFuture;
 use hostd_machine::{Fault, Machine, SnapshotReader};
 use hostd_protocol::{
-    Failure, FailureCode, NO_SUCH_SNAPSHOT, NOTHING_NEW_TO_SNAPSHOT, SNAPSHOT_IN_PROGRESS,
-    SnapshotInfo, operation::PROGRESS,
+    Failure, FailureCode, NO_SUCH_SNAPSHOT, SnapshotInfo, cause::FailureCause, operation::PROGRESS,
 };
 use hostd_replica::{
     Replica,
@@ -134,14 +133,9 @@ impl Snapshots {
     /// Only one snapshot is taken at a time, and none if this node's state is wrong. The thread that writes the file must
     /// own the guard, because it outlives a request that is given up.
     fn one_snapshot(&self) -> Result<OwnedMutexGuard<()>, Failure> {
-        let one = Arc::clone(&self.turn).try_lock_owned().map_err(|_| {
-            Failure::new(
-                FailureCode::Overloaded,
-                format!(
-                    "{SNAPSHOT_IN_PROGRESS}: this node is taking one; ask again when it is done"
-                ),
-            )
-        })?;
+        let one = Arc::clone(&self.turn)
+            .try_lock_owned()
+            .map_err(|_| FailureCause::SnapshotInProgress)?;
         if self.replica.quarantined() {
             return Err(quarantined());
         }
@@ -256,10 +250,7 @@ impl Snapshots {
 }
 
 fn nothing_new() -> Failure {
-    Failure::new(
-        FailureCode::InvalidArgument,
-        format!("{NOTHING_NEW_TO_SNAPSHOT}: `snapshot list` shows the newest one"),
-    )
+    FailureCause::NothingNewToSnapshot.into()
 }
 
 fn failed(error: &SnapshotError) -> Failure {

@@ -31,9 +31,6 @@ const QUEUED_BYTES: usize = 4 << 10;
 const RECHECK_FIRST: Duration = Duration::from_secs(5);
 const RECHECK_INTERVAL: Duration = Duration::from_mins(1);
 
-/// The error for clients that are still blocked when the node stops.
-const SHUTDOWN: &str = "this node is shutting down; ask another node";
-
 /// What a frontend adds to a blocking call.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Block {
@@ -60,12 +57,13 @@ struct Plan {
 }
 
 impl<S: Service> Client<'_, S> {
-    /// Attempts a blocking call until it finds something. The reply is nil if the time is over before.
+    /// Attempts a blocking call until it finds something. The reply is nil if the time is over before. `None` if the
+    /// node stops while the call is blocked.
     pub(crate) async fn block(
         &self,
         call: &mut ResolvedCall,
         block: Block,
-    ) -> Result<Replied, CallError> {
+    ) -> Result<Option<Replied>, CallError> {
         let (service, queues) = (&self.shared.service, &self.shared.wait_queues);
         // A stream has an ID besides its key.
         if call.call.arguments.len() >= 2 * KEYS_MAX + 16 {
@@ -98,7 +96,7 @@ impl<S: Service> Client<'_, S> {
                     if let Some(hold) = hold {
                         Box::pin(hold.follow(self.shared)).await;
                     }
-                    return Ok(found);
+                    return Ok(Some(found));
                 }
                 Err(error) if waiter.is_none() || has_id || !plan.ignores(&error) => {
                     return Err(error);
@@ -122,7 +120,7 @@ impl<S: Service> Client<'_, S> {
             tokio::select! {
                 biased;
                 () = reached(until) => break,
-                _ = stop.wait_for(|stop| *stop) => return Err(Failure::new(FailureCode::NoLeader, SHUTDOWN).into()),
+                _ = stop.wait_for(|stop| *stop) => return Ok(None),
                 () = reached(block.expiry.map(|it| it.deadline)) => return Err(crate::expiry::expired()),
                 () = reached(recheck) => recheck = Some(Instant::now() + RECHECK_INTERVAL),
                 unblocked = waiter.woken() => {
@@ -135,9 +133,9 @@ impl<S: Service> Client<'_, S> {
         }
         if has_id {
             // This uses the id up. A copy of the call that is still blocked elsewhere then takes nothing.
-            return self.submit(call, Mode::Pipeline, false).await;
+            return self.submit(call, Mode::Pipeline, false).await.map(Some);
         }
-        Ok((Reply::Nil, revision))
+        Ok(Some((Reply::Nil, revision)))
     }
 
     async fn attempt(&self, call: &mut ResolvedCall, block: Block) -> Result<Replied, CallError> {
@@ -247,9 +245,10 @@ impl Plan {
     }
 }
 
-/// Whether a call has ended because the node stops.
-pub(crate) fn is_shutdown(error: &CallError) -> bool {
-    matches!(error, CallError::Failed(failure) if failure.message == SHUTDOWN)
+/// The error for a client that is still blocked when the node stops.
+pub(super) fn shutting_down() -> CallError {
+    let message = "this node is shutting down; ask another node";
+    Failure::new(FailureCode::NoLeader, message).into()
 }
 
 /// The ID of the first entry in a reply with entries of a stream.

@@ -14,7 +14,7 @@ use std::time::Duration;
 use hostd_protocol::{Call, CallError, RejectionCode, Reply, Response};
 use hostd_schema::ResolvedCall;
 
-pub(crate) use self::blocking::{Block, is_shutdown};
+pub(crate) use self::blocking::Block;
 use crate::admission::ConnectionPermit;
 use crate::context::Shared;
 use crate::expiry;
@@ -104,14 +104,16 @@ impl<S: Service> Client<'_, S> {
                     expiry: expiry::Expiry::of(self.caller),
                     ..Block::default()
                 };
-                Box::pin(self.block(call, block)).await
+                let ended = Box::pin(self.block(call, block)).await;
+                ended.and_then(|it| it.ok_or_else(blocking::shutting_down))
             }
             (Some(_), IfBlocking::Announced(limit)) => {
                 let block = Block {
                     limit: Some(limit),
                     ..Block::default()
                 };
-                Box::pin(self.block(call, block)).await
+                let ended = Box::pin(self.block(call, block)).await;
+                ended.and_then(|it| it.ok_or_else(blocking::shutting_down))
             }
             _ => self.submit(call, mode, false).await,
         };

@@ -141,9 +141,8 @@ impl<S: Service> Client<'_, S> {
 
 /// Adds the field to an error that begins with an argument's path in backticks, as those of the node's own checks do.
 pub(crate) fn with_field(mut refused: Refused, command: Option<&Command>) -> Refused {
-    let quoted = refused.message.strip_prefix('`');
     if refused.code == "invalid_argument"
-        && let Some((path, _)) = quoted.and_then(|rest| rest.split_once('`'))
+        && let Some(path) = Invalid::path_in(&refused.message)
         && let Some(command) = command
     {
         let (name, rest) = path.split_at(path.find(['.', '[']).unwrap_or(path.len()));

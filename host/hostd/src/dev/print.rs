@@ -10,6 +10,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use hostd_backup::{ArchiveProgress, RestoredMoment};
 use hostd_machine::{CallRecord, Called, Change, NestedCall, RequestRecord, Subject, View};
+use hostd_protocol::migration::UNREADABLE_STATE;
+use hostd_protocol::rows::write::has_code;
 use hostd_protocol::text::{one_line, shortened, terminal};
 use hostd_protocol::{Activated, Call, CallError, Outcome, TimeNs, show, show_bytes};
 use hostd_schema::{Dates, Finding, Schema, Zone};
@@ -213,7 +215,7 @@ pub(super) fn taken_up(activated: &Activated) {
 pub(super) fn not_taken_up(error: &CallError, is_copy: bool) {
     let advice = if is_copy {
         "; the copy's data are unchanged"
-    } else if error.message().contains("neither read nor migrate") {
+    } else if matches!(error, CallError::Rejected(it) if has_code(it, UNREADABLE_STATE)) {
         "; or start again with --fresh, without the old state"
     } else {
         ""

@@ -5,36 +5,11 @@
 
 use std::fmt::Write as _;
 
+use hostd_protocol::cause::OverLimit;
 use hostd_protocol::{CallError, Limits, Rejection, RejectionCode};
 use hostd_schema::{ResolvedCall, arguments_bytes};
 
 use super::Service;
-
-const ARGUMENTS: &str = "arguments_bytes_max";
-const REPLY: &str = "reply_bytes_max";
-
-/// How messages of the machine begin that are about a size, and the limit of it.
-const SIZES: [(&str, &str); 9] = [
-    ("the arguments are larger than", ARGUMENTS),
-    ("the reply is larger than", REPLY),
-    ("a key is over the limit", "key_bytes_max"),
-    ("a timer's id is over the limit", "key_bytes_max"),
-    ("a value is over the limit", "value_bytes_max"),
-    ("more events than one command may publish", "events_max"),
-    (
-        "more bytes of events than one command may publish",
-        "event_bytes_max",
-    ),
-    ("the component is larger than", "component_bytes_max"),
-    ("the cluster has", "plugins_max"),
-];
-
-/// How messages of the machine end that are about a quota, and its limit.
-const QUOTAS: [(&str, &str); 3] = [
-    (" keys; remove some", "keys_max"),
-    (" bytes; remove some", "data_bytes_max"),
-    (" timers; remove some", "timers_max"),
-];
 
 impl Service {
     /// The error of a call, as its client gets it.
@@ -48,7 +23,8 @@ impl Service {
         let view = self.views.latest();
         let plugin = call.spec().map(|spec| spec.plugin());
         let limits = plugin.and_then(|plugin| view.catalogue().limits(plugin));
-        let bytes = (limit == ARGUMENTS).then(|| arguments_bytes(&call.call.arguments));
+        let is_of_arguments = matches!(OverLimit::of(&rejection), Some(OverLimit::Arguments(_)));
+        let bytes = is_of_arguments.then(|| arguments_bytes(&call.call.arguments));
         with_limit(
             rejection,
             limit,
@@ -70,15 +46,11 @@ impl Service {
 
 /// The name of the limit that a refusal is about.
 fn limit_of(rejection: &Rejection) -> Option<&'static str> {
-    let message = &rejection.message;
-    let found = match rejection.code {
-        RejectionCode::FuelExhausted => return Some("fuel_per_command"),
-        RejectionCode::MemoryExceeded => return Some("memory_bytes_max"),
-        RejectionCode::TooLarge => SIZES.iter().find(|(begin, _)| message.starts_with(begin)),
-        RejectionCode::NoSpace => QUOTAS.iter().find(|(end, _)| message.ends_with(end)),
-        _ => None,
-    };
-    found.map(|(_, limit)| *limit)
+    match rejection.code {
+        RejectionCode::FuelExhausted => Some("fuel_per_command"),
+        RejectionCode::MemoryExceeded => Some("memory_bytes_max"),
+        _ => OverLimit::of(rejection).map(OverLimit::limit),
+    }
 }
 
 /// Adds the value of a limit to a refusal. `bytes` is the size of what was refused, if it is known.
@@ -92,16 +64,17 @@ fn with_limit(
     let (Some(value), Some(info)) = (limits.get(name), Limits::info(name)) else {
         return rejection;
     };
-    let message = &mut rejection.message;
+    let over = OverLimit::of(&rejection);
     // All replies of a transaction together have another limit, and the message names it.
-    if name == REPLY && !message.contains(&value.to_string()) {
+    if matches!(over, Some(OverLimit::Reply(max)) if max != value) {
         return rejection;
     }
+    let message = &mut rejection.message;
     if rejection.code == RejectionCode::FuelExhausted {
         message.push_str("; ask for less at once");
     }
     if let Some(bytes) = bytes {
-        let whose = if name == ARGUMENTS {
+        let whose = if matches!(over, Some(OverLimit::Arguments(_))) {
             "these have"
         } else {
             "this one has"
@@ -132,8 +105,6 @@ fn with_limit(
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::*;
 
     fn told(
@@ -201,37 +172,12 @@ mod tests {
             ),
             // Of a transaction, which has less room for each reply.
             (
-                told(TooLarge, "the reply is larger than 65536 bytes", kv, None),
-                "the reply is larger than 65536 bytes",
+                told(TooLarge, &OverLimit::Reply(65536).to_string(), kv, None),
+                "the reply is larger than 65536 bytes; ask for less at a time",
             ),
             (told(NotFound, "no such key", kv, None), "no such key"),
         ] {
             assert_eq!(told, expected);
-        }
-    }
-
-    /// The machine's words are part of outcomes, so they stay. This finds a mistake here, and new words there.
-    #[test]
-    fn the_machine_refuses_sizes_in_these_words() {
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../machine/src");
-        let files = [
-            "../../schema/src/call/mod.rs",
-            "plugins/commands/mod.rs",
-            "watch/imports.rs",
-            "data/keyspace/imports/state.rs",
-            "time/timers/imports.rs",
-            "sandbox/reply.rs",
-        ];
-        let read = |file| std::fs::read_to_string(source.join(file)).unwrap();
-        let machine: String = files.map(read).concat();
-        for (begin, limit) in SIZES {
-            assert!(machine.contains(&format!("\"{begin}")), "{begin}");
-            assert!(Limits::info(limit).is_some(), "{limit}");
-        }
-        let quota = "the plugin may have {max} {what}; remove some";
-        assert!(read("data/keyspace/usage.rs").contains(quota));
-        for (_, limit) in QUOTAS {
-            assert!(Limits::info(limit).is_some(), "{limit}");
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::config::DEFAULT_IDENTITY;
 
 impl Service {
     /// Changes plugins. The nodes compile a version before it is activated; until then the error is
-    /// [`STILL_COMPILING`](hostd_protocol::STILL_COMPILING).
+    /// [`StillCompiling`](hostd_protocol::cause::FailureCause::StillCompiling).
     pub(crate) async fn change_plugins(
         &self,
         principal: &str,

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use hostd_gateway::Caller;
+use hostd_protocol::cause::FailureCause;
 use hostd_protocol::migration::UpgradeOptions;
 use hostd_protocol::operation::{Operation, Right};
-use hostd_protocol::rows::feed::TABLE_REPLACED;
 use hostd_protocol::text::check_address;
 use hostd_protocol::{
     CallError, Command, Failure, FailureCode, FullScan, MemberChange, Policy, Reply, Request,
@@ -55,7 +55,14 @@ impl Service {
             Err(error) if error.is_still_compiling() => false,
             Err(error) if audit::is_refusal(error) => true,
             // This tells a reader of the feed to load a table again. Nothing has gone wrong.
-            Err(error @ CallError::Failed(_)) if error.message() == TABLE_REPLACED => false,
+            Err(error)
+                if matches!(
+                    FailureCause::of_call(error),
+                    Some(FailureCause::TableReplaced(_))
+                ) =>
+            {
+                false
+            }
             Err(_) => operation.is_audited,
             Ok(Response::Reply(reply))
                 if download.is_some() && super::write_rows::is_last_step(reply) =>

@@ -87,7 +87,7 @@ impl Service {
     }
 
     /// Compares a version's schema with those of the running version and of the stored rows. While the version is
-    /// compiled, the error is [`STILL_COMPILING`](hostd_protocol::STILL_COMPILING).
+    /// compiled, the error is [`StillCompiling`](hostd_protocol::cause::FailureCause::StillCompiling).
     pub(super) async fn check_upgrade(
         &self,
         principal: &str,

@@ -3,6 +3,7 @@
 //! Nothing here searches from the start of a table, where the tombstones of ended requests lie. Adding a request takes
 //! only look-ups of single rows, so its cost does not depend on the backlog.
 
+use hostd_protocol::cause::RejectionCause;
 use hostd_protocol::cluster_version::VERSION_FAIR_OUTBOX;
 use hostd_protocol::outbox::{RequestId, shown};
 use hostd_protocol::{Rejection, RejectionCode};
@@ -58,11 +59,8 @@ impl<'a> Queue<'a> {
         let (endpoint, plugin) = (self.endpoint, &request.plugin);
         let refuse = |code, message| Ok(Some(Rejection::new(code, message)));
         let Some(backlog) = self.get::<Backlog>(&self.backlog_key())? else {
-            let message = format!(
-                "no endpoint is named '{0}'; to add it: hostctl endpoint add {0} URL --plugin {plugin}",
-                shown(endpoint)
-            );
-            return refuse(RejectionCode::NotFound, message);
+            let endpoint = &shown(endpoint);
+            return Ok(Some(RejectionCause::NoEndpoint { endpoint, plugin }.into()));
         };
         let sender: Option<Sender> = self.get(&rows::sender_key(endpoint, plugin))?;
         if !sender.is_some_and(|sender| sender.is_permitted) {

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use hashbrown::DefaultHashBuilder;
+use hostd_protocol::cause::RejectionCause;
 use hostd_protocol::cluster_version::{
     VERSION_FIELD_SPELLINGS, VERSION_SCHEMA, VERSION_TIMESTAMPS, VERSION_UNHANDLED_TIMERS,
 };
@@ -744,10 +745,8 @@ impl Catalogue {
                     .map(|target| format!("{}.{command}", target.installed.name))
                     .collect();
                 names.sort_unstable();
-                Err(unknown(format!(
-                    "several plugins have '{command}'; say {}",
-                    names.join(" or ")
-                )))
+                let choices = &names.join(" or ");
+                Err(RejectionCause::AmbiguousCommand { command, choices }.into())
             }
         }
     }

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::cause::OverLimit;
 use hostd_protocol::{
     Limits, Outcome, Rejection, RejectionCode, Reply, TimeNs, UPLOAD_CHUNK_BYTES,
 };
@@ -61,8 +62,7 @@ pub(crate) fn add(
     let refuse = |code, message: String| Ok(Err(Rejection::new(code, message)));
     let limit = limits.component_bytes_max;
     if total > limit {
-        let message = format!("the component is larger than {limit} bytes");
-        return refuse(RejectionCode::TooLarge, message);
+        return Ok(Err(OverLimit::Component(limit).into()));
     }
     if bytes.len() > UPLOAD_CHUNK_BYTES {
         let message = format!("a piece of an upload is larger than {UPLOAD_CHUNK_BYTES} bytes");

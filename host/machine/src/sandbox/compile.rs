@@ -20,7 +20,8 @@ use super::instance::{ask, describe};
 use super::source_lines::{self, SourceLines};
 use super::types::WatchedPart;
 use super::{
-    CompileError, Engine, Parts, Plugin, PluginError, Shape, compile_cost, imports, reset, wasi,
+    CompileError, DescriptionProblem, Engine, Parts, Plugin, PluginError, Shape, compile_cost,
+    imports, reset, wasi,
 };
 use crate::Fault;
 
@@ -120,8 +121,9 @@ impl Engine {
             .and_then(|linker| linker.instantiate_pre(&component))
             .map_err(|error| blamed(&error, PluginError::WrongTypes))?;
         let described = describe(self, &code);
-        let (mut description, start_warnings) = sorted(described)?
-            .map_err(|rejection| PluginError::Description(rejection.to_string()))?;
+        let (mut description, start_warnings) = sorted(described)?.map_err(|rejection| {
+            PluginError::Description(DescriptionProblem::DoesNotRun(rejection))
+        })?;
         first(description_problems(&description))?;
         let has = |interface| imports::has(&component, interface);
         let is_typed = has("typed");
@@ -452,16 +454,13 @@ pub(super) fn name_problems(engine: &Engine, component: &Component) -> Vec<Plugi
 pub(super) fn description_problems(description: &PluginDescription) -> Vec<PluginError> {
     let mut problems = Vec::new();
     if !is_name(&description.name) {
-        problems.push(format!(
-            "the name {:?} is not a lowercase letter followed by lowercase letters, digits and dashes",
-            description.name
-        ));
+        problems.push(DescriptionProblem::Name(description.name.clone()));
     }
     if description.commands.len() > COMMANDS_MAX {
-        problems.push(format!("more than {COMMANDS_MAX} commands"));
+        problems.push(DescriptionProblem::TooManyCommands(COMMANDS_MAX));
     }
     if codec::encode(description).len() > DESCRIPTION_BYTES_MAX {
-        problems.push(format!("larger than {DESCRIPTION_BYTES_MAX} bytes"));
+        problems.push(DescriptionProblem::TooLarge(DESCRIPTION_BYTES_MAX));
     }
     let mut names: Vec<&str> = description
         .commands
@@ -470,9 +469,7 @@ pub(super) fn description_problems(description: &PluginDescription) -> Vec<Plugi
         .collect();
     names.sort_unstable();
     let bad_names = names.iter().filter(|name| !is_name(name));
-    problems.extend(bad_names.map(|name| {
-        format!("the command name {name:?} is not lowercase letters, digits and dashes")
-    }));
+    problems.extend(bad_names.map(|name| DescriptionProblem::CommandName((*name).into())));
     let mut twice: Vec<&str> = names
         .windows(2)
         .filter(|pair| pair[0] == pair[1])
@@ -482,7 +479,7 @@ pub(super) fn description_problems(description: &PluginDescription) -> Vec<Plugi
     problems.extend(
         twice
             .iter()
-            .map(|name| format!("two commands are named {name:?}")),
+            .map(|name| DescriptionProblem::RepeatedCommand((*name).into())),
     );
     problems.into_iter().map(PluginError::Description).collect()
 }

@@ -68,7 +68,7 @@ pub(super) fn check(component: &[u8]) -> Result<(), PluginError> {
 }
 
 fn too_costly(what: &str) -> PluginError {
-    PluginError::Resources(format!("compiling it would hold up the nodes: {what}"))
+    PluginError::CompileCost(what.into())
 }
 
 /// The units of a function.

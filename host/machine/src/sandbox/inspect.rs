@@ -11,7 +11,9 @@ use super::compile::{description_problems, name_problems};
 use super::errors::{own_failure, sorted};
 use super::host::HostState;
 use super::instance::{ask_description, instantiate, mistyped_exports};
-use super::{CompileError, Engine, Plugin, PluginError, Purpose, compile_cost, wasi};
+use super::{
+    CompileError, DescriptionProblem, Engine, Plugin, PluginError, Purpose, compile_cost, wasi,
+};
 use crate::Fault;
 
 /// The result of inspecting a component.
@@ -109,15 +111,14 @@ impl Engine {
                 return Ok(());
             }
         };
+        let mut can_describe = instance.get_func(&mut store, "describe").is_some();
         for (name, error) in mistyped_exports(&mut store, &instance) {
+            can_describe &= name != "describe";
             if !found.problems.contains(&PluginError::MissingExport(name)) {
                 let what = format!("export `{name}`: {error:#}");
                 found.problems.push(PluginError::WrongTypes(what));
             }
         }
-        let can_describe = instance
-            .get_func(&mut store, "describe")
-            .is_some_and(|_| !found.problems.iter().any(is_about_describe));
         if !can_describe {
             return Ok(());
         }
@@ -137,8 +138,8 @@ impl Inspection {
     /// traps can be the reason too.
     fn does_not_run(&mut self, rejection: &Rejection) {
         if self.problems.is_empty() {
-            let what = PluginError::Description(rejection.to_string());
-            self.problems.push(what);
+            let problem = DescriptionProblem::DoesNotRun(rejection.clone());
+            self.problems.push(PluginError::Description(problem));
         }
     }
 }
@@ -149,8 +150,4 @@ fn link(
 ) -> wasmtime::Result<InstancePre<HostState>> {
     linker.define_unknown_imports_as_traps(component)?;
     linker.instantiate_pre(component)
-}
-
-fn is_about_describe(problem: &PluginError) -> bool {
-    matches!(problem, PluginError::WrongTypes(what) if what.starts_with("export `describe`"))
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::cause::RejectionCause;
 use hostd_protocol::cluster_version::{
     VERSION_PACKED_CALLS, VERSION_RESET, VERSION_SHARED_BUFFER, VERSION_TRAP_FUEL,
 };
@@ -602,8 +603,8 @@ fn with_standard_error<T>(
         let mut rejection = sort(error)?;
         let lines = store.data_mut().scope.output.first_errors();
         if !lines.is_empty() && !lines.contains(&rejection.message) {
-            let (errors, trap) = (lines.join(" | "), &rejection.message);
-            rejection.message = format!("the plugin wrote \"{errors}\" and stopped ({trap})");
+            let (output, trap) = (&lines.join(" | "), &rejection.message);
+            rejection.message = RejectionCause::StoppedAtStart { output, trap }.to_string();
         }
         Err(rejection.into())
     })

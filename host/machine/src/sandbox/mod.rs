@@ -64,7 +64,7 @@ pub use nested::CALL_DEPTH_MAX;
 pub(crate) use nested::{Callee, Caller, Directory, Nesting, Traced, Writer};
 pub(crate) use output::{CALLED_AT, Message, MessageKind, Messages, Run, end_run, is_failure};
 pub(crate) use parts::Parts;
-pub use plugin::{CompileError, Plugin, PluginError};
+pub use plugin::{CompileError, DescriptionProblem, Plugin, PluginError};
 pub(crate) use random::Generator;
 pub(crate) use reply::{ReplyBudget, busy};
 pub(crate) use shapes::Shape;

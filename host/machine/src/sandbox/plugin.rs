@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use hostd_protocol::PluginDescription;
 use hostd_protocol::cluster_version::VERSION_RESET;
+use hostd_protocol::{PluginDescription, Rejection};
 use hostd_schema::{CommandSpec, Invariant, Language, Layouts, Schema, Secrets, Settings};
 use thiserror::Error;
 use wasmtime::component::InstancePre;
@@ -91,13 +91,43 @@ pub enum PluginError {
     WrongTypes(String),
     /// The component does not run, or its description is not valid.
     #[error("the plugin's description cannot be used: {0}")]
-    Description(String),
+    Description(DescriptionProblem),
     /// Its schema is not valid.
     #[error("the plugin's schema cannot be used: {0}")]
     Schema(String),
     /// It needs more than any plugin can have.
     #[error("the component needs more than a plugin may have: {0}")]
     Resources(String),
+    /// Compiling it would take too long.
+    #[error(
+        "the component needs more than a plugin may have: compiling it would hold up the nodes: {0}"
+    )]
+    CompileCost(String),
+}
+
+/// Why a component has no description that can be used.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum DescriptionProblem {
+    /// The plugin's name is not valid.
+    #[error(
+        "the name {0:?} is not a lowercase letter followed by lowercase letters, digits and dashes"
+    )]
+    Name(String),
+    /// It has more commands than this limit.
+    #[error("more than {0} commands")]
+    TooManyCommands(usize),
+    /// It has more bytes than this limit.
+    #[error("larger than {0} bytes")]
+    TooLarge(usize),
+    /// A command's name is not valid.
+    #[error("the command name {0:?} is not lowercase letters, digits and dashes")]
+    CommandName(String),
+    /// Two commands have this name.
+    #[error("two commands are named {0:?}")]
+    RepeatedCommand(String),
+    /// The component fails while it starts, or in `describe`.
+    #[error("{0}")]
+    DoesNotRun(Rejection),
 }
 
 /// Why a component was not compiled.
@@ -132,7 +162,9 @@ impl PluginError {
             }
             PluginError::Description(_) => "the plugin's description cannot be used",
             PluginError::Schema(_) => Self::UNUSABLE_SCHEMA,
-            PluginError::Resources(_) => "the component needs more than a plugin may have",
+            PluginError::Resources(_) | PluginError::CompileCost(_) => {
+                "the component needs more than a plugin may have"
+            }
         }
     }
 }

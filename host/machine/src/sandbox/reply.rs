@@ -1,5 +1,6 @@
 //! Builds the reply tree that callers get from the flat list of tokens that plugins return.
 
+use hostd_protocol::cause::OverLimit;
 use hostd_protocol::{Outcome, REPLY_DEPTH_MAX, Rejection, RejectionCode, Reply};
 
 use super::types::Token;
@@ -64,10 +65,7 @@ fn within(reply: Reply, budget: ReplyBudget) -> Outcome {
         if grows {
             return Err(busy());
         }
-        return Err(Rejection::new(
-            RejectionCode::TooLarge,
-            format!("the reply is larger than {bytes_max} bytes; ask for less at a time"),
-        ));
+        return Err(OverLimit::Reply(bytes_max as u64).into());
     }
     Ok(reply)
 }

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::Rejection;
+use hostd_protocol::cause::OverLimit;
 use wasmtime::component::{WasmList, WasmStr};
 
-use crate::sandbox::errors::too_large;
 use crate::sandbox::host::{Event, Interface, charge};
 
 pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
@@ -20,13 +21,12 @@ pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
             let plugin = Arc::clone(&task.plugin_name);
             let (limits, published) = (&task.limits, &mut task.published);
             if published.events >= limits.events_max {
-                return Err(too_large("more events than one command may publish").into());
+                return Err(Rejection::from(OverLimit::Events).into());
             }
             published.events += 1;
             published.bytes += bytes as u64;
             if published.bytes > limits.event_bytes_max {
-                let message = "more bytes of events than one command may publish";
-                return Err(too_large(message).into());
+                return Err(Rejection::from(OverLimit::EventBytes).into());
             }
             scope.events.push(Event {
                 plugin,

@@ -13,9 +13,8 @@ fn slow_components_are_refused_before_they_are_compiled() {
     let mut costly = 0;
     for (name, component) in costly::bombs() {
         match engine().compile(&component) {
-            Err(CompileError::Plugin(PluginError::Resources(why))) => {
-                costly += usize::from(why.starts_with("compiling it would hold up the nodes"));
-            }
+            Err(CompileError::Plugin(PluginError::CompileCost(_))) => costly += 1,
+            Err(CompileError::Plugin(PluginError::Resources(_))) => {}
             // Its data is out of bounds, which is noticed only when an instance is made.
             Err(CompileError::Plugin(PluginError::MissingExport(_)))
                 if name == "data-out-of-bounds" => {}

@@ -2,7 +2,7 @@
 //! component.
 
 use crate::common::{component, engine, hostile, hostile_named};
-use hostd_machine::{Plugin, PluginError};
+use hostd_machine::{DescriptionProblem, Plugin, PluginError};
 
 #[test]
 fn a_plugin_has_no_problems() {
@@ -26,7 +26,7 @@ fn an_invalid_description_is_reported_and_shown() {
     let [PluginError::Description(what)] = found.problems.as_slice() else {
         panic!("{:?}", found.problems);
     };
-    assert!(what.contains("Hostile"), "{what}");
+    assert_eq!(*what, DescriptionProblem::Name("Hostile".into()));
     assert_eq!(found.description.unwrap().name, "Hostile");
 }
 

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use hostd_protocol::{Failure, FailureCode};
+use hostd_protocol::FailureCode;
 use openraft::errors::{InitializeError, RaftError};
 use thiserror::Error;
 use tokio::time::Instant;
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::propose::{CHECK_INTERVAL, OWN_CHANGE_TIMEOUT};
 use crate::{
     cluster::{Cluster, REQUEST_TIMEOUT},
-    messages::{Destination, Joiner, OTHER_CLUSTER, PeerRequest},
+    messages::{Destination, HelloRejection, Joiner, PeerRequest},
     observe,
     raft::log_store::{Fact, LogStore},
     types::{Node, Nodes, Standing},
@@ -225,7 +225,7 @@ pub(crate) async fn superseded_by(cluster: &Cluster, mut addresses: Vec<String>)
     if answers.iter().any(Result::is_ok) {
         return Vec::new();
     }
-    let other = |failure: &Failure| failure.message.contains(OTHER_CLUSTER);
+    let other = HelloRejection::is_other_cluster;
     let answers = addresses.into_iter().zip(answers);
     let others = answers.filter(|(_, answer)| answer.as_ref().is_err_and(other));
     others.map(|(address, _)| address).collect()

@@ -13,8 +13,8 @@ use super::{contradiction, receiver::SnapshotReceiver};
 use crate::{
     membership::number_in_use,
     messages::{
-        ControlRequest, ControlResponse, Hello, HelloRejection, OTHER_CLUSTER, PROTOCOL_VERSION,
-        PeerRequest, PeerResponse, Refusal, SnapshotHead,
+        ControlRequest, ControlResponse, Hello, HelloRejection, PROTOCOL_VERSION, PeerRequest,
+        PeerResponse, Refusal, SnapshotHead,
     },
     observe,
     pace::WriterMode,
@@ -102,9 +102,7 @@ impl PeerService {
         if let (Some(own), Some(other)) = (replica.state.cluster_id(), &hello.cluster)
             && own != *other
         {
-            return Err(HelloRejection::permanent(format!(
-                "{OTHER_CLUSTER} {other}, this node to {own}"
-            )));
+            return Err(HelloRejection::other_cluster(other, &own));
         }
         // A node that replaces a member is not known here before the leader has added it.
         if hello.replaces || hello.member_as_of > replica.cluster.membership_index() {

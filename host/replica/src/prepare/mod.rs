@@ -2,7 +2,7 @@
 //! state: a node that was not asked compiles the version when it applies the entry that activates it.
 //!
 //! A compilation can take minutes, so no request waits for its end. After a short time the answer is
-//! [`STILL_COMPILING`], and the client asks again.
+//! [`FailureCause::StillCompiling`], and the client asks again.
 //!
 //! This module must not know who wants a version, or why.
 
@@ -12,7 +12,8 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use hostd_machine::{CompileError, Plugin};
-use hostd_protocol::{Failure, FailureCode, NodeId, STILL_COMPILING, hex};
+use hostd_protocol::cause::FailureCause;
+use hostd_protocol::{Failure, FailureCode, NodeId, hex};
 use tokio::time::{Instant, timeout_at};
 
 use self::jobs::{Compiled, Job, Prepared};
@@ -273,13 +274,15 @@ fn still_compiling(nodes: &[NodeId]) -> Failure {
     let plural = if nodes.len() == 1 { "" } else { "s" };
     let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     let nodes = nodes.join(", ");
-    own(&format!("{STILL_COMPILING} on node{plural} {nodes}"))
+    FailureCause::StillCompiling(&format!("node{plural} {nodes}")).into()
 }
 
-/// Whether a node has answered that it compiles. Nodes of hostd 0.2.0 and before use the second text.
+/// Whether a node has answered that it compiles.
 fn is_compiling(failure: &Failure) -> bool {
-    let texts = [STILL_COMPILING, "it is busy compiling"];
-    texts.iter().any(|text| failure.message.starts_with(text))
+    matches!(
+        FailureCause::of(failure),
+        Some(FailureCause::StillCompiling(_) | FailureCause::BusyCompiling)
+    )
 }
 
 /// An error that concerns only this node, at the moment.

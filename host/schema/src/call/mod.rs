@@ -8,6 +8,7 @@ mod tests;
 
 use std::sync::Arc;
 
+use hostd_protocol::cause::OverLimit;
 use hostd_protocol::{
     ARGUMENTS_MAX, Access, Call, CommandDescription, PluginDescription, Rejection, RejectionCode,
     database,
@@ -111,12 +112,12 @@ impl CommandSpec {
 
     /// Checks the number and the size of arguments.
     pub fn check_sizes(&self, arguments: &[ByteBuf], bytes_max: u64) -> Result<(), Rejection> {
-        let too_large = |message| Err(Rejection::new(RejectionCode::TooLarge, message));
         if arguments.len() > ARGUMENTS_MAX {
-            return too_large(format!("there are more than {ARGUMENTS_MAX} arguments"));
+            let message = format!("there are more than {ARGUMENTS_MAX} arguments");
+            return Err(Rejection::new(RejectionCode::TooLarge, message));
         }
         if arguments_bytes(arguments) > bytes_max {
-            return too_large(format!("the arguments are larger than {bytes_max} bytes"));
+            return Err(OverLimit::Arguments(bytes_max).into());
         }
         self.check_arity(arguments.len())
             .map_err(|reason| Rejection::new(RejectionCode::WrongArity, reason))

@@ -1,6 +1,8 @@
 //! Problems of plugin files: a code for programs, and a message and advice for people.
 
-use hostd_machine::PluginError;
+use hostd_machine::{DescriptionProblem, PluginError};
+use hostd_protocol::cause::RejectionCause;
+use hostd_protocol::{Rejection, RejectionCode};
 use serde::Serialize;
 
 /// One thing that is wrong.
@@ -69,7 +71,7 @@ impl From<PluginError> for Problem {
                 "schema",
                 "change the declaration that the message names; docs/reference/schema.md says what a schema may contain",
             ),
-            PluginError::Resources(what) if what.starts_with("compiling") => (
+            PluginError::CompileCost(_) => (
                 "compile_cost",
                 "build it optimised (`hostctl plugin build` without --debug); split a generated function \
                  that is very long into several",
@@ -102,25 +104,36 @@ fn instead_of(import: &str) -> &'static str {
     }
 }
 
-fn describe_better(what: &str) -> &'static str {
-    let starts = |prefixes: &[&str]| prefixes.iter().any(|prefix| what.starts_with(prefix));
-    if starts(&["the name"]) {
-        "give it another with #[plugin(name = \"…\")]"
-    } else if starts(&["the command name", "two commands"]) {
-        "give it another with #[write(name = \"…\")] or #[read(name = \"…\")]"
-    } else if starts(&["more than", "larger than"]) {
-        "shorten its help texts, or divide it into several plugins"
-    } else if what.contains("nanotime returning zero") {
+fn describe_better(problem: &DescriptionProblem) -> &'static str {
+    match problem {
+        DescriptionProblem::Name(_) => "give it another with #[plugin(name = \"…\")]",
+        DescriptionProblem::CommandName(_) | DescriptionProblem::RepeatedCommand(_) => {
+            "give it another with #[write(name = \"…\")] or #[read(name = \"…\")]"
+        }
+        DescriptionProblem::TooManyCommands(_) | DescriptionProblem::TooLarge(_) => {
+            "shorten its help texts, or divide it into several plugins"
+        }
+        DescriptionProblem::DoesNotRun(rejection) => after_failed_run(rejection),
+    }
+}
+
+fn after_failed_run(rejection: &Rejection) -> &'static str {
+    // A plugin that exits says why in the words of its language.
+    let is_crash = |start: &str| {
+        rejection.code == RejectionCode::Trapped && rejection.message.starts_with(start)
+    };
+    if rejection.message.contains("nanotime returning zero") {
         "Go's runtime starts only in a component that imports hostd:plugin/typed. Use the SDK for Go: `hostctl plugin new \
          DIR --lang go`, or build for the world typed-plugin and call `require`"
-    } else if starts(&[
-        "trapped: panic",
-        "trapped: goroutine",
-        "trapped: blocked",
-        "trapped: timer",
-        "memory_exceeded",
-        "trapped: the plugin wrote",
-    ]) {
+    } else if rejection.code == RejectionCode::MemoryExceeded
+        || ["panic", "goroutine", "blocked", "timer"]
+            .into_iter()
+            .any(is_crash)
+        || matches!(
+            RejectionCause::of(rejection),
+            Some(RejectionCause::StoppedAtStart { .. })
+        )
+    {
         "the plugin fails while it starts; correct what the message names"
     } else {
         "`describe` must not use state, time or random numbers; the one that hostd-sdk makes does not"

@@ -6,6 +6,7 @@ use axum::response::Response;
 use hostd_protocol::rows::sizes::TableSize;
 use hostd_protocol::rows::write::{Action, Edit, Expect, Input, WriteRequest, WriteResponse};
 use hostd_protocol::{Once, Request as NodeRequest, Response as NodeResponse};
+use hostd_schema::Invalid;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
@@ -191,11 +192,9 @@ async fn ask<S: Service>(
         Ok(NodeResponse::WriteRows(response)) => Ok(*response),
         Ok(_) => Err(Refused::misunderstood()),
         Err(mut refused) => {
-            // A rejection has only a message, which quotes the path of a wrong value first.
-            let path = refused.message.split('`').nth(1);
-            let path =
-                path.filter(|it| refused.code == "invalid_argument" && !it.starts_with("hostctl "));
-            refused.field = path.map(str::to_owned);
+            if refused.code == "invalid_argument" {
+                refused.field = Invalid::of_write(&refused.message).map(|it| it.path);
+            }
             Err(refused)
         }
     }

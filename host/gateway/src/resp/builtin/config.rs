@@ -82,10 +82,8 @@ pub(super) fn config<'a, S: Service>(
     Step::Now(match (wanted.as_str(), arguments) {
         ("get", [_, ..]) => return with_events(invocation, get(settings(), arguments)),
         ("set", [_, ..]) if arguments.len().is_multiple_of(2) => {
-            match set(&settings(), arguments) {
-                refusal @ Value::Error(_) => refusal,
-                _ => return set_events(invocation, arguments),
-            }
+            return refusal_to_set(&settings(), arguments)
+                .unwrap_or_else(|| set_events(invocation, arguments));
         }
         ("resetstat", []) => {
             invocation
@@ -135,7 +133,7 @@ fn set_events<'a, S: Service>(invocation: &Invocation<'_, 'a, S>, pairs: &[Vec<u
     };
     if invocation.session.transaction.is_some() {
         let advice = "set it before MULTI or after EXEC";
-        return Step::Now(failed(EVENTS, advice));
+        return Step::NotSet(failed(EVENTS, advice));
     }
     if let Some(redirection) = redirect_error(
         &invocation.shared.service,
@@ -229,23 +227,23 @@ fn get(settings: Vec<Setting>, wanted: &[Vec<u8>]) -> Value {
     Value::map(found.map(|setting| (setting.name, setting.value)))
 }
 
-fn set(settings: &[Setting], pairs: &[Vec<u8>]) -> Value {
+fn refusal_to_set<'a>(settings: &[Setting], pairs: &[Vec<u8>]) -> Option<Step<'a>> {
     for pair in pairs.chunks_exact(2) {
         let (name, value) = (&pair[0], &pair[1]);
         let is_it = |setting: &&Setting| name.eq_ignore_ascii_case(setting.name.as_bytes());
         let Some(setting) = settings.iter().find(is_it) else {
-            return Value::error(format!(
+            return Some(Step::Now(Value::error(format!(
                 "Unknown option or number of arguments for CONFIG SET - '{}'; `hostd --help` shows hostd's own options",
                 word(name)
-            ));
+            ))));
         };
         if let Some(advice) = setting.advice
             && !value.eq_ignore_ascii_case(setting.value.as_bytes())
         {
-            return failed(setting.name, advice);
+            return Some(Step::NotSet(failed(setting.name, advice)));
         }
     }
-    Value::OK
+    None
 }
 
 #[cfg(test)]
@@ -286,12 +284,10 @@ mod tests {
 
     #[test]
     fn only_the_present_value_can_be_set_unless_it_makes_no_difference() {
-        let set = |line| match set(&settings(&Limits::default(), 1), &words(line)) {
-            Value::Error(message) => message,
-            value => {
-                assert_eq!(value, Value::OK, "{line}");
-                "OK".to_owned()
-            }
+        let set = |line| match refusal_to_set(&settings(&Limits::default(), 1), &words(line)) {
+            Some(Step::Now(Value::Error(message)) | Step::NotSet(Value::Error(message))) => message,
+            Some(_) => panic!("CONFIG SET {line} is refused without an error"),
+            None => "OK".to_owned(),
         };
         assert_eq!(set("maxmemory 0 appendonly YES"), "OK");
         assert_eq!(set("notify-keyspace-events Egx"), "OK");

@@ -46,6 +46,8 @@ const HIDDEN: &str = "NOPERM this node does not describe its cluster to visitors
 /// The result of a built-in command.
 pub(super) enum Step<'a> {
     Now(Value),
+    /// The error of a CONFIG SET whose value cannot be set. Unlike other errors, it does not abort a transaction, as in Redis.
+    NotSet(Value),
     Later(Later<'a, Value>),
     /// It has a second part, see [`go_on`]. An error is the answer.
     First(Later<'a, Result<Rest, Value>>),

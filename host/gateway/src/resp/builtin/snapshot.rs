@@ -1,13 +1,14 @@
 //! RAFT SNAPSHOT: takes, lists and reads snapshots of this node.
 
+use hostd_protocol::cause::FailureCause;
 use hostd_protocol::{
-    NOTHING_NEW_TO_SNAPSHOT, Request, Response, SNAPSHOT_IN_PROGRESS, SNAPSHOT_PIECE_BYTES_MAX,
-    SnapshotInfo, SnapshotRequest,
+    CallError, Request, Response, SNAPSHOT_PIECE_BYTES_MAX, SnapshotInfo, SnapshotRequest,
 };
 
 use super::{Invocation, Node, Step, number, subcommand, unexpected, unknown_subcommand};
 use crate::Service;
 use crate::resp::wire::encode::Value;
+use crate::resp::wire::errors::line;
 
 /// How long a snapshot may make no progress.
 const STALL_MS: u32 = 60_000;
@@ -59,7 +60,7 @@ async fn now<S: Service>(node: &Node<'_, S>) -> Result<Value, Value> {
         alone: false,
         stall_ms: STALL_MS,
     };
-    let taken = kept(node, request).await.map_err(as_in_uhaha)?;
+    let taken = kept(node, request).await?;
     let newest = taken.last().ok_or_else(unexpected)?;
     Ok(described(newest))
 }
@@ -113,21 +114,23 @@ async fn kept<S: Service>(
     node: &Node<'_, S>,
     request: SnapshotRequest,
 ) -> Result<Vec<SnapshotInfo>, Value> {
-    match node.ask(Request::Snapshot(request)).await? {
+    let answer = node
+        .shared
+        .service
+        .handle(&node.caller, Request::Snapshot(request));
+    match answer.await.map_err(|error| as_in_uhaha(&error))? {
         Response::Snapshots(snapshots) => Ok(snapshots),
         _ => Err(unexpected()),
     }
 }
 
 /// Scripts look for two of the errors by their text, which must follow `ERR` directly.
-fn as_in_uhaha(error: Value) -> Value {
-    let Value::Error(line) = &error else {
-        return error;
-    };
-    let known = [SNAPSHOT_IN_PROGRESS, NOTHING_NEW_TO_SNAPSHOT];
-    match known.iter().find_map(|known| line.find(known)) {
-        Some(begin) => Value::error(&line[begin..]),
-        None => error,
+fn as_in_uhaha(error: &CallError) -> Value {
+    match FailureCause::of_call(error) {
+        Some(FailureCause::SnapshotInProgress | FailureCause::NothingNewToSnapshot) => {
+            Value::error(error.message())
+        }
+        _ => Value::Error(line(error, false)),
     }
 }
 

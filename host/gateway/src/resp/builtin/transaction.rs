@@ -155,7 +155,7 @@ pub(super) fn finish<'a, S: Service>(
         let mut answers = Vec::with_capacity(steps.len());
         for step in steps {
             answers.push(match step {
-                Step::Now(answer) => answer,
+                Step::Now(answer) | Step::NotSet(answer) => answer,
                 Step::Later(answer) => answer.await,
                 Step::First(_) => unexpected(),
             });

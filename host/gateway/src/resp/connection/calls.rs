@@ -15,7 +15,7 @@ use super::in_flight::{ANSWERS_BYTES_MAX, COMMANDS_MAX, Finished, InFlight, Prog
 use super::unknown::unknown_command;
 use super::{Connection, Kind, Queued};
 use crate::admission::{ConnectionPermit, RequestPermit};
-use crate::call::{Block, Client, is_shutdown};
+use crate::call::{Block, Client};
 use crate::context::Shared;
 use crate::resp::Later;
 use crate::resp::call::{count_subscribers, may_have_written};
@@ -113,9 +113,9 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
             .block(&mut call, block)
             .await
             {
-                Ok((Reply::Nil, _)) if as_in_redis => Value::NoArray,
-                Ok((reply, _)) => shape::value(shape, reply, version),
-                Err(error) if is_shutdown(&error) => Value::Error(SHUTDOWN.into()),
+                Ok(Some((Reply::Nil, _))) if as_in_redis => Value::NoArray,
+                Ok(Some((reply, _))) => shape::value(shape, reply, version),
+                Ok(None) => Value::Error(SHUTDOWN.into()),
                 Err(error) => Value::Error(shape::error(shape, &error, writes)),
             }
         });

@@ -582,7 +582,7 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
 
     fn take_step(&mut self, step: Step<'a>, request_permit: RequestPermit) {
         match step {
-            Step::Now(value) => self.answer(&value),
+            Step::Now(value) | Step::NotSet(value) => self.answer(&value),
             Step::Later(answer) => {
                 self.in_flight = InFlight::Builtin {
                     answer,

@@ -83,14 +83,13 @@ impl<S: Service, T: Io> Connection<'_, S, T> {
 
     /// Answers a built-in command that has no effect, and queues the answer.
     fn queue_answer(&mut self, builtin: Builtin, words: Vec<Vec<u8>>, bytes: usize) {
-        let Step::Now(answer) = builtin::answer(builtin, &mut self.invocation(), words) else {
-            return;
-        };
-        // As in Redis, the other commands run if a value cannot be set.
-        if matches!(&answer, Value::Error(error) if !error.starts_with("ERR CONFIG SET failed")) {
-            return self.refuse_within_transaction(&answer);
+        match builtin::answer(builtin, &mut self.invocation(), words) {
+            Step::Now(error @ Value::Error(_)) => self.refuse_within_transaction(&error),
+            Step::Now(answer) | Step::NotSet(answer) => {
+                self.queue_own(Own::Answered(answer), bytes)
+            }
+            Step::Later(_) | Step::First(_) => {}
         }
-        self.queue_own(Own::Answered(answer), bytes);
     }
 
     /// The calls after it are for its database. It runs itself when they have run.

@@ -1,5 +1,6 @@
 //! Translates errors into error lines of RESP, which begin with a code that Redis clients know.
 
+use hostd_protocol::cause::RejectionCause;
 use hostd_protocol::{CallError, Failure, FailureCode, Rejection, RejectionCode};
 
 /// The error line: a code and a message. `writes` says whether the failed command may have taken effect.
@@ -58,10 +59,12 @@ fn failed(failure: &Failure, writes: bool) -> String {
 
 /// The command was sent with a wrong number of arguments. In Redis's words, because clients and their tests compare them.
 pub(crate) fn wrong_arity(reason: &str) -> String {
-    let usage = reason.strip_prefix("wrong number of arguments; usage: ");
-    match usage.and_then(|usage| usage.split(' ').next()) {
-        Some(name) => format!("ERR wrong number of arguments for '{name}' command"),
-        None => beginning("wrong number of arguments", reason),
+    match RejectionCause::of(&Rejection::new(RejectionCode::WrongArity, reason)) {
+        Some(RejectionCause::WrongArity { usage }) => {
+            let name = usage.split(' ').next().unwrap_or_default();
+            format!("ERR wrong number of arguments for '{name}' command")
+        }
+        _ => beginning("wrong number of arguments", reason),
     }
 }
 

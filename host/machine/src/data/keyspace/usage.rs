@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::AddAssign;
 
 use hostd_protocol::Limits;
+use hostd_protocol::cause::OverLimit;
 use hostd_store::{Old, Table, Writes};
 use serde::{Deserialize, Serialize};
 
@@ -120,15 +121,11 @@ pub(crate) fn over_quota(
 }
 
 pub(crate) fn excess(old: Usage, new: Usage, limits: &Limits) -> Option<String> {
-    let bounds = [
-        ("keys", old.keys, new.keys, limits.keys_max),
-        ("bytes", old.bytes, new.bytes, limits.data_bytes_max),
-        ("timers", old.timers, new.timers, limits.timers_max),
-    ];
-    bounds
-        .into_iter()
-        .find(|(_, old, new, max)| new > old && new > max)
-        .map(|(what, _, _, max)| format!("the plugin may have {max} {what}; remove some"))
+    let exceeds = |old: u64, new: u64, max: u64| (new > old && new > max).then_some(max);
+    let keys = exceeds(old.keys, new.keys, limits.keys_max).map(OverLimit::Keys);
+    let bytes = exceeds(old.bytes, new.bytes, limits.data_bytes_max).map(OverLimit::DataBytes);
+    let timers = exceeds(old.timers, new.timers, limits.timers_max).map(OverLimit::Timers);
+    keys.or(bytes).or(timers).map(|over| over.to_string())
 }
 
 #[cfg(test)]

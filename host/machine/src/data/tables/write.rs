@@ -1,5 +1,6 @@
 //! Writes a row together with its index entries.
 
+use hostd_protocol::cause::RejectionCause;
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::Layout;
 use hostd_store::{Key, Value};
@@ -70,9 +71,11 @@ impl Tables<'_> {
                 &table.table().name,
                 table.key_text(self.primary_key(table, &key)),
             );
-            return Err(Stop::Duplicate(format!(
-                "the table '{name}' has a row with the key '{key}' already"
-            )));
+            let exists = RejectionCause::RowExists {
+                table: name,
+                key: &key,
+            };
+            return Err(Stop::Duplicate(exists.to_string()));
         }
         if table.orders.len() > 1 {
             let old = replaced

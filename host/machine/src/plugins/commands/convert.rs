@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use hostd_protocol::Access;
+use hostd_protocol::cause::MigrationFailure;
 use hostd_protocol::cluster_version::VERSION_TURNS;
 use hostd_schema::{Language, Ledger, Table, Transition};
 use hostd_store::{Key, Layers, Value, Writes, data_key, space_prefix};
@@ -159,7 +160,7 @@ impl<'a> Converter<'a> {
             }
             if self.fuel > self.installed.limits.fuel_per_command && !self.is_shadow {
                 let reason = "a command wrote more than can be translated with it";
-                return Err(format!("fuel_exhausted: {reason}").into());
+                return Err(MigrationFailure::OutOfFuel(reason).to_string().into());
             }
         }
         self.add(added)?;

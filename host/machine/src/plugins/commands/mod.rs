@@ -12,11 +12,12 @@ mod spaces;
 
 use std::sync::Arc;
 
+use hostd_protocol::cause::{MigrationFailure, OverLimit};
 use hostd_protocol::cluster_version::{
     VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_PARTIAL_INDEXES, VERSION_SCHEMA, VERSION_TABLES,
     VERSION_VERDICTS,
 };
-use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
+use hostd_protocol::migration::{MigrationChange, UNREADABLE_STATE, UpgradeOptions};
 use hostd_protocol::{Activated, Limits, Outcome, PluginChange, Rejection, RejectionCode, Reply};
 use hostd_schema::{Language, table_prefix};
 use hostd_store::{Table, Writes};
@@ -31,9 +32,6 @@ use crate::machine::Machine;
 use crate::sandbox::{CompileError, Engine, Plugin, PluginError};
 use crate::state::system::Dropping;
 use crate::time::Moment;
-
-/// How the reason of a migration that an operator has ended begins.
-const CANCELLED: &str = "cancelled by";
 
 impl Machine {
     pub(crate) fn change_plugins(
@@ -115,7 +113,14 @@ impl Machine {
         ) {
             (Some(moving), _) => moving.plugin.description().version.clone(),
             // A retry gets the same reply.
-            (None, Some(failed)) if failed.reason.starts_with(CANCELLED) => failed.version.clone(),
+            (None, Some(failed))
+                if matches!(
+                    MigrationFailure::of(&failed.reason),
+                    Some(MigrationFailure::Cancelled(_))
+                ) =>
+            {
+                failed.version.clone()
+            }
             (None, _) => {
                 let running = &installed.plugin.description().version;
                 let message = format!(
@@ -124,7 +129,8 @@ impl Machine {
                 return refuse(RejectionCode::NotFound, message);
             }
         };
-        self.fail_migration(moment, installed.id, format!("{CANCELLED} {principal}"))?;
+        let reason = MigrationFailure::Cancelled(&principal).to_string();
+        self.fail_migration(moment, installed.id, reason)?;
         Ok(Ok(Reply::Text(version)))
     }
 
@@ -136,11 +142,10 @@ impl Machine {
         bytes: &[u8],
     ) -> Result<Outcome, Fault> {
         if bytes.len() as u64 > self.state.limits.component_bytes_max {
-            let message = format!(
-                "the component is larger than {} bytes",
-                self.state.limits.component_bytes_max
-            );
-            return refuse(RejectionCode::TooLarge, message);
+            return Ok(Err(OverLimit::Component(
+                self.state.limits.component_bytes_max,
+            )
+            .into()));
         }
         let plugin = match self.compiled(bytes)? {
             Ok(plugin) => plugin,
@@ -252,11 +257,7 @@ impl Machine {
         }
         let Some(record) = self.state.catalogue.record(&name).cloned() else {
             if self.state.catalogue.records().count() as u64 >= self.state.limits.plugins_max {
-                let message = format!(
-                    "the cluster has {} plugins, which is the limit; remove one, or raise plugins_max",
-                    self.state.limits.plugins_max
-                );
-                return refuse(RejectionCode::TooLarge, message);
+                return Ok(Err(OverLimit::Plugins(self.state.limits.plugins_max).into()));
             }
             let record = Record::new(self.state.next_number(), description.state_version);
             self.run_version(moment, record, Arc::clone(&plugin), principal)?;
@@ -320,7 +321,7 @@ impl Machine {
                     }
                 )
             );
-            return refuse(RejectionCode::Rejected("state_version".into()), message);
+            return refuse(RejectionCode::Rejected(UNREADABLE_STATE.into()), message);
         }
         let accounting = match self.plan_accounting(moment, &record, (&plugin, !reads), options)? {
             Ok(accounting) => accounting,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::cause::MigrationFailure;
 use hostd_protocol::invariants::{Checked, Verdict};
 use hostd_protocol::migration::MigrationVerdict;
 use hostd_protocol::{Command, TimeNs};
@@ -77,12 +78,8 @@ impl MigrationCheck {
 fn failure(checked: &[Checked]) -> Option<String> {
     let failed = checked.iter().filter(|it| it.verdict() != Verdict::Holds);
     let named: Vec<_> = failed.take(NAMED_MAX).map(ToString::to_string).collect();
-    (!named.is_empty()).then(|| {
-        format!(
-            "in the migrated data, {}. Correct that, or upgrade with --skip-invariants",
-            named.join(". Also ")
-        )
-    })
+    let lines = named.iter().map(String::as_str).collect();
+    (!named.is_empty()).then(|| MigrationFailure::Invariants(lines).to_string())
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ pub(crate) mod monitor;
 
 use std::sync::Arc;
 
+use hostd_protocol::cause::RejectionCause;
 use hostd_protocol::invariants::{Checked, Failure, Verdict};
 use hostd_protocol::text::shortened;
 use hostd_protocol::{Rejection, RejectionCode, TimeNs};
@@ -153,17 +154,17 @@ impl Audit {
         let is_it = |own: &str| own.replace('_', "-") == name.replace('_', "-");
         if !self.invariants.iter().any(|it| is_it(&it.name)) {
             let names: Vec<_> = self.invariants.iter().map(|it| &*it.name).collect();
-            let message = format!(
-                "{} has no invariant '{}'; it has {}",
-                self.installed.name,
-                shortened(name, 64),
-                if names.is_empty() {
-                    "none".into()
-                } else {
-                    names.join(", ")
-                }
-            );
-            return Err(Rejection::new(RejectionCode::NotFound, message));
+            let known = if names.is_empty() {
+                "none".into()
+            } else {
+                names.join(", ")
+            };
+            let cause = RejectionCause::NoInvariant {
+                plugin: &self.installed.name,
+                invariant: &shortened(name, 64),
+                known: &known,
+            };
+            return Err(cause.into());
         }
         self.invariants.retain(|it| is_it(&it.name));
         self.checked.retain(|it| is_it(&it.name));
@@ -349,10 +350,7 @@ impl Audit {
         use RejectionCode as Code;
         let error = messages.iter().find(|it| matches!(it.level, Level::Error));
         let (verdict, message) = match (&rejection.code, error) {
-            (Code::FuelExhausted, _) => (
-                Verdict::Unknown,
-                "it used all of its fuel; let it check each row of a table, or raise fuel_per_command",
-            ),
+            (Code::FuelExhausted, _) => (Verdict::Unknown, Failure::OUT_OF_FUEL),
             (
                 Code::MemoryExceeded
                 | Code::UnknownCommand

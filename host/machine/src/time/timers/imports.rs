@@ -1,10 +1,12 @@
 //! The import `wit/timer.wit`. Timers are rows of the state, so a rejected command sets none.
 
+use hostd_protocol::Rejection;
+use hostd_protocol::cause::OverLimit;
 use hostd_protocol::cluster_version::VERSION_TRIGGERS;
 use hostd_protocol::timers::parse_run;
 use hostd_store::Writes;
 
-use crate::sandbox::errors::{too_large, trapped};
+use crate::sandbox::errors::trapped;
 use crate::sandbox::host::{Interface, Scope, Task, charge};
 use crate::time::timers;
 
@@ -14,7 +16,7 @@ pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
         let (task, writes) = changeable(&mut store.data_mut().scope)?;
         check_own(task, &id)?;
         if id.len() as u64 > task.limits.key_bytes_max {
-            return Err(too_large("a timer's id is over the limit").into());
+            return Err(Rejection::from(OverLimit::TimerId).into());
         }
         // A handler that sets its timer for now, or for the past, comes after all other timers
         // that are due.

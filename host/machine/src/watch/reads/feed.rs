@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hostd_protocol::rows::feed::{FeedPage, FeedPosition, FeedQuery, TABLE_REPLACED, TableChanges};
+use hostd_protocol::cause::FailureCause;
+use hostd_protocol::rows::feed::{FeedPage, FeedPosition, FeedQuery, TableChanges};
 use hostd_protocol::{
     CallError, Failure, FailureCode, Rejection, RejectionCode, Revision, database,
 };
@@ -43,7 +44,8 @@ impl View {
             .since(database.space, query.from.index, PAGE_ENTRIES + 1)
             .map_err(compacted)?;
         if has_replaced_table(database, schema, query) {
-            return Err(compacted(TABLE_REPLACED).into());
+            let cause = FailureCause::TableReplaced(Revision::start_of(end));
+            return Err(Failure::from(cause).into());
         }
         entries.retain(|entry| entry.index < end);
 

@@ -26,7 +26,7 @@ use super::{
     names::Name,
 };
 use crate::{
-    messages::{Hello, HelloRejection, Opening},
+    messages::{Hello, HelloRejection, Opening, REFUSED_HERE, REFUSED_THERE},
     network::PeerService,
     types::Node,
 };
@@ -383,7 +383,7 @@ impl Peer {
         let mut control = open(&connection, priority::CONTROL, &opening).await?;
         let greeting = control.read::<Result<Hello, HelloRejection>>().await;
         let greeting = greeting.map_err(|ended| PeerError::Unreachable(ended.into()))?;
-        let hello = greeting.map_err(|rejection| lost("it refuses this node: ", rejection))?;
+        let hello = greeting.map_err(|rejection| lost(REFUSED_THERE, rejection))?;
         let wanted = service.admit(&hello, id).and_then(|()| match expected {
             // The member may have returned with another directory, and this node may not know it yet.
             Some(node) if node.incarnation != hello.identity.incarnation => {
@@ -397,7 +397,7 @@ impl Peer {
         if let Err(rejection) = wanted {
             let reason = &rejection.reason;
             tracing::debug!(peer = ?self.target, %address, reason, "another node answers at a peer's address");
-            return Err(lost("this node refuses it: ", rejection));
+            return Err(lost(REFUSED_HERE, rejection));
         }
         closing.keep();
         tracing::debug!(peer = ?self.target, %address, "connected");

@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use hostd_protocol::Rejection;
+use hostd_protocol::cause::OverLimit;
 use hostd_protocol::cluster_version::VERSION_TABLES;
 use hostd_schema::Layouts;
 use hostd_store::{Key, Row, Span, Step, Value, data_key, space_prefix};
@@ -11,7 +12,6 @@ use wasmtime::component::{ComponentType, Lift, WasmList};
 
 use crate::data::keyspace::placement::{StoredRange, stored_range};
 use crate::data::tables::refusals;
-use crate::sandbox::errors::too_large;
 use crate::sandbox::host::{
     HostState, Interface, Meter, Scope, Store, charge, charge_bytes, metered,
 };
@@ -143,10 +143,8 @@ fn over_limit(host: &HostState, key: &[u8], value: &[u8]) -> wasmtime::Result<Re
     Ok(
         match named.filter(|_| task.cluster_version >= VERSION_TABLES) {
             Some(named) => named,
-            None if key.len() as u64 > task.limits.key_bytes_max => {
-                too_large("a key is over the limit")
-            }
-            None => too_large("a value is over the limit"),
+            None if key.len() as u64 > task.limits.key_bytes_max => OverLimit::Key.into(),
+            None => OverLimit::Value.into(),
         },
     )
 }

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hostd_protocol::cause::RejectionCause;
 use hostd_protocol::rows::write::{
     Change, Checked, Counts, DUPLICATE, Expect, Mark, PARTS_MAX, Part, Purpose, ROW_CHANGED,
     ROWS_MAX, TABLE_CHANGED, Write, rejection,
@@ -91,11 +92,7 @@ impl<'a> Place<'a> {
     }
 
     pub(crate) fn unfit(&self, invalid: &Invalid) -> Rejection {
-        let message = format!(
-            "the table '{}' cannot store this row: {invalid}",
-            self.layout.table().name
-        );
-        Rejection::new(RejectionCode::InvalidArgument, message)
+        invalid.in_row(&self.layout.table().name)
     }
 }
 
@@ -373,11 +370,8 @@ impl Editor<'_> {
             Expect::Absent if !exists => return Ok(()),
             _ if tables.writes.contains_key(key) => rejection(DUPLICATE, words("is written twice")),
             Expect::Absent => {
-                let (table, key) = (&self.part.table, self.place.layout.key_text(&self.key));
-                rejection(
-                    DUPLICATE,
-                    format!("the table '{table}' has a row with the key '{key}' already"),
-                )
+                let (table, key) = (&self.part.table, &self.place.layout.key_text(&self.key));
+                RejectionCause::RowExists { table, key }.into()
             }
             Expect::Present if !exists => {
                 Rejection::new(RejectionCode::NotFound, words("does not exist"))

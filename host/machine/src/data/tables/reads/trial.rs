@@ -102,13 +102,9 @@ impl View {
     fn encode_edit(&self, edit: &Edit) -> Result<(Place<'_>, Vec<u8>, Write), Rejection> {
         let place = Place::find(&self.catalogue, &edit.plugin, &edit.table)?;
         let (schema, table) = (place.installed.plugin.schema(), place.layout.table());
-        let (key, row, keep) = self.encode_row(place, edit).map_err(|invalid| {
-            let message = format!(
-                "{invalid}; `hostctl plugin schema {}` shows the fields of {}",
-                schema.name, table.name
-            );
-            Rejection::new(RejectionCode::InvalidArgument, message)
-        })?;
+        let (key, row, keep) = self
+            .encode_row(place, edit)
+            .map_err(|invalid| invalid.in_edit(&schema.name, &table.name))?;
         let (mut rows, mut purpose) = (Changes::default(), Purpose::Put);
         match edit.action {
             Action::Get => {}
