@@ -138,7 +138,7 @@ impl From<DataError> for Exit {
         match error {
             DataError::Call(error) => Self::Call(error),
             DataError::Invalid(message, reasons) => Self::Invalid(message, reasons),
-            DataError::Usage(message) => Self::Usage(message),
+            DataError::Usage(message) | DataError::Sequence(message) => Self::Usage(message),
             DataError::Differs(message) => Self::Differs(message),
             DataError::Incomplete(message) => Self::Incomplete(message),
             DataError::Failed(message) => Self::Failed(message),

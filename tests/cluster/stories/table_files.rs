@@ -40,7 +40,9 @@ fn importing_an_export_restores_rows_and_keeps_their_secrets() {
             file("diet.csv"),
             "ID;House;Diet;Chip\n18446744073709551615;=A1;RAW_MEAT;\n",
         )?;
-        assert_has(&run("import zoo animals @/diet.csv")?.stderr, "line 2: ");
+        let incomplete = run("import zoo animals @/diet.csv")?.stderr;
+        assert_has(&incomplete, "line 2: ");
+        assert_has(&incomplete, "the secret ones only with --secrets");
         assert_has(
             &run("import zoo animals @/all.csv --dry-run")?.ok()?,
             "would import 1 row",

@@ -13,6 +13,8 @@ pub enum DataError {
     Invalid(String, Vec<String>),
     /// An option is wrong, or names a file that cannot be used.
     Usage(String),
+    /// An import cannot move the sequence of a table to where it should. To the user, this is an error of usage.
+    Sequence(String),
     /// A replay has another result than the cluster had.
     Differs(String),
     /// The tool has done a part of its work, and left something out.

@@ -152,6 +152,7 @@ pub(crate) fn reason(why: &DataError) -> String {
         }
         DataError::Invalid(message, _)
         | DataError::Usage(message)
+        | DataError::Sequence(message)
         | DataError::Differs(message)
         | DataError::Incomplete(message)
         | DataError::Failed(message) => message.clone(),

@@ -81,7 +81,7 @@ pub async fn stage(
             Err(DataError::Invalid(_, found)) => {
                 problems.extend(found.iter().map(|it| format!("{}: {it}", from.name)));
             }
-            Err(DataError::Usage(problem)) if problem.starts_with("--sequence") => {
+            Err(DataError::Sequence(_)) => {
                 problems.push(format!(
                     "{}: its sequence is beyond the range of its primary key; declare a wider key",
                     from.name

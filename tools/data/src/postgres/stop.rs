@@ -5,7 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use hostd_protocol::CallError;
-use hostd_protocol::rows::feed::TABLE_REPLACED;
+use hostd_protocol::cause::FailureCause;
 
 use crate::DataError;
 use crate::Observer;
@@ -85,8 +85,13 @@ impl From<tokio_postgres::Error> for Stop {
 impl From<CallError> for Stop {
     fn from(error: CallError) -> Self {
         match error.code() {
-            "compacted" if error.message() == TABLE_REPLACED => {
-                Self::Reshaped(TABLE_REPLACED.into())
+            "compacted"
+                if matches!(
+                    FailureCause::of_call(&error),
+                    Some(FailureCause::TableReplaced(_))
+                ) =>
+            {
+                Self::Reshaped(error.message().into())
             }
             "compacted" => Self::Reload(error.message().into()),
             _ => Self::Other(error.into()),

@@ -318,7 +318,10 @@ fn explain(shared: &Shared, error: Error) -> DataError {
         (_, Error::SqlInputError { msg, .. }) => msg,
         (_, error) => error.to_string(),
     };
-    let message = shortened(&message[message.find(AMBIGUOUS).unwrap_or(0)..], 1000);
+    let ambiguous = message
+        .find(AMBIGUOUS)
+        .filter(|_| message.starts_with("no such table"));
+    let message = shortened(&message[ambiguous.unwrap_or(0)..], 1000);
     if message.starts_with("no such table") || message.starts_with("no such column") {
         return DataError::invalid(format!("{message}; {LISTING}"));
     }

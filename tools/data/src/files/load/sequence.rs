@@ -36,7 +36,7 @@ fn wanted(word: &str, table: &SourceTable, spool: &Spool) -> Result<Option<i64>,
         let end = key.map(|it| it.id_max).max().unwrap_or(i64::MAX);
         return match word.parse() {
             Ok(id) if (0..end).contains(&id) => Ok(Some(id)),
-            _ => Err(DataError::Usage(format!(
+            _ => Err(DataError::Sequence(format!(
                 "--sequence takes an integer field that is not secret, or a number below {end}, so that a further id fits"
             ))),
         };

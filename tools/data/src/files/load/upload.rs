@@ -8,6 +8,8 @@ use hostd_client::bulk::STAGED;
 use hostd_client::write::{
     Changes, Counts, Keep, MISSING_REFERENCE, Part, Purpose, Step, Written, has_code, refused_row,
 };
+use hostd_protocol::cause::RejectionCause;
+use hostd_schema::Invalid;
 
 use super::spool::{Batch, Spool};
 use crate::DataError;
@@ -70,9 +72,11 @@ impl Upload<'_> {
                 findings.problem(line, || {
                     format!("{} {line}: {}", self.unit, rejection.message)
                 });
-                if only_inserts && rejection.message.contains("has a row with the key") {
+                let cause = RejectionCause::of(&rejection);
+                let invalid = Invalid::of_write(&rejection.message);
+                if only_inserts && matches!(cause, Some(RejectionCause::RowExists { .. })) {
                     advice.insert("for primary keys that the table has, use --existing update or --existing skip");
-                } else if has_secrets && rejection.message.contains("is missing") {
+                } else if has_secrets && invalid.is_some_and(|it| it.is_missing()) {
                     advice.insert("a new row needs all required fields; an export has the secret ones only with --secrets");
                 }
             }

@@ -289,7 +289,7 @@ impl<'a> Rows<'a> {
                 ) if column.is_optional => {
                     format!("; if it means no value, use --null '{text}'")
                 }
-                _ if problem == "must be JSON" => match column.ty {
+                _ if problem == Invalid::NOT_JSON => match column.ty {
                     Type::List(_) | Type::Tuple(_) => {
                         r#", such as ["a", "b"] or [1, 2]; in PostgreSQL, select to_json(COLUMN)"#
                             .into()
