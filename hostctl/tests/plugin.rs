@@ -550,6 +550,14 @@ fn plugins_share_code_in_an_npm_workspace() {
     );
     author.write("made/rules/index.ts", r#"import { Rejection } from "@hostd/sdk"; export const refuse = (_: string) => new Rejection("shared", "from shared code");"#);
     author.two_plugins("typescript", "hostd-sdk-typescript");
+
+    // Each plugin that shares the copy gets the engine that it needs.
+    let likes = "made/plugins/likes/package.json";
+    let current = author.read(likes);
+    author.edit(likes, "\"quickjs-wasi\": \"", "\"quickjs-wasi\": \"<");
+    author.done(&["plugin", "sdk", "made/plugins/votes"]);
+    assert_eq!(author.read(likes), current);
+
     let manifest = "made/plugins/votes/package.json";
     author.edit(manifest, "\"votes", "\"@shop/votes");
     author.edit(manifest, "\"@hostd", "\"@shop/rules\": \"*\", \"@hostd");

@@ -93,7 +93,14 @@ fn plugins(release: &Release, today: &Artifacts, tree: &Tree) -> Result<()> {
         hostctl("test", &plugin)?;
     }
     for path in directories_in(release, &OTHER_PLUGINS)? {
-        hostctl("test", &tree.root.join(path))?;
+        let plugin = tree.root.join(path);
+        if plugin.join("package.json").exists() {
+            // An example has no copy of the SDK, so `hostctl plugin sdk` does not update its engine.
+            let pin = r#"version=$(node -p 'require("../../package.json").peerDependencies["quickjs-wasi"]')
+                npm pkg set devDependencies.quickjs-wasi="$version""#;
+            run::run(&mut shell(&plugin, pin, &[]))?;
+        }
+        hostctl("test", &plugin)?;
     }
     Ok(())
 }

@@ -79,12 +79,15 @@ pub(super) fn install(directory: &Path, verbose: bool) -> Result<()> {
     // The build's tools are development dependencies. A package that needs an install script cannot run in a plugin.
     npm.args(["install", "--include=dev", "--ignore-scripts"])
         .arg("--install-links=false")
-        .args(["--prefer-offline", "--no-audit", "--no-fund"]);
+        .args(["--no-audit", "--no-fund"]);
     // The lock file of a workspace keeps the form that its owner has chosen.
     if workspace.is_none() {
         npm.arg("--omit-lockfile-registry-resolved");
     }
-    output(npm.current_dir(directory)).context("`npm install` failed")?;
+    // npm's cached list of a package's versions can be older than the one that a new SDK needs. The last flag wins.
+    output(npm.current_dir(directory).arg("--prefer-offline"))
+        .or_else(|_| output(npm.args(["--no-prefer-offline", "--prefer-online"])))
+        .context("`npm install` failed")?;
     fs::create_dir_all(directory.join("node_modules"))?;
     fs::write(&stamp, manifests()).with_context(|| format!("cannot write {}", stamp.display()))
 }

@@ -3,6 +3,7 @@
 //! hostd's packages are in no registry. With a copy, a plugin builds wherever it is cloned, also without hostd.
 
 mod dependencies;
+mod engine;
 mod manifest;
 pub(super) mod sources;
 mod testing;
@@ -35,6 +36,7 @@ pub fn copies(directory: &Path, needs_testing: bool) -> Result<Vec<(Language, Pa
 
 /// Replaces one of the [`copies`], and returns whether anything has changed. In Rust, it also makes the crate or its
 /// workspace depend on the copy, and `with_testing` adds or removes `hostd-testing`. `note` gets advice for the author.
+/// In TypeScript, it also sets the version of the engine.
 pub fn update(
     directory: &Path,
     language: Language,
@@ -43,7 +45,9 @@ pub fn update(
     note: impl Fn(&str),
 ) -> Result<bool, Error> {
     if language != Language::Rust {
-        return sources::write(copy, Contents::Sdk(language));
+        let mut changed = sources::write(copy, Contents::Sdk(language))?;
+        changed |= language == Language::TypeScript && engine::pin(copy)?;
+        return Ok(changed);
     }
     let root = workspace::cargo_root(directory)?;
     if is_checkout(&root) {

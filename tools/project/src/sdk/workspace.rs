@@ -81,7 +81,7 @@ fn cargo_sdk(root: &Path) -> Option<PathBuf> {
     super::is_checkout(&root.join(path)).then(|| path.to_owned())
 }
 
-fn npm_sdk(directory: &Path) -> Option<PathBuf> {
+pub(super) fn npm_sdk(directory: &Path) -> Option<PathBuf> {
     let manifest = std::fs::read_to_string(directory.join("package.json")).ok()?;
     let manifest: Value = serde_json::from_str(manifest.trim_start_matches('\u{feff}')).ok()?;
     let mut kinds = ["dependencies", "devDependencies"].into_iter();
