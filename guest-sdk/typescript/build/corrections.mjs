@@ -1,10 +1,10 @@
-// Corrects wrong results of the engine. Each pass fails unless it finds the faulty code exactly once, so an engine that has its
-// own fix is noticed. test/fixtures/features/tests/scripts/corrections.script has the right results.
+// Corrects wrong results of the engine. Each pass fails unless it finds the faulty code exactly once.
+// test/fixtures/features/tests/scripts/corrections.script has the right results.
 //
 // A rope is a string in two parts. The engine makes one when it joins long strings, and gives it a tag of its own.
 
 import { findOne, replace } from "./assemble.mjs";
-import LAYOUT from "./layout.mjs";
+import { LAYOUT } from "./layout.mjs";
 
 /** @typedef {import("./wasm.mjs").Module} Module */
 

@@ -3,8 +3,7 @@
 
 import { assemble, find, findOne, replace } from "./assemble.mjs";
 import { IMMORTAL } from "./heap.mjs";
-import LAYOUT from "./layout.mjs";
-import { known } from "./wasm.mjs";
+import { LAYOUT } from "./layout.mjs";
 
 /**
  * @typedef {import("./wasm.mjs").Module} Module
@@ -17,16 +16,6 @@ import { known } from "./wasm.mjs";
  */
 
 const { tag, classes, runtime, arena, header, object, native, bound } = LAYOUT;
-
-const hasNoCount = (/** @type {string} */ value) => `(i64.lt_u ${value} (i64.const ${tag.bigInt * 2 ** 32}))`;
-
-/** Releases `$value`, unless that frees it. */
-const RELEASE = `
-  (br_if $done ${hasNoCount("$value")})
-  (local.set $count (i32.load (local.tee $at (i32.sub (i32.wrap_i64 $value) ${header.countBefore}))))
-  (br_if $done (i32.eq $count ${IMMORTAL}))
-  (br_if $slow (i32.le_s $count 1))
-  (i32.store $at (i32.sub $count 1))`;
 
 /**
  * `count++` and `count--` leave an immortal object alone, so that its page stays clean.
@@ -52,78 +41,24 @@ export function skipImmortalCounts(engine) {
 }
 
 /**
- * Before each opcode, the interpreter tests a flag of the runtime for printing it. Nothing sets that flag.
+ * Releases a value without a call, unless that frees it.
  *
  * @param {Module} engine
  */
-export function dropTracing(engine) {
-  const setter = findOne([engine.exported("JS_SetDumpFlags")], "(i32.store16 offset=$flags)");
-  const test = "(if (i32.and (i32.load8_u offset=$flags) 128) (then (call $dump $context $pc $function 0)))";
-  const func = interpreter(engine);
-  const dump = known(find([func], test, setter.names)[0], "test of the flag").names.dump;
-  for (const runtime of ["(i32.load $at)", "(i32.load (i32.add $owner 8))"]) replace(find([func], runtime + test, setter.names), "");
-  replace(find([func], test, setter.names), "(drop)");
-  if (engine.callees(func).includes(engine.at(dump))) throw new Error("the interpreter still prints opcodes");
-}
-
-/** @param {Module} engine */
 export function releaseValues(engine) {
-  const path = { signature: "owner:i32 value:i64 ->", locals: "at:i32 count:i32", code: RELEASE };
+  const path = {
+    signature: "owner:i32 value:i64 ->",
+    locals: "at:i32 count:i32",
+    code: `
+      (br_if $done (i64.lt_u $value (i64.const ${tag.bigInt * 2 ** 32})))
+      (local.set $count (i32.load (local.tee $at (i32.sub (i32.wrap_i64 $value) ${header.countBefore}))))
+      (br_if $done (i32.eq $count ${IMMORTAL}))
+      (br_if $slow (i32.le_s $count 1))
+      (i32.store $at (i32.sub $count 1))`,
+  };
   prepend(engine.exported("JS_FreeValueRT"), path);
   prepend(engine.exported("JS_FreeValue"), path);
   inline(engine.exported("JS_FreeValue"), path, interpreter(engine));
-}
-
-/** @param {Module} engine */
-export function releaseProperties(engine) {
-  const call = `(call $free_property $runtime (i32.add $offset $values) (i32.shr_u (i32.load (i32.add $offset $properties)) 26))`;
-  const { func, names } = findOne(engine.callees(engine.exported("JS_FreeValueRT")), call);
-  const path = {
-    signature: "runtime:i32 slot:i32 flags:i32 ->",
-    locals: "value:i64 at:i32 count:i32",
-    code: `(br_if $slow (i32.shr_u $flags 4)) (local.set $value (i64.load $slot)) ${RELEASE}`,
-  };
-  prepend(engine.at(names.free_property), path);
-  inline(engine.at(names.free_property), path, func);
-}
-
-/**
- * `set_value` releases the old value of a variable, which is mostly a number or undefined.
- *
- * @param {Module} engine
- */
-export function setVariables(engine) {
-  const body = "(local.set $old (i64.load $slot)) (i64.store $slot $value) (call $JS_FreeValue $context $old)";
-  const given = { context: 0, slot: 1, value: 2, JS_FreeValue: engine.exported("JS_FreeValue").index };
-  const { func, length } = findOne(engine.callees(interpreter(engine)), body, given);
-  if (func.code.length !== length + 1) throw new Error("set_value does more than it did");
-  const path = {
-    signature: "context:i32 slot:i32 value:i64 ->",
-    code: `(br_if $slow (i32.eqz ${hasNoCount("(i64.load $slot)")})) (i64.store $slot $value)`,
-  };
-  prepend(func, path);
-  inline(func, path, interpreter(engine));
-}
-
-/**
- * `js_poll_interrupts` counts jumps and calls down in the context, which dirties its page. This counts them in a global. The
- * context's own counter stays expired.
- *
- * @param {Module} engine
- */
-export function countPollsInGlobal(engine) {
-  const INTERVAL = 10_000;
-  const countDown = "(i32.store offset=$counter $context (i32.sub (local.tee $left (i32.load offset=$counter $context)) 1)) (i32.le_s $left 1)";
-  const { func, names } = findOne(engine.callees(interpreter(engine)), countDown, { context: 0 });
-  const restart = findOne(engine.callees(func), `(i32.store offset=$counter $context ${INTERVAL})`, names);
-  const counter = engine.addGlobal(INTERVAL);
-  replace([restart], `(i32.store offset=$counter $context 0) (global.set ${counter} ${INTERVAL})`);
-  const path = {
-    signature: "context:i32 -> i32",
-    code: `(br_if $slow (i32.le_s (global.get ${counter}) 1)) (global.set ${counter} (i32.sub (global.get ${counter}) 1)) 0`,
-  };
-  prepend(func, path);
-  inline(func, path, interpreter(engine));
 }
 
 /**
@@ -189,43 +124,6 @@ export function callBoundNatives(engine) {
       (br_if $slow (i32.lt_u (i32.load offset=${native.pointer} $target) ${engine.tableSize}))
       (call_indirect ${engine.types.indexOf("i32 i64 i32 i32 -> i64")}
         $context (i64.load offset=${bound.this} $bound) $count $arguments (i32.load offset=${native.pointer} $target))`,
-  });
-}
-
-/** @param {Module} engine */
-export function compareShortBigInts(engine) {
-  const { func } = findOne(engine.functions, `(i32.eqz (i32.and (i32.ne $l -9) (i32.ne $l 7))) (i32.eq $r -7)`);
-  prepend(func, {
-    signature: "context:i32 top:i32 opcode:i32 -> i32",
-    locals: "at:i32 left:i32 right:i32",
-    code: `
-      (br_if $slow (i32.ne (i32.load offset=4 (local.tee $at (i32.sub $top 16))) 7))
-      (br_if $slow (i32.ne (i32.load offset=12 $at) 7))
-      (local.set $left (i32.load $at))
-      (local.set $right (i32.load offset=8 $at))
-      (i32.store $at (i32.and 1 (i32.shr_u 0o6431
-        (i32.add (i32.mul (i32.sub $opcode 165) 3) (i32.add (i32.ge_s $left $right) (i32.gt_s $left $right))))))
-      (i32.store offset=4 $at 1)
-      0`,
-  });
-}
-
-/**
- * Skips equal words. The engine's `memcmp` takes one byte at a time.
- *
- * @param {Module} engine
- */
-export function compareWords(engine) {
-  prepend(engine.exported("memcmp"), {
-    signature: "left:i32 right:i32 size:i32 -> i32",
-    code: `
-      (loop $next i32
-        (br_if $slow (i32.lt_u $size 8))
-        (br_if $slow (i64.ne (i64.load $left) (i64.load $right)))
-        (local.set $left (i32.add $left 8))
-        (local.set $right (i32.add $right 8))
-        (local.set $size (i32.sub $size 8))
-        (br $next))`,
   });
 }
 

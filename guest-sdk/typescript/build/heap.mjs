@@ -1,13 +1,13 @@
 // Prepares the heap of a snapshot, so that a call writes few pages: hostd copies each of them back afterwards.
 
-import LAYOUT from "./layout.mjs";
+import { LAYOUT } from "./layout.mjs";
 
 /**
  * The reference count of an immortal object, which does not change, as in Python (PEP 683). hostd copies back the pages that a
  * call has written, and with ordinary counts those are all pages with a function, string or shape that it has used. No other
  * count comes near this one, so it does no harm where the engine still changes it.
  */
-export const IMMORTAL = 0x3a5c_7e11;
+export const IMMORTAL = LAYOUT.count.immortal;
 
 /** @typedef {import("node:buffer").Buffer} Buffer */
 

@@ -1,24 +1,152 @@
-// How the engine represents values, and where the fields of its structs are, in bytes. The patches, heap.mjs and the glue take
-// all such numbers from here. test/engine.test.ts checks them against the running engine.
+// The layout of the engine's memory, which the patches, heap.mjs and the glue rely on. Its numbers are in glue/layout.json.
 
-export default {
-  /** The upper half of a value. Only values with a negative tag have a reference count, and that of bigints is the lowest. */
-  tag: { bigInt: -9, string: -7, rope: -6, object: -1, boolean: 1, shortBigInt: 7 },
-  classes: { object: 1, nativeFunction: 12 },
-  /** `JSRuntime`. For each size of blocks, it has a list of all arenas and one of those with a free block. */
-  runtime: { blockCount: 20, heapBytes: 24, arenas: 40, arenasWithRoom: 288, collected: 596, collectionThreshold: 624 },
-  /** 4 KiB with blocks of one size. It begins with its link in `arenasWithRoom`; `link` is that in `arenas`. */
-  arena: { link: 8, sizeIndex: 16, usedCount: 18, blockCount: 20, firstFree: 22, blocks: 24 },
-  /** Before each allocation. It begins with the block's index in its arena, or in a free block with that of the next free one. */
-  header: { bytes: 8, sizeIndex: 2, kindBefore: 5, countBefore: 4, shapeKind: 2 },
-  /** `JSObject`. It begins with its link in `collected`. `data` and `length` depend on the class. */
-  object: { bytes: 40, flags: 8, class: 10, shape: 12, values: 16, weakReferences: 20, data: 24, length: 32 },
-  /** `JSShape`, a hidden class. Its properties begin at `propertiesAfterMask + 4 * hashMask`, and have 8 bytes each. */
-  shape: { isShared: 8, hashMask: 16, capacity: 20, propertyCount: 24, deletedCount: 28, propertiesAfterMask: 44 },
-  /** `JSString`. It begins with its length. */
-  string: { characters: 24 },
-  /** The object of a native function. */
-  native: { pointer: 28 },
-  /** `JSBoundFunction`, the `data` of a bound function. It begins with the function that it calls. */
-  bound: { this: 8, argumentCount: 16 },
-};
+import { Buffer } from "node:buffer";
+import { createRequire } from "node:module";
+
+/** @type {typeof import("../glue/layout.json")} */
+export const LAYOUT = createRequire(import.meta.url)("../glue/layout.json");
+
+/** An engine with nothing but its own globals, which can reach nothing outside. */
+export class BareEngine {
+  #exports;
+
+  /**
+   * @param {WebAssembly.Module} module
+   * @param {Record<string, () => number>} provided Its other imports return 0.
+   */
+  constructor(module, provided = {}) {
+    const functions = new Proxy({}, { get: (_, name) => provided[String(name)] ?? (() => 0) });
+    this.#exports = new WebAssembly.Instance(module, new Proxy({}, { get: () => functions })).exports;
+    this.call("_initialize");
+    this.call("qjs_init");
+    this.context = Number(this.call("qjs_get_context_ptr"));
+    this.runtime = Number(this.call("qjs_get_runtime_ptr"));
+  }
+
+  get memory() {
+    return Buffer.from(/** @type {WebAssembly.Memory} */ (this.#exports.memory).buffer);
+  }
+
+  /**
+   * @param {string} name
+   * @param {(number | bigint)[]} values
+   */
+  call(name, ...values) {
+    return /** @type {(...values: (number | bigint)[]) => number | bigint} */ (this.#exports[name])(...values);
+  }
+
+  /** @param {string} code */
+  evaluate(code) {
+    const size = Buffer.byteLength(code);
+    const address = Number(this.call("calloc", 1, size + 1));
+    this.memory.write(code, address);
+    return BigInt(this.call("JS_Eval", this.context, address, size, address + size, 0));
+  }
+}
+
+/**
+ * Runs an engine, and fails unless it has each field where the layout says.
+ *
+ * @param {Uint8Array} binary
+ */
+export function checkLayout(binary) {
+  const engine = new BareEngine(new WebAssembly.Module(new Uint8Array(binary)));
+  checkValues(engine);
+  checkAllocator(engine);
+  checkObjects(engine);
+}
+
+/**
+ * @param {string} what
+ * @param {unknown} found
+ * @param {unknown} expected
+ */
+function check(what, found, expected) {
+  if (found !== expected) throw new Error(`${what} does not fit glue/layout.json: expected ${expected}, but found ${found}`);
+}
+
+const addressOf = (/** @type {number | bigint} */ value) => Number(BigInt.asUintN(32, BigInt(value)));
+
+/** @param {BareEngine} engine */
+function checkValues(engine) {
+  const { tag, classes, object, string, native, bound } = LAYOUT;
+  const make = (/** @type {string} */ code) => addressOf(engine.evaluate(code));
+  const word = (/** @type {number} */ at) => engine.memory.readUint32LE(at);
+  const samples = { bigInt: "1n << 80n", string: "'a'", rope: "'a' + 'b'.repeat(600)", object: "({})", shortBigInt: "1n" };
+  for (const [name, code] of /** @type {[keyof typeof samples, string][]} */ (Object.entries(samples))) {
+    check(`tag.${name}`, Number(engine.evaluate(code) >> 32n), tag[name]);
+  }
+  check("the length of a string", word(make("'ab'.repeat(2)")), 4);
+  check("the length of a rope", word(make(samples.rope)), 601);
+  check("string.characters", word(make("'ab'.repeat(2)") + string.characters), Buffer.from("abab").readUint32LE());
+  check("classes.object", engine.memory.readUint16LE(make("({})") + object.class), classes.object);
+  check("object.length", word(make("new Uint8Array(77)") + object.length), 77);
+
+  const made = addressOf(engine.call("JS_NewCFunction2", engine.context, 77, 0, 0, 0, 0));
+  check("classes.nativeFunction", engine.memory.readUint16LE(made + object.class), classes.nativeFunction);
+  check("native.pointer", word(made + native.pointer), 77);
+  const data = word(make("Math.abs.bind(77, 1, 2, 3)") + object.data);
+  check("object.data", word(data), make("Math.abs"));
+  check("bound.this", word(data + bound.this), 77);
+  check("bound.argumentCount", word(data + bound.argumentCount), 3);
+}
+
+/** @param {BareEngine} engine */
+function checkAllocator(engine) {
+  const { runtime, arena, header } = LAYOUT;
+  const [BLOCK_BYTES, SIZE_INDEX] = [48, 4];
+  const field = (/** @type {number} */ offset) => engine.memory.readUint32LE(engine.runtime + offset);
+  const half = (/** @type {number} */ at) => engine.memory.readUint16LE(at);
+  const allocate = () => Number(engine.call("js_malloc_rt", engine.runtime, BLOCK_BYTES - header.bytes));
+
+  // The second block stays, so that the engine does not free the arena.
+  const [blocks, bytes] = [field(runtime.blockCount), field(runtime.heapBytes)];
+  const [address] = [allocate(), allocate()];
+  check("runtime.blockCount", field(runtime.blockCount), blocks + 2);
+  check("runtime.heapBytes", field(runtime.heapBytes), bytes + 2 * BLOCK_BYTES);
+  const block = address - header.bytes;
+  const index = half(block);
+  const start = block - index * BLOCK_BYTES - arena.blocks;
+  check("header.sizeIndex", engine.memory[block + header.sizeIndex], SIZE_INDEX);
+  check("arena.sizeIndex", engine.memory[start + arena.sizeIndex], SIZE_INDEX);
+  check("arena.blockCount", half(start + arena.blockCount), Math.floor((4096 - arena.blocks) / BLOCK_BYTES));
+  const used = half(start + arena.usedCount);
+  engine.call("js_free_rt", engine.runtime, address);
+  check("arena.usedCount", half(start + arena.usedCount), used - 1);
+  check("arena.firstFree", half(start + arena.firstFree), index);
+  // The engine allocates from the first arena with room, and puts a new arena first in both lists.
+  check("runtime.arenasWithRoom", field(runtime.arenasWithRoom + 8 * SIZE_INDEX + 4), start);
+  const first = Array.from({ length: 1000 }, allocate).findLast((it) => half(it - header.bytes) === 0) ?? 0;
+  check("runtime.arenas", field(runtime.arenas + 8 * SIZE_INDEX + 4), first - header.bytes - arena.blocks + arena.link);
+  check("runtime.collectionThreshold", field(runtime.collectionThreshold), engine.call("JS_GetGCThreshold", engine.runtime));
+}
+
+/** @param {BareEngine} engine */
+function checkObjects(engine) {
+  const { runtime, header, object, shape } = LAYOUT;
+  const word = (/** @type {number} */ at) => engine.memory.readUint32LE(at);
+  const newest = addressOf(engine.call("JS_NewObject", engine.context));
+  check("runtime.collected", word(engine.runtime + runtime.collected), newest);
+  check("object.bytes", engine.call("js_malloc_usable_size_rt", engine.runtime, newest), object.bytes);
+
+  const value = engine.evaluate("globalThis.sample = { a: 77, b: 1, c: 2, d: 3, e: 4 }");
+  const at = addressOf(value);
+  const ofShape = (/** @type {number} */ offset) => word(at + object.shape) + offset;
+  check("header.countBefore", word(at - header.countBefore), 2);
+  check("header.shapeKind", word(ofShape(-header.kindBefore)) & 0x7f, header.shapeKind);
+  check("object.values", word(word(at + object.values)), 77);
+  check("shape.propertyCount", word(ofShape(shape.propertyCount)), 5);
+  const valuesBytes = engine.call("js_malloc_usable_size_rt", engine.runtime, word(at + object.values));
+  check("shape.capacity", 8 * word(ofShape(shape.capacity)), valuesBytes);
+  const firstProperty = ofShape(shape.propertiesAfterMask + 4 * word(ofShape(shape.hashMask)));
+  check("shape.propertiesAfterMask", word(firstProperty + 4), engine.call("JS_ValueToAtom", engine.context, engine.evaluate("'a'")));
+
+  check("shape.isShared", engine.memory[ofShape(shape.isShared)], 1);
+  check("object.weakReferences", word(at + object.weakReferences), 0);
+  const flags = engine.memory[at + object.flags];
+  engine.evaluate("delete sample.b; globalThis.weak = new WeakRef(sample); Object.preventExtensions(sample)");
+  check("shape.isShared", engine.memory[ofShape(shape.isShared)], 0);
+  check("shape.deletedCount", word(ofShape(shape.deletedCount)), 1);
+  check("object.weakReferences", word(at + object.weakReferences) !== 0, true);
+  check("object.flags", engine.memory[at + object.flags] !== flags, true);
+}

@@ -7,29 +7,26 @@ import process from "node:process";
 
 import * as corrections from "./corrections.mjs";
 import * as fast from "./fast-paths.mjs";
+import { checkLayout } from "./layout.mjs";
 import { BuildError, SDK, tool } from "./tools.mjs";
 import { Module } from "./wasm.mjs";
 
 /** In this order, because a pass finds its place by the code that those before it have left. */
-export const PASSES = [
+const PASSES = [
   corrections.ropesEqualStrings,
   corrections.ropesHashAsStrings,
   corrections.ropesCompareWithBigInts,
   corrections.sparseArraysLoseAllItems,
   fast.skipImmortalCounts,
-  fast.dropTracing,
-  fast.releaseProperties,
-  fast.setVariables,
   fast.releaseValues,
-  fast.countPollsInGlobal,
   fast.allocateSmallBlocks,
   fast.callBoundNatives,
-  fast.compareShortBigInts,
-  fast.compareWords,
 ];
 
-/** The files of this directory that decide the result. */
-const SOURCES = ["assemble", "corrections", "fast-paths", "heap", "layout", "patches", "wasm"];
+/** The files that decide the result. */
+const SOURCES = ["assemble", "corrections", "fast-paths", "heap", "layout", "patches", "wasm"]
+  .map((name) => `build/${name}.mjs`)
+  .concat("glue/layout.json");
 
 /** In the plugin's directory: the hash of the engine and the sources, and then the patched engine. */
 const CACHE = "target/hostd-engine.cache";
@@ -37,7 +34,7 @@ const CACHE = "target/hostd-engine.cache";
 /** The engine that the plugin has installed, with the patches. They take as long as the rest of a build, so it is cached. */
 export async function patchedEngine() {
   const stock = await readFile(join(tool("quickjs-wasi"), "quickjs.wasm"));
-  const sources = await Promise.all(SOURCES.map((name) => readFile(join(SDK, "build", `${name}.mjs`))));
+  const sources = await Promise.all(SOURCES.map((file) => readFile(join(SDK, file))));
   // The hash covers the cached engine too, so that a damaged file is ignored.
   const hash = (/** @type {Uint8Array} */ patched) =>
     [stock, ...sources, patched].reduce((sum, bytes) => sum.update(bytes), createHash("sha256")).digest();
@@ -53,15 +50,14 @@ export async function patchedEngine() {
   return patched;
 }
 
-/**
- * @param {Uint8Array} stock
- * @param {typeof PASSES} passes
- */
-export function patchEngine(stock, passes = PASSES) {
-  let step = "decoding";
+/** @param {Uint8Array} stock */
+export function patchEngine(stock) {
+  let step = checkLayout.name;
   try {
+    checkLayout(stock);
+    step = "decoding";
     const engine = new Module(stock);
-    for (const pass of passes) {
+    for (const pass of PASSES) {
       step = pass.name;
       pass(engine);
     }

@@ -36,7 +36,7 @@ const opcodeOf = new Map(nameOf.map((name, opcode) => [name, opcode]));
 /** @type {Record<string, number>} */
 export const TYPES = { i32: 0x7f, i64: 0x7e, f32: 0x7d, f64: 0x7c, none: 0x40 };
 
-const SECTIONS = { types: 1, imports: 2, functions: 3, tables: 4, globals: 6, exports: 7, code: 10 };
+const SECTIONS = { types: 1, imports: 2, functions: 3, tables: 4, exports: 7, code: 10 };
 
 /** The prefix of saturating conversions (0 to 7), `memory.copy` (10) and `memory.fill` (11). */
 const PREFIX = 0xfc;
@@ -61,7 +61,7 @@ const IMMEDIATES = nameOf.map((name, opcode) => {
   return others[name] ?? "unknown";
 });
 
-/** A module whose functions can be changed, and to which globals can be added. */
+/** A module whose functions can be changed. */
 export class Module {
   /** @type {Func[]} Those that it defines. */
   functions = [];
@@ -130,23 +130,6 @@ export class Module {
   callees(caller) {
     const indexes = new Set(caller.code.filter(({ name }) => name === "call").map(({ operands }) => Number(operands[0])));
     return [...indexes].filter((index) => index >= this.#imported).map((index) => this.at(index));
-  }
-
-  /**
-   * Adds a mutable i32, and returns its index.
-   *
-   * @param {number} value
-   */
-  addGlobal(value) {
-    const [old, globals] = [this.#section(SECTIONS.globals), new Writer()];
-    const index = old.unsigned();
-    globals.unsigned(index + 1);
-    globals.append(old.take(old.bytes.length - old.at));
-    globals.append(Uint8Array.of(Number(TYPES.i32), 1));
-    globals.instruction({ name: "i32.const", operands: [value] });
-    globals.instruction({ name: "end", operands: [] });
-    this.#sections = this.#sections.map(([id, content]) => [id, id === SECTIONS.globals ? globals.finish() : content]);
-    return index;
   }
 
   encode() {

@@ -1,12 +1,12 @@
-;; JavaScript values. Their tags are those of the engine's version that package.json pins.
+;; JavaScript values. A name in braces is a number from layout.json.
 
 (global $runtime (export "runtime") (mut i32) (i32.const 0))
 (global $context (export "context") (mut i32) (i32.const 0))
 
-(global $BIG_INT i32 (i32.const -9))
-(global $STRING i32 (i32.const -7))
-(global $OBJECT i32 (i32.const -1))
-(global $SHORT_BIG_INT i32 (i32.const 7))
+(global $BIG_INT i32 (i32.const {tag.bigInt}))
+(global $STRING i32 (i32.const {tag.string}))
+(global $OBJECT i32 (i32.const {tag.object}))
+(global $SHORT_BIG_INT i32 (i32.const {tag.shortBigInt}))
 (global $FALSE i64 (i64.const 0x1_0000_0000))
 (global $TRUE i64 (i64.const 0x1_0000_0001))
 (global $NULL i64 (i64.const 0x2_0000_0000))
@@ -77,7 +77,7 @@
   (local $bytes i32)
   (local.tee $bytes (call $JS_GetUint8Array (global.get $context) (global.get $returned) (local.get $value)))
   (if (result i32) (local.get $bytes)
-    (then (i32.load offset=32 (i32.wrap_i64 (local.get $value))))
+    (then (i32.load offset={object.length} (i32.wrap_i64 (local.get $value))))
     (else (i32.const 0))))
 
 (func $new-bytes (param $bytes i32) (param $size i32) (result i64)
@@ -107,13 +107,13 @@
     (br_if $other (i32.gt_u (local.get $end) (global.get $strings-end)))
     (loop $next
       (local.set $all (i64.or (local.get $all) (local.get $word)))
-      (i64.store offset=24 (i32.add (local.get $string) (local.get $at))
+      (i64.store offset={string.characters} (i32.add (local.get $string) (local.get $at))
         (local.tee $word (i64.load (i32.add (local.get $bytes) (local.get $at)))))
       (br_if $next (i32.lt_u (local.tee $at (i32.add (local.get $at) (i32.const 8))) (local.get $size))))
     ;; The last word has bytes from beyond the text.
     (local.set $word (i64.shl (local.get $word) (i64.extend_i32_u (i32.shl (i32.sub (local.get $at) (local.get $size)) (i32.const 3)))))
     (br_if $other (i64.ne (i64.and (i64.or (local.get $all) (local.get $word)) (i64.const 0x8080_8080_8080_8080)) (i64.const 0)))
-    (i32.store8 offset=24 (i32.add (local.get $string) (local.get $size)) (i32.const 0))
+    (i32.store8 offset={string.characters} (i32.add (local.get $string) (local.get $size)) (i32.const 0))
     (i64.store (global.get $strings) (i64.shl (i64.extend_i32_u (global.get $IMMORTAL)) (i64.const 32)))
     (i64.store (local.get $string) (i64.extend_i32_u (local.get $size)))
     (i64.store offset=8 (local.get $string) (i64.const 0))
@@ -132,7 +132,7 @@
       (global.get $context) (local.get $bytes) (i32.add (i32.shr_u (local.get $size) (i32.const 1)) (i32.const 1))))
     (br_if $other (i64.eq (local.get $string) (global.get $EXCEPTION)))
     (i32.store (i32.wrap_i64 (local.get $string)) (local.get $size))
-    (i32.store8 offset=24 (i32.add (i32.wrap_i64 (local.get $string)) (local.get $size)) (i32.const 0))
+    (i32.store8 offset={string.characters} (i32.add (i32.wrap_i64 (local.get $string)) (local.get $size)) (i32.const 0))
     (return (local.get $string)))
   (call $JS_NewStringLen (global.get $context) (local.get $bytes) (local.get $size)))
 
@@ -142,7 +142,7 @@
   (i32.load offset=4 (local.get $at)))
 
 ;; Appends a string, 8 characters at a time, if it is ASCII and in one piece. A string begins with its length, whose highest bit
-;; means wide characters. Bits 60 and 61 are 0 if its characters are at 24.
+;; means wide characters. Bits 60 and 61 are 0 if its characters follow it in memory.
 (func $append-ascii (param $value i64) (result i32)
   (local $from i32) (local $to i32) (local $left i32) (local $word i64) (local $all i64) (local $start i32)
   (if (i32.ne (call $tag (local.get $value)) (global.get $STRING)) (then (return (i32.const 0))))
@@ -151,7 +151,7 @@
   (local.set $start (global.get $written))
   (local.set $to (call $append (local.tee $left (i32.wrap_i64 (local.get $word)))))
   (loop $next
-    (i64.store (local.get $to) (local.tee $word (i64.load offset=24 (local.get $from))))
+    (i64.store (local.get $to) (local.tee $word (i64.load offset={string.characters} (local.get $from))))
     (if (i32.ge_u (local.get $left) (i32.const 8))
       (then
         (local.set $all (i64.or (local.get $all) (local.get $word)))

@@ -12,6 +12,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
+use serde_json::{Map, Value};
 use wit_component::{ComponentEncoder, StringEncoding};
 
 use crate::{Options, wit};
@@ -61,7 +62,25 @@ fn glue(directory: &Path) -> Result<Vec<u8>> {
     // A module's imports come before its definitions.
     files.sort_by_key(|file| (!file.ends_with("imports.wat"), file.clone()));
     let text = files.iter().map(fs::read_to_string);
-    Ok(wat::parse_str(text.collect::<Result<String, _>>()?)?)
+    let mut text = text.collect::<Result<String, _>>()?;
+    for (name, number) in layout(directory)? {
+        text = text.replace(&format!("{{{name}}}"), &number.to_string());
+    }
+    Ok(wat::parse_str(text)?)
+}
+
+/// The offsets and tags of the engine, by the names that the glue writes in braces, such as `object.shape`.
+fn layout(directory: &Path) -> Result<Vec<(String, i64)>> {
+    let groups: Map<String, Value> = match fs::read(directory.join("layout.json")) {
+        // The glue of an older SDK has the numbers themselves.
+        Err(error) if error.kind() == ErrorKind::NotFound => Map::new(),
+        file => serde_json::from_slice(&file?)?,
+    };
+    let numbers = groups.iter().flat_map(|(group, fields)| {
+        let fields = fields.as_object().into_iter().flatten();
+        fields.filter_map(move |(field, value)| Some((format!("{group}.{field}"), value.as_i64()?)))
+    });
+    Ok(numbers.collect())
 }
 
 fn componentize(mut module: Vec<u8>) -> Result<Vec<u8>> {
