@@ -2,6 +2,7 @@
 //!
 //! It must not know the protocols.
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -36,6 +37,15 @@ impl TcpClient {
                 certificate.from = client;
             }
         }
+    }
+}
+
+/// Takes the end of a TLS stream without `close_notify` for an ordinary end. Many clients send none before they close their
+/// side, and HTTP and RESP notice themselves if a request is cut off.
+pub(crate) fn plain_end(read: io::Result<()>) -> io::Result<()> {
+    match read {
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(()),
+        other => other,
     }
 }
 

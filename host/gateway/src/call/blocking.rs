@@ -10,6 +10,7 @@ use std::time::Duration;
 use hostd_protocol::{CallError, Failure, FailureCode, Rejection, RejectionCode, Reply};
 use hostd_schema::{Queue, ResolvedCall, Source, Timeout, WaitQueue};
 use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::CancellationToken;
 
 use super::hold::Hold;
 use super::wake::{self, Triggers};
@@ -85,6 +86,10 @@ impl<S: Service> Client<'_, S> {
         let (mut waiter, mut revision) = (None::<Waiter>, 0);
         let mut recheck = has_id.then(|| Instant::now() + RECHECK_FIRST);
         loop {
+            // A client that may be gone would lose what it takes. An attempt that has begun is finished, and answered.
+            if !call.is_read() && self.closed.is_some_and(CancellationToken::is_cancelled) {
+                return Err(half_closed());
+            }
             let hold = Hold::of_attempt(self.shared, call);
             match self.attempt(call, block).await {
                 Ok((Reply::Nil, seen)) if !has_id => revision = seen,
@@ -121,6 +126,7 @@ impl<S: Service> Client<'_, S> {
                 biased;
                 () = reached(until) => break,
                 _ = stop.wait_for(|stop| *stop) => return Ok(None),
+                () = cancelled(self.closed) => return Err(half_closed()),
                 () = reached(block.expiry.map(|it| it.deadline)) => return Err(crate::expiry::expired()),
                 () = reached(recheck) => recheck = Some(Instant::now() + RECHECK_INTERVAL),
                 unblocked = waiter.woken() => {
@@ -261,6 +267,19 @@ fn first_id(entries: Reply) -> Option<Vec<u8>> {
         Reply::Bytes(id) => Some(id),
         Reply::Text(id) => Some(id.into_bytes()),
         _ => None,
+    }
+}
+
+fn half_closed() -> CallError {
+    let message = "the client has closed its side of the connection, so the blocking command has ended without a result; \
+                   keep the connection open until the answer arrives";
+    Rejection::new(RejectionCode::InvalidArgument, message).into()
+}
+
+async fn cancelled(token: Option<&CancellationToken>) {
+    match token {
+        Some(token) => token.cancelled().await,
+        None => std::future::pending().await,
     }
 }
 

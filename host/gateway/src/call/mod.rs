@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use hostd_protocol::{Call, CallError, RejectionCode, Reply, Response};
 use hostd_schema::ResolvedCall;
+use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::blocking::Block;
 use crate::admission::ConnectionPermit;
@@ -34,6 +35,8 @@ pub(crate) struct Client<'a, S> {
     pub(crate) shared: &'a Shared<S>,
     pub(crate) caller: &'a Caller,
     pub(crate) permit: &'a Arc<ConnectionPermit>,
+    /// Cancelled when it has closed its side of the connection, if the frontend still answers after that.
+    pub(crate) closed: Option<&'a CancellationToken>,
 }
 
 /// What a frontend does with a call that asks to block.

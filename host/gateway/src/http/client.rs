@@ -7,7 +7,7 @@ use hostd_protocol::{Call, PluginDescription, Reply, Request, Response};
 use serde_json::Value;
 
 use super::body;
-use super::request::{RequestContext, RequestMemory};
+use super::request::{Connection, RequestContext, RequestMemory};
 use crate::admission::ConnectionPermit;
 use crate::call::named::{self, Typed};
 use crate::call::{Client, IfBlocking};
@@ -21,6 +21,7 @@ pub(super) struct HttpClient<S> {
     pub(super) shared: Arc<Shared<S>>,
     pub(super) caller: Caller,
     pub(super) memory: RequestMemory,
+    connection: Arc<Connection>,
 }
 
 impl<S> TryFrom<RequestContext<S>> for HttpClient<S> {
@@ -31,6 +32,7 @@ impl<S> TryFrom<RequestContext<S>> for HttpClient<S> {
             caller: context.caller.ok_or_else(Refused::misunderstood)?,
             shared: context.shared,
             memory: context.memory,
+            connection: context.connection,
         })
     }
 }
@@ -109,6 +111,7 @@ impl<S: Service> HttpClient<S> {
             shared: &self.shared,
             caller: &self.caller,
             permit,
+            closed: Some(&self.connection.half_close.closed),
         }
     }
 }

@@ -4,7 +4,6 @@ use std::convert::Infallible;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -23,14 +22,15 @@ use tokio::time::{Instant, Sleep, sleep};
 use tracing::debug;
 
 use super::forwarded;
+use super::half_close::{HiddenEnd, Owed};
 use super::leftover::Received;
-use super::request::{Connection, HEADER_LIST_BYTES_MAX, HEADERS_MAX, Upgrade};
+use super::request::{Connection, HEADER_LIST_BYTES_MAX, HEADERS_MAX, HalfClose, Upgrade};
 use super::router::Router;
 use super::unreadable::Explanation;
 use crate::admission::{Backlog, ConnectionPermit};
 use crate::context::Shared;
 use crate::seldom::Seldom;
-use crate::tcp_client::{Io, TcpClient};
+use crate::tcp_client::{Io, TcpClient, plain_end};
 use crate::{Limits, Proxies, Service};
 
 /// Requests that one HTTP/2 connection may have in progress.
@@ -81,7 +81,7 @@ impl Frontend {
             let upgrade = Arc::new(Mutex::new(None));
             let connection = Connection {
                 unread: Arc::new(Backlog::new(&peer.permit)),
-                awaits_burst: Arc::default(),
+                half_close: Arc::default(),
                 upgrade: Arc::clone(&upgrade),
                 peer,
             };
@@ -121,13 +121,14 @@ impl Frontend {
         let stream: Wrapped = TokioIo::new(stream);
         let connection = Arc::new(connection);
         let requests = hyper::service::service_fn(move |request: Request<Incoming>| {
-            let mut request = Received::of(request).map(Body::new);
+            let owed = Owed::new(&connection.half_close);
+            let mut request = Received::of(request, &connection.half_close).map(Body::new);
             let mut connection = Arc::clone(&connection);
             forwarded::find_client(&self.proxies, &request, &mut connection);
             if let Some(target) = forwarded::without_prefix(&self.proxies, request.uri()) {
                 *request.uri_mut() = target;
             }
-            (self.answer)(connection, request).map(Ok::<_, Infallible>)
+            (self.answer)(connection, request).map(|it| Ok::<_, Infallible>(owed.until_sent(it)))
         });
         let builder = builder(&limits);
         let mut served = pin!(builder.serve_connection_with_upgrades(stream, requests));
@@ -179,7 +180,9 @@ fn builder(limits: &Limits) -> auto::Builder<TokioExecutor> {
 struct Paced<T> {
     stream: T,
     permit: Arc<ConnectionPermit>,
-    awaits_burst: Arc<AtomicBool>,
+    half_close: Arc<HalfClose>,
+    /// Set when the client has closed its side.
+    end: Option<HiddenEnd>,
     idle_timeout: Duration,
     /// Not empty while the socket accepts no bytes, be it the end of an answer or frames of HTTP/2 itself.
     untaken: Backlog,
@@ -195,7 +198,8 @@ impl<T> Paced<T> {
         Self {
             stream,
             permit: Arc::clone(permit),
-            awaits_burst: Arc::clone(&connection.awaits_burst),
+            half_close: Arc::clone(&connection.half_close),
+            end: None,
             idle_timeout: limits.idle_timeout,
             untaken: Backlog::new(permit),
             heard: Instant::now(),
@@ -210,6 +214,10 @@ impl<T> Paced<T> {
         context: &mut Context<'_>,
         written: Poll<io::Result<R>>,
     ) -> Poll<io::Result<R>> {
+        // The hidden end waits for this.
+        if self.end.is_some() && self.untaken.bytes() > 0 && written.is_ready() {
+            context.waker().wake_by_ref();
+        }
         self.untaken.set(usize::from(written.is_pending()), 0);
         if written.is_pending() && self.untaken.poll_given_up(context).is_ready() {
             return Poll::Ready(Err(late("the client did not read the answer")));
@@ -228,14 +236,21 @@ impl<T: AsyncRead + Unpin> AsyncRead for Paced<T> {
         context: &mut Context<'_>,
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let filled = into.filled().len();
-        let read = Pin::new(&mut self.stream).poll_read(context, into);
+        let this = &mut *self;
+        if let Some(end) = &mut this.end {
+            let is_full = this.untaken.bytes() > 0;
+            return end.poll(context, &this.half_close, is_full).map(Ok);
+        }
+        let space = into.remaining();
+        let read = Pin::new(&mut self.stream)
+            .poll_read(context, into)
+            .map(plain_end);
+        if matches!(read, Poll::Ready(Ok(()))) && space > 0 && into.remaining() == space {
+            self.end = Some(HiddenEnd::default());
+            self.half_close.closed.cancel();
+            return self.poll_read(context, into);
+        }
         if read.is_ready() {
-            // hyper drops a request when its client closes its side. One that has its answer already is finished first.
-            if into.filled().len() == filled && self.awaits_burst.load(Ordering::Relaxed) {
-                context.waker().wake_by_ref();
-                return Poll::Pending;
-            }
             self.heard = Instant::now();
             if !self.permit.mark_busy() {
                 return Poll::Ready(Err(late("a new connection took its place")));

@@ -4,15 +4,21 @@
 //! report the reset and not the answer.
 
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use axum::BoxError;
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
 use hyper::{Request, Version};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
+use tokio_util::sync::WaitForCancellationFutureOwned;
+
+use super::request::HalfClose;
 
 /// How long a client may take for the rest. A client that reads while it sends has the answer much earlier.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -23,30 +29,48 @@ pub(super) struct Received {
     body: Option<Incoming>,
     /// Over HTTP/1.1, hyper itself does what is right.
     is_http_2: bool,
+    half_close: Arc<HalfClose>,
+    /// Made when the body first has to wait for the client. hyper does not learn at once that the client has closed its side.
+    closed: Option<Pin<Box<WaitForCancellationFutureOwned>>>,
 }
 
 impl Received {
     /// The request with such a body.
-    pub(super) fn of(request: Request<Incoming>) -> Request<Self> {
+    pub(super) fn of(request: Request<Incoming>, half_close: &Arc<HalfClose>) -> Request<Self> {
         let is_http_2 = request.version() == Version::HTTP_2;
         request.map(|body| Self {
             body: Some(body),
             is_http_2,
+            half_close: Arc::clone(half_close),
+            closed: None,
         })
     }
 }
 
 impl HttpBody for Received {
     type Data = Bytes;
-    type Error = hyper::Error;
+    type Error = BoxError;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
-        match &mut self.body {
-            Some(body) => Pin::new(body).poll_frame(context),
-            None => Poll::Ready(None),
+    ) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
+        let this = &mut *self;
+        let Some(body) = &mut this.body else {
+            return Poll::Ready(None);
+        };
+        let mut is_closed = false;
+        loop {
+            if let Poll::Ready(frame) = Pin::new(&mut *body).poll_frame(context) {
+                return Poll::Ready(frame.map(|it| it.map_err(BoxError::from)));
+            }
+            if is_closed {
+                return Poll::Ready(Some(Err("the client has closed the connection".into())));
+            }
+            let closed = || Box::pin(this.half_close.closed.clone().cancelled_owned());
+            ready!(this.closed.get_or_insert_with(closed).poll_unpin(context));
+            // The last bytes may have arrived since the body was polled.
+            is_closed = true;
         }
     }
 

@@ -18,6 +18,7 @@ mod cors;
 mod dashboard;
 mod events;
 mod forwarded;
+mod half_close;
 mod health;
 mod identity;
 mod keys;

@@ -1,12 +1,14 @@
 //! What the frontend knows of a request and its answer, and the limits of a request's head.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicUsize;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use futures_util::task::AtomicWaker;
 use hyper::upgrade::OnUpgrade;
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 
 use crate::Caller;
 use crate::admission::{Backlog, ConnectionPermit, RequestPermit};
@@ -38,10 +40,20 @@ pub(super) struct Connection {
     pub(super) peer: TcpClient,
     /// Answers that the client has not read.
     pub(super) unread: Arc<Backlog>,
-    /// Set while an answer waits for its [burst](crate::burst).
-    pub(super) awaits_burst: Arc<AtomicBool>,
+    pub(super) half_close: Arc<HalfClose>,
     /// Set by a request that switches to another protocol.
     pub(super) upgrade: Arc<Mutex<Option<Upgrade>>>,
+}
+
+/// What a connection shares with its requests, for when the client [closes its side](super::half_close).
+#[derive(Default)]
+pub(super) struct HalfClose {
+    /// Cancelled when the client has closed its side.
+    pub(super) closed: CancellationToken,
+    /// The number of answers that the client must still get.
+    pub(super) owed: AtomicUsize,
+    /// Woken when that number falls to zero.
+    pub(super) reader: AtomicWaker,
 }
 
 /// How a connection goes on after HTTP.

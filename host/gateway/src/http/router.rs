@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -133,9 +132,7 @@ impl<S: Service> Router<S> {
                         .or_insert(PRIVATE);
                     if admission.is_small(&response) {
                         if turns == 1 {
-                            connection.awaits_burst.store(true, Ordering::Relaxed);
                             burst::join().await;
-                            connection.awaits_burst.store(false, Ordering::Relaxed);
                         }
                         response
                     } else {

@@ -67,6 +67,7 @@ pub(crate) async fn serve_stream<S: Service>(
         shared: &shared,
         caller: &caller,
         permit: &streams.permit,
+        closed: None,
     };
     match opening {
         Ok(Opening::Watch(id, watch)) => {

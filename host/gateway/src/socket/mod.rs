@@ -64,6 +64,7 @@ pub(crate) async fn serve<S: Service>(
                 shared,
                 caller,
                 permit: &permit,
+                closed: None,
             };
             let barrier = Barrier::default();
             let mut connection =

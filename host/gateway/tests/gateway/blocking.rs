@@ -488,6 +488,29 @@ async fn clients_of_http_and_resp_share_a_queue_and_one_that_is_gone_takes_nothi
 }
 
 #[tokio::test]
+async fn a_client_that_closes_its_side_stops_waiting_but_gets_what_it_has_taken() {
+    paused_clock::start();
+    let post = "POST /v1/call/kv/blpop?arg=jobs&arg=0 HTTP/1.0\r\n";
+    for request in [post, "BLPOP jobs 0"] {
+        let world = World::holding(Duration::ZERO).await;
+        let answer = async |mut client: Client| {
+            let mut answer = String::new();
+            client.0.get_mut().shutdown().await.unwrap();
+            client.0.read_to_string(&mut answer).await.unwrap();
+            answer
+        };
+        let attempt_time = Duration::from_secs(1);
+        let mut clients = world.blocked(&[request; 2], attempt_time).await;
+        let ended = answer(clients.remove(0)).await;
+        assert!(ended.contains("has closed its side"), "{ended}");
+        world.push("jobs element").await;
+        tokio::time::sleep(attempt_time / 2).await;
+        let taken = answer(clients.remove(0)).await;
+        assert!(taken.contains("element"), "{taken}");
+    }
+}
+
+#[tokio::test]
 async fn a_blocked_call_over_http_ends_with_its_token() {
     paused_clock::start();
     let world = World::new().await;

@@ -77,8 +77,6 @@ async fn a_client_that_is_revoked_while_its_answer_waits_still_gets_it() {
     assert_eq!(answer(&mut client).await, "+OK\r\n");
 }
 
-// Elsewhere, the request and its end may arrive together after the first read. hyper then takes the client for gone.
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 #[tokio::test]
 async fn a_client_that_closes_its_side_after_its_request_is_answered() {
     paused_clock::start();

@@ -9,6 +9,7 @@ mod blocking;
 mod bursts;
 mod connections;
 mod credentials;
+mod half_close;
 mod http;
 mod live;
 #[path = "../../../../tests/support/paused_clock.rs"]

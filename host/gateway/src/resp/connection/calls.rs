@@ -75,17 +75,14 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
         };
     }
 
-    /// Nothing is started for a closed connection: it would take an element, and lose it.
     fn begin_blocking(
         &mut self,
         pipeline: Pipeline<'a, S>,
         mut call: ResolvedCall,
         request_permit: RequestPermit,
     ) {
-        if self.socket.is_peer_closed {
-            self.session.ends = true;
-            return;
-        }
+        let closed = self.socket.closed.clone();
+        self.session.ends |= closed.is_cancelled();
         let (connection, version) = (Some(self.session.id), self.session.version);
         let answer = Box::pin(async move {
             let Pipeline {
@@ -109,6 +106,7 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
                 shared,
                 caller,
                 permit,
+                closed: Some(&closed),
             })
             .block(&mut call, block)
             .await

@@ -199,8 +199,9 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
             let read = self.take_in(context, begun, &mut arrived);
             self.frontend.statistics.count_commands(arrived);
             let mut moved = read?;
-            if self.socket.is_peer_closed && self.in_flight.is_blocked() {
-                return Poll::Ready(Err(Ended::Gone));
+            // The blocking command ends by itself. The commands behind it count on its result, so they do not run.
+            if self.in_flight.is_blocked() && self.socket.closed.is_cancelled() {
+                self.session.ends = true;
             }
             if !calls_are_pending {
                 moved |= self.run_commands(context, begun, &in_time, &mut calls_are_pending);

@@ -7,6 +7,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::ReadBuf;
 use tokio::time::{Instant, Sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
 
 use super::decode::{Bounds, Decoder, Malformed, Next};
 use super::encode::{Value, Version, encode};
@@ -14,7 +15,7 @@ use crate::Limits;
 use crate::admission::{Backlog, ConnectionPermit};
 use crate::output::{Broken, Output, linger};
 use crate::seldom::Seldom;
-use crate::tcp_client::Io;
+use crate::tcp_client::{Io, plain_end};
 
 /// Bytes that are read at a time.
 const READ_BYTES: usize = 16 << 10;
@@ -28,8 +29,8 @@ pub(crate) struct Socket<'a, T> {
     output: Output,
     /// The client may send more.
     pub(crate) reading: bool,
-    /// The client has closed the connection, or its side of it.
-    pub(crate) is_peer_closed: bool,
+    /// Cancelled when the client has closed the connection, or its side of it.
+    pub(crate) closed: CancellationToken,
     /// The rest of a large command, or of a transaction.
     rest: Backlog,
     /// Bytes that have arrived since `rest` was updated.
@@ -57,7 +58,7 @@ impl<'a, T: Io> Socket<'a, T> {
             decoder,
             output: Output::new(permit),
             reading: true,
-            is_peer_closed: false,
+            closed: CancellationToken::new(),
             rest: Backlog::new(permit),
             come: 0,
             active,
@@ -125,9 +126,11 @@ impl<'a, T: Io> Socket<'a, T> {
         let mut room = [const { MaybeUninit::uninit() }; READ_BYTES];
         let mut read = ReadBuf::uninit(&mut room);
         let filled = ready!(Pin::new(&mut self.stream).poll_read(context, &mut read));
-        filled.map_err(|_| Broken::Gone)?;
+        plain_end(filled).map_err(|_| Broken::Gone)?;
         self.active = now;
-        self.is_peer_closed = read.filled().is_empty();
+        if read.filled().is_empty() {
+            self.closed.cancel();
+        }
         self.decoder.push(read.filled());
         self.come += read.filled().len();
         Poll::Ready(Ok(read.filled().len()))
