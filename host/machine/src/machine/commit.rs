@@ -123,6 +123,13 @@ impl Machine {
         if writes.is_empty() && parts.iter().all(|part| part.databases.is_none()) {
             return Ok(Ok(()));
         }
+        for part in &*parts {
+            if let Some(new) = &part.databases
+                && let Err(rejection) = self.check_clearing(part.installed, &new.all)?
+            {
+                return Ok(Err(rejection));
+            }
+        }
         for part in &mut *parts {
             self.add_derived_rows(moment, part, &mut writes)?;
         }
@@ -156,6 +163,7 @@ impl Machine {
         for part in parts {
             if let Some(replaced) = &part.replaced {
                 self.restart_migration(moment, replaced)?;
+                self.follow_databases(moment, replaced);
             }
             if let Some(reason) = part.halted.take() {
                 self.fail_migration(moment, part.installed.id, reason)?;

@@ -49,6 +49,8 @@ pub(crate) struct HostState {
     /// Whether the plugin imports `hostd:plugin/typed`.
     pub(super) is_typed: bool,
     pub(crate) layouts: Arc<Layouts>,
+    /// Whether the host writes the plugin's tables. Plugins of earlier SDKs write them as plain keys.
+    pub(crate) has_host_tables: bool,
     pub(crate) settings: Arc<Settings>,
     pub(crate) scratch: Scratch,
     pub(crate) shared: SharedBuffer,

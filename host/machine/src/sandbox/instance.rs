@@ -172,6 +172,8 @@ impl Instance {
             // Not `instantiate`: this error can be a replicated outcome, whose text is fixed.
             let mut store = new_store(engine, &plugin.code, memory_bytes, fuel);
             store.data_mut().layouts = Arc::clone(&plugin.layouts);
+            store.data_mut().has_host_tables =
+                plugin.has_host_tables || plugin.layouts.has_relations();
             store.data_mut().settings = Arc::clone(&plugin.settings);
             let instance = plugin.code.instantiate(&mut store)?;
             Ok(Self {
@@ -633,6 +635,7 @@ fn new_store(
             memory,
             is_typed,
             layouts: Arc::default(),
+            has_host_tables: false,
             settings: Arc::default(),
             scratch: Scratch::default(),
             shared: SharedBuffer::default(),

@@ -171,6 +171,12 @@ impl Layouts {
         self.0.iter().find(|layout| layout.table().name == name)
     }
 
+    /// Whether any table has references or totals.
+    pub fn has_relations(&self) -> bool {
+        let mut orders = self.0.iter().flat_map(|layout| &layout.orders);
+        !self.links().is_empty() || orders.any(|order| order.depth.is_some())
+    }
+
     /// The table and the order of a row or an index entry.
     pub fn of_key(&self, state_key: &[u8]) -> Option<(&Layout, &Order)> {
         self.0.iter().find_map(|layout| {

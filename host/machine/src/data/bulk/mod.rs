@@ -13,7 +13,8 @@ use std::sync::Arc;
 use hostd_protocol::rows::bulk::Kind;
 use hostd_protocol::rows::write::Step;
 use hostd_protocol::{Revision, TimeNs};
-use hostd_store::{Key, Layers, Span, Table, decode, prefix_end};
+use hostd_schema::table_prefix;
+use hostd_store::{Key, Layers, Span, Table, decode, prefix_end, space_prefix};
 use serde::{Deserialize, Serialize};
 
 use super::tables::references::Progress;
@@ -116,6 +117,14 @@ impl KeptRows {
     fn tables_in(&self, space: u32) -> usize {
         let tables = self.entries.values().flat_map(|it| &it.tables);
         tables.filter(|it| it.space == space).count()
+    }
+}
+
+impl KeptTable {
+    /// Whether a staged or replaced table has any row.
+    fn has_rows(&self, layers: &Layers) -> Result<bool, Fault> {
+        let start = [&space_prefix(self.space)[..], &table_prefix(&self.name)].concat();
+        Ok(layers.has_rows(&start, &prefix_end(&start))?)
     }
 }
 

@@ -2,8 +2,7 @@
 
 use hostd_protocol::rows::bulk::{Kept, Kind};
 use hostd_protocol::{TimeNs, database};
-use hostd_schema::{Finding, Layout, Severity, table_prefix};
-use hostd_store::{prefix_end, space_prefix};
+use hostd_schema::{Finding, Layout, Severity};
 
 use super::{Form, KeptTable};
 use crate::Fault;
@@ -94,8 +93,7 @@ impl View {
                     });
                     continue;
                 }
-                let start = [&space_prefix(table.space)[..], &table_prefix(&table.name)].concat();
-                if self.layers.has_rows(&start, &prefix_end(&start))? {
+                if table.has_rows(&self.layers)? {
                     let cost = entry
                         .written
                         .map_or("", |_| " in place of all later writes");

@@ -1,7 +1,27 @@
 //! Why a row is refused. The messages name table and field, but no value outside of a primary key: it may be secret.
 
 use hostd_protocol::{Limits, Rejection, RejectionCode};
-use hostd_schema::{Invalid, Layout, Layouts, Order};
+use hostd_schema::{INDEX_TAG, Invalid, Layout, Layouts, Order, ROW_TAG, SEQUENCE_TAG};
+
+/// Refuses a raw write to a row, an index entry, a total or a sequence. It would bypass references, indexes and totals.
+pub(crate) fn check_plain_key(layouts: &Layouts, key: &[u8]) -> Result<(), Rejection> {
+    let owner = match key.first() {
+        Some(&(ROW_TAG | INDEX_TAG)) => layouts.of_key(key).map(|(table, _)| table),
+        Some(&SEQUENCE_TAG) => layouts
+            .all()
+            .iter()
+            .find(|it| it.table().sequence_key() == key),
+        _ => None,
+    };
+    owner.map_or(Ok(()), |table| {
+        let message = format!(
+            "the plugin wrote a plain key that belongs to the table '{}'; change rows with the table's own methods, and \
+             begin plain keys with a byte from 0x10 on",
+            table.table().name
+        );
+        Err(Rejection::new(RejectionCode::Trapped, message))
+    })
+}
 
 /// Why a key and a value that a plugin has made itself are too large, if they are a row or an index entry.
 pub(crate) fn large_pair(

@@ -41,7 +41,7 @@ pub(super) fn changed(stored: Option<&[u8]>, delta: &Total) -> Option<Value> {
     (!total.is_zero()).then(|| total.encode().into())
 }
 
-/// Only a plugin that writes the host's keys itself can store other bytes. `hostctl verify` finds that.
+/// Other bytes come only from a migration's raw writes, or from before cluster version 15. `hostctl verify` finds them.
 pub(super) fn decode(stored: &[u8]) -> Total {
     Total::decode(stored).unwrap_or_default()
 }

@@ -1,5 +1,6 @@
 //! Applies the steps of an admin's [`BulkChange`], and discards kept rows that have expired or no longer fit their plugin.
 
+mod databases;
 mod journal;
 mod reserve;
 mod swap;

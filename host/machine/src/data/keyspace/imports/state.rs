@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use hostd_protocol::Rejection;
 use hostd_protocol::cause::OverLimit;
-use hostd_protocol::cluster_version::VERSION_TABLES;
-use hostd_schema::Layouts;
+use hostd_protocol::cluster_version::{VERSION_PROTECTED_ROWS, VERSION_TABLES};
+use hostd_schema::{Layouts, ROW_TAG, SEQUENCE_TAG};
 use hostd_store::{Key, Row, Span, Step, Value, data_key, space_prefix};
 use wasmtime::component::{ComponentType, Lift, WasmList};
 
@@ -84,8 +84,15 @@ pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
     interface.func_wrap("delete-range", |mut store, (range,): (Range,)| {
         charge(&mut store, range.bytes())?;
         let layouts = layouts_if_moved(&store);
+        let protected = protected_tables(store.data()).cloned();
         let removed = metered(&mut store, |scope, meter| {
-            delete_range(scope, layouts.as_deref(), range, meter)
+            delete_range(
+                scope,
+                layouts.as_deref(),
+                protected.as_deref(),
+                range,
+                meter,
+            )
         })?;
         Ok((removed,))
     })
@@ -128,6 +135,9 @@ fn write(
         let value = value.map_or(&[][..], |value| value.as_le_slice(&*store));
         return Err(over_limit(store.data(), key.as_le_slice(&*store), value)?.into());
     }
+    if let Some(tables) = protected_tables(store.data()) {
+        refusals::check_plain_key(tables, key.as_le_slice(&*store))?;
+    }
     let row_key = own_key(store, key)?;
     let value: Option<Value> = value.map(|value| value.as_le_slice(&*store).into());
     let scope = &mut store.data_mut().scope;
@@ -147,6 +157,12 @@ fn over_limit(host: &HostState, key: &[u8], value: &[u8]) -> wasmtime::Result<Re
             None => OverLimit::Value.into(),
         },
     )
+}
+
+/// The plugin's tables, if it may change them only through the import `tables`. A migration lays out rows itself.
+fn protected_tables(host: &HostState) -> Option<&Arc<Layouts>> {
+    let task = host.scope.task.as_ref().filter(|_| host.has_host_tables)?;
+    (task.cluster_version >= VERSION_PROTECTED_ROWS && !task.migrating).then_some(&host.layouts)
 }
 
 /// The plugin's tables, if any key of the selected database has moved.
@@ -260,6 +276,7 @@ fn scan(
 fn delete_range(
     scope: &mut Scope,
     layouts: Option<&Layouts>,
+    protected: Option<&Layouts>,
     range: Range,
     meter: &mut Meter,
 ) -> wasmtime::Result<u64> {
@@ -275,6 +292,15 @@ fn delete_range(
         ControlFlow::Continue(())
     })?;
     let removed = keys.len() as u64;
+    // If all rows, index entries and totals go together, they still agree.
+    let empties_tables = *range.start <= [ROW_TAG][..]
+        && (range.end.as_ref()).is_none_or(|end| end.first() > Some(&SEQUENCE_TAG))
+        && (range.limit == 0 || removed < range.limit.into());
+    if let Some(tables) = protected.filter(|_| !empties_tables) {
+        for key in &keys {
+            refusals::check_plain_key(tables, &key[space_prefix(0).len()..])?;
+        }
+    }
     scope.writes.extend(keys.into_iter().map(|key| (key, None)));
     Ok(removed)
 }
