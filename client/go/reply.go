@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"math"
 	"strconv"
 )
 
@@ -23,11 +24,18 @@ func (r Reply) Int() (int64, error) {
 	return value, nil
 }
 
-// Float returns a number, or text that is one.
+// Float returns a number, or text that is one. An integer that a float64 would round is an error.
 func (r Reply) Float() (float64, error) {
 	value, err := strconv.ParseFloat(r.String(), 64)
 	if err != nil {
 		return 0, r.isNot("a number")
+	}
+	if whole, err := r.Int(); err == nil && math.Abs(value) >= 1<<53 {
+		// A float may have been printed with all of its digits, or with the fewest and then zeros.
+		digits := strconv.FormatInt(whole, 10)
+		if digits != strconv.FormatFloat(value, 'f', 0, 64) && digits != strconv.FormatFloat(value, 'f', -1, 64) {
+			return 0, r.isNot("a number that a float64 holds exactly")
+		}
 	}
 	return value, nil
 }

@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hostd_protocol::Reply;
+use hostd_protocol::float::{fits_f32, fits_f64};
 use hostd_schema::calendar::parse_utc;
 use percent_encoding::percent_decode;
 use serde_json::Value as Json;
@@ -233,7 +234,7 @@ scalars! {
     };
     f64: "a number", |input| match input.value {
         Reply::Double(number) => Some(number),
-        Reply::Integer(number) => Some(number as f64),
+        Reply::Integer(number) => fits_f64(&number.to_string()).then_some(number as f64),
         _ => input.parse(),
     };
     String: "text", |input| match input.value {
@@ -270,7 +271,12 @@ impl Decode for u8 {
 
 impl Decode for f32 {
     fn decode(input: Input) -> Result<Self, Mismatch> {
-        f64::decode(input).map(|number| number as f32)
+        match input.value {
+            Reply::Integer(number) if !fits_f32(&number.to_string()) => {
+                Err(Mismatch::is_not("a number that an f32 holds exactly"))
+            }
+            _ => f64::decode(input).map(|number| number as f32),
+        }
     }
 }
 
@@ -370,6 +376,14 @@ mod tests {
         };
         let json = r#"[{"new": 1, "row": "/w==", "status": {"held": "1h30m"}}]"#;
         assert_eq!(from_json(json), Ok(vec![seat]));
+    }
+
+    #[test]
+    fn a_float_takes_no_integer_that_it_would_round() {
+        let input = |json: &str| Input::from_json(json.as_bytes()).unwrap();
+        assert!(f64::decode(input("16777217")).is_ok());
+        assert!(f32::decode(input("16777217")).is_err());
+        assert!(f64::decode(input("9007199254740993")).is_err());
     }
 
     #[test]

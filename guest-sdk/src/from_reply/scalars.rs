@@ -62,6 +62,9 @@ impl FromReply for f64 {
     fn from_reply(reply: Reply) -> Result<Self> {
         let number = match reply {
             Reply::Double(number) => Some(number),
+            Reply::Integer(number) if number as f64 as i128 != i128::from(number) => {
+                return Err(reply.mismatch("a number that an f64 holds exactly"));
+            }
             Reply::Integer(number) => Some(number as f64),
             _ => reply.as_text().and_then(|text| text.parse().ok()),
         };
@@ -71,7 +74,12 @@ impl FromReply for f64 {
 
 impl FromReply for f32 {
     fn from_reply(reply: Reply) -> Result<Self> {
-        f64::from_reply(reply).map(|wide| wide as f32)
+        match reply {
+            Reply::Integer(number) if number as f32 as i128 != i128::from(number) => {
+                Err(reply.mismatch("a number that an f32 holds exactly"))
+            }
+            _ => f64::from_reply(reply).map(|wide| wide as f32),
+        }
     }
 }
 

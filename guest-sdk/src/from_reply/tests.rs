@@ -96,6 +96,13 @@ fn derived_types_are_read_back() {
 }
 
 #[test]
+fn a_float_takes_only_integers_that_it_holds_exactly() {
+    assert!(read::<f64>(1_i64 << 60).is_ok() && read::<f32>(1_i64 << 60).is_ok());
+    assert!(read::<f64>((1_i64 << 53) + 1).is_err() && read::<f64>(i64::MAX).is_err());
+    assert!(read::<f32>((1_i64 << 24) + 1).is_err());
+}
+
+#[test]
 fn replies_of_released_plugins_are_understood() {
     assert_eq!(read::<i64>(b"-12").unwrap(), -12);
     assert_eq!(read::<String>(b"text").unwrap(), "text");

@@ -2,6 +2,25 @@
 
 import { Misfit } from "./misfit";
 
+/** As `JSON.parse`, but an integer that a number would round becomes a string of its digits. */
+export function parse(text: string): unknown {
+  const json: unknown = JSON.parse(text);
+  // Searching the text costs much more fuel than looking at the values.
+  if (!hasLargeNumber(json)) return json;
+  const quoted = (token: string) => (isRounded(token) ? `"${token}"` : token);
+  return JSON.parse(text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g, quoted));
+}
+
+function hasLargeNumber(json: unknown): boolean {
+  if (typeof json === "number") return Math.abs(json) > Number.MAX_SAFE_INTEGER;
+  return typeof json === "object" && json !== null && Object.values(json).some(hasLargeNumber);
+}
+
+/** A large integer stays a number only if that prints as it was written, as the floats of `JSON.stringify` do. */
+function isRounded(token: string): boolean {
+  return /^-?\d{16,}$/.test(token) && String(Number(token)) !== token;
+}
+
 export function stringify(json: unknown): string {
   const text = JSON.stringify(json, exactly) as string | undefined;
   if (text === undefined) throw new Misfit("a value that JSON has", json).within("json");

@@ -45,6 +45,11 @@ test("a truncated body is neither text nor JSON", () => {
   assert.throws(() => response("secret").json(), { code: "bad_response", message: "the body is not JSON" });
 });
 
+test("an integer in a body keeps its digits", () => {
+  const body = String.raw`{"a": [9007199254740993, 100000000000000000000, 1e21, 0.1], "b": "\" 9007199254740993"}`;
+  assert.deepEqual(response(body).json(), { a: ["9007199254740993", 1e20, 1e21, 0.1], b: '" 9007199254740993' });
+});
+
 test("a handler must be listed once, and fit its stored requests", () => {
   const done = handler("done", { context: t.bool, run() {} });
   assert.throws(() => context.endpoint("a").get("", { handler: done, context: true }), /add the handler 'done'/);

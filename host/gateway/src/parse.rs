@@ -2,6 +2,7 @@
 //! command does.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fmt;
 
 use base64::Engine as _;
@@ -44,25 +45,23 @@ pub(crate) struct CallQuery {
 
 impl CallQuery {
     pub(crate) fn parse(query: Option<&str>) -> Result<Self, Malformed> {
-        Self::of(pairs(query), "a call takes arg, read and timeout_ms")
+        Self::of(
+            distinct_pairs(query, |name| name == b"arg")?,
+            "a call takes arg, read and timeout_ms",
+        )
     }
 
     /// Parses the query of a live query, which may also have `args`: named arguments as JSON.
     pub(crate) fn parse_live(query: Option<&str>) -> Result<(Self, Option<Vec<u8>>), Malformed> {
+        let pairs = distinct_pairs(query, |name| name == b"arg")?;
         let (mut named, others): (Vec<_>, Vec<_>) =
-            pairs(query).partition(|(name, _)| name == b"args");
-        if named.len() > 1 {
-            return Err(malformed("the parameter args must be given once"));
-        }
+            pairs.into_iter().partition(|(name, _)| name == b"args");
         let parsed = Self::of(others, "a live query takes arg, args, read and timeout_ms")?;
         Ok((parsed, named.pop().map(|(_, json)| json)))
     }
 
     /// `known` tells which parameters there are.
-    fn of(
-        pairs: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>,
-        known: &str,
-    ) -> Result<Self, Malformed> {
+    fn of(pairs: Vec<Pair>, known: &str) -> Result<Self, Malformed> {
         let mut parsed = Self {
             arguments: Vec::new(),
             consistency: Consistency::Linearizable,
@@ -99,13 +98,33 @@ impl CallQuery {
     }
 }
 
+/// A name and its value.
+type Pair = (Vec<u8>, Vec<u8>);
+
 /// Names and values of a query (URL Standard, section 5.1), as bytes: a value need not be text.
-pub(crate) fn pairs(query: Option<&str>) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+pub(crate) fn pairs(query: Option<&str>) -> impl Iterator<Item = Pair> {
     let pairs = query.unwrap_or_default().split('&');
     pairs.filter(|pair| !pair.is_empty()).map(|pair| {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         (form_decoded(name), form_decoded(value))
     })
+}
+
+/// As [`pairs`], but refuses a name that comes twice, unless it `may_repeat`.
+pub(crate) fn distinct_pairs(
+    query: Option<&str>,
+    may_repeat: impl Fn(&[u8]) -> bool,
+) -> Result<Vec<Pair>, Malformed> {
+    let (all, mut seen) = (pairs(query).collect::<Vec<_>>(), BTreeSet::new());
+    for (name, _) in all.iter().filter(|(name, _)| !may_repeat(name)) {
+        if !seen.insert(name) {
+            let name = show_bytes(&name[..name.len().min(SHOWN_BYTES_MAX)]);
+            return Err(malformed(format!(
+                "the parameter {name} must be given once"
+            )));
+        }
+    }
+    Ok(all)
 }
 
 fn form_decoded(text: &str) -> Vec<u8> {
@@ -393,6 +412,8 @@ mod tests {
             "timeout_ms=-1",
             "timeout_ms=x",
             "args=1",
+            "read=stale&read=linearizable",
+            "timeout_ms=1&timeout%5Fms=1",
             "=",
             "%ff",
         ] {

@@ -51,8 +51,8 @@ impl KeySet {
         if text.contains("-----BEGIN") && !text.trim_start().starts_with('{') {
             return Err(format!("it is in PEM, and {EXPECTED}"));
         }
-        let document: Value = serde_json::from_str(text)
-            .map_err(|error| format!("it is not JSON (line {}); {EXPECTED}", error.line()))?;
+        let document: Value = hostd_protocol::json::parse(text.as_bytes())
+            .map_err(|error| format!("it is not JSON ({error}); {EXPECTED}"))?;
         let listed = match &document["keys"] {
             Value::Array(keys) => keys.as_slice(),
             _ if document["kty"].is_string() => std::slice::from_ref(&document),

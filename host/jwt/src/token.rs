@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hostd_protocol::policy::{IDENTITY_BYTES_MAX, check_new_identity};
 use hostd_protocol::principal::{split_subject, subject_at};
-use jsonwebtoken::dangerous::insecure_decode_claims;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{AlgorithmFamily, Validation, decode, decode_header};
 use serde_json::Value;
@@ -133,7 +134,13 @@ impl<'a> Token<'a> {
         if header.alg.family() == AlgorithmFamily::Hmac {
             return Err(TokenError::Malformed);
         }
-        let claims: Value = insecure_decode_claims(text).map_err(|_| TokenError::Malformed)?;
+        // The library would take the last value of a repeated name (RFC 7519, section 4).
+        let mut parts = text
+            .split('.')
+            .map(|part| hostd_protocol::json::parse(&URL_SAFE_NO_PAD.decode(part).ok()?).ok());
+        let (Some(Some(_header)), Some(Some(claims))) = (parts.next(), parts.next()) else {
+            return Err(TokenError::Malformed);
+        };
         let issuer = claims["iss"].as_str().map(str::to_owned);
         Ok(Self {
             text,

@@ -194,6 +194,26 @@ async fn a_token_with_a_wrong_claim_is_refused_with_the_reason() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_token_that_repeats_a_claim_is_refused() {
+    let key = Key::new("1");
+    let verifier = Provider::with(&[&key]).verifier(KeySource::Discovery).await;
+    let token = |more: &str| {
+        let expires = now() + 3600;
+        let claims = format!(
+            r#"{{"iss":"{ISSUER}","aud":"shop","sub":"ann","exp":{expires},"role":"guest"{more}}}"#
+        );
+        let message = [r#"{"alg":"ES256","kid":"1"}"#, &claims]
+            .map(|it| BASE64.encode(it))
+            .join(".");
+        let signature = key.1.sign(&SystemRandom::new(), message.as_bytes());
+        format!("{message}.{}", BASE64.encode(signature.unwrap()))
+    };
+    assert!(verifier.verify(&token("")).is_ok());
+    let refused = verifier.verify(&token(r#","role":"admin""#));
+    assert_eq!(refused, Err(TokenError::Malformed));
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_the_issuers_signature_counts() {
     let key = Key::new("1");
     let verifier = Provider::with(&[&key]).verifier(KeySource::Discovery).await;

@@ -108,7 +108,7 @@ pub(crate) struct Token {
 impl Token {
     /// Reads a response of the token service (section 5.1).
     fn parse(response: &HttpResponse, now: Instant) -> Result<Self, String> {
-        let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        let body: Value = hostd_protocol::json::parse(&response.body).unwrap_or_default();
         let is_valid =
             |it: &&str| !it.is_empty() && it.bytes().all(|byte| matches!(byte, b' '..=b'~'));
         let value = body["access_token"].as_str().filter(is_valid);

@@ -127,8 +127,8 @@ pub const VERSION_TABLE_SPACES: u32 = 14;
 /// Plugins can import `indexes`: their indexes can be partial, and can ignore case.
 pub const VERSION_PARTIAL_INDEXES: u32 = 15;
 
-/// An argument is refused if its type would round it, or if its JSON repeats a name.
+/// An argument or a setting is refused if a float would round a whole number in it, or if it repeats a name or a map's key.
 pub const VERSION_EXACT_ARGUMENTS: u32 = 15;
 
-/// Raw writes cannot change the rows that the host manages, and clearing a database leaves kept rows.
+/// Raw writes cannot change the tables that the host manages, and clearing or swapping databases deletes no kept rows.
 pub const VERSION_PROTECTED_ROWS: u32 = 15;

@@ -3,6 +3,7 @@
 mod backup;
 mod operations;
 mod past;
+mod strict;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -14,6 +15,7 @@ pub use self::operations::{
     of_request, of_setting, of_timer,
 };
 pub use self::past::{of_history, of_logged_command, of_reach, of_row_change};
+pub use self::strict::{JsonError, parse};
 use crate::{
     Access, Argument, ArgumentKind, ArgumentType, Change, ChangeEvent, CommandDescription,
     PluginInfo, PresentKey, Reply, Revision,

@@ -21,6 +21,7 @@ mod encoded;
 pub mod enroll;
 pub mod entry;
 pub mod error;
+pub mod float;
 pub mod history;
 pub mod invariants;
 pub mod json;

@@ -1,5 +1,8 @@
 //! Checks the arguments of a call against their types, before the guest gets them.
 
+use hostd_protocol::cluster_version::{
+    VERSION_EXACT_ARGUMENTS, VERSION_FIELD_SPELLINGS, VERSION_TIMESTAMPS,
+};
 use hostd_protocol::{CommandDescription, Rejection, RejectionCode};
 use serde_bytes::ByteBuf;
 
@@ -9,6 +12,15 @@ use crate::{Argument, Command, Dates, Invalid, Kind, Schema, Type, scalar};
 
 /// Stands in the place of an optional positional argument that is not given, so that a later one can be.
 pub const ABSENT: &[u8] = b"\xffhostd:absent\xff";
+
+/// How arguments are checked. The fields are those of [`Codec`].
+#[derive(Clone, Copy)]
+struct Rules {
+    exact_at: Option<u64>,
+    /// What a signed route does with unknown fields.
+    if_signed: UnknownFields,
+    is_strict: bool,
+}
 
 impl Schema {
     /// Checks the arguments of a call whose arity is right. Returns new arguments if the guest gets one of them in
@@ -50,6 +62,44 @@ impl Schema {
         dates: Dates,
         rules: (Option<u64>, UnknownFields),
     ) -> Result<Option<Vec<ByteBuf>>, Rejection> {
+        let rules = Rules {
+            exact_at: rules.0,
+            if_signed: rules.1,
+            is_strict: true,
+        };
+        self.check_all(command, description, arguments, dates, rules)
+    }
+
+    /// As [`Schema::check_arguments`], for a call at the time `now` in a cluster with this version.
+    pub fn check_call(
+        &self,
+        command: &Command,
+        description: &CommandDescription,
+        arguments: &[ByteBuf],
+        (now, dates): (u64, Dates),
+        cluster_version: u32,
+    ) -> Result<Option<Vec<ByteBuf>>, Rejection> {
+        let rules = Rules {
+            // A read stores nothing, and callers give bounds such as `-100y` to get everything.
+            exact_at: (cluster_version >= VERSION_TIMESTAMPS && command.writes).then_some(now),
+            if_signed: if cluster_version >= VERSION_FIELD_SPELLINGS {
+                UnknownFields::MatchOrSkip
+            } else {
+                UnknownFields::Skip
+            },
+            is_strict: cluster_version >= VERSION_EXACT_ARGUMENTS,
+        };
+        self.check_all(command, description, arguments, dates, rules)
+    }
+
+    fn check_all(
+        &self,
+        command: &Command,
+        description: &CommandDescription,
+        arguments: &[ByteBuf],
+        dates: Dates,
+        rules: Rules,
+    ) -> Result<Option<Vec<ByteBuf>>, Rejection> {
         let declared = &command.arguments;
         if declared.iter().all(|argument| argument.unchecked) {
             return Ok(None);
@@ -84,14 +134,14 @@ impl Schema {
         places: impl Iterator<Item = Option<&'a Argument>>,
         arguments: &[ByteBuf],
         dates: Dates,
-        (exact_at, if_signed): (Option<u64>, UnknownFields),
+        rules: Rules,
     ) -> Result<Option<Vec<ByteBuf>>, Invalid> {
         // All arguments share one limit on steps.
         let mut codec = Codec::new(self, dates);
-        codec.exact_at = exact_at;
+        (codec.exact_at, codec.is_strict) = (rules.exact_at, rules.is_strict);
         // The sender of a webhook has many more fields than a handler needs, and adds new ones at any time.
         if command.signature().is_some() {
-            codec.unknown_fields = if_signed;
+            codec.unknown_fields = rules.if_signed;
         }
         let mut rewritten = None;
         for (position, (place, bytes)) in places.zip(arguments).enumerate() {
@@ -117,12 +167,15 @@ impl<'a> Codec<'a> {
         if !self.schema.is_compound(ty) {
             let rewritten = scalar::check_argument(ty, bytes)?;
             self.check_exact(ty, bytes)?;
+            if self.is_strict {
+                scalar::check_digits(ty, bytes)?;
+            }
             return Ok(rewritten);
         }
         // A variant without a value is its plain name, also once the enum has got variants with values.
         let json = match (ty, scalar::parse(ty, bytes, self.dates)) {
             (Type::Enum(_), Ok(Scalar::Variant(name))) => name.into(),
-            _ => serde_json::from_slice(bytes).map_err(|_| Invalid::must_be("valid JSON"))?,
+            _ => self.parse(bytes)?,
         };
         let mut encoded = Vec::new();
         self.encode(ty, &json, 0, &mut encoded)?;

@@ -3,10 +3,11 @@
 use std::io::{Cursor, Write as _};
 use std::sync::Arc;
 
+use hostd_protocol::json::{self, JsonError};
 use serde_json::Value;
 
 use crate::decode::float_json;
-use crate::encode::NAN;
+use crate::encode::{NAN, repeated_name};
 use crate::scalar::{self, Scalar, mismatch};
 use crate::value::{self, Codec, Tag, malformed, push_child};
 use crate::{Cell, Dates, Field, Invalid, Schema, Table, Type, calendar, decimal, key};
@@ -208,8 +209,9 @@ impl Column {
                 }
                 Type::Bytes | Type::FixedBytes(_) => return self.encode(&text.into(), out),
                 _ if self.is_json() => {
-                    let json = match serde_json::from_str(text) {
+                    let json = match json::parse(text.as_bytes()) {
                         Ok(json) => json,
+                        Err(JsonError::RepeatedName { .. }) => return Err(repeated_name()),
                         Err(_) if matches!(ty, Type::Enum(_)) => text.into(),
                         Err(_) => return Err(Invalid::new(Invalid::NOT_JSON)),
                     };
@@ -217,6 +219,7 @@ impl Column {
                 }
                 _ => scalar::parse(ty, text.as_bytes(), self.dates)?,
             };
+            scalar::check_digits(ty, text.as_bytes())?;
             scalar.encode(out);
             Ok(())
         })

@@ -1,12 +1,16 @@
 //! From typed JSON to the value encoding.
 
+use std::collections::BTreeSet;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use hostd_protocol::float::F32_INTEGER_MAX;
+use hostd_protocol::json::{self, JsonError};
 use serde_json::{Map, Value};
 
 use crate::route::is_same_name;
 use crate::scalar::{self, Scalar, mismatch};
-use crate::value::{Codec, UnknownFields, push_child, tag};
+use crate::value::{Codec, UnknownFields, push_child, tag, take_child};
 use crate::{Dates, Field, Invalid, Schema, Type, Variant, decimal, time};
 
 /// Rust does not promise the bits of its own NaN, and all replicas must write the same ones.
@@ -21,7 +25,25 @@ impl Schema {
     }
 }
 
+/// It has no position, because that would come from a library.
+pub(crate) fn repeated_name() -> Invalid {
+    Invalid::new("has an object that repeats a name; give each name once")
+}
+
 impl<'a> Codec<'a> {
+    /// Parses JSON that a caller has given.
+    pub(crate) fn parse(&self, text: &[u8]) -> Result<Value, Invalid> {
+        let parsed = if self.is_strict {
+            json::parse(text)
+        } else {
+            serde_json::from_slice(text).map_err(JsonError::Malformed)
+        };
+        parsed.map_err(|error| match error {
+            JsonError::Malformed(_) => Invalid::must_be("valid JSON"),
+            JsonError::RepeatedName { .. } => repeated_name(),
+        })
+    }
+
     pub(crate) fn encode(
         &mut self,
         ty: &'a Type,
@@ -64,6 +86,9 @@ impl<'a> Codec<'a> {
                 Ok(())
             }
             (ty, _) => {
+                if self.is_strict {
+                    check_float(ty, json)?;
+                }
                 scalar_of(ty, json, self.dates)?.encode(out);
                 self.check_exact(ty, json.as_str().unwrap_or_default().as_bytes())
             }
@@ -92,7 +117,7 @@ impl<'a> Codec<'a> {
         depth: usize,
         out: &mut Vec<u8>,
     ) -> Result<(), Invalid> {
-        let is_object = self.schema.is_object_key(key_type);
+        let (is_object, start) = (self.schema.is_object_key(key_type), out.len());
         let mut push = |index: usize, key: &Value, value: &Value| {
             for (part, ty, json) in [("key", key_type, key), ("value", value_type, value)] {
                 push_child(out, |out| self.encode(ty, json, depth + 1, out))
@@ -113,7 +138,12 @@ impl<'a> Codec<'a> {
             }
             _ if is_object => Err(Invalid::must_be("an object")),
             _ => Err(Invalid::must_be("an array of pairs")),
+        }?;
+        // The names of an object differ, and each key has only one spelling as a name.
+        if self.is_strict && json.is_array() {
+            check_distinct_keys(&out[start..])?;
         }
+        Ok(())
     }
 
     fn encode_record(
@@ -153,6 +183,34 @@ impl<'a> Codec<'a> {
             }
         }
         Ok(())
+    }
+}
+
+/// Refuses an encoded map that has a key twice. Different JSON can be the same key, as `1` and `"1"` are.
+fn check_distinct_keys(mut map: &[u8]) -> Result<(), Invalid> {
+    let mut keys = BTreeSet::new();
+    while !map.is_empty() {
+        if !keys.insert(take_child(&mut map)?) {
+            let error = Invalid::new("is that of an earlier pair; give each key once");
+            return Err(error.within("key").at(keys.len()));
+        }
+        take_child(&mut map)?;
+    }
+    Ok(())
+}
+
+/// As [`scalar::check_digits`]. A string is checked too, because [`json::parse`] makes one of a number that no float holds.
+fn check_float(ty: &Type, json: &Value) -> Result<(), Invalid> {
+    match (ty, json) {
+        (Type::F32 | Type::F64, Value::String(text)) => scalar::check_digits(ty, text.as_bytes()),
+        (Type::F32 | Type::F64, Value::Number(number))
+            if number
+                .as_f64()
+                .is_some_and(|it| it.abs() >= F32_INTEGER_MAX) =>
+        {
+            scalar::check_digits(ty, number.to_string().as_bytes())
+        }
+        _ => Ok(()),
     }
 }
 

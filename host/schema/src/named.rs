@@ -34,8 +34,15 @@ impl Schema {
         command: &Command,
         named: &Map<String, Value>,
     ) -> Result<Vec<ByteBuf>, Invalid> {
-        let named = named.iter().map(|(name, json)| (name.as_str(), json));
-        self.in_order(command, named, &|argument, json| self.word(argument, json))
+        let given = named.iter().map(|(name, json)| (name.as_str(), json));
+        let words = self.in_order(command, given, &|argument, json| self.word(argument, json))?;
+        // Two spellings of one name have passed if one of them is null.
+        let spellings = |name| named.keys().filter(|it| is_same_name(it, name)).count();
+        let mut nulls = named.iter().filter(|(_, json)| json.is_null());
+        match nulls.find(|(name, _)| spellings(name.as_str()) > 1) {
+            Some((name, _)) => Err(Invalid::new("is given twice").within(&name.replace('-', "_"))),
+            None => Ok(words),
+        }
     }
 
     /// Puts values that are given by name in the order of the command's arguments, with their keywords.

@@ -1,6 +1,8 @@
 //! Scalars as text: in arguments, in strings of JSON and in keys. The syntax of numbers and the texts of errors are those
 //! of `guest-sdk/src/arguments.rs`.
 
+use hostd_protocol::float::{fits_f32, fits_f64};
+
 use crate::value::{Codec, is_ascii, not_a_value, push_integer, tag};
 use crate::{Dates, Invalid, Type, Variant, calendar, decimal, time, uuid};
 
@@ -167,6 +169,19 @@ pub(crate) fn fit_float(ty: &Type, number: f64) -> Result<f64, Invalid> {
     (rounded.is_finite() == number.is_finite())
         .then_some(rounded)
         .ok_or_else(|| Invalid::must_be("a number in range"))
+}
+
+/// Refuses a whole number whose digits a float of this type would change. Everything else passes.
+pub(crate) fn check_digits(ty: &Type, bytes: &[u8]) -> Result<(), Invalid> {
+    let text = || str::from_utf8(bytes).unwrap_or_default();
+    let (name, digits) = match ty {
+        Type::F32 if !fits_f32(text()) => ("f32", 6),
+        Type::F64 if !fits_f64(text()) => ("f64", 15),
+        _ => return Ok(()),
+    };
+    Err(Invalid::new(format!(
+        "is a whole number that an {name} cannot hold exactly; round it to {digits} significant digits, or use an integer or a decimal type"
+    )))
 }
 
 /// Reads a date, or nanoseconds since the Unix epoch.

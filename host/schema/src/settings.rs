@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::VERSION_EXACT_ARGUMENTS;
 use hostd_protocol::settings::SettingValue;
 use serde::Deserialize;
 use serde_json::Value;
@@ -116,15 +117,21 @@ impl Settings {
 
 impl Setting {
     /// Checks an operator's value, and returns its value encoding. The default has none to store.
-    pub fn encode(&self, value: &SettingValue) -> Result<Option<Vec<u8>>, Invalid> {
+    pub fn encode(
+        &self,
+        value: &SettingValue,
+        cluster_version: u32,
+    ) -> Result<Option<Vec<u8>>, Invalid> {
+        let mut codec = Codec::new(&self.ty.named, Dates::default());
+        codec.is_strict = cluster_version >= VERSION_EXACT_ARGUMENTS;
         let json = match value {
             SettingValue::Default => return Ok(None),
-            SettingValue::Text(text) => self.ty.json_of_text(text),
-            SettingValue::Json(text) => parse_json(text),
+            SettingValue::Text(text) => self.ty.json_of_text(text, &codec),
+            SettingValue::Json(text) => codec.parse(text.as_bytes()),
         };
         let encoded = json.and_then(|json| {
-            let SettingType { root, named } = &self.ty;
-            let bytes = named.encode_json(root, &json, Dates::default())?;
+            let mut bytes = Vec::new();
+            codec.encode(&self.ty.root, &json, 0, &mut bytes)?;
             if bytes.len() > VALUE_BYTES_MAX {
                 return Err(Invalid::new("is larger than 64 KiB"));
             }
@@ -213,22 +220,18 @@ impl SettingType {
     }
 
     /// What people type is typed JSON without the quotes around a string.
-    fn json_of_text(&self, text: &str) -> Result<Value, Invalid> {
+    fn json_of_text(&self, text: &str, codec: &Codec<'_>) -> Result<Value, Invalid> {
         let (ty, is_optional) = self.named.without_option(&self.root);
         match ty {
             _ if is_optional && text == "null" => Ok(Value::Null),
             Type::Unit | Type::Bool | Type::F32 | Type::F64 => {
-                Ok(parse_json(text).unwrap_or_else(|_| text.into()))
+                Ok(codec.parse(text.as_bytes()).unwrap_or_else(|_| text.into()))
             }
             Type::Enum(_) if !text.starts_with('{') => Ok(text.into()),
-            _ if self.named.is_compound(ty) => parse_json(text),
+            _ if self.named.is_compound(ty) => codec.parse(text.as_bytes()),
             _ => Ok(text.into()),
         }
     }
-}
-
-fn parse_json(text: &str) -> Result<Value, Invalid> {
-    serde_json::from_str(text).map_err(|_| Invalid::must_be("valid JSON"))
 }
 
 #[cfg(test)]
@@ -252,7 +255,7 @@ mod tests {
     }
 
     fn encoded(setting: &Setting, text: &str) -> Result<Vec<u8>, String> {
-        let bytes = setting.encode(&SettingValue::Text(text.into()));
+        let bytes = setting.encode(&SettingValue::Text(text.into()), VERSION_EXACT_ARGUMENTS);
         bytes.map(Option::unwrap).map_err(|it| it.to_string())
     }
 

@@ -72,6 +72,8 @@ pub(crate) struct Codec<'a> {
     /// As in [`Schema::check_arguments_at`].
     pub(crate) exact_at: Option<u64>,
     pub(crate) unknown_fields: UnknownFields,
+    /// Whether it refuses repeated names and keys, and whole numbers that a float would round. Not before cluster version 15.
+    pub(crate) is_strict: bool,
     pub(crate) steps_left: usize,
     /// How many bytes of JSON may still go into absent fields. Then they are left out, which means the same.
     pub(crate) absent_bytes_left: usize,
@@ -88,6 +90,7 @@ impl<'a> Codec<'a> {
             dates,
             exact_at: None,
             unknown_fields: UnknownFields::Refuse,
+            is_strict: true,
             steps_left: STEPS_MAX,
             absent_bytes_left: 0,
             has_json_numbers: false,

@@ -1,5 +1,6 @@
 // How a request of the outbox has ended.
 
+import { parse } from "../json";
 import { native } from "../native";
 import { Rejection } from "../rejection";
 
@@ -54,11 +55,14 @@ export class HttpResponse {
     return native.toText(hasByteOrderMark ? this.body.subarray(3) : this.body).toWellFormed();
   }
 
-  /** The parsed body. Throws the rejection `bad_response` if it is truncated or not JSON. */
+  /**
+   * The parsed body, in which an integer that a number would round is a string. Throws the rejection `bad_response` if the
+   * body is truncated or not JSON.
+   */
   json(): unknown {
     const text = this.text();
     try {
-      return JSON.parse(text);
+      return parse(text);
     } catch (error) {
       // The engine's message can quote the body, which can be private.
       throw error instanceof SyntaxError ? new Rejection("bad_response", "the body is not JSON") : error;

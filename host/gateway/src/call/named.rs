@@ -169,8 +169,13 @@ pub(crate) fn parse(
     if !take(body.len() + values * VALUE_BYTES + objects * OBJECT_BYTES) {
         return Err(Refused::overloaded());
     }
-    serde_json::from_slice(body)
-        .map_err(|error| Refused::invalid(format!("the body is not valid JSON: {error}")))
+    match hostd_protocol::json::parse(body) {
+        Ok(Value::Object(named)) => Ok(named),
+        Ok(_) => Err(Refused::invalid("the body must be a JSON object")),
+        Err(error) => Err(Refused::invalid(format!(
+            "the body is not valid JSON: {error}"
+        ))),
+    }
 }
 
 /// Upper bounds of the nested values and of the objects in a JSON text.

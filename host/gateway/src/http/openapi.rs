@@ -42,7 +42,8 @@ pub(super) async fn document<S: Service>(
     request: Request,
 ) -> Result<Response, Refused> {
     // Other parameters are ignored: tools add some to get past caches.
-    let plugin = parse::pairs(request.uri().query()).find(|(name, _)| name == b"plugin");
+    let pairs = parse::distinct_pairs(request.uri().query(), |name| name != b"plugin")?;
+    let plugin = pairs.into_iter().find(|(name, _)| name == b"plugin");
     let mut document = match plugin {
         Some((_, name)) => of_plugin(schemas::one(&client, &word(&name)).await?),
         None => with(of_host::<S>(), &schemas::all(&client).await?),

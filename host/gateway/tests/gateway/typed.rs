@@ -206,6 +206,44 @@ async fn an_error_names_the_field_and_nothing_is_called() {
 }
 
 #[tokio::test]
+async fn a_repeated_name_or_parameter_is_refused() {
+    let node = Node::start().await;
+    for (target, body, words) in [
+        (
+            "call/shop/add",
+            r#"{"item": "a", "how_many": 1, "item": "b"}"#,
+            "repeats a name",
+        ),
+        (
+            "call/shop/add",
+            r#"{"item": "a", "how_many": 1, "how-many": null}"#,
+            "given twice",
+        ),
+        (
+            "call/shop/count?timeout_ms=1&timeout_ms=2",
+            "{}",
+            "given once",
+        ),
+        (
+            "settings/shop",
+            r#"{"set": {"fee": 1, "fee": 2}}"#,
+            "repeats a name",
+        ),
+        (
+            "data/shop/t/insert",
+            r#"{"row": {"id": 1, "id": 2}}"#,
+            "repeats a name",
+        ),
+    ] {
+        let (status, error) = node.ask(&format!("POST /v1/{target}"), JSON, body).await;
+        assert!(status == 400 && error.contains(words), "{target}: {error}");
+    }
+    let (_, error) = node.ask("GET /v1/timers?limit=1&limit=2", "", "").await;
+    assert!(error.contains("given once"), "{error}");
+    assert!(node.last_call().is_none());
+}
+
+#[tokio::test]
 async fn a_node_that_lags_catches_up_before_it_refuses() {
     let node = Node::start().await;
     for (command, body) in [

@@ -7,15 +7,13 @@ use std::sync::Arc;
 
 use hashbrown::DefaultHashBuilder;
 use hostd_protocol::cause::RejectionCause;
-use hostd_protocol::cluster_version::{
-    VERSION_FIELD_SPELLINGS, VERSION_SCHEMA, VERSION_TIMESTAMPS, VERSION_UNHANDLED_TIMERS,
-};
+use hostd_protocol::cluster_version::{VERSION_SCHEMA, VERSION_UNHANDLED_TIMERS};
 use hostd_protocol::database;
 use hostd_protocol::{
     CommandDescription, FailedMigration, Limits, PluginDescription, Rejection, RejectionCode,
     TimeNs,
 };
-use hostd_schema::{CommandSpec, Dates, ResolvedCommand, Schema, UnknownFields};
+use hostd_schema::{CommandSpec, Dates, ResolvedCommand, Schema};
 use hostd_store::{
     Key, KeyHashes, Layers, Table, Value, decode_first, decode_with, encode, encode_with,
     prefix_end, space_prefix,
@@ -139,25 +137,12 @@ impl Target {
     pub(crate) fn typed_arguments(
         &self,
         arguments: &[ByteBuf],
-        (now, dates): (u64, Dates),
+        clock: (u64, Dates),
         cluster_version: u32,
     ) -> Result<Option<Vec<ByteBuf>>, Rejection> {
         let schema = self.installed.plugin.schema();
-        // A read stores nothing, and callers give bounds such as `-100y` to get everything.
-        let exact_at =
-            (cluster_version >= VERSION_TIMESTAMPS && self.spec.declared().writes).then_some(now);
-        let if_signed = if cluster_version >= VERSION_FIELD_SPELLINGS {
-            UnknownFields::MatchOrSkip
-        } else {
-            UnknownFields::Skip
-        };
-        schema.check_arguments_by(
-            self.spec.declared(),
-            self.description(),
-            arguments,
-            dates,
-            (exact_at, if_signed),
-        )
+        let (command, description) = (self.spec.declared(), self.description());
+        schema.check_call(command, description, arguments, clock, cluster_version)
     }
 }
 

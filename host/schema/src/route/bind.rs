@@ -310,6 +310,7 @@ fn parameters(
 
 /// The typed JSON of an item of a list.
 fn item_json(ty: &Type, bytes: &[u8]) -> Result<Value, Invalid> {
+    scalar::check_digits(ty, bytes)?;
     Ok(match scalar::parse(ty, bytes, Dates::default())? {
         Scalar::Bool(value) => value.into(),
         Scalar::Float(number) => float_json(ty, number),

@@ -7,7 +7,7 @@ use hostd_client::{ARGUMENTS_BYTES_MAX, Client};
 use hostd_protocol::json::of_row_change;
 use hostd_protocol::past::{ChangeKind, RowChange};
 use hostd_protocol::{Consistency, Revision, text};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::args::{Format, Global};
 use crate::connect;
@@ -179,13 +179,11 @@ fn read_words(
 }
 
 fn json_fields(json: &str) -> Result<Vec<(String, Input)>, Exit> {
-    let row: Map<String, Value> = serde_json::from_str(json).map_err(|error| {
-        Exit::invalid(format!(
-            "the row is not one JSON object: see line {}, column {}",
-            error.line(),
-            error.column()
-        ))
-    })?;
+    let row = hostd_protocol::json::parse(json.as_bytes())
+        .map_err(|error| Exit::invalid(format!("the row is not one JSON object: {error}")))?;
+    let Value::Object(row) = row else {
+        return Err(Exit::invalid("the row is not one JSON object"));
+    };
     Ok(row
         .into_iter()
         .map(|(name, value)| (name, Input::Json(value.to_string())))

@@ -24,6 +24,7 @@ fn run(bytes: &[u8]) {
     let mut halves = bytes.splitn(2, |byte| *byte == b'\n');
     let document = String::from_utf8_lossy(halves.next().unwrap_or_default());
     let data = halves.next().unwrap_or_default();
+    check_json(data);
     let description = description();
     let Ok(schema) = Schema::new(&description, Some(&document)) else {
         return;
@@ -56,6 +57,16 @@ fn run(bytes: &[u8]) {
     for table in &schema.tables {
         check_table(&schema, table, data);
     }
+}
+
+/// The strict reader accepts no more than the library, and reads back what it has read.
+fn check_json(data: &[u8]) {
+    let Ok(json) = hostd_protocol::json::parse(data) else {
+        return;
+    };
+    serde_json::from_slice::<serde::de::IgnoredAny>(data).expect("it is JSON");
+    let again = hostd_protocol::json::parse(json.to_string().as_bytes());
+    assert_eq!(again.expect("it has no repeated name"), json);
 }
 
 fn check_value(schema: &Schema, ty: &Type, json: &Value) {

@@ -53,9 +53,12 @@ function boolInput({ initial, optional }) {
   return { element: control, control, read: () => (control.value ? control.value === "true" : undefined) };
 }
 
+/** Whether a number would have other digits than this integer. @type {(text: string) => boolean} */
+const isRounded = (text) => /^-?\d+$/.test(text) && String(Number(text)) !== text && BigInt(Number(text)) !== BigInt(text);
+
 /** Integers of 64 bits and decimals stay strings. @type {(kind: string, text: string) => number | string} */
 function number(kind, text) {
-  const fits = kind.startsWith("f") ? /^[-+.\deE]+$/.test(text) && Number.isFinite(Number(text))
+  const fits = kind.startsWith("f") ? /^[-+.\deE]+$/.test(text) && Number.isFinite(Number(text)) && !isRounded(text)
     : /^[ui](8|16|32)$/.test(kind) && /^-?\d{1,15}$/.test(text);
   return fits ? Number(text) : text;
 }

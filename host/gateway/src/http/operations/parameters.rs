@@ -20,10 +20,15 @@ pub(super) fn name(request: &Request, position: usize) -> Result<String, Refused
 pub(super) struct Parameters(Vec<(&'static str, String)>);
 
 impl Parameters {
-    /// Refuses a parameter that is not `known`.
+    /// Refuses a parameter that is not `known`, or that has a single value and comes twice.
     pub(super) fn of(request: &Request, known: &[Parameter]) -> Result<Self, Refused> {
+        let may_repeat = |name: &[u8]| {
+            (known.iter())
+                .any(|it| matches!(it, Parameter::Repeated(own, _) if own.as_bytes() == name))
+        };
+        let pairs = parse::distinct_pairs(request.uri().query(), may_repeat)?;
         let known: Vec<_> = known.iter().map(Parameter::name).collect();
-        let parameters = parse::pairs(request.uri().query()).map(|(name, value)| {
+        let parameters = pairs.into_iter().map(|(name, value)| {
             let Some(name) = known.iter().find(|known| known.as_bytes() == name) else {
                 return Err(Refused::invalid(format!(
                     "unknown parameter '{}'; this route takes {}",
@@ -44,7 +49,7 @@ impl Parameters {
     }
 
     pub(super) fn text(&self, name: &str) -> Option<String> {
-        self.all(name).last()
+        self.all(name).next()
     }
 
     pub(super) fn flag(&self, name: &str) -> Result<bool, Refused> {

@@ -1,7 +1,5 @@
 //! `/v1/settings/{plugin}`: lists, sets and resets the settings of a plugin.
 
-use std::collections::BTreeMap;
-
 use axum::extract::Request;
 use axum::response::Response;
 use hostd_protocol::json::of_setting;
@@ -9,11 +7,11 @@ use hostd_protocol::settings::{CHANGE_BYTES_MAX, SettingValue, SettingsChange};
 use hostd_protocol::{Request as NodeRequest, Response as NodeResponse};
 use humantime::format_rfc3339_seconds;
 use serde::Deserialize;
-use serde_json::json;
-use serde_json::value::RawValue;
+use serde_json::{Map, Value, json};
 
 use super::parameters::name;
 use crate::Service;
+use crate::call::named;
 use crate::http::answer;
 use crate::http::client::HttpClient;
 use crate::http::route::{Route, array, boolean, object, text, text_or_null};
@@ -22,8 +20,7 @@ use crate::refused::Refused;
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Body {
-    /// The values stay text, so that no digit of a number is lost before its type is known.
-    set: BTreeMap<String, Box<RawValue>>,
+    set: Map<String, Value>,
     reset: Vec<String>,
 }
 
@@ -72,16 +69,17 @@ async fn list<S: Service>(client: HttpClient<S>, request: Request) -> Result<Res
 async fn change<S: Service>(client: HttpClient<S>, request: Request) -> Result<Response, Refused> {
     let plugin = name(&request, 0)?;
     let bytes = client.json_body(request).await?;
-    let body = (bytes.len() <= CHANGE_BYTES_MAX).then(|| serde_json::from_slice::<Body>(&bytes));
-    // The parser's own error could quote a secret.
-    let body = body.and_then(Result::ok);
+    let parse = || named::parse(&bytes, |bytes| client.memory.add(bytes));
+    let body = (bytes.len() <= CHANGE_BYTES_MAX).then(parse).transpose()?;
+    // This error could quote a secret.
+    let body = body.and_then(|members| serde_json::from_value::<Body>(members.into()).ok());
     let Some(Body { set, reset }) = body.filter(|it| it.set.len() + it.reset.len() > 0) else {
         return Err(Refused::invalid(
             r#"the body must be {"set": {"NAME": VALUE, …}, "reset": ["NAME", …]}, with at least one name and at most 1 MiB"#,
         ));
     };
     let set = set.into_iter();
-    let set = set.map(|(name, json)| (name, SettingValue::Json(json.get().to_owned())));
+    let set = set.map(|(name, json)| (name, SettingValue::Json(json.to_string())));
     let reset = reset.into_iter().map(|name| (name, SettingValue::Default));
     let values: Vec<_> = set.chain(reset).collect();
     let names: Vec<_> = values.iter().map(|(name, _)| name).collect();

@@ -69,7 +69,8 @@ impl Machine {
                 name.escape_default()
             ));
         };
-        let Some(bytes) = setting.encode(value).map_err(|it| it.to_string())? else {
+        let encoded = setting.encode(value, self.cluster_version());
+        let Some(bytes) = encoded.map_err(|it| it.to_string())? else {
             return Ok(None);
         };
         // The next version can read settings while it migrates.

@@ -3,6 +3,7 @@
 pub(crate) mod accounting;
 pub(crate) mod cluster;
 pub(crate) mod settings;
+pub(crate) mod stock;
 
 mod bulk;
 mod calls;

@@ -1,5 +1,7 @@
 //! What a new recording contains. Each part takes the usual way and the ways that fail.
 
+mod refusals;
+
 use hostd_machine::Engine;
 use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
 use hostd_protocol::outbox::{Delivery, Endpoint, HttpResponse, OutboxChange, Selection};
@@ -61,6 +63,7 @@ pub(super) fn record() -> Vec<Step> {
         whole_tables,
         cancelled_jobs,
         rate_limits,
+        refusals::record,
         access_rules,
     ] {
         part(&mut log);

@@ -89,7 +89,9 @@ fn value(cells: &mut Cells<'_>, item: &Column, text: String) -> Result<Value, St
             let bytes = bytes::hex(&text).filter(|_| text.starts_with("\\x"));
             item.json(Cell::Bytes(&bytes.ok_or("must be bytes in hex after \\x")?))
         }
-        None if item.is_json() => serde_json::from_str(&text).unwrap_or(text.into()),
+        None if item.is_json() => {
+            hostd_protocol::json::parse(text.as_bytes()).unwrap_or(text.into())
+        }
         None => text.into(),
     })
 }

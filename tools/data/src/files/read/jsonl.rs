@@ -3,6 +3,7 @@
 use std::fmt;
 use std::io::{Read, Seek};
 
+use hostd_protocol::float::F64_INTEGER_MAX;
 use hostd_schema::Type;
 use serde::Deserializer as _;
 use serde::de::{IgnoredAny, MapAccess, Visitor};
@@ -81,6 +82,16 @@ pub(crate) fn read(file: impl Read + Seek, rows: &mut Rows<'_>) -> Result<(), St
                 {
                     rows.set(position, field, Given::Text(&number.to_string()))?;
                 }
+                // The parser of lines hides repeated names and rounds long integers, so these are read again.
+                (Target::Field(field), _)
+                    if value.is_array() || value.is_object() || is_large_float(value) =>
+                {
+                    let written = numbers.get_or_insert_with(|| values_as_written(line))[position];
+                    match hostd_protocol::json::parse(written.as_bytes()) {
+                        Ok(value) => rows.set(position, field, Given::Json(&value))?,
+                        Err(_) => rows.problem(position, name, "has an object that repeats a name"),
+                    }
+                }
                 (Target::Field(field), _) => rows.set(position, field, Given::Json(value))?,
             }
         }
@@ -92,6 +103,10 @@ pub(crate) fn read(file: impl Read + Seek, rows: &mut Rows<'_>) -> Result<(), St
         ));
     }
     Ok(())
+}
+
+fn is_large_float(value: &Value) -> bool {
+    value.is_f64() && value.as_f64().is_some_and(|it| it.abs() >= F64_INTEGER_MAX)
 }
 
 /// The text of each member's value in a valid object. The parser rounds numbers to floats.

@@ -1,5 +1,6 @@
 //! Numbers with a decimal point or comma, and with marks between thousands.
 
+use hostd_protocol::float::{fits_f32, fits_f64};
 use hostd_schema::decimal;
 
 use super::notation::Decimal;
@@ -75,7 +76,7 @@ pub(super) fn integer(number: &str) -> Result<i128, &'static str> {
     whole.parse().map_err(|_| "must be an integer in range")
 }
 
-/// Reads what [`rewrite`] has written. No number becomes infinity or zero.
+/// Reads what [`rewrite`] has written. No number becomes infinity or zero, and no whole number becomes another.
 pub(super) fn float(number: &str, is_f32: bool) -> Result<f64, &'static str> {
     let parsed = if is_f32 {
         number.parse::<f32>().map(f64::from)
@@ -90,5 +91,9 @@ pub(super) fn float(number: &str, is_f32: bool) -> Result<f64, &'static str> {
     let fitting = parsed
         .ok()
         .filter(|it| it.is_finite() && (*it != 0.0 || is_zero()));
-    fitting.ok_or("must be a number in range")
+    let fitting = fitting.ok_or("must be a number in range")?;
+    let keeps_digits = if is_f32 { fits_f32 } else { fits_f64 };
+    keeps_digits(number).then_some(fitting).ok_or(
+        "is a whole number that this float cannot hold exactly; round it, or give the field an integer or a decimal type",
+    )
 }

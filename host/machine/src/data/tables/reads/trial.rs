@@ -207,8 +207,8 @@ fn push_input(column: &Column, input: &Input, row: &mut Vec<u8>) -> Result<(), I
             Err(invalid(&column.name, "must have a value"))
         }
         Input::Json(json) => {
-            let json =
-                serde_json::from_str(json).map_err(|_| invalid(&column.name, "must be JSON"))?;
+            let json = hostd_protocol::json::parse(json.as_bytes())
+                .map_err(|error| invalid(&column.name, &format!("must be JSON: {error}")))?;
             column.push_json(&json, row)
         }
         Input::Text(text) => column.push_text(text, row).or_else(|error| {

@@ -199,6 +199,31 @@ fn what_would_be_rounded_or_guessed_is_refused() {
 }
 
 #[test]
+fn a_whole_number_is_not_rounded_and_a_name_is_not_repeated() {
+    let table = table();
+    for format in [csv, jsonl, sqlite] as [Format; 3] {
+        for (field, number) in [("unit_price", "9007199254740993"), ("ratio", "16777217")] {
+            table.assert_refuses(&format(field, number), "", "is a whole number");
+            let padded = format(field, "100000000000000000000");
+            table.assert_reads(&padded, "", field, &json!([1e20]));
+        }
+    }
+    for format in [csv, jsonl] as [Format; 2] {
+        for (field, value, reason) in [
+            ("unit_price", "100000000000000000001", "is a whole number"),
+            (
+                "nested",
+                r#"{"a": [[100000000000000000001, 1]]}"#,
+                "is a whole number",
+            ),
+            ("keeper", r#"{"name": "a", "name": "b"}"#, "repeats a name"),
+        ] {
+            table.assert_refuses(&format(field, value), "", reason);
+        }
+    }
+}
+
+#[test]
 fn rows_need_neither_ids_nor_fields_with_defaults() {
     let (table, file) = (table(), b"name\na\n\na\n");
     table.assert_reads(file, "--new-ids", "id", &json!([1, 2]));
