@@ -1,21 +1,25 @@
 //! SQLite's mathematical functions (<https://sqlite.org/lang_mathfunc.html>). The bundled SQLite has them only if a variable
 //! is set in the environment of the build, which no manifest can ensure.
 
-use rusqlite::Connection;
-use rusqlite::functions::FunctionFlags;
-use rusqlite::types::{Value, ValueRef};
+use std::cmp::Ordering;
 
-use super::values::{big_integer, text_of};
+use rusqlite::Connection;
+use rusqlite::types::Value;
+
+use super::Checked;
+use super::decimal::Rounding;
+use super::functions::{add, number, places};
+use super::number::{Number, Operation};
 
 type Unary = (&'static str, fn(f64) -> f64);
 type Binary = (&'static str, fn(f64, f64) -> f64);
 
-/// These leave integers as they are.
-const ROUNDING: [Unary; 4] = [
-    ("ceil", f64::ceil),
-    ("ceiling", f64::ceil),
-    ("floor", f64::floor),
-    ("trunc", f64::trunc),
+const ROUNDING: [(&str, Rounding); 5] = [
+    ("ceil", Rounding::Ceiling),
+    ("ceiling", Rounding::Ceiling),
+    ("floor", Rounding::Floor),
+    ("round", Rounding::Nearest),
+    ("trunc", Rounding::Truncate),
 ];
 
 const UNARY: [Unary; 20] = [
@@ -43,70 +47,83 @@ const UNARY: [Unary; 20] = [
 
 const BINARY: [Binary; 4] = [
     ("atan2", f64::atan2),
-    ("log", |base, x| above(0.0, x).log(above(1.0, base))),
+    ("log", |base, x| above(0.0, x).log(above(0.0, base))),
     ("pow", f64::powf),
     ("power", f64::powf),
 ];
 
-pub(super) fn has(function: &str) -> bool {
-    let unary = ROUNDING.iter().chain(&UNARY).map(|it| it.0);
-    unary
-        .chain(BINARY.map(|it| it.0))
-        .chain(["mod"])
-        .any(|it| it == function)
+/// Whether this is a function from floats to a float.
+pub(super) fn takes_floats(function: &str) -> bool {
+    UNARY.iter().any(|it| it.0 == function) || BINARY.iter().any(|it| it.0 == function)
 }
 
 pub(super) fn register(connection: &Connection) -> rusqlite::Result<()> {
-    let flags = || FunctionFlags::SQLITE_UTF8 | FunctionFlags::SQLITE_DETERMINISTIC;
-    for (name, round) in ROUNDING {
-        connection.create_scalar_function(name, 1, flags(), move |call| match call.get_raw(0) {
-            value if integer(value).is_some() => call.get(0),
-            value => Ok(Value::from(real(value).map(round))),
+    for (name, rounding) in ROUNDING {
+        add(connection, name, 1, move |call| {
+            number(call, 0)?.round(0, rounding)?.value()
         })?;
     }
+    add(connection, "round", 2, |call| {
+        number(call, 0)?
+            .round(places(call, 1)?, Rounding::Nearest)?
+            .value()
+    })?;
     for (name, apply) in UNARY {
-        connection.create_scalar_function(name, 1, flags(), move |call| {
-            Ok(real(call.get_raw(0)).map(apply))
+        add(connection, name, 1, move |call| {
+            let x = number(call, 0)?.real();
+            defined(name, &[x], apply(x))
         })?;
     }
     for (name, apply) in BINARY {
-        connection.create_scalar_function(name, 2, flags(), move |call| {
-            let both = real(call.get_raw(0)).zip(real(call.get_raw(1)));
-            Ok(both.map(|(x, y)| apply(x, y)))
+        add(connection, name, 2, move |call| {
+            let (x, y) = (number(call, 0)?.real(), number(call, 1)?.real());
+            defined(name, &[x, y], apply(x, y))
         })?;
     }
-    connection.create_scalar_function("mod", 2, flags(), |call| {
-        let (x, y) = (call.get_raw(0), call.get_raw(1));
-        // As a float, a large id would lose the digits that matter here.
-        Ok(match integer(x).zip(integer(y)) {
-            Some((x, y)) => x.checked_rem(y).map(|it| it as f64),
-            None => real(x).zip(real(y)).map(|(x, y)| x % y),
-        })
+    add(connection, "mod", 2, |call| {
+        match (number(call, 0)?, number(call, 1)?) {
+            (x @ Number::Real(_), y) | (x, y @ Number::Real(_)) if !y.is_zero() => {
+                defined("mod", &[x.real(), y.real()], x.real() % y.real())
+            }
+            (x, y) => x.apply(Operation::Remainder, y)?.value(),
+        }
     })?;
-    connection.create_scalar_function("pi", 0, flags(), |_| Ok(std::f64::consts::PI))
+    add(connection, "abs", 1, |call| {
+        let x = number(call, 0)?;
+        if sign(x) == Some(Ordering::Less) {
+            x.negated()?
+        } else {
+            x
+        }
+        .value()
+    })?;
+    add(connection, "sign", 1, |call| {
+        Ok((sign(number(call, 0)?).ok_or("NaN has no sign")? as i64).into())
+    })?;
+    add(connection, "pi", 0, |_| Ok(std::f64::consts::PI.into()))
 }
 
-/// SQLite turns NaN into NULL, which is the result outside of a function's domain.
+fn sign(number: Number) -> Option<Ordering> {
+    match number {
+        Number::Decimal(number) => Some(number.units.cmp(&0)),
+        _ => number.real().partial_cmp(&0.0),
+    }
+}
+
+/// NaN outside of a function's domain.
 fn above(bound: f64, x: f64) -> f64 {
     if x > bound { x } else { f64::NAN }
 }
 
-fn integer(value: ValueRef<'_>) -> Option<i128> {
-    match value {
-        ValueRef::Integer(number) => Some(number.into()),
-        ValueRef::Blob(digits) => big_integer(digits).map(i128::from),
-        _ => None,
+/// Refuses a result that is NaN or infinite although no argument is.
+fn defined(name: &str, arguments: &[f64], result: f64) -> Checked<Value> {
+    let is_undefined = result.is_nan() && !arguments.iter().any(|it| it.is_nan());
+    if is_undefined || (result.is_infinite() && arguments.iter().all(|it| it.is_finite())) {
+        let arguments: Vec<_> = arguments.iter().map(|it| format!("{it:?}")).collect();
+        return Err(format!(
+            "{name}({}) is undefined or too large; leave such rows out with WHERE or CASE",
+            arguments.join(", ")
+        ));
     }
-}
-
-fn real(value: ValueRef<'_>) -> Option<f64> {
-    match value {
-        ValueRef::Real(number) => Some(number),
-        ValueRef::Text(_) => text_of(value)?
-            .trim()
-            .parse()
-            .ok()
-            .filter(|it: &f64| it.is_finite()),
-        _ => integer(value).map(|it| it as f64),
-    }
+    Number::Real(result).value()
 }

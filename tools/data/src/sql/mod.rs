@@ -2,11 +2,11 @@
 //!
 //! | file | its job |
 //! |---|---|
-//! | `query` | splits the text into tokens, and rewrites what SQLite would misread |
+//! | `query` | splits the text into tokens, and quotes the names of tables |
 //! | `session` | sets up SQLite, and runs the statement |
-//! | `analysis` | refuses a query that takes a time for a number, and rewrites one with decimals, ordered enums or UUIDs |
-//! | `exact`, `decimal`, `sum` | the functions that a rewritten query calls |
-//! | `math` | the mathematical functions |
+//! | `analysis` | derives the type of each expression, and refuses the query or writes the one to run |
+//! | `functions`, `math`, `aggregates` | the functions that this query calls |
+//! | `casts`, `number`, `decimal` | their conversions and their arithmetic |
 //! | `sqlite` | the callbacks, which need `unsafe` |
 //! | `table` | a table as SQL sees it, and what a query has to report |
 //! | `values` | fields as values of SQLite, and the reverse for keys |
@@ -16,19 +16,21 @@
 //!
 //! SQLite checks every condition again, so a plan may fetch too many rows, but never too few or one twice.
 
+mod aggregates;
 mod analysis;
+mod casts;
 mod cursor;
 mod decimal;
-mod exact;
+mod functions;
 mod local;
 mod math;
+mod number;
 mod plan;
 mod print;
 mod query;
 mod ranges;
 mod session;
 mod sqlite;
-mod sum;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -45,6 +47,9 @@ use self::session::Session;
 pub use self::table::Report;
 use crate::DataError;
 use crate::source::Source;
+
+/// The error says what to write instead.
+type Checked<T> = Result<T, String>;
 
 /// Runs a query and gives its rows to the printer. It blocks, while `runtime` fetches the rows.
 pub fn run(

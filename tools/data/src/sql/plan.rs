@@ -6,7 +6,7 @@ use rusqlite::vtab::{IndexConstraintOp as Op, IndexInfo};
 
 use super::ranges::Operator;
 use super::table::Table;
-use super::values::{Kind, never_equal};
+use super::values::Kind;
 use crate::DataError;
 
 /// Costs, in rows of a scan: of a look-up, and of a row that is read through an index.
@@ -53,7 +53,7 @@ impl Table {
     pub(super) fn plan(&self, info: &mut IndexInfo) -> Result<Plan, DataError> {
         let query = &self.shared.query;
         let fields = self.fields(info.col_used())?;
-        let (terms, limit) = self.terms(info)?;
+        let (terms, limit) = self.terms(info);
         let reverse = info.order_bys().any(|it| it.is_order_by_desc());
         let wanted = info.order_bys().map(|it| {
             let column = usize::try_from(it.column()).ok()?;
@@ -152,7 +152,7 @@ impl Table {
     }
 
     /// Asks for the values of the conditions that compare as keys do. Also returns the sum of LIMIT and OFFSET.
-    fn terms(&self, info: &mut IndexInfo) -> Result<(Vec<Term>, Option<u32>), DataError> {
+    fn terms(&self, info: &mut IndexInfo) -> (Vec<Term>, Option<u32>) {
         let (mut terms, mut limit) = (Vec::new(), None::<u32>);
         let offered: Vec<_> = info
             .constraints()
@@ -203,14 +203,6 @@ impl Table {
                     .collation(number)
                     .is_ok_and(|it| it.eq_ignore_ascii_case(kind.collation())),
             };
-            if has_own_collation && let Some(value) = literal {
-                self.check(column, value, true)?;
-                if matches!(operator, None | Some(Operator::Equal | Operator::Is))
-                    && let Some(warning) = never_equal(&self.columns[column], value)
-                {
-                    self.note(warning);
-                }
-            }
             let fits = |operator: &Operator| (*operator == Operator::Match) == (kind == Kind::Json);
             if is_usable
                 && has_own_collation
@@ -227,7 +219,7 @@ impl Table {
                 _ = info.set_in_constraint(number, true);
             }
         }
-        Ok((terms, limit))
+        (terms, limit)
     }
 
     /// Whether a term leaves its column one key.

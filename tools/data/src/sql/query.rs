@@ -2,11 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use hostd_protocol::hex;
-use hostd_schema::Cell;
-
-use super::values::{INSTANT, big_digits};
-
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Class {
     /// A keyword or a name, perhaps in quotes.
@@ -88,12 +83,6 @@ impl Query {
             .any(|word| self.words.contains(&word.to_ascii_lowercase()))
     }
 
-    /// Whether it calls a function that has the name of a type.
-    pub(super) fn calls(&self, function: &str) -> bool {
-        let mut triples = self.tokens.windows(3);
-        triples.any(|it| it[0].plain != "as" && it[1].plain == function && it[2].text == "(")
-    }
-
     /// Whether it selects `*`.
     pub(super) fn has_star(&self) -> bool {
         let mut pairs = self.tokens.windows(2);
@@ -121,113 +110,6 @@ impl Query {
             at += 1;
         }
         is_found
-    }
-
-    /// Gives integers from 2^63 on the form that they have in rows. SQLite would round them.
-    pub(super) fn keep_big_integers(&mut self) {
-        for at in 1..self.tokens.len() {
-            let number = self.tokens[at].text.parse::<u64>().unwrap_or(0);
-            if i64::try_from(number).is_err() && self.tokens[at - 1].text != "-" {
-                self.tokens[at].text = format!("x'{}'", hex(big_digits(number).as_bytes()));
-            }
-        }
-    }
-
-    /// Whether it has an integer that SQLite has not.
-    pub(super) fn has_big_integers(&self) -> bool {
-        self.tokens.windows(2).any(|pair| {
-            let (sign, digits) = (if pair[0].text == "-" { "-" } else { "" }, &pair[1].plain);
-            pair[1].class == Class::Number
-                && digits.bytes().all(|it| it.is_ascii_digit())
-                && format!("{sign}{digits}").parse::<i64>().is_err()
-        })
-    }
-
-    /// The name of a result's column, without what was rewritten in its expression.
-    pub(super) fn as_typed(&self, name: &str) -> String {
-        let name = name.replace(&format!(" COLLATE {INSTANT} "), "");
-        let big = self
-            .tokens
-            .iter()
-            .filter(|it| it.class == Class::Number && it.text.starts_with('x'));
-        big.fold(name, |name, it| name.replace(&it.text, &it.plain))
-    }
-
-    /// The tokens after one, without a `NOT` at their beginning.
-    fn after(&self, at: usize) -> &[Token] {
-        let rest = &self.tokens[at + 1..];
-        &rest[usize::from(rest.first().is_some_and(|it| it.plain == "not"))..]
-    }
-
-    /// Name and text for the leading literals of each `name IN ('text', …)`, unless the name is an alias.
-    pub(super) fn listed_texts(&self) -> Vec<(&str, &str)> {
-        let mut listed = Vec::new();
-        for (at, name) in self.tokens.iter().enumerate() {
-            let is_alias = |pair: &[Token]| pair[0].plain == "as" && pair[1].plain == name.plain;
-            if let [operator, open, items @ ..] = self.after(at)
-                && (name.class, &*operator.plain, &*open.text) == (Class::Word, "in", "(")
-                && !self.tokens.windows(2).any(is_alias)
-            {
-                for [item, next] in items.as_chunks().0 {
-                    if item.class == Class::Text && [",", ")"].contains(&&*next.text) {
-                        listed.push((&*name.plain, item.text.trim_matches('\'')));
-                    }
-                    if next.text != "," {
-                        break;
-                    }
-                }
-            }
-        }
-        listed
-    }
-
-    /// Lets `max(created) > '2026-01-31 12:00'` and its mirror image compare instants. Only columns have a collation of their own.
-    pub(super) fn compare_instants(
-        &mut self,
-        is_instant_column: impl Fn(&str) -> bool,
-        is_other_column: impl Fn(&str) -> bool,
-    ) {
-        let may_be_instant = |it: &Token| match it.class {
-            Class::Word => it.plain != "not" && !is_other_column(&it.plain),
-            _ => ["(", ")"].contains(&&*it.text),
-        };
-        let mut functions = Vec::new();
-        for at in 1..self.tokens.len() {
-            let left = &self.tokens[at];
-            functions.extend((left.text == "(").then_some(at - 1));
-            // The function that ends here, or the token itself.
-            let head = &self.tokens[functions.pop_if(|_| left.text == ")").unwrap_or(at)];
-            let [operator, right, rest @ ..] = self.after(at) else {
-                continue;
-            };
-            let path = rest
-                .as_chunks()
-                .0
-                .iter()
-                .take_while(|[dot, _]| dot.text == ".");
-            let right = path.last().map_or(right, |[_, name]| name);
-            let passes_instant = left.text == ")"
-                && ["min", "max", "coalesce", "ifnull"].contains(&&*head.plain)
-                && is_instant_column(&self.tokens[at - 1].plain);
-            let compares_instants = match &*operator.plain {
-                "in" => left.text == ")" && rest.first().is_some_and(is_instant),
-                "=" | "==" | "!=" | "<>" | "<" | "<=" | ">" | ">=" | "between" => {
-                    (is_instant(right) && may_be_instant(left))
-                        || ((is_instant(head) || passes_instant) && may_be_instant(right))
-                }
-                _ => false,
-            };
-            if compares_instants && operator.class != Class::Text {
-                self.tokens[at].text.extend([" COLLATE ", INSTANT, " "]);
-            }
-        }
-    }
-}
-
-fn is_instant(token: &Token) -> bool {
-    match token.class {
-        Class::Text => Cell::parse_instant(token.text.trim_matches('\'')).is_some(),
-        _ => ["date", "datetime", "current_date", "current_timestamp"].contains(&&*token.plain),
     }
 }
 

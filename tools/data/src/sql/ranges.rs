@@ -6,15 +6,10 @@ use rusqlite::types::ValueRef;
 
 use super::decimal::{Decimal, Rounding};
 use super::table::Table;
-use super::values::{Kind, NAN, big_integer, item_text, text_of, unranked};
+use super::values::{DAY_NS, EXACT_FLOATS, Kind, NAN, big_integer, item_text, text_of, unranked};
 
 /// With more ranges than this, a scan is faster.
 pub(super) const RANGES_MAX: usize = 50_000;
-
-const DAY_NS: i128 = 86_400_000_000_000;
-
-/// Below this, floats and integers are the same.
-const EXACT_FLOATS: f64 = (1u64 << 53) as f64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operator {

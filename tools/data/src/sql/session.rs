@@ -5,23 +5,17 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Mutex};
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use hostd_protocol::text::shortened;
-use hostd_schema::{Cell, Column};
 use rusqlite::config::DbConfig;
-use rusqlite::functions::FunctionFlags;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
-use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Error, ErrorCode};
-use serde_json::Value;
 use tokio::runtime::Handle;
 
 use super::print::Printer;
 use super::query::Query;
 use super::table::{Report, Shared};
-use super::values::{self, Kind};
-use super::{analysis, exact, math, sqlite, sum};
+use super::values::Kind;
+use super::{aggregates, analysis, functions, math, sqlite};
 use crate::DataError;
 use crate::quoted;
 use crate::source::Source;
@@ -49,14 +43,13 @@ impl Session {
         mut query: Query,
         secrets: bool,
     ) -> Result<Self, DataError> {
-        let mut report = Report::default();
-        let statements = declare(&source, &mut query, &mut report);
+        let statements = declare(&source, &mut query);
         let shared = Arc::new(Shared {
             source,
             runtime,
             query,
             secrets,
-            report: Mutex::new(report),
+            report: Mutex::default(),
         });
         let connect = || {
             let connection = Connection::open_in_memory()?;
@@ -64,10 +57,9 @@ impl Session {
             // Otherwise a misspelt name in double quotes is text.
             connection.set_db_config(DbConfig::SQLITE_DBCONFIG_DQS_DML, false)?;
             sqlite::register(&connection, &shared)?;
-            add_functions(&connection)?;
+            functions::register(&connection)?;
             math::register(&connection)?;
-            exact::register(&connection, exact::Enums::of(&shared.source))?;
-            sum::register(&connection)?;
+            aggregates::register(&connection)?;
             connection.execute_batch(&statements.join(";"))?;
             Ok(connection)
         };
@@ -97,50 +89,25 @@ impl Session {
         {
             return Err(read_only());
         }
-        self.shared.report().error.take().map_or(Ok(()), Err)?;
         self.connection
             .authorizer(Some(authorize))
             .map_err(failed)?;
-        let mut statement = self.connection.prepare(&query.text()).map_err(failed)?;
+        let statement = self.connection.prepare(&query.text()).map_err(failed)?;
         // VACUUM asks no authorizer.
         if !statement.readonly() || statement.column_count() == 0 {
             return Err(read_only());
         }
-        let analysis = analysis::run(&self.shared, statement.column_count())?;
-        let kinds: Vec<_> = statement
+        let declared = statement
             .columns()
-            .map(|it| it.decl_type().and_then(Kind::declared_as))
-            .collect();
-        let names: Vec<_> = statement
-            .column_names()
-            .map(|it| query.as_typed(it))
-            .collect();
-        if let Some(rewritten) = &analysis.rewritten {
-            statement = self.connection.prepare(rewritten).map_err(failed)?;
-        }
-        printer.begin(names.iter().map(String::as_str));
-        let mut rows = statement.query([]).map_err(failed)?;
+            .map(|it| it.decl_type().and_then(Kind::declared_as));
+        let checked = analysis::run(&self.shared, &declared.collect::<Vec<_>>())?;
+        let mut rewritten = self.connection.prepare(&checked.sql).map_err(failed)?;
+        printer.begin(statement.column_names());
+        let mut rows = rewritten.query([]).map_err(failed)?;
         while let Some(row) = rows.next().map_err(failed)? {
-            let mut cells = Vec::with_capacity(kinds.len());
-            for (column, kind) in kinds.iter().enumerate() {
-                let (value, ty) = (
-                    row.get_ref(column).map_err(failed)?,
-                    analysis.types.get(column),
-                );
-                let cell = ty.and_then(|ty| exact::decode(value, ty.as_ref()?.scale()));
-                let cell = cell.unwrap_or_else(|| values::from_sql(value, *kind));
-                let is_huge =
-                    matches!(cell, Cell::Float(number) if number.abs() >= i64::MAX as f64);
-                if is_huge
-                    && kind.is_none()
-                    && self.shared.report().has_big_integers
-                    && !query.has(&["real"])
-                {
-                    return Err(DataError::invalid(
-                        "SQLite rounds results with integers from 2^63 on; write CAST(column AS REAL) to accept that",
-                    ));
-                }
-                cells.push(cell);
+            let mut cells = Vec::with_capacity(checked.columns.len());
+            for (position, column) in checked.columns.iter().enumerate() {
+                cells.push(column.cell(row.get_ref(position).map_err(failed)?));
             }
             printer.row(&cells)?;
         }
@@ -149,9 +116,8 @@ impl Session {
 }
 
 /// The statements that create the tables which a query names. The query is rewritten to fit.
-fn declare(source: &Source, query: &mut Query, report: &mut Report) -> Vec<String> {
-    let (mut statements, mut attached, mut columns) =
-        (Vec::new(), BTreeSet::new(), Vec::<&Column>::new());
+fn declare(source: &Source, query: &mut Query) -> Vec<String> {
+    let (mut statements, mut attached) = (Vec::new(), BTreeSet::new());
     let mut tables: Vec<_> = source.all_tables().iter().enumerate().collect();
     // `shop.order-lines` must not be taken for `shop.order`.
     tables.sort_by_key(|(_, table)| Reverse(table.name.len()));
@@ -196,40 +162,7 @@ fn declare(source: &Source, query: &mut Query, report: &mut Report) -> Vec<Strin
         }
         for name in names {
             statements.push(format!("CREATE VIRTUAL TABLE {name} USING hostd({number})"));
-            columns.extend(&table.columns);
         }
-    }
-    // SQLite does not tell a table which values of a list are literals.
-    report.error = query.listed_texts().into_iter().find_map(|(name, text)| {
-        let named = columns
-            .iter()
-            .filter(|it| it.name.eq_ignore_ascii_case(name));
-        let mut kinds = named.map(|it| Kind::of(it));
-        let kind = kinds.next().filter(|first| kinds.all(|it| it == *first))?;
-        Some(kind.refusal(name, kind.misfit(ValueRef::Text(text.as_bytes()), true)?))
-    });
-    for (name, text) in query.listed_texts() {
-        let warnings: Option<Vec<_>> = columns
-            .iter()
-            .filter(|it| it.name.eq_ignore_ascii_case(name))
-            .map(|it| values::never_equal(it, ValueRef::Text(text.as_bytes())))
-            .collect();
-        report.notes.extend(warnings.unwrap_or_default());
-    }
-    if query.has_big_integers() {
-        report.has_big_integers = true;
-        let note = "warning: the query has an integer beyond ±2^63: one that fits a u64 is compared and printed exactly, but arithmetic and CAST change it";
-        report.notes.insert(note.into());
-    }
-    query.keep_big_integers();
-    let (instants, others): (Vec<_>, Vec<_>) = columns
-        .into_iter()
-        .partition(|it| Kind::of(it).collation() == values::INSTANT);
-    if instants.iter().any(|it| query.has(&[&it.name])) {
-        query.compare_instants(
-            |name| instants.iter().any(|it| it.name.eq_ignore_ascii_case(name)),
-            |name| others.iter().any(|it| it.name.eq_ignore_ascii_case(name)),
-        );
     }
     statements
 }
@@ -245,41 +178,6 @@ fn authorize(context: AuthContext<'_>) -> Authorization {
         | AuthAction::Recursive => Authorization::Allow,
         _ => Authorization::Deny,
     }
-}
-
-fn add_functions(connection: &Connection) -> rusqlite::Result<()> {
-    let flags = || FunctionFlags::SQLITE_UTF8 | FunctionFlags::SQLITE_DETERMINISTIC;
-    let wrong = |usage: &str| Error::UserFunctionError(usage.into());
-    connection.create_scalar_function("duration", 1, flags(), move |call| {
-        let nanos =
-            |text: String| i64::try_from(hostd_schema::parse_duration(&text)?.as_nanos()).ok();
-        let text: Option<String> = call.get(0)?;
-        text.map(|it| nanos(it).ok_or_else(|| wrong("duration() takes text such as '1h30m'")))
-            .transpose()
-    })?;
-    connection.create_scalar_function("unbase64", 1, flags(), move |call| {
-        let text: Option<String> = call.get(0)?;
-        text.map(|it| {
-            STANDARD
-                .decode(it)
-                .map_err(|_| wrong("unbase64() takes base64 with padding"))
-        })
-        .transpose()
-    })?;
-    connection.create_scalar_function("match", 2, flags(), move |call| {
-        let (item, list) = (call.get_raw(0), call.get_raw(1));
-        if [item, list].contains(&ValueRef::Null) {
-            return Ok(None);
-        }
-        let list = values::text_of(list).and_then(|it| serde_json::from_str::<Vec<Value>>(it).ok());
-        let (list, item) = list
-            .zip(values::item_text(item))
-            .ok_or_else(|| wrong("write LIST MATCH ITEM, with text or an integer"))?;
-        let number = serde_json::from_str::<i64>(&item).ok();
-        Ok(Some(list.iter().any(|it| {
-            it.as_str() == Some(&item) || (number.is_some() && it.as_i64() == number)
-        })))
-    })
 }
 
 fn read_only() -> DataError {

@@ -5,7 +5,7 @@
 )]
 
 use std::borrow::Cow;
-use std::cell::{self, RefCell};
+use std::cell::RefCell;
 use std::ffi::{CStr, CString, c_int, c_void};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use super::cursor::{Access, Cursor};
 use super::plan::Term;
 use super::ranges::{Condition, Operator, RANGES_MAX};
 use super::table::{Shared, Table};
-use super::values::{self, INSTANT, Kind};
+use super::values::{self, INSTANT};
 use crate::DataError;
 
 /// After this, `USING hostd(N)` makes a virtual table of the source's table with that position.
@@ -67,8 +67,6 @@ struct VirtualTable {
     table: Table,
     /// Each plan that SQLite has weighed, by its `idxNum`.
     accesses: RefCell<Vec<Access>>,
-    /// For each column, whether a value that SQLite cannot compute with was reported.
-    warned: Vec<cell::Cell<bool>>,
 }
 
 // SAFETY: only SQLite uses the pointers in `base`, on the thread that has the connection. The other fields are `Send`.
@@ -79,23 +77,6 @@ impl VirtualTable {
     fn fail(&self, error: DataError) -> Error {
         self.table.shared.report().error = Some(error);
         Error::ModuleError("a table cannot be read".into())
-    }
-
-    #[cold]
-    fn warn(&self, column: usize) {
-        if self.warned[column].replace(true) {
-            return;
-        }
-        let problem = if self.table.kinds[column] == Kind::Real {
-            "has NaN, which sorts after all numbers, and counts as 0 in arithmetic, sum and avg"
-        } else {
-            self.table.shared.report().has_big_integers = true;
-            "has integers from 2^63 on: they are compared, sorted and printed exactly, but arithmetic and CAST change them"
-        };
-        self.table.note(format!(
-            "warning: {} {problem}",
-            self.table.column_name(column)
-        ));
     }
 
     fn condition(&self, term: Term, arguments: &Filters<'_>, number: usize) -> Result<Condition> {
@@ -110,19 +91,16 @@ impl VirtualTable {
                     _ => places = None,
                 }
             }
-            self.table
-                .check(column, value, false)
-                .map_err(|error| self.fail(error))
         };
         match operator {
-            Operator::IsNull => add(ValueRef::Null)?,
+            Operator::IsNull => add(ValueRef::Null),
             Operator::In => {
                 let mut values = arguments.in_values(number)?;
                 while let Some(value) = values.next()? {
-                    add(value.get_raw())?;
+                    add(value.get_raw());
                 }
             }
-            _ => add(arguments[number].get_raw())?,
+            _ => add(arguments[number].get_raw()),
         }
         Ok(Condition {
             column,
@@ -154,7 +132,6 @@ unsafe impl VTab for VirtualTable {
         let table = Self {
             base: ffi::sqlite3_vtab::default(),
             accesses: RefCell::default(),
-            warned: vec![cell::Cell::new(false); table.columns.len()],
             table,
         };
         Ok((declaration.into(), table))
@@ -220,13 +197,6 @@ unsafe impl VTabCursor for VirtualCursor<'_> {
             .cell(column)
             .map_err(|error| self.owner.fail(error))?;
         values::to_sql(&self.owner.table.columns[column], &cell, |value| {
-            let is_number = matches!(
-                self.owner.table.kinds[column],
-                Kind::Integer | Kind::Duration | Kind::Real
-            );
-            if is_number && matches!(value, ValueRef::Text(_) | ValueRef::Blob(_)) {
-                self.owner.warn(column);
-            }
             context.set_result(value)
         })
     }

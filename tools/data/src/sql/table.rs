@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hostd_schema::{Column, Invalid};
-use rusqlite::types::ValueRef;
 use tokio::runtime::Handle;
 
 use super::query::{Query, distinct};
@@ -33,8 +32,6 @@ pub struct Report {
     pub fetched: BTreeMap<String, (u64, u64)>,
     /// Why a callback has failed. SQLite passes on only text.
     pub(super) error: Option<DataError>,
-    /// Whether SQLite has got an integer from 2^63 on.
-    pub(super) has_big_integers: bool,
 }
 
 impl Shared {
@@ -125,19 +122,6 @@ impl Table {
 
     pub(super) fn note(&self, note: String) {
         self.shared.report().notes.insert(note);
-    }
-
-    /// Refuses a comparison whose result would mislead.
-    pub(super) fn check(
-        &self,
-        column: usize,
-        value: ValueRef<'_>,
-        is_literal: bool,
-    ) -> Result<(), DataError> {
-        let kind = self.kinds[column];
-        kind.misfit(value, is_literal).map_or(Ok(()), |advice| {
-            Err(kind.refusal(&self.column_name(column), advice))
-        })
     }
 
     #[cold]

@@ -1,4 +1,6 @@
 mod exact;
+mod postgresql;
+mod types;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -28,7 +30,8 @@ const COLUMNS: [(&str, &str, &str, &str); 11] = [
         "big",
         r#""u64""#,
         "1|9223372036854775807|9223372036854775808|18446744073709551614|18446744073709551615",
-        "1|9223372036854775807|18446744073709551614",
+        // The blob is 18446744073709551614.
+        "1|9223372036854775807|x'3138343436373434303733373039353531363134'",
     ),
     (
         "word",
@@ -361,6 +364,7 @@ fn results_are_those_of_a_plain_table() {
 
 #[test]
 fn only_the_rows_of_a_key_or_an_index_are_fetched() {
+    let mut wrong = Vec::new();
     for (rest, access, rows) in [
         ("WHERE id = '7'", "key", 1),
         ("WHERE id IN (9, 7, 99)", "key", 2),
@@ -369,7 +373,22 @@ fn only_the_rows_of_a_key_or_an_index_are_fetched() {
         ("WHERE word = 'a' AND n = -1", "index word", 1),
         ("WHERE flag = true AND tags MATCH 'c'", "index tags", 0),
         ("ORDER BY at DESC LIMIT 2 OFFSET 1", "index at", 3),
-        ("GROUP BY state ORDER BY state", "scan", ROWS),
+        (
+            "GROUP BY state HAVING min(id) >= 0 ORDER BY state",
+            "scan",
+            ROWS,
+        ),
+        ("WHERE id > 3.5 AND id < 2 + 4", "key", 2),
+        ("WHERE id < sqrt(5)", "key", 3),
+        ("WHERE id IN (SELECT 7 UNION SELECT 9)", "key", 2),
+        ("WHERE id = '[7]' ->> 0", "key", 1),
+        (
+            "WHERE day > datetime('2026-01-31', '+1 hour')",
+            "index day",
+            11,
+        ),
+        ("WHERE at < date('2026-01-31', '-1 day')", "index at", 8),
+        ("WHERE word GLOB 'ab*'", "index word", 3),
         ("JOIN t b ON b.id = a.parent WHERE a.id = 9", "key", 2),
         ("JOIN t b ON b.parent = a.parent", "scan", 3 * ROWS),
     ] {
@@ -383,8 +402,11 @@ fn only_the_rows_of_a_key_or_an_index_are_fetched() {
             .into_iter()
             .map(|(name, it)| (name, it.0))
             .collect();
-        assert_eq!(fetched, [(format!("shop.t by {access}"), rows)], "{rest}");
+        if fetched != [(format!("shop.t by {access}"), rows)] {
+            wrong.push(format!("{rest}: {fetched:?}"));
+        }
     }
+    assert_eq!(wrong, [""; 0]);
 }
 
 #[test]
@@ -433,14 +455,14 @@ fn values_keep_their_meaning() {
 }
 
 #[test]
-fn a_big_literal_keeps_its_name_and_gets_a_warning() {
+fn a_big_literal_keeps_its_name_and_value() {
     let (csv, report) = print(
         session(&SHOP, "SELECT 18446744073709551615", false),
         Style::Csv,
     )
     .unwrap();
     assert_eq!(csv, "18446744073709551615\n".repeat(2));
-    assert_eq!(report.notes.len(), 1);
+    assert!(report.notes.is_empty());
 }
 
 #[test]
@@ -480,25 +502,18 @@ fn what_would_write_or_mislead_is_refused() {
             "SELECT id FROM t WHERE day != '31.01.2026'",
             "a time in quotes",
         ),
-        ("SELECT id FROM t WHERE flag = 'true'", "without quotes"),
-        (
-            "SELECT id FROM t WHERE big = '18446744073709551615'",
-            "without quotes",
-        ),
+        ("SELECT id FROM t WHERE flag = 'maybe'", "true or false"),
         (
             "SELECT id FROM t WHERE at > strftime('%s', 'now')",
             "a time in quotes",
         ),
-        (
-            "SELECT id FROM t WHERE flag IN (SELECT 'true')",
-            "without quotes",
-        ),
+        ("SELECT id FROM t WHERE flag IN (SELECT 'true')", "is text"),
         (
             "SELECT day NOT IN ('2026-01-31', '1.2.2026') FROM t",
             "a time in quotes",
         ),
-        ("SELECT 18446744073709551615 - 1", "rounds"),
-        ("SELECT sum(big) FROM t WHERE id IN (3, 4)", "rounds"),
+        ("SELECT 18446744073709551615 + 1", "AS DECIMAL"),
+        ("SELECT sum(big) FROM t WHERE id IN (3, 4)", "AS DECIMAL"),
     ] {
         let answer = answer(session(&SHOP, query, false));
         assert!(answer.contains(error), "{query}: {answer}");
@@ -512,10 +527,7 @@ fn mathematical_functions_are_there() {
             "floor(-2.5) = -3, ceil('2.5') = 3, sqrt(4) = 2, power(2, 3) = 8, log(100) = 2, log(2, 4) = 2, cos(pi()) = -1",
             "1,1,1,1,1,1,1",
         ),
-        (
-            "sqrt(-1), ln(0), mod(1, 0), floor('x'), pow(NULL, 0)",
-            ",,,,",
-        ),
+        ("pow(NULL, 0), log(0.5, 4)", ",-2.0"),
         (
             "floor(9007199254740993), mod(9007199254740993, 2) = 1",
             "9007199254740993,1",
@@ -531,17 +543,15 @@ fn mathematical_functions_are_there() {
 #[test]
 fn a_time_is_not_taken_for_a_number() {
     for case in [
-        "SELECT CAST(at AS date) = '2026-01-31' FROM t => write date(at)",
-        "SELECT CAST(word AS timestamp with time zone) FROM t => datetime(word)",
+        "SELECT CAST(word AS timestamp with time zone) FROM t => is no time",
         "SELECT CAST(day AS INTEGER) FROM shop.t => unixepoch(day)",
         "SELECT 1 FROM shop@1.t a JOIN t b ON a.at - b.seen > 7 => unixepoch(a.at) - unixepoch(b.seen)",
         "SELECT 1 FROM t WHERE '2026-01-31' - day > 7 => julianday(day)",
-        "SELECT coalesce(at, 'now') - seen FROM t => its year",
+        "SELECT coalesce(at, 'now') - seen FROM t => only the years",
         "SELECT ifnull(at, 0) > 2025 FROM t => is a number",
         "SELECT ifnull(at, '') > '31.01.2026' FROM t => a time in quotes",
-        "SELECT date(at) > strftime('%s', 'now') FROM t => is a number",
+        "SELECT date(at) > strftime('%s', 'now') FROM t => is no time",
         "SELECT CAST(word AS string) FROM t => TEXT or BLOB",
-        "SELECT CAST('true' AS boolean) => without quotes",
         "SELECT date(2026-01-31) => without quotes",
         "SELECT max(day) > '31.01.2026' FROM t => a time in quotes",
         "SELECT current_date - 7 => '+7 days'",
@@ -557,7 +567,6 @@ fn a_time_is_not_taken_for_a_number() {
         "SELECT count(*) OVER (ORDER BY day RANGE 7 PRECEDING) FROM t => julianday(day)",
         "SELECT (id, 2026) IN (SELECT id, day FROM t) FROM t => is a number",
         "SELECT time(at) - time(seen) FROM t => first digits",
-        "SELECT strftime('%Y', at) = 2026 FROM t => AS INTEGER",
         "SELECT unixepoch(at) > '2026-01-31' FROM t => unixepoch('2026-01-31')",
         "SELECT at + duration('1h') FROM t => / 1e9",
         "SELECT unixepoch(at) - unixepoch(seen) > duration('1h') FROM t => / 1e9",
@@ -582,6 +591,7 @@ fn a_time_is_not_taken_for_a_number() {
         "SELECT CASE WHEN id = 1 THEN 'open' ELSE day END IN ('open') FROM t WHERE id = 1 => 1",
         "SELECT date(at) >= strftime('%Y', at), substr(at, 21, 6) + 0 FROM t WHERE id = 1 => 1,0",
         "SELECT CAST(NULL AS date) IS NULL, CAST('1' AS boolean) => 1,1",
+        "SELECT CAST(at AS date) = '2026-01-31', strftime('%Y', at) = 2026 FROM t WHERE id = 1 => 1,1",
         &long,
     ] {
         let (query, rows) = case.split_once(" => ").unwrap();

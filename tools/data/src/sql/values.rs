@@ -2,6 +2,9 @@
 //!
 //! SQLite sorts NULL, numbers, text and blobs in this order. It has no NaN and no integers from 2^63 on, so NaN is text, and
 //! such an integer is a blob of 20 characters. Both then sort after all other numbers.
+//!
+//! Decimals and ordered enums are blobs whose bytes sort as the values do, so SQLite compares, groups and joins them without help. A
+//! collation would not do: SQLite loses that of a column in each function, and passes an explicit one on to unrelated results.
 
 use std::cell::RefCell;
 use std::cmp::Ordering;
@@ -11,10 +14,14 @@ use rusqlite::types::ValueRef;
 use serde_json::Value;
 
 use super::decimal::Decimal;
-use crate::DataError;
 
 /// The collation of timestamps and dates.
 pub(super) const INSTANT: &str = "instant";
+
+pub(super) const DAY_NS: i128 = 86_400_000_000_000;
+
+/// Below this, floats and integers are the same.
+pub(super) const EXACT_FLOATS: f64 = (1u64 << 53) as f64;
 
 pub(super) const NAN: &[u8] = b"NaN";
 
@@ -94,67 +101,6 @@ impl Kind {
             _ => "binary",
         }
     }
-
-    pub(super) fn refusal(self, column: &str, advice: &str) -> DataError {
-        DataError::invalid(format!(
-            "{column} has the type {}: compare it with {advice}",
-            self.name()
-        ))
-    }
-
-    /// What to write instead, if comparing such a column with this value would mislead.
-    pub(super) fn misfit(self, value: ValueRef<'_>, is_literal: bool) -> Option<&'static str> {
-        const TIME: &str = "a time in quotes, such as '2026-01-31' or '2026-01-31 12:00', or with datetime('now', '-1 day')";
-        let text = text_of(value);
-        let is_word = |text: &str| !text.trim().parse().is_ok_and(f64::is_finite);
-        let is_big = |text: &str| {
-            text.parse::<u64>()
-                .is_ok_and(|it| i64::try_from(it).is_err())
-        };
-        match (self, value) {
-            (Self::Timestamp | Self::Date, ValueRef::Integer(_) | ValueRef::Real(_)) => Some(TIME),
-            (Self::Integer, _) if text.is_some_and(is_big) => Some("digits without quotes"),
-            (Self::Timestamp | Self::Date, _) if !is_word(text?) => Some(TIME),
-            (Self::Boolean, _) if is_word(text?) => Some("true or false, without quotes"),
-            (Self::Duration, _) if is_word(text?) => Some("nanoseconds, or with duration('1h30m')"),
-            _ if !is_literal => None,
-            (Self::Timestamp | Self::Date, _) if Cell::parse_instant(text?).is_none() => Some(TIME),
-            (Self::Integer, ValueRef::Real(number)) if number >= i64::MAX as f64 => {
-                Some("digits, up to 18446744073709551615")
-            }
-            (Self::Integer, _) if is_word(text?) => Some("a number"),
-            (Self::Real, ValueRef::Blob(_)) => Some("a number such as 1e19"),
-            (Self::Real, _) if is_word(text?) && text?.as_bytes() != NAN => {
-                Some("a number, 9e999 for infinity, or 'NaN'")
-            }
-            (Self::Blob, ValueRef::Text(_)) => {
-                Some("x'00ff', unbase64('AP8=') or CAST('text' AS BLOB)")
-            }
-            _ => None,
-        }
-    }
-}
-
-/// A warning if no value of an enum or a list can equal this literal.
-pub(super) fn never_equal(column: &Column, literal: ValueRef<'_>) -> Option<String> {
-    let (name, text) = (&column.name, item_text(literal)?);
-    match &column.ty {
-        Type::List(_) if !text.starts_with('[') => Some(format!(
-            "warning: {name} is a list, which never equals an item; write {name} MATCH 'item'"
-        )),
-        Type::Enum(variants)
-            if !column.ty.is_ordered_enum()
-                && !text.starts_with('{')
-                && variants.iter().all(|it| it.name != text) =>
-        {
-            let names: Vec<_> = variants.iter().map(|it| it.name.as_str()).collect();
-            Some(format!(
-                "warning: {name} is compared with a value that it never has; its variants are '{}'",
-                names.join("', '")
-            ))
-        }
-        _ => None,
-    }
 }
 
 pub(super) fn text_of(value: ValueRef<'_>) -> Option<&str> {
@@ -191,6 +137,15 @@ pub(super) fn ranked(rank: u32, name: &str) -> Vec<u8> {
 /// The name in a blob from [`ranked`].
 pub(super) fn unranked(blob: &[u8]) -> Option<&str> {
     str::from_utf8(blob.strip_prefix(&[RANKED])?.get(size_of::<u32>()..)?).ok()
+}
+
+/// The decimal, variant or large integer that a blob stands for. A decimal is shown with at least this scale.
+pub(super) fn decode(value: ValueRef<'_>, scale: u8) -> Option<Cell<'_>> {
+    let blob = value.as_blob().ok()?;
+    let number = Decimal::decode(blob).map(|it| it.cell(scale));
+    number
+        .or_else(|| unranked(blob).map(Cell::Text))
+        .or_else(|| Some(Cell::Integer(big_integer(blob)?.into())))
 }
 
 /// Hands `take` the value that SQLite gets for a cell.

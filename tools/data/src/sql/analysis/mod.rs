@@ -1,87 +1,116 @@
-//! Finds out what each value of a query means, because SQLite has few types and no hook for operators.
+//! The type checker. It derives the type of each expression from the schema, and writes the query that SQLite runs.
 //!
-//! `walk` follows values through aliases, subqueries and common table expressions, whose names `scope` resolves. At each use of a
-//! value, `times` refuses to take a time for a number, and `rewrite` keeps decimals, ordered enums and UUIDs exact.
+//! SQLite converts any value to whatever an operator needs, and has no hook for operators. So the checker has a rule for each operator,
+//! function and cast, and refuses all that has none. A rule gets typed operands, and returns typed SQL.
+//!
+//! | file | its job |
+//! |---|---|
+//! | `value` | an expression with its type, and its use as a number, as text or as a condition |
+//! | `unify` | the common type of values that are compared, or of which one is chosen |
+//! | `operators`, `signatures`, `cast` | the rules for operators, functions and `CAST` |
+//! | `shape`, `fields` | the types of fields, also inside JSON |
+//! | `select` | walks the query, resolves its names, and applies the rules |
 
-mod meaning;
-mod rewrite;
-mod scope;
-mod times;
-mod walk;
+mod cast;
+mod fields;
+mod operators;
+mod select;
+mod shape;
+mod signatures;
+mod unify;
+mod value;
 
 use fallible_iterator::FallibleIterator as _;
-use hostd_schema::{Schema, Type};
+use hostd_protocol::text::shortened;
+use hostd_schema::Cell;
+use rusqlite::types::ValueRef;
 use sqlite3_parser::ast::{Cmd, Stmt};
 use sqlite3_parser::lexer::Scanner;
 use sqlite3_parser::lexer::sql::{Parser, TokenType, Tokenizer};
 
-use self::meaning::Checked;
-use self::rewrite::Rewriter;
-use self::walk::Walk;
-use super::exact::{Enums, Exact};
+use self::select::Checker;
+use self::value::Ty;
+use super::Checked;
 use super::table::Shared;
+use super::values::{self, Kind};
 use crate::DataError;
 
 /// Stack for the deepest expression that SQLite accepts, also in a build that is not optimised.
 const STACK_BYTES: usize = 64 << 20;
 
-#[derive(Default)]
 pub(super) struct Analysis {
-    /// The query to run instead.
-    pub(super) rewritten: Option<String>,
-    /// The exact types of the result's columns.
-    pub(super) types: Vec<Option<Exact>>,
+    /// The query to run.
+    pub(super) sql: String,
+    pub(super) columns: Vec<Output>,
 }
 
-/// SQLite must have accepted the query, which limits the depth of its expressions. `width` is its number of columns.
-pub(super) fn run(shared: &Shared, width: usize) -> Result<Analysis, DataError> {
+/// How a column of the result is printed.
+pub(super) struct Output {
+    ty: Ty,
+    /// The type of the field, if the column is one.
+    declared: Option<Kind>,
+}
+
+impl Output {
+    pub(super) fn cell<'a>(&self, value: ValueRef<'a>) -> Cell<'a> {
+        let kind = match self.ty {
+            Ty::Decimal(_) | Ty::Ranked => {
+                return values::decode(value, self.ty.scale())
+                    .unwrap_or_else(|| values::from_sql(value, None));
+            }
+            Ty::Timestamp => Some(Kind::Timestamp),
+            Ty::Blob => Some(Kind::Blob),
+            Ty::Boolean | Ty::Json => self.declared,
+            _ => None,
+        };
+        values::from_sql(value, kind)
+    }
+}
+
+/// SQLite must have accepted the query, which limits the depth of its expressions. `declared` has an item for each of its columns.
+pub(super) fn run(shared: &Shared, declared: &[Option<Kind>]) -> Result<Analysis, DataError> {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
         let ended = thread
-            .spawn_scoped(scope, || analyse(shared, width))?
+            .spawn_scoped(scope, || analyse(shared, declared))?
             .join();
         ended
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-            .map_err(DataError::invalid)
+            .map_err(|message| DataError::invalid(shortened(&message, 1000)))
     })
 }
 
-fn analyse(shared: &Shared, width: usize) -> Checked<Analysis> {
-    let rewriter = Rewriter {
-        shared,
-        enums: Enums::of(&shared.source),
-    };
-    let (mut walk, mut analysis) = (Walk::new(&rewriter), Analysis::default());
+fn analyse(shared: &Shared, declared: &[Option<Kind>]) -> Checked<Analysis> {
     let mut text = shared.query.text();
     while let Some(changed) = with_offset(&text) {
         text = changed;
     }
-    if let Ok(Some(original)) = Parser::new(text.as_bytes()).next() {
-        let mut command = original.clone();
-        match &mut command {
-            Cmd::Stmt(Stmt::Select(select)) => {
-                let columns = walk.select(select, None, Vec::new())?;
-                analysis.types = columns.iter().map(|it| it.meaning.exact()).collect();
-                if columns.len() != width {
-                    walk.lose("`*`; name the columns".into());
-                }
-            }
-            Cmd::Explain(Stmt::Select(select)) | Cmd::ExplainQueryPlan(Stmt::Select(select)) => {
-                walk.select(select, None, Vec::new())?;
-            }
-            _ => {}
+    let (prefix, select) = match Parser::new(text.as_bytes()).next() {
+        Ok(Some(Cmd::Stmt(Stmt::Select(select)))) => ("", select),
+        Ok(Some(Cmd::Explain(Stmt::Select(select)))) => ("EXPLAIN ", select),
+        Ok(Some(Cmd::ExplainQueryPlan(Stmt::Select(select)))) => ("EXPLAIN QUERY PLAN ", select),
+        _ => {
+            return Err(
+                "hostctl cannot check the types in this syntax; write the query more simply".into(),
+            );
         }
-        analysis.rewritten = (command != original).then(|| command.to_string());
-    } else {
-        rewriter.warn("this query cannot be checked for times that are used as numbers");
-        walk.lose("this syntax; write the query more simply".into());
+    };
+    let rows = Checker::new(shared).select(&select, None, &[])?;
+    let mut types: Vec<_> = rows.columns.iter().map(|it| it.value.ty).collect();
+    if !prefix.is_empty() {
+        types = vec![Ty::Any; declared.len()];
     }
-    match (survey(&rewriter), walk.lost) {
-        (true, Some(lost)) => Err(format!(
-            "hostctl cannot follow decimals, ordered enums and UUIDs through {lost}"
-        )),
-        _ => Ok(analysis),
+    if types.len() != declared.len() {
+        return Err("hostctl cannot tell the columns of `*` here; name them".into());
     }
+    Ok(Analysis {
+        sql: format!("{prefix}{}", rows.sql),
+        columns: types
+            .into_iter()
+            .zip(declared)
+            .map(|(ty, &declared)| Output { ty, declared })
+            .collect(),
+    })
 }
 
 /// The query with one `LIMIT skipped, count` written with `OFFSET`, if it has any. The parser exchanges these two numbers.
@@ -112,60 +141,4 @@ fn with_offset(query: &str) -> Option<String> {
         }
         last = end;
     }
-}
-
-/// Returns whether the query may have values of exact types, and warns of those that it takes out of JSON.
-fn survey(rewriter: &Rewriter<'_>) -> bool {
-    let Shared { query, source, .. } = rewriter.shared;
-    let (text, converts) = (query.text().to_ascii_lowercase(), query.calls("decimal"));
-    let opens_json = ["->", "_extract", "_each", "_tree"]
-        .iter()
-        .any(|it| text.contains(it));
-    let makes_json = ["_array(", "_object("].iter().any(|it| text.contains(it));
-    let (reads_all, mut is_exact) = (query.has_star() || query.has(&["natural"]), converts);
-    for table in source
-        .all_tables()
-        .iter()
-        .filter(|it| text.contains(&it.name))
-    {
-        for column in &table.columns {
-            let is_named = query.has(&[&column.name]);
-            is_exact |= (is_named || reads_all) && rewriter.enums.exact(&column.ty).is_some();
-            if is_named
-                && opens_json
-                && !converts
-                && (column.is_json() || makes_json)
-                && contains(&table.schema, &column.ty, |it| {
-                    matches!(it, Type::Decimal(_))
-                })
-            {
-                rewriter.warn(&format!(
-                    "the decimals of {} are text inside JSON; write decimal(x ->> 'name') to compare or compute exactly",
-                    column.name
-                ));
-            }
-            if is_named
-                && opens_json
-                && column.is_json()
-                && contains(&table.schema, &column.ty, Type::is_ordered_enum)
-            {
-                rewriter.warn(&format!(
-                    "the ordered enums of {} are text inside JSON, so they compare and sort by name",
-                    column.name
-                ));
-            }
-        }
-    }
-    is_exact
-}
-
-fn contains(schema: &Schema, ty: &Type, is_wanted: fn(&Type) -> bool) -> bool {
-    let (mut open, mut seen) = (vec![ty], Vec::new());
-    while let Some(ty) = open.pop().map(|it| schema.resolve(it)) {
-        if !seen.contains(&ty) {
-            seen.push(ty);
-            open.extend(ty.children());
-        }
-    }
-    seen.into_iter().any(is_wanted)
 }

@@ -91,7 +91,7 @@ fn decimals_stay_exact() {
             "SELECT avg(price) FROM t WHERE id < 4 => 12.3866666666666667",
             "SELECT price / 7 FROM t WHERE id = 6 => 14285714285714285714285714.284285714286",
             "SELECT sum(price), avg(price), total(price) FROM t WHERE id = 5 => ,,0.00",
-            "SELECT -price, abs(price), round(price / 2, 1), floor(price), ceil(price), price / 0, sign(price) FROM t WHERE id = 3 => 0.10,0.10,-0.1,-1,0,,-1",
+            "SELECT -price, abs(price), round(price / 2, 1), floor(price), ceil(price), price / nullif(0, 0), sign(price) FROM t WHERE id = 3 => 0.10,0.10,-0.1,-1,0,,-1",
             "SELECT round(price, -1), price % 5, CAST(price AS INT), CAST(price AS numeric(9, 1)), price * (1 / 2) FROM t WHERE id = 2 => 30,2.27,27,27.3,0.00",
             "SELECT price * (1 + 19 / 100.0), id * 0.1 * price, price * iif(id, 0.5, 1) FROM t WHERE id = 1 => 11.8881,0.999,4.995",
             "SELECT coalesce(price, 0), ifnull(price, 'none'), CASE rate WHEN 5 THEN 1.5 ELSE price END FROM t WHERE id = 5 => 0.00,none,1.50",
@@ -105,8 +105,12 @@ fn decimals_stay_exact() {
             "SELECT sum(id) FROM (SELECT id FROM t UNION SELECT rate FROM t) => 31.2899",
             "WITH r(n, s) AS (SELECT 0, 0 UNION ALL SELECT n + 1, s + price FROM r JOIN t ON id = n + 1 WHERE s < 30) SELECT s FROM r => 0.00 9.99 37.26",
             "SELECT * FROM (SELECT id, price * 2 FROM t) JOIN (SELECT id, -rate FROM t) USING (id) WHERE id = 1 => 1,19.98,-0.1000",
+            "SELECT * FROM (SELECT 1) UNION SELECT price FROM t WHERE id = 1 => 1.00 9.99",
+            "SELECT id FROM t JOIN (SELECT 0 price) USING (price) => 4",
+            "WITH a AS (SELECT sum(x) FROM b), b AS (SELECT price x FROM t WHERE id < 3) SELECT * FROM a => 37.26",
+            "SELECT sum(fees ->> 0), sum(fees ->> '$[1]' > 0.1) FROM t => 1.60,1",
             "SELECT price + 1 FROM (SELECT price, id AS price FROM t WHERE id = 1) => 10.99",
-            "SELECT sum(decimal(value)), decimal(0.10), decimal(sqrt(2.25)) FROM t, json_each(fees) => 1.8,0.10,1.5",
+            "SELECT sum(decimal(value)), decimal(0.10), decimal(sqrt(2.25)) FROM t, json_each(fees) => 1.80,0.10,1.5",
         ],
         |got, wanted| got == wanted,
     );
@@ -125,6 +129,7 @@ fn ordered_enums_and_uuids_compare_as_their_types() {
             "SELECT size, max(rating) FROM t GROUP BY 1 HAVING max(rating) >= upper('r') ORDER BY 2 => L,R S,NC-17",
             "SELECT lower(rating) FROM t WHERE rating LIKE 'pg%' ORDER BY rating => pg pg-13",
             "SELECT rating FROM t WHERE id < 3 UNION SELECT 'R' UNION SELECT 'all' ORDER BY 1 => all G R NC-17",
+            "SELECT value FROM t, json_each(cuts) WHERE value > 'PG-13' AND cuts ->> 0 < 'NC-17' => R R",
             "SELECT min(CAST(size AS TEXT)), sum(rating COLLATE NOCASE = 'g'), sum(rating = size) FROM t => L,2,0",
             &format!(
                 "SELECT min(token) = '{TOKEN}', sum(token = upper(token)), sum(token >= 'B') FROM t => 1,2,1"
@@ -170,7 +175,7 @@ fn what_cannot_be_exact_is_refused() {
         &[
             "SELECT price * price FROM t => 38 digits",
             "SELECT sum(a.price * 1e12) FROM t a, t b => 38 digits",
-            "SELECT price * sqrt(id) FROM t => decimal(x)",
+            "SELECT price * sqrt(id) FROM t => write decimal(",
             "SELECT sqrt(price) FROM t => AS REAL",
             "SELECT printf('%.2f', price) FROM t => round(x, 2)",
             "SELECT CAST(price AS INTEGER) FROM t => trunc(x)",
@@ -178,9 +183,6 @@ fn what_cannot_be_exact_is_refused() {
             "SELECT price & 1 FROM t => bits",
             "SELECT price = '9,99' FROM t => no decimal",
             "SELECT count(*) OVER (ORDER BY price RANGE 1 PRECEDING) FROM t => GROUPS",
-            "SELECT * FROM (SELECT 1) UNION SELECT price FROM t => name the columns",
-            "SELECT 1 FROM t JOIN (SELECT 0 price) USING (price) => with ON",
-            "WITH a AS (SELECT sum(x) FROM b), b AS (SELECT price x FROM t) SELECT * FROM a => define it before",
             "SELECT rating < 'pg' FROM t => 'G', 'PG', 'PG-13'",
             "SELECT rating = 2 FROM t => its variants",
             "SELECT rating < size FROM t => no common order",
@@ -188,17 +190,4 @@ fn what_cannot_be_exact_is_refused() {
         ],
         |got, wanted| got.contains(wanted),
     );
-    let (_, report) = print(
-        session(&FILMS, "SELECT sum(fees ->> 0) FROM t", false),
-        Style::Csv,
-    )
-    .unwrap();
-    assert!(report.notes.first().unwrap().contains("decimals of fees"));
-}
-
-#[test]
-fn ordered_enum_inside_json_causes_a_warning() {
-    let query = "SELECT value FROM t, json_each(cuts) WHERE value <= 'PG-13'";
-    let (_, report) = print(session(&FILMS, query, false), Style::Csv).unwrap();
-    assert!(report.notes.iter().any(|it| it.contains("enums of cuts")));
 }

@@ -1,0 +1,123 @@
+//! What the type checker converts, refuses and leaves alone. `postgresql` compares many more queries.
+
+use super::*;
+
+/// Each case is a query, ` => `, and its rows or a part of its refusal.
+fn assert_answers(cases: &[&str], fits: fn(&str, &str) -> bool) {
+    let wrong = cases.iter().filter_map(|case| {
+        let (query, wanted) = case.split_once(" => ").unwrap();
+        let got = answer(session(&SHOP, query, false));
+        (!fits(&got, wanted)).then(|| format!("{case}, not {got}"))
+    });
+    assert_eq!(wrong.collect::<Vec<_>>(), [""; 0]);
+}
+
+#[test]
+fn coercions_have_the_meaning_of_postgresql() {
+    assert_answers(
+        &[
+            "SELECT CAST(1999 AS DECIMAL(10, 2)) / 100, decimal('200.00') * (1 - CAST(15 AS DECIMAL(5, 2)) / 100) => 19.99,170.0000",
+            "SELECT CAST('1.239' AS NUMERIC(10, 2)), CAST(0.1 + 0.2 AS DECIMAL), CAST(sqrt(2) AS DECIMAL(65, 3)) => 1.24,0.3,1.414",
+            "SELECT 10 > '9', 1 + '2', CAST('yes' AS BOOLEAN), CAST('abc' AS VARCHAR(2)) => 1,3,1,ab",
+            "SELECT count(*) FROM t WHERE flag = 'true' AND big = '18446744073709551615' AND id < 0 => 0",
+            "SELECT 18446744073709551615 - 1, 18446744073709551615 % 10, 18446744073709551615 > 1e30 => 18446744073709551614,5,0",
+            "SELECT sum(big > exp(50)), sum(big > 9e999 - 9e999), sum(big > sqrt(2)) FROM t WHERE id < 5 => 0,0,4",
+            "SELECT 99999999999999999999 + 1, '#' || 9223372036854775808 => 100000000000000000000,#9223372036854775808",
+            "SELECT sum(old), avg(old), max(old) + 1, round(max(old)), 9e999 - 9e999 FROM t => NaN,NaN,NaN,NaN,NaN",
+            "SELECT avg(column1) FROM (VALUES (9223372036854775807), (2), (-9223372036854775807), (0)) => 0.5",
+            "SELECT coalesce(1, 2.5) / 2, 5.5 % 2, round(1250.0, -2), round(2.675, 2) => 0.5,1.5,1300.0,2.68",
+            "SELECT upper('éß'), lower('É'), 'ÉCLAIR' LIKE 'é%', like('é', 'É') => Éß,é,1,1",
+            "SELECT strftime('%w', '2026-01-31') IN (0, 6), max(date('2026-01-31'), datetime('2026-01-30 12:00')) => 1,2026-01-31T00:00:00Z",
+            r#"SELECT '{"a":5}' ->> 'a' = '5', '{"a":5}' ->> 'a' > 4.5, '[1.5]' ->> 0 * 2 => 1,1,3.0"#,
+        ],
+        |got, wanted| got == wanted,
+    );
+}
+
+#[test]
+fn coercions_without_a_meaning_are_refused() {
+    assert_answers(
+        &[
+            "SELECT id FROM t WHERE word > 50 => CAST(word AS DECIMAL)",
+            "SELECT sum(word) FROM t => CAST(word AS DECIMAL)",
+            "SELECT 1 FROM t JOIN (SELECT 'a' n) USING (n) => is text",
+            "SELECT n FROM t UNION SELECT word FROM t => is text",
+            "SELECT id FROM t WHERE word => not a condition",
+            "SELECT id FROM t WHERE word < at => CAST(word AS TIMESTAMP)",
+            "SELECT length(n) FROM t => CAST(n AS TEXT)",
+            "SELECT CAST('12abc' AS INTEGER) => is no integer",
+            "SELECT CAST(1e19 AS INTEGER) => is no integer",
+            "SELECT CAST(1000 AS DECIMAL(5, 2)) => does not fit",
+            "SELECT CAST(1 AS money) => there is no type money",
+            "SELECT 9223372036854775807 + 1 => AS DECIMAL",
+            "SELECT -n FROM t => AS DECIMAL",
+            "SELECT 1e308 * 10 => range of floats",
+            "SELECT 1 / 0 => nullif",
+            "SELECT mod(1, 0) => nullif",
+            "SELECT new % 2 FROM t => mod(x, y)",
+            "SELECT sqrt(-1) => undefined",
+            "SELECT ln(0) => undefined",
+            "SELECT floor('x') => is no float",
+            "SELECT 1.5 & 1 => AS INTEGER",
+            "SELECT printf('%d', 1.5) => AS INTEGER",
+            "SELECT printf('%d %d', 1) => one argument for each",
+            "SELECT date('2026-02-30') => is no time",
+            "SELECT date(word) FROM t => is no time",
+            "SELECT date('2026-01-31', '+1 dya') => has no result",
+            "SELECT date(1700000000) => 'unixepoch'",
+            "SELECT word, count(*) FROM t GROUP BY flag => add it to GROUP BY",
+            "SELECT *, count(*) FROM t => add it to GROUP BY",
+            "SELECT (SELECT o.id) FROM t o GROUP BY flag => add it to GROUP BY",
+            "SELECT (SELECT id FROM t) => several rows",
+            "SELECT (1, 2) = (SELECT id, n FROM t) => several rows",
+            "SELECT id FROM t ORDER BY 'word' => sorts nothing",
+            "SELECT coalesce(n, 'none') > 5 FROM t => text in others",
+            r#"SELECT '{"a":"5"}' ->> 'a' > 4 => CAST(x AS DECIMAL)"#,
+            r#"SELECT sum(value) FROM json_each('[1, "2"]') => CAST(x AS DECIMAL)"#,
+            r#"SELECT '[10]' ->> 0 < '["9"]' ->> 0 => CAST(x AS DECIMAL)"#,
+            "SELECT '[10]' ->> 0 < '9' => is no text",
+            "SELECT tags ->> 0 > 5 FROM t => is text",
+            "SELECT changes() => cannot call",
+        ],
+        |got, wanted| got.contains(wanted),
+    );
+}
+
+#[test]
+fn idioms_of_sqlite_stay() {
+    assert_answers(
+        &[
+            "SELECT sum(flag), sum(id > 0), round(100.0 * sum(flag = 1) / count(*), 1), total(id) FROM t => 15,39,37.5,780.0",
+            "SELECT 7 / 2, 7 / 2.0, round(5), CAST(2.9 AS INTEGER), coalesce(avg(NULL), 0), 0x10 | 1 => 3,3.5,5.0,2,0,17",
+            "SELECT id, max(parent * 100 + id) FROM t => 34,634",
+            "SELECT count(*) FROM t ORDER BY id => 40",
+            "SELECT a.parent, count(*) FROM t a JOIN t b ON b.parent = a.id WHERE a.id < 2 GROUP BY b.parent => 0,6 1,6",
+            "SELECT t.id / 20 + 1, count(*) FROM t GROUP BY (id / 20) => 1,20 2,20",
+            "SELECT id / 20 half, count(*) n FROM t WHERE half = 1 GROUP BY half HAVING count(*) > 1 ORDER BY -half => 1,20",
+            "SELECT 5 five, count(*) FROM t GROUP BY five => 5,40",
+            "SELECT CASE WHEN id < 10 THEN id ELSE '10+' END FROM t WHERE id IN (9, 10) => 9 10+",
+            "SELECT id FROM t WHERE id < 2 UNION ALL SELECT 'Total' ORDER BY id DESC => Total 1 0",
+            r#"SELECT "count(*)" + 1 FROM (SELECT count(*) FROM t) => 41"#,
+            "SELECT 'A' IN (SELECT 'a' COLLATE NOCASE), count(*) FROM t WHERE word IN (SELECT 'AB' COLLATE NOCASE) => 1,3",
+            "WITH p(since) AS (SELECT '2026-01-31 12:00') SELECT at >= since FROM t, p WHERE id = 1 => 1",
+            "WITH d(x) AS (SELECT '2026-01-30' UNION ALL SELECT date(x, '+1 day') FROM d WHERE x < '2026-01-31') SELECT x FROM d => 2026-01-30 2026-01-31",
+            "WITH w AS (SELECT 1) SELECT id FROM t WHERE id IN w => 1",
+            "SELECT at >= strftime('%Y-%m-01', at), strftime('%s', at) - strftime('%s', seen), datetime(0, 'unixepoch') FROM t WHERE id = 1 => 1,3600,1970-01-01 00:00:00",
+            "SELECT json_array(json_array(min(id))), json_group_array(DISTINCT 2) FROM t => [[0]],[2]",
+            "SELECT key, value ->> 'cents' + 1 FROM t, json_each(cards) WHERE t.id = 1 => 0,8",
+            "SELECT sum(id) OVER w, count(*) OVER (ORDER BY id RANGE 1 PRECEDING) FROM t WHERE id < 2 WINDOW w AS (ORDER BY id DESC) ORDER BY id => 1,1 1,2",
+            "SELECT count(*), min(j.n) FROM (t a JOIN (SELECT 1 one) ON a.id = one) j => 1,-1",
+            "SELECT * FROM (SELECT 1 a, 2 b) RIGHT JOIN (SELECT 3 c, 4 a) USING (a) => 4,,3",
+            "SELECT printf('%05.1f%% of %,d', 2.5, 1000), group_concat(id, '-' ORDER BY id DESC) FROM t WHERE id < 2 => \"002.5% of 1,000\",1-0",
+        ],
+        |got, wanted| got == wanted,
+    );
+    assert!(
+        answer(session(
+            &SHOP,
+            "EXPLAIN QUERY PLAN SELECT id + 1 FROM t WHERE id = '7'",
+            false
+        ))
+        .contains("shop.t by key")
+    );
+}
