@@ -18,6 +18,9 @@ from ._token import Token
 
 _DIAL_SECONDS = 5
 
+# OpenSSL's names for the alerts with which a node refuses the client's certificate.
+_CERTIFICATE_ALERT = re.compile("ALERT.*(CERTIFICATE|UNKNOWN_CA|DECRYPT|DENIED)")
+
 # The changes of one command may have 40 MiB, and are longer as JSON.
 _MESSAGE_BYTES_MAX = 256 * 1024 * 1024
 
@@ -148,7 +151,7 @@ def _explain(error: Exception) -> Error:
             return Error("unauthenticated", f"its certificate is not trusted ({error.verify_message}); check pki or ca")
         case InvalidStatus():
             return _explain_status(error.response.status_code, bytes(error.response.body or b""))
-        case ssl.SSLError() if re.search("ALERT.*(CERTIFICATE|UNKNOWN_CA|DECRYPT|DENIED)", error.reason or ""):
+        case ssl.SSLError() if _CERTIFICATE_ALERT.search(getattr(error, "reason", None) or ""):
             return Error("unauthenticated", f"it refuses the client's certificate ({error.reason}); check pki or cert")
     return Error("unreachable", str(error) or type(error).__name__)
 
