@@ -29,11 +29,7 @@ pub fn presence<F: Optional>(field: &str, is_present: bool) -> String {
 }
 
 /// The condition that a field has this value.
-#[expect(
-    clippy::needless_pass_by_value,
-    reason = "the type of a literal is inferred from it"
-)]
-pub fn equal<F: Value>(field: &str, value: F) -> String {
+pub fn equal<F: Value>(field: &str, value: &F) -> String {
     let bytes = value.to_bytes();
     let is_optional = F::decode_field(None).is_some();
     // An option is empty, or has one byte before its value.

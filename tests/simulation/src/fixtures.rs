@@ -65,6 +65,8 @@ pub(crate) struct Fixtures {
     pub(crate) audited: Vec<Arc<[u8]>>,
     /// The later versions of the plugin `sales`, in runs with references.
     pub(crate) sales: Vec<Arc<[u8]>>,
+    /// Both versions of the plugin `members`, in runs with the workload `indexes`.
+    pub(crate) members: Vec<Arc<[u8]>>,
     /// The versions of the plugin `beat`, in runs with webhooks and schedules.
     pub(crate) beats: Vec<Arc<[u8]>>,
     /// The directory of its secrets.
@@ -146,6 +148,7 @@ impl Fixtures {
             jwt: None,
             audited: Vec::new(),
             sales: Vec::new(),
+            members: Vec::new(),
             beats: Vec::new(),
             webhook_secrets: None,
             client_memory_bytes: hostd::Config::new("").client_memory_bytes,

@@ -314,6 +314,9 @@ fn run_one(arguments: OneArguments) -> Result<bool> {
     if load.contains(&Chosen::References) {
         workloads::references::prepare(&mut fixtures, plugins)?;
     }
+    if load.contains(&Chosen::Indexes) {
+        workloads::indexes::prepare(&mut fixtures, plugins)?;
+    }
     if load.contains(&Chosen::Resets) {
         fixtures.without_reuse = Some(fixtures.engine.with_new_instances().into());
     }

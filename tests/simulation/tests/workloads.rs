@@ -207,6 +207,14 @@ runs! {
             &[exactly(1, "migrations with references"), at_least(11, "orphans prevented")],
         )],
     };
+    partial_indexes_and_those_that_ignore_case_withstand_faults: Run {
+        hint: 1,
+        faults: "kill,transfer",
+        load: &[(
+            "indexes",
+            &[exactly(2, "indexes refined"), at_least(11, "duplicates prevented")],
+        )],
+    };
     handovers_and_declared_limits_withstand_faults: Run {
         hint: 2,
         faults: "kill,transfer",

@@ -63,7 +63,8 @@ impl Refinements {
                 return self.add_conditions(&both.right, all);
             }
             Expr::Binary(test) if matches!(test.op, BinOp::Eq(_)) => {
-                (field(&test.left)?, quote!(equal), constant(&test.right))
+                let value = constant(&test.right);
+                (field(&test.left)?, quote!(equal), quote!(&(#value)))
             }
             Expr::MethodCall(call)
                 if call.args.is_empty()
@@ -77,9 +78,9 @@ impl Refinements {
                 )
             }
             Expr::Unary(not) if matches!(not.op, UnOp::Not(_)) => {
-                (field(&not.expr)?, quote!(equal), quote!(false))
+                (field(&not.expr)?, quote!(equal), quote!(&false))
             }
-            name => (field(name)?, quote!(equal), quote!(true)),
+            name => (field(name)?, quote!(equal), quote!(&true)),
         };
         let (name, ty) = (field.name(), &field.ty);
         self.conditions.push(

@@ -91,6 +91,26 @@ fn new_totals_are_listed_whatever_the_name_of_their_index() {
 }
 
 #[test]
+fn an_index_with_another_condition_or_case_rule_is_listed_as_new() {
+    let indexed = |mut index: Value| {
+        let mut schema = table("1", &[("x", json!({"option": "text"}))]);
+        (index["name"], index["fields"]) = (json!("i"), json!(["x"]));
+        schema.tables[0].indexes = vec![serde_json::from_value(index).unwrap()];
+        schema
+    };
+    for index in [
+        json!({"ignore_case": ["x"]}),
+        json!({"where": [{"field": "x", "is": "present"}]}),
+    ] {
+        let lines = found(&indexed(json!({})), &indexed(index)).join("; ");
+        assert!(
+            lines.contains("index i is new") && lines.contains("index i is removed"),
+            "{lines}"
+        );
+    }
+}
+
+#[test]
 fn a_field_changes_only_in_ways_that_read_old_rows() {
     let option = |ty: &str| json!({"option": ty});
     let status = |names: &[&str]| variants("enum", names);

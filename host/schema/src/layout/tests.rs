@@ -1,6 +1,6 @@
 //! Layouts against the decoder, and selections against plain filters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use proptest::prelude::*;
@@ -209,6 +209,130 @@ fn mistaken_references_and_totals_are_explained() {
             indexes
         );
     }
+}
+
+/// The table of [`related`], with an index that has these further properties.
+fn refined(mut index: Value) -> Result<Schema, String> {
+    (index["name"], index["fields"]) = (json!("i"), json!(["amount", "text"]));
+    let references = json!([{"fields": ["amount"], "table": "t"}]);
+    related(json!({"indexes": [index], "references": references}))
+}
+
+fn conditions(all: &[(&str, Value)]) -> Value {
+    let all = all
+        .iter()
+        .map(|(field, is)| json!({"field": field, "is": is}));
+    json!({"where": all.collect::<Value>()})
+}
+
+#[test]
+fn mistaken_conditions_and_case_rules_are_explained() {
+    let equal = |field, constant: &str| conditions(&[(field, json!({"equal": constant}))]);
+    for (index, problem) in [
+        (json!({"ignore_case": ["id"]}), "only its own fields"),
+        (json!({"ignore_case": ["text", "text"]}), "each once"),
+        (json!({"ignore_case": ["amount"]}), "is i8 and not text"),
+        (conditions(&[("x", json!("absent"))]), "no field `x`"),
+        (conditions(&[("id", json!("present"))]), "never absent"),
+        (
+            conditions(&[("text", json!("present")), ("text", json!("absent"))]),
+            "two conditions on `text`",
+        ),
+        (
+            conditions(&vec![("text", json!("absent")); 17]),
+            "more than 16",
+        ),
+        (equal("items", ""), "cannot be compared"),
+        (equal("text", "x"), "hexadecimal"),
+        (equal("text", "ff"), "as its type requires"),
+        (equal("text", &"61".repeat(1025)), "1 KiB"),
+        (equal("amount", "0001"), "condition on `amount`: "),
+    ] {
+        let error = refined(index).unwrap_err();
+        assert!(
+            error.contains("index `i`: ") && error.contains(problem),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn each_rule_has_its_own_entries_and_cursors_and_serves_no_reference() {
+    let (absent, present) = (("text", json!("absent")), ("amount", json!("present")));
+    let identity = |index| {
+        let layouts = Layouts::new(&refined(index).unwrap().into());
+        let (layout, order) = (&layouts.all()[0], &layouts.all()[0].orders[1]);
+        assert_eq!(
+            layouts.links()[0].order,
+            if order.refined.is_some() { 2 } else { 1 }
+        );
+        let cursor = Selection::new(layout, order, &[], b"")
+            .unwrap()
+            .cursor(None);
+        (order.prefix.clone(), cursor)
+    };
+    let both = identity(conditions(&[absent.clone(), present.clone()]));
+    assert_eq!(both, identity(conditions(&[present, absent.clone()])));
+    let others = [
+        json!({}),
+        json!({"ignore_case": ["text"]}),
+        conditions(&[absent]),
+        conditions(&[("text", json!("present"))]),
+        conditions(&[("text", json!({"equal": ""}))]),
+        conditions(&[("text", json!({"equal": "61"}))]),
+    ];
+    let (prefixes, cursors): (BTreeSet<_>, BTreeSet<_>) =
+        others.map(identity).into_iter().chain([both]).unzip();
+    assert_eq!([prefixes.len(), cursors.len()], [7, 7]);
+}
+
+#[test]
+fn a_condition_compares_numbers_and_sees_defaults() {
+    let layouts = |default: &str| {
+        let row = json!({"record": [{"name": "id", "type": "u8"}, {"name": "x", "type": "i32", "default": default}]});
+        let index = json!({"name": "i", "fields": ["id"], "where": [{"field": "x", "is": {"equal": "0500"}}]});
+        let document = json!({"declared": true, "tables": [{"name": "t", "row": row, "key": ["id"], "indexes": [index]}]});
+        let schema: Schema = serde_json::from_value(document).unwrap();
+        Layouts::new(&schema.with_host_tables().unwrap().into())
+    };
+    let (five, six) = (layouts("05"), layouts("06"));
+    let [five, six] = [&five, &six].map(|it| &it.all()[0]);
+    assert_ne!(five.orders[1].prefix, six.orders[1].prefix);
+    let without_x = &row(&[])[..4];
+    for (layout, row, count) in [
+        (six, &row(&[5])[..], 1),
+        (six, &row(&[5, 0, 0]), 1),
+        (five, &row(&[5, 1]), 0),
+        (five, without_x, 1),
+        (six, without_x, 0),
+    ] {
+        assert_eq!(
+            layout
+                .index_keys(&layout.orders[1], &[], row)
+                .unwrap()
+                .len(),
+            count
+        );
+    }
+}
+
+#[test]
+fn a_lookup_ignores_case_in_each_form_of_its_argument() {
+    let layouts = Layouts::new(&refined(json!({"ignore_case": ["text"]})).unwrap().into());
+    let (layout, order) = (&layouts.all()[0], &layouts.all()[0].orders[1]);
+    let expected = [&order.prefix[..], b"\0\x02i\0\xffa\0"].concat();
+    for conditions in [
+        &b"=\0=\xfe\x04\xc4\xb0\0A"[..],
+        b"=\0=\x02\xc4\xb0\0\xffA\0",
+    ] {
+        assert_eq!(
+            Selection::new(layout, order, &[], conditions)
+                .unwrap()
+                .start,
+            expected
+        );
+    }
+    assert_eq!(order.key_of(b"\0\x02I\0\xffA\0"), expected);
 }
 
 proptest! {

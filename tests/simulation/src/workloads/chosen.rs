@@ -9,7 +9,7 @@ use clap::ValueEnum;
 
 use super::{
     Workload, access, billing, calls, counters, databases, declared_limits, end_users, expiry,
-    floods, handovers, hostile, invariants, jobs, live, locks, mirrors, outbox, pipelines,
+    floods, handovers, hostile, indexes, invariants, jobs, live, locks, mirrors, outbox, pipelines,
     references, registers, resets, runaways, sets, settings, shares, sockets, streams, tables,
     tallies, tickets, timers, tokens, transactions, triggers, watches,
 };
@@ -93,6 +93,8 @@ pub(crate) enum Chosen {
     Invariants,
     /// References, counts and sums beside a model, over an upgrade and a migration
     References,
+    /// Partial indexes, and those that ignore case, beside a model and over upgrades
+    Indexes,
 }
 
 impl Chosen {
@@ -168,6 +170,7 @@ impl Chosen {
             Self::Billing => "billing.wasm",
             Self::Tables => "purses.wasm",
             Self::References => "sales-loose.wasm",
+            Self::Indexes => "members-loose.wasm",
             Self::Settings => "tariff.wasm",
             _ => return Ok(Vec::new()),
         };
@@ -234,6 +237,10 @@ impl Chosen {
             Self::References => of(
                 references::References::new(world),
                 references::WRITER..=references::WRITER + 1,
+            ),
+            Self::Indexes => of(
+                indexes::Indexes::new(world),
+                indexes::WRITER..=indexes::WRITER + 1,
             ),
             Self::Live => of(live::Live::new(world), live::WRITERS),
         }

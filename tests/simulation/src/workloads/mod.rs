@@ -12,6 +12,7 @@ mod expiry;
 mod floods;
 mod handovers;
 mod hostile;
+pub(crate) mod indexes;
 pub(crate) mod invariants;
 mod jobs;
 mod live;

@@ -174,6 +174,45 @@ impl Model {
     }
 }
 
+/// Runs a command exactly once, and returns its reply or its code. `number` tells apart the calls of one step.
+pub(super) async fn call_once(
+    user: &User,
+    plugin: &str,
+    number: u64,
+    line: &str,
+) -> Result<Value, String> {
+    let options = CallOptions {
+        plugin: Some(plugin.into()),
+        key: Some(format!("{plugin} {} {number}", user.done)),
+        ..CallOptions::default()
+    };
+    let words: Vec<_> = line.split_whitespace().map(str::to_owned).collect();
+    let outcome = insist(|| user.client.call_with(&words[0], &words[1..], &options)).await;
+    outcome
+        .map(|reply| of_reply(&reply))
+        .map_err(|error| match error {
+            CallError::Rejected(Rejection {
+                code: RejectionCode::Rejected(own),
+                ..
+            }) => own,
+            other => other.code().into(),
+        })
+}
+
+/// What a verification finds wrong with totals and references.
+pub(super) async fn table_problems(user: &User) -> Vec<String> {
+    let verified = insist(|| {
+        user.client
+            .verify_with_progress(Duration::from_secs(5), |_| {})
+    })
+    .await;
+    let nodes = verified.expect("nothing rejects a verification").nodes;
+    let problems = nodes
+        .iter()
+        .flat_map(hostd_protocol::VerifiedNode::table_problems);
+    problems.map(|it| format!("verify: {it}")).collect()
+}
+
 /// The writer, with what it knows.
 struct Shop<'a> {
     user: &'a mut User,
@@ -182,25 +221,9 @@ struct Shop<'a> {
 }
 
 impl Shop<'_> {
-    /// Runs a command exactly once, and returns its reply or its code.
     async fn call(&mut self, line: &str) -> Result<Value, String> {
         self.calls += 1;
-        let options = CallOptions {
-            plugin: Some(PLUGIN.into()),
-            key: Some(format!("{PLUGIN} {} {}", self.user.done, self.calls)),
-            ..CallOptions::default()
-        };
-        let words: Vec<_> = line.split_whitespace().map(str::to_owned).collect();
-        let outcome = insist(|| self.user.client.call_with(&words[0], &words[1..], &options)).await;
-        outcome
-            .map(|reply| of_reply(&reply))
-            .map_err(|error| match error {
-                CallError::Rejected(Rejection {
-                    code: RejectionCode::Rejected(own),
-                    ..
-                }) => own,
-                other => other.code().into(),
-            })
+        call_once(self.user, PLUGIN, self.calls, line).await
     }
 
     async fn write(&mut self, write: Write) -> Result<()> {
@@ -380,16 +403,8 @@ impl Workload for References {
 
     fn finish(self: Arc<Self>, user: User) -> Boxed<()> {
         Box::pin(async move {
-            let verified = insist(|| {
-                user.client
-                    .verify_with_progress(Duration::from_secs(5), |_| {})
-            })
-            .await;
-            let nodes = verified.expect("nothing rejects a verification").nodes;
-            let problems = nodes
-                .iter()
-                .flat_map(hostd_protocol::VerifiedNode::table_problems);
-            lock(&self.violations).extend(problems.map(|it| format!("verify: {it}")));
+            let problems = table_problems(&user).await;
+            lock(&self.violations).extend(problems);
         })
     }
 

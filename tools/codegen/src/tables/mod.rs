@@ -189,3 +189,74 @@ fn is_plain(name: &str, identifier: &str) -> bool {
         && !identifier.contains('_')
         && Case::Snake.apply(identifier) == name
 }
+
+#[cfg(test)]
+mod tests {
+    use hostd_schema::{Dates, Schema};
+    use serde_json::{Value, json};
+
+    use super::Declarations;
+
+    /// The index `i` has a constant of each type, and `j` the other rules.
+    fn schema() -> Schema {
+        let constants = json!([
+            ["done", "bool", false],
+            ["count", {"option": "i64"}, "-5000000000"],
+            ["note", {"option": "text"}, "a\"b"],
+            ["role", {"ref": "role"}, "owner"],
+            ["price", {"decimal": 2}, "1.50"],
+            ["day", "date", "2031-05-01"],
+            ["at", "timestamp", "2031-05-01T00:00:00Z"],
+            ["token", "uuid", "123e4567-e89b-12d3-a456-426614174000"]
+        ]);
+        let types = json!({"role": {"enum": [{"name": "owner", "rank": 0}]}});
+        let named: Schema = serde_json::from_value(json!({"types": types})).unwrap();
+        let (mut fields, mut conditions) = (vec![json!({"name": "id", "type": "i32"})], Vec::new());
+        for [name, ty, value] in serde_json::from_value::<Vec<[Value; 3]>>(constants).unwrap() {
+            let plain = serde_json::from_value(ty.get("option").unwrap_or(&ty).clone()).unwrap();
+            let bytes = named.encode_json(&plain, &value, Dates::default()).unwrap();
+            let hex: Vec<_> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+            fields.push(json!({"name": name, "type": ty}));
+            conditions.push(json!({"field": name, "is": {"equal": hex.concat()}}));
+        }
+        let presence =
+            json!([{"field": "count", "is": "absent"}, {"field": "note", "is": "present"}]);
+        let indexes = json!([
+            {"name": "i", "fields": ["id"], "where": conditions},
+            {"name": "j", "fields": ["role", "note"], "unique": true, "ignore_case": ["note"], "where": presence}
+        ]);
+        let table =
+            json!({"name": "t", "row": {"record": fields}, "key": ["id"], "indexes": indexes});
+        serde_json::from_value(json!({"tables": [table], "types": types})).unwrap()
+    }
+
+    #[test]
+    fn conditions_and_case_rules_are_declared_in_each_language() {
+        let rust = [
+            r#"i = id where done == false && count == Some(-5000000000) && note == Some("a\"b") && role == Role::Owner"#,
+            "Uuid, decimal}",
+            "unique(j = (role, lower(note)) where count.is_none() && note.is_some())",
+        ];
+        let go = [
+            r#".Where("Done", false).Where("Count", int64(-5000000000)).Where("Note", "a\"b").Where("Role", "owner")"#,
+            r#".Where("Price", "1.50").Where("Day", "2031-05-01")"#,
+            r#""Role", "Note").IgnoreCase("Note").Where("Count", nil).WherePresent("Note")"#,
+        ];
+        let typescript = [
+            r#"where: { done: { eq: false }, count: { eq: -5000000000n }, note: { eq: "a\"b" }, role: { eq: "owner" }"#,
+            "import { CalendarDate, Timestamp, ",
+            r#"j: { fields: ["role", "note"], ignoreCase: ["note"], where: { count: "absent", note: "present" } }"#,
+        ];
+        let declared = [
+            Declarations::rust,
+            Declarations::go,
+            Declarations::typescript,
+        ]
+        .map(|it| it(&schema()).source);
+        for (source, parts) in declared.iter().zip([rust, go, typescript]) {
+            for part in parts {
+                assert!(source.contains(part), "{part} is not in:\n{source}");
+            }
+        }
+    }
+}

@@ -93,6 +93,12 @@ fn schema() -> Schema {
         };
         indexes.push(json!({"name": name, "fields": by, "encoding": u8::from(name == "new")}));
     }
+    // These come first, and would win if the planner took them.
+    let refined = [
+        json!({"name": "lower", "fields": ["word", "n"], "ignore_case": ["word"]}),
+        json!({"name": "partial", "fields": ["n"], "where": [{"field": "flag", "is": "absent"}]}),
+    ];
+    indexes.splice(..0, refined);
     let card = json!({"record": [{"name": "cents", "type": "u64"}, {"name": "cvc", "type": "text", "secret": true}]});
     fields.extend([
         json!({"name": "tags", "type": {"list": "text"}}),

@@ -95,6 +95,57 @@ fn a_large_cascade_names_the_deleted_row_wherever_its_fuel_ends() {
 }
 
 #[test]
+fn a_row_that_loses_its_reference_cannot_become_a_duplicate() {
+    let mut child = table("b", &["x"], &[("a", &["z"])]);
+    child["references"][0]["on_delete"] = json!("absent");
+    child["indexes"] = json!([
+        {"name": "by_z", "fields": ["z"]},
+        {"name": "loose", "fields": ["y"], "unique": true, "where": [{"field": "z", "is": "absent"}]}
+    ]);
+    let schema = schema(&[table("a", &["x"], &[]), child]);
+    let ended = command(&schema, |tables, layouts| {
+        for (name, x, z) in [("a", 1, None), ("b", 1, None), ("b", 2, Some(1))] {
+            let row = json!({"x": x, "y": 0, "z": z, "items": []});
+            put(tables, &schema, layouts.named(name).unwrap(), &row);
+        }
+        let parent = layouts.named("a").unwrap();
+        let key = tables.key(parent, &[0x15, 1]).unwrap();
+        tables.delete(parent, &key).unwrap();
+        end(tables, layouts, u64::MAX)
+    });
+    let Err(Stop::Refused(refusal)) = ended else {
+        panic!("{ended:?}");
+    };
+    let expected = "the row b/2 cannot lose its reference `z`: the row '1' of the table 'b'";
+    assert!(refusal.message.starts_with(expected), "{refusal}");
+}
+
+#[test]
+fn writes_and_queries_pay_for_conditions_and_for_ignoring_case() {
+    let used = |mut index: Value| {
+        (index["name"], index["fields"]) = (json!("i"), json!(["text"]));
+        let row =
+            json!({"record": [{"name": "x", "type": "u8"}, {"name": "text", "type": "text"}]});
+        let schema = schema(&[json!({"name": "a", "row": row, "key": ["x"], "indexes": [index]})]);
+        command(&schema, |tables, layouts| {
+            let table = &layouts.all()[0];
+            put(tables, &schema, table, &json!({"x": 1, "text": "abc"}));
+            let left = tables.fuel;
+            tables.select(table, 1, b"=\xfe\x03abc", &[]).unwrap();
+            [u64::MAX - left, left - tables.fuel]
+        })
+    };
+    let [write, query] = used(json!({}));
+    // The entry has 17 bytes, and the query's conditions 6.
+    assert_eq!(
+        used(json!({"ignore_case": ["text"]})),
+        [write + 8 * 17, query + 8 * 6]
+    );
+    let condition = json!({"field": "text", "is": {"equal": "616263"}});
+    assert_eq!(used(json!({"where": [condition]})), [write + 16 + 3, query]);
+}
+
+#[test]
 fn a_write_pays_for_each_reference_to_its_table() {
     let used = |children: usize| {
         let mut all = vec![table("a", &["x"], &[])];

@@ -195,6 +195,7 @@ impl Tables<'_> {
     }
 
     /// Collects the entries of two rows, each given with its primary key, in the indexes in which they differ.
+    #[hostd_planted::site("stay-in-partial-index")]
     fn find_entries(
         &mut self,
         table: &Layout,

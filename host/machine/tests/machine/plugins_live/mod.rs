@@ -10,6 +10,7 @@ mod calls;
 mod databases;
 mod deliveries;
 mod failed_timers;
+mod indexes;
 mod jobs;
 mod migrations;
 mod outbox;

@@ -60,6 +60,7 @@ pub(super) fn record() -> Vec<Step> {
         settings,
         verdicts,
         relations,
+        refined_indexes,
         whole_tables,
         cancelled_jobs,
         rate_limits,
@@ -526,6 +527,25 @@ fn relations(log: &mut Recorder) {
     }
     log.calls("sales.order 3 7 1 0; sales.drop-customer 1; sales.drop-customer 2; sales.renumber 1 5; sales.drop-order 1");
     log.remove("sales", true);
+}
+
+fn refined_indexes(log: &mut Recorder) {
+    log.install("members-loose");
+    log.calls("members.member 1 A İẞΣ@X owner; members.member 2 A ißσ@x guest; members.member 3 A Ⱥς@x owner 300");
+    // The first upgrade finds a duplicate.
+    for _ in 0..2 {
+        log.install("members");
+        log.work();
+        log.calls("members.member 2 A ißσ@x guest 44");
+    }
+    log.calls(
+        "members.member 2 A ißσ@x guest; members.member 3 A Ⱥς@x owner; members.member 1 A İẞΣ@x guest; members.member 3 A Ⱥς@x owner;
+         members.find A IßΣ@x; members.starting A ⱥ; members.list A I; members.size A; members.groups A; members.with-parts X ⱥς;
+         members.drop-member 1",
+    );
+    let row = json!({"id": 4, "team": "A", "mail": "ⱥς@X", "parts": [], "role": "guest"});
+    log.write_rows(["members", "members"], Purpose::Put, Expect::Any, [row]);
+    log.remove("members", true);
 }
 
 fn whole_tables(log: &mut Recorder) {

@@ -65,14 +65,26 @@ fn tag(name: &str) -> u32 {
 
 impl Version {
     pub(crate) fn component(&self) -> Vec<u8> {
+        self.component_with("")
+    }
+
+    /// Its component, with further imports of the newest world.
+    pub(crate) fn component_with(&self, imports: &str) -> Vec<u8> {
         let text = [
+            imports,
             include_str!("plugin.wat"),
             &self.constants(),
             &self.conversion_code(),
         ]
         .concat();
         let mut module = wat::parse_str(text).unwrap();
-        let (resolve, world) = hostd_plugin_build::wit::parsed("typed-plugin");
+        let (mut resolve, world) = hostd_plugin_build::wit::parsed("typed-plugin");
+        let newest = resolve.worlds.iter().find(|(_, it)| it.name == "backend");
+        for (key, item) in newest.unwrap().1.imports.clone() {
+            if imports.contains(&format!("\"{}\"", resolve.name_world_key(&key))) {
+                resolve.worlds[world].imports.insert(key, item);
+            }
+        }
         embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
         hostd_plugin_build::componentize(&module).unwrap()
     }
