@@ -59,7 +59,7 @@ export interface TableDefinition<Row = unknown, Key = unknown, I = unknown> {
 export interface TableOptions<K, I, U, Field extends string = never, Summed extends string = never> {
   /** The fields of the primary key. They cannot be optional, floats or secret. */
   key: K;
-  /** Further orders of the rows, by name: the fields of each, or its {@link IndexOptions}. One field can be a list, whose items are then indexed. */
+  /** Further orders of the rows, by name: the fields of each, or its {@link IndexOptions}. A list among them has its items indexed. */
   indexes?: I;
   /** Indexes in which no two rows have the same values, unless one of the values is absent. */
   unique?: U;

@@ -22,7 +22,8 @@ export interface IndexOptions<Row = Record<string, unknown>> {
 /** Returns the fields of an index, and its `ignore_case` and `where` as the schema has them, if it has either. */
 export function checkIndex(what: string, row: RecordShape, index: readonly string[] | object) {
   if (Array.isArray(index)) return { fields: index as readonly string[], refinements: undefined };
-  const { fields, ignoreCase = [], where = {} } = checkOptions(what, index as IndexOptions, { fields: true, ignoreCase: true, where: true });
+  const options = checkOptions(what, index as IndexOptions, { fields: true, ignoreCase: true, where: true });
+  const { fields, ignoreCase = [], where = {} } = options;
   if (![fields, ignoreCase].every(Array.isArray) || typeof where !== "object") {
     throw new TypeError(`${what} must look like { fields: ["mail"], ignoreCase: ["mail"], where: { deleted: "absent" } }`);
   }
