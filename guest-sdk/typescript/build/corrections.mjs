@@ -59,6 +59,22 @@ export function ropesCompareWithBigInts(engine) {
 }
 
 /**
+ * `js_bigint_float64_cmp` takes the value with the smaller exponent for the smaller one, also if both are negative. So
+ * `-255n < -0.5` is false.
+ *
+ * @param {Module} engine
+ */
+export function negativeBigIntsCompareWithNumbers(engine) {
+  const byExponent = "(select -1 1 (i32.lt_s $bigIntExponent $numberExponent))";
+  const candidates = engine.functions.filter(({ signature }) => signature === "i32 f64 -> i32");
+  const place = findOne(candidates, byExponent);
+  // The function has returned if the signs differ.
+  const bySign = "(if (i32.ne $sign $isNegative) (then (local.set $order (i32.sub 1 (i32.shl $sign 1))) (br $done)))";
+  const { isNegative } = findOne([place.func], bySign).names;
+  replace([place], `(i32.mul ${byExponent} (i32.sub 1 (i32.shl (local.get ${isNegative}) 1)))`);
+}
+
+/**
  * `set_array_length` deletes the items of a sparse array in a loop over its shape, and skips some if a deletion compacts the
  * shape. So the loop begins anew whenever the shape has no deleted properties. The first property is `length`, which stays.
  *

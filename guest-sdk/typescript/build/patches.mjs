@@ -16,6 +16,7 @@ const PASSES = [
   corrections.ropesEqualStrings,
   corrections.ropesHashAsStrings,
   corrections.ropesCompareWithBigInts,
+  corrections.negativeBigIntsCompareWithNumbers,
   corrections.sparseArraysLoseAllItems,
   fast.skipImmortalCounts,
   fast.releaseValues,

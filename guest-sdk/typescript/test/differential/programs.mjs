@@ -22,9 +22,6 @@ const KEYS = ["0", "-0", "01", "1.0", "-1", "1e3", "2147483647", "2147483648", "
 const TYPED = "Int8 Uint8Clamped Int16 Uint16 Int32 Uint32 Float32 Float64".split(" ");
 const ROW = "{ id: 1, text: $s, bytes: $y, big: BigInt.asIntN(64, $b), real: $n, list: $l, note: $?s }";
 
-/** The number is never negative, because the engine's `js_bigint_float64_cmp` orders a negative bigint and number wrongly. */
-const BIGINT_ORDER = "[$b < Math.abs($n), Math.abs($^n) <= $^b]";
-
 /**
  * The kinds are string, number, bigint, array, list of integers, object, map, set (e), bytes (y), typed array, and any value (x).
  * `first` makes a value from literals, which begin with `#`. `next` makes one from others. `equal` gives `@` another representation.
@@ -130,7 +127,7 @@ const KINDS = {
       [$b == $B, $^b === $^B, $^b < $^B, $^b <= $^B, $^b > $^B, $^b >= $^B, Object.is($^b, $^B), [$^b].includes($^B)]
       [[$s].includes($S), [$^S].indexOf($^s), { [$^s]: 1 }[$^S], $^s.startsWith($^S), $^S.endsWith($^s), Symbol.for($^s) == Symbol.for($^S)]
       ((it) => { switch (it) { case $S: return 1; default: return 0; } })($^s) ¦ [$x == $x, $s < $x, $x >= $s, !$x, $x ?? 1]
-      [$b == $n, $^b == Number($^b), $^b == String($^b), $^b < $s] ¦ ${BIGINT_ORDER} ¦ [$s == $n, $^s < $^n, $^s == true, $^s == 0n]
+      [$b == $n, $^b == Number($^b), $^b == String($^b), $^b < $s] ¦ [$b < $n, $^n <= $^b, -$^b < -$^n] ¦ [$s == $n, $^s < $^n, $^s == true, $^s == 0n]
       [$s[#index], $^s.at(#index), $^s.codePointAt(#index), $^s.isWellFormed()] ¦ [$s in $o, $^o[$^s], $o[$n], $a[$n], $a[#key], $t[#key]]
       [$m.get($s), $^m.has($n), $e.has($b)] ¦ [Number.isInteger($n), Number.isSafeInteger($^n)] ¦ /^[^b]*b|a$/.test($s)
       { ...storage.row(${ROW}) } ¦ { ...storage.scanned(${ROW}) } ¦ { ...storage.slowRow(${ROW}), pair: 0 }
