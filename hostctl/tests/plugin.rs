@@ -598,7 +598,6 @@ fn a_database_has_the_same_tables_in_every_language() {
         for gap in [
             "views are left out: sponsors",
             "checks are left out: fee_check",
-            "partial indexes are left out: active",
         ] {
             assert!(made.contains(gap), "{made}");
         }
@@ -628,6 +627,9 @@ fn a_database_has_the_same_tables_in_every_language() {
     assert_eq!(rust.1[8], r#""dues" {"decimal":2} "e204""#);
     assert_eq!(rust.0[0]["references"][0]["on_delete"], "cascade");
     assert_eq!(rust.0[3]["references"][0]["fields"], rust.0[0]["key"]);
+    let indexes = rust.0[2]["indexes"].as_array().unwrap().iter();
+    let conditions = indexes.filter_map(|it| Some(it["where"].as_array()?.len()));
+    assert_eq!(conditions.collect::<Vec<_>>(), [4, 1]);
     assert_eq!(rust, go);
     assert_eq!(rust, typescript);
 }

@@ -123,7 +123,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
         Command::Remove(remove) => run_connected(changing, remove::run, remove),
         Command::Limits(limits) => run_connected(changing, limits::run, limits),
         Command::Settings(settings) => run_here(settings::run(global, settings)),
-        Command::New(new) => new::run(global, new),
+        Command::New(new) => new::run(global, &new),
         Command::Sdk(sdk) => sdk::run(global, sdk),
         Command::Build(build) => build::run(global, build),
         Command::Test(test) => test::run(global, test),

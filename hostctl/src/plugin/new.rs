@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use hostd_data::database::{self, Database, Design, Location};
+use hostd_data::database::{self, Database, Design, Location, Loss};
+use hostd_data::files::read::{self, ColumnOption, options};
 use hostd_plugin_build::Language;
 use hostd_project::new::{Project, Tables};
 use serde_json::json;
@@ -55,6 +56,14 @@ pub(crate) struct New {
     /// File with the password for PostgreSQL [default: PGPASSWORD, then ~/.pgpass]
     #[arg(long, value_name = "FILE", requires = "from")]
     password_file: Option<PathBuf>,
+
+    /// Numbers in SQLite's columns of times count this unit since 1970
+    #[arg(long, value_name = "UNIT", requires = "from", value_parser = ["s", "ms", "us", "ns"])]
+    unix_time: Option<String>,
+
+    /// How the import will read one TABLE.COLUMN, as in `hostctl table import`; unix-time, round, null and pointer decide its type
+    #[arg(long, value_name = "COLUMN:OPTION=VALUE", requires = "from")]
+    read: Vec<ColumnOption>,
 }
 
 /// The values of `--lang`.
@@ -67,7 +76,7 @@ enum Lang {
     Typescript,
 }
 
-pub(super) fn run(global: &Global, new: New) -> Result<(), Exit> {
+pub(super) fn run(global: &Global, new: &New) -> Result<(), Exit> {
     let directory = std::path::absolute(&new.directory)?;
     let language = match new.lang {
         Lang::Rust => Language::Rust,
@@ -80,7 +89,9 @@ pub(super) fn run(global: &Global, new: New) -> Result<(), Exit> {
         .as_deref()
         .map(|from| crate::run_here(design(from, &new)))
         .transpose()?;
-    let gaps = design.as_ref().map_or(Vec::new(), |it| it.gaps.lines());
+    let gaps = design
+        .as_ref()
+        .map_or(Vec::new(), |it| it.gaps.lines(Loss::Other));
     let tables = design.as_ref().map(|it| Tables {
         schema: &it.schema,
         gaps: &gaps,
@@ -106,9 +117,22 @@ pub(super) fn run(global: &Global, new: New) -> Result<(), Exit> {
             "files": project.files,
     });
     let (mut page, mut last_step) = (Page::default(), "call visit home".to_owned());
-    if let Some((design, from)) = design.zip(new.from) {
+    if let Some((design, from)) = design.zip(new.from.as_deref()) {
         document["tables"] = design.schema.tables.iter().map(|it| &*it.name).collect();
-        document["differences"] = json!(design.gaps);
+        let differences = design
+            .gaps
+            .each()
+            .map(|(_, difference, objects)| (difference.clone(), json!(objects)));
+        document["differences"] = differences.collect::<serde_json::Map<_, _>>().into();
+        for (name, loss) in [("lost_data", Loss::Data), ("lost_rules", Loss::Rule)] {
+            document[name] = design
+                .gaps
+                .each()
+                .filter(|it| it.0 == loss)
+                .map(|it| &**it.1)
+                .collect();
+        }
+        document["read"] = json!(design.column_options);
         let found = output::counted(design.schema.tables.len() as u64, "table");
         let heading = if gaps.is_empty() {
             ""
@@ -120,21 +144,11 @@ pub(super) fn run(global: &Global, new: New) -> Result<(), Exit> {
             page.wrapped("  - ", gap);
         }
         page.line("");
-        // A URL may contain a password.
-        let from = if database::is_url(&from) {
-            "URL".into()
-        } else {
-            quoted(&std::path::absolute(from)?)
-        };
-        let schema = new.schema.map_or(String::new(), |it| {
-            format!(" --schema {}", quoted(it.as_ref()))
-        });
-        let zone = if design.needs_zone {
-            " --timezone ZONE"
-        } else {
-            ""
-        };
-        last_step = format!("table import {} {from}{schema}{zone}", project.name);
+        last_step = format!(
+            "table import {} {}",
+            project.name,
+            import_arguments(from, new, &design)?
+        );
     }
     page.lines(&next_steps(&new.directory, &project, &last_step));
     match global.output {
@@ -144,6 +158,31 @@ pub(super) fn run(global: &Global, new: New) -> Result<(), Exit> {
     Ok(())
 }
 
+/// What follows the plugin's name in the command that imports the rows.
+fn import_arguments(from: &Path, new: &New, design: &Design) -> Result<String, Exit> {
+    // A URL may contain a password.
+    let from = if database::is_url(from) {
+        "URL".into()
+    } else {
+        quoted(&std::path::absolute(from)?)
+    };
+    let mut words = vec![from];
+    words.extend(
+        new.schema
+            .iter()
+            .map(|it| format!("--schema {}", quoted(it.as_ref()))),
+    );
+    words.extend(design.needs_zone.then(|| "--timezone ZONE".into()));
+    words.extend(new.unix_time.iter().map(|it| format!("--unix-time {it}")));
+    words.extend(
+        design
+            .column_options
+            .iter()
+            .map(|it| format!("--read {}", quoted(it.as_ref()))),
+    );
+    Ok(words.join(" "))
+}
+
 async fn design(from: &Path, new: &New) -> Result<Design, Exit> {
     let location = Location {
         address: from.into(),
@@ -151,7 +190,15 @@ async fn design(from: &Path, new: &New) -> Result<Design, Exit> {
         password_file: new.password_file.clone(),
     };
     let database = Database::open(location, &Terminal).await?;
-    Ok(database.design(&Terminal).await?)
+    let reading = read::Options {
+        unix_time: new
+            .unix_time
+            .as_deref()
+            .and_then(|it| options::time_unit(it).ok()),
+        per_column: new.read.clone(),
+        ..read::Options::default()
+    };
+    Ok(database.design(&reading, &Terminal).await?)
 }
 
 fn next_steps(directory: &Path, project: &Project, last_step: &str) -> String {

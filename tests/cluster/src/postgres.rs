@@ -76,6 +76,35 @@ impl Postgres {
         psql
     }
 
+    /// Starts a PgBouncer for the superuser. Returns it with its URL, to which a test appends the name
+    /// of a pool: `session`, `transaction` or `statement`.
+    pub fn pooler(&self) -> Result<(Process, String)> {
+        let (port, own) = (free_address()?.port(), self.port);
+        let pools = ["session", "transaction", "statement"]
+            .map(|mode| format!("{mode} = host=127.0.0.1 port={own} dbname=postgres user=postgres pool_mode={mode}\n"));
+        let settings = format!(
+            "[databases]\n{}[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\nauth_type = any\n",
+            pools.concat()
+        );
+        let program =
+            output(Command::new("sh").args(["-c", "PATH=$PATH:/usr/sbin; command -v pgbouncer"]))?;
+        let mut command = self.command(program);
+        command.arg(self.write("pgbouncer.ini", &settings)?);
+        let mut process = Process::start("pgbouncer", &mut command, self.directory.path())?;
+        let url = format!("postgres://postgres@127.0.0.1:{port}/");
+        wait_for("PgBouncer answers", WAIT_TIMEOUT, || {
+            process.exit_status().is_some()
+                || self.sql_at(&format!("{url}session"), "SELECT").is_ok()
+        })?;
+        process.check_running()?;
+        Ok((process, url))
+    }
+
+    /// Runs statements at another URL, such as that of a pooler.
+    pub fn sql_at(&self, url: &str, statements: &str) -> Result<String> {
+        output(self.command("psql").args(["-XAtq", url, "-c", statements]))
+    }
+
     /// Writes a file to its data directory, and returns the path.
     pub fn write(&self, name: &str, text: &str) -> Result<PathBuf> {
         let file = self.directory.path().join("data").join(name);

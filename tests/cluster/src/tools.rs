@@ -47,6 +47,7 @@ tools! {
         "node -e 'process.exit(+(parseInt(process.versions.node) < 20))' && command -v npm",
         "see https://nodejs.org";
     OPENSSL: "openssl", "command -v openssl", "apt-get install openssl";
+    PGBOUNCER: "PgBouncer", "PATH=$PATH:/usr/sbin; command -v pgbouncer", "apt-get install pgbouncer";
     POSTGRESQL: "PostgreSQL", "command -v initdb || ls /usr/lib/postgresql/*/bin/initdb", "apt-get install postgresql";
     PYTHON: "Python 3 with venv", "python3 -c 'import ensurepip'", "apt-get install python3-venv";
     REDIS_CLI: "redis-cli", "command -v redis-cli && command -v redis-benchmark", "apt-get install redis-tools";

@@ -1,7 +1,8 @@
 //! A database moves in with `hostctl plugin new --from` and `hostctl table import`, and comes out again unchanged.
 
 use anyhow::ensure;
-use cluster_tests::{Postgres, Tool, has};
+use cluster_tests::{Hostctl, Postgres, Tool, has};
+use serde_json::json;
 
 use crate::support::story_with;
 
@@ -36,6 +37,7 @@ fn a_database_comes_out_as_it_went_in() {
         );
         for gap in [
             "flag.area",
+            "padded",
             "flag_place_seq",
             "flag_place_key",
             "flag_owner_fkey",
@@ -105,4 +107,185 @@ fn a_database_comes_out_as_it_went_in() {
         import(&[&file, "--replace"])?.ok()?;
         is_unchanged()
     });
+}
+
+/// Everything that a client of a pooler could leave in its session.
+const SESSION: &str = "SELECT pg_backend_pid(),
+    (SELECT string_agg(name, ' ') FROM pg_settings WHERE source = 'session' AND name <> 'application_name'),
+    (SELECT count(*) FROM pg_prepared_statements), (SELECT count(*) FROM pg_locks WHERE locktype = 'advisory')";
+
+#[test]
+fn databases_of_frameworks_move_in_through_a_pooler_without_a_trace() {
+    if !has(&[Tool::POSTGRESQL, Tool::PGBOUNCER, Tool::GO]) {
+        return;
+    }
+    story_with(&["kv"], 1, |cluster| {
+        let (postgres, hostctl) = (Postgres::start()?, cluster.hostctl());
+        postgres.sql(include_str!("moving_in_frameworks.sql"))?;
+        let (_pooler, pools) = postgres.pooler()?;
+        let url = format!("{pools}transaction");
+        let session = postgres.sql_at(&url, SESSION)?;
+        let path = |name| cluster.directory().join(name).display().to_string();
+        let (project, plugin) = (path("shop"), path("shop.wasm"));
+        let made = hostctl.ok([
+            "plugin",
+            "new",
+            &project,
+            "--standalone",
+            "--lang=go",
+            "--from",
+            &url,
+        ])?;
+        let unwrapped = made.split_whitespace().collect::<Vec<_>>().join(" ");
+        let mut rest = &*unwrapped;
+        for part in [
+            "lost data: columns that only child tables have are left out: chunks.first.note",
+            "lost data: the values only point",
+            "lost rule: unique indexes of single partitions and child tables are left out, so duplicates will be accepted: readings",
+            "duplicates will be accepted: plan_late on shop_plan(product_id)",
+            "so all are kept as text: shop_plan.credit (interval), shop_plan.period (interval)",
+            "kept as text; round=N makes them decimals: Product.share",
+            "users.avatar:pointer=follow",
+        ] {
+            rest = rest
+                .split_once(part)
+                .ok_or_else(|| anyhow::anyhow!("{part}\n{made}"))?
+                .1;
+        }
+        hostctl.ok(["plugin", "build", &project, "--out", &plugin])?;
+        hostctl.ok(["plugin", "install", &plugin])?;
+
+        let said = hostctl.run(["table", "import", "shop", &url, "--timezone=UTC"])?;
+        for option in [
+            "--read 'users.avatar:pointer=follow'",
+            "--read 'users.language:pointer=keep'",
+        ] {
+            ensure!(
+                said.code != Some(0) && said.stderr.contains(option),
+                "{said:?}"
+            );
+        }
+        let import = [
+            "table",
+            "import",
+            "shop",
+            &url,
+            "--read=users.avatar:pointer=follow",
+            "--read=users.language:pointer=keep",
+        ];
+        dry_run_refuses_what_the_import_would(&hostctl, &import)?;
+        let said =
+            hostctl.ok([&import[..], &["--dry-run", "--without-children=readings"]].concat())?;
+        ensure!(
+            said.contains(
+                "would have 1 row; readings in the database has 3, of which 2 are in child tables"
+            ),
+            "{said}"
+        );
+        let counts = hostctl.json(&import)?["tables"].take();
+        ensure!(
+            counts[1]["source"] == "late_events" && counts[1]["rows"] == 2,
+            "{counts}"
+        );
+        ensure!(
+            counts[2]
+                == json!({"table": "readings", "rows": 3, "source": "readings", "source_rows": 3}),
+            "{counts}"
+        );
+        let query = "SELECT price, deposit, trial, period, avatar, language FROM product JOIN shop_plan ON product_id = product.id, users
+            ORDER BY price";
+        let rows = hostctl.json(&["sql", query])?["rows"].take();
+        let first = json!({
+            "price": "9.990", "deposit": "5.00", "trial": 178_200_500_000_000_u64, "period": "1 mon",
+            "avatar": "cG9ydHJhaXQ=", "language": "english",
+        });
+        ensure!(
+            rows[0] == first && rows[1]["trial"] == 259_200_000_000_000_u64,
+            "{rows}"
+        );
+        hostctl.ok([
+            &import[..],
+            &["--replace", "--dry-run", "--ignore=shop_plan"],
+        ]
+        .concat())?;
+        postgres
+            .sql(r#"DELETE FROM shop_plan WHERE id = 2; DELETE FROM "Product" WHERE id = 2"#)?;
+        let said = hostctl.run(
+            [
+                &import[..],
+                &["--replace", "--dry-run", "--ignore=shop_plan"],
+            ]
+            .concat(),
+        )?;
+        ensure!(
+            said.code != Some(0) && said.stderr.contains("shop_plan/2 -> product/2"),
+            "{said:?}"
+        );
+
+        for (table, fields, is_accepted) in [
+            ("users", "2 email=b login=b state=it's::on rank=-1", true),
+            ("users", "3 email=c login=b state=off rank=-1", true),
+            ("users", "4 email=d login=b state=it's::on rank=-1", false),
+            ("users", "5 email=ADA@example.org", false),
+            ("product", "3 slug=oar status=DRAFT", true),
+            ("product", "4 slug=oar status=LIVE", false),
+            ("shop_plan", "2 is_archived=false", false),
+        ] {
+            let said = hostctl.run(
+                ["table", "put", "shop", table]
+                    .into_iter()
+                    .chain(fields.split(' ')),
+            )?;
+            ensure!(
+                if is_accepted {
+                    said.code == Some(0)
+                } else {
+                    said.stderr.contains("duplicate")
+                },
+                "{fields}: {said:?}"
+            );
+        }
+        // The collation `C` of this server knows only the case of ASCII.
+        postgres.sql("INSERT INTO users (email) VALUES ('Ä'), ('ä')")?;
+        let said = hostctl.run([&import[..], &["--replace"]].concat())?;
+        ensure!(
+            said.stderr
+                .contains("by_email (lower(email)) is the same as in row 2"),
+            "{said:?}"
+        );
+
+        let export =
+            |pool| hostctl.run(["table", "export", "shop", "--to", &format!("{pools}{pool}")]);
+        for pool in ["transaction", "statement"] {
+            let said = export(pool)?;
+            ensure!(
+                said.code == Some(2) && said.stderr.contains("session mode"),
+                "{said:?}"
+            );
+        }
+        ensure!(postgres.sql("SELECT to_regnamespace('shop')")?.is_empty());
+        // The same session shows that no command has ended within a transaction.
+        assert_eq!(postgres.sql_at(&url, SESSION)?, session);
+        export("session")?.ok().map(drop)
+    });
+}
+
+/// The plugin `shop` must be empty.
+fn dry_run_refuses_what_the_import_would(hostctl: &Hostctl, import: &[&str]) -> anyhow::Result<()> {
+    let refuses = |more: &[&str], reason: &str| {
+        let [dry, real] =
+            [&["--dry-run"][..], &[]].map(|last| hostctl.run([import, more, last].concat()));
+        let (dry, real) = (dry?, real?);
+        ensure!(
+            dry.code != Some(0) && dry.code == real.code && dry.stderr.contains(reason),
+            "{dry:?}\n{real:?}"
+        );
+        Ok(())
+    };
+    refuses(&["--ignore=Product"], "shop_plan/1 -> product/1")?;
+    hostctl.ok(["plugin", "limits", "--plugin=shop", "keys_max=5"])?;
+    refuses(&[], "may have 5 keys")?;
+    hostctl
+        .ok(["plugin", "limits", "--plugin=shop", "keys_max=1000"])
+        .map(drop)
 }

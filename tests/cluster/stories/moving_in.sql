@@ -19,11 +19,14 @@ CREATE TABLE member (
     grid numeric[],
     notes jsonb,
     boat char(5),
-    address inet
+    address inet,
+    leave interval
 );
 COMMENT ON COLUMN member.dues IS 'Per year. */';
 CREATE INDEX ON member ("type", dues) INCLUDE (joined);
 CREATE INDEX active ON member (joined) WHERE is_active;
+CREATE UNIQUE INDEX ON member (lower("Full Name"), sponsor) WHERE "type" = 'A+' AND boat IS NULL AND dues = 12.5 AND sponsor = 1;
+CREATE UNIQUE INDEX padded ON member (joined) WHERE boat = 'Ark';
 CREATE TABLE "Berth" (number int, pier uuid, owner int NOT NULL REFERENCES member ON DELETE CASCADE, PRIMARY KEY (pier, number))
     PARTITION BY RANGE (number);
 CREATE TABLE inner_berth PARTITION OF "Berth" FOR VALUES FROM (0) TO (10);

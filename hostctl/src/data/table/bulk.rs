@@ -6,6 +6,7 @@ use std::io;
 use hostd_client::Client;
 use hostd_client::bulk::{Action, KEPT_HOURS, Kept, Kind, LaterWrites, Phase};
 use hostd_data::Observer as _;
+use hostd_data::database::Compared;
 use hostd_data::files::load::{ReplaceOptions, Replaced, Replacement};
 use hostd_protocol::{Revision, database};
 use serde_json::json;
@@ -94,14 +95,24 @@ pub(super) async fn truncate(
         }
     }
     let replaced = replacement.finish(ReplaceOptions::default(), stop::stopped);
-    Ok(report(global, plugin, &replaced.await?)?)
+    Ok(report(global, plugin, &replaced.await?, &[])?)
 }
 
-pub(super) fn report(global: &Global, plugin: &str, replaced: &Replaced) -> io::Result<()> {
+/// `compared` has the tables that a database has filled.
+pub(super) fn report(
+    global: &Global,
+    plugin: &str,
+    replaced: &Replaced,
+    compared: &[Compared],
+) -> io::Result<()> {
     let Replaced { tables, revision } = replaced;
+    let source = |table: &str| compared.iter().find(|it| it.table == table);
     if global.output == Format::Json {
         let revision = revision.map(|it| it.to_string());
-        let each = tables.iter().map(|it| json!({"table": it.0, "rows": it.1}));
+        let each = tables.iter().map(|(table, rows)| match source(table) {
+            Some(it) => json!({"table": table, "rows": rows, "source": it.source, "source_rows": it.source_rows}),
+            None => json!({"table": table, "rows": rows}),
+        });
         return output::json(&json!({
             "plugin": plugin, "dry_run": revision.is_none(), "revision": revision, "kept": revision,
             "rows": tables.iter().map(|it| it.1).sum::<u64>(), "tables": each.collect::<Vec<_>>(),
@@ -109,7 +120,17 @@ pub(super) fn report(global: &Global, plugin: &str, replaced: &Replaced) -> io::
     }
     let has = revision.map_or("would have", |_| "now has");
     for (table, count) in tables {
-        output::line(&format!("{plugin}.{table} {has} {}", rows(*count)))?;
+        let there = source(table).map_or(String::new(), |it| {
+            let children = match it.child_rows {
+                0 => String::new(),
+                count => format!(", of which {count} are in child tables"),
+            };
+            format!(
+                "; {} in the database has {}{children}",
+                it.source, it.source_rows
+            )
+        });
+        output::line(&format!("{plugin}.{table} {has} {}{there}", rows(*count)))?;
     }
     revision.map_or(Ok(()), |it| {
         output::line(&format!("revision {it}; {}", way_back(plugin, it)))

@@ -9,7 +9,9 @@ use hostd_client::write::Counts;
 use hostd_data::database::{self, Database, Location};
 use hostd_data::files::FileFormat;
 use hostd_data::files::load::{self, Existing, Input, Loaded};
-use hostd_data::files::read::{self, DateOrder, Decimal, Dialect, QuotedNull, Spelling, options};
+use hostd_data::files::read::{
+    self, ColumnOption, DateOrder, Decimal, Dialect, QuotedNull, Spelling, options,
+};
 
 use super::file_formats;
 use crate::args::{Choice, Format, Global};
@@ -27,6 +29,7 @@ Examples:
   hostctl table import shop orders copy.txt --dialect postgres --columns id,sum
   hostctl table import shop orders shop.sqlite --existing skip
   hostctl table import shop postgres://ada@db1/shop --ignore users.photo
+  hostctl table import shop shop.sqlite --unix-time ms --read logins.expires:unix-time=s
 
 If the check finds a problem, nothing is written. Without --replace, no row is deleted, and a field that the file lacks keeps its stored value.";
 
@@ -59,6 +62,9 @@ pub(crate) struct Load {
     /// File with the password for PostgreSQL [default: PGPASSWORD, then ~/.pgpass]
     #[arg(long, value_name = "FILE", conflicts_with = "file")]
     password_file: Option<PathBuf>,
+    /// Leave out the rows that this table of PostgreSQL has through tables that inherit from it
+    #[arg(long, value_name = "TABLE", conflicts_with = "file")]
+    without_children: Vec<String>,
     #[command(flatten)]
     file: FileOptions,
 }
@@ -142,6 +148,10 @@ struct ReadOptions {
     /// Remove that apostrophe, also if another program has saved the export
     #[arg(long, conflicts_with = "keep_apostrophes")]
     remove_apostrophes: bool,
+    /// Give one column (in a database, TABLE.COLUMN) its own decimal, date-order, years-from, timezone, unix-time, null, quoted-null,
+    /// bytes, trim or option for apostrophes. Also round=DECIMALS, and pointer=follow or keep for large objects
+    #[arg(long, value_name = "COLUMN:OPTION=VALUE")]
+    read: Vec<ColumnOption>,
 }
 
 fn actions() -> Choice<Existing> {
@@ -231,6 +241,8 @@ impl From<FileOptions> for load::FileOptions {
                 trim: reading.trim,
                 keep_apostrophes: reading.keep_apostrophes,
                 remove_apostrophes: reading.remove_apostrophes,
+                per_column: reading.read,
+                ..read::Options::default()
             },
         }
     }
@@ -262,7 +274,7 @@ pub(super) async fn run(global: &Global, given: Load) -> Result<(), Exit> {
             resume: given.resume,
         };
         let replaced = replacement.finish(options, stop::stopped).await?;
-        return Ok(super::bulk::report(global, &given.plugin, &replaced)?);
+        return Ok(super::bulk::report(global, &given.plugin, &replaced, &[])?);
     }
     let options = load::Options {
         plugin: given.plugin,
@@ -292,10 +304,11 @@ async fn whole_database(global: &Global, given: Load) -> Result<(), Exit> {
     let load::FileOptions {
         reading, scratch, ..
     } = given.file.into();
-    database::stage(
+    let compared = database::stage(
         old,
         &mut replacement,
         reading,
+        &given.without_children,
         scratch.as_deref(),
         &Terminal,
     )
@@ -306,7 +319,12 @@ async fn whole_database(global: &Global, given: Load) -> Result<(), Exit> {
         resume: given.resume,
     };
     let replaced = replacement.finish(options, stop::stopped).await?;
-    Ok(super::bulk::report(global, &given.plugin, &replaced)?)
+    Ok(super::bulk::report(
+        global,
+        &given.plugin,
+        &replaced,
+        &compared,
+    )?)
 }
 
 fn report(global: &Global, loaded: Loaded, dry_run: bool) -> io::Result<()> {

@@ -10,6 +10,9 @@ use crate::text::emit;
 
 pub(super) fn source(names: &mut Names<'_>) -> String {
     let mut out = String::from("package main\n\nimport (\n");
+    if names.has(&Type::Duration) {
+        emit!(out, "\t\"time\"\n");
+    }
     if names.has(&Type::Uuid) {
         emit!(out, "\t\"github.com/google/uuid\"");
     }
@@ -215,6 +218,7 @@ fn ty(names: &Names<'_>, of: &Type) -> String {
         Type::Bytes => "[]byte".into(),
         Type::Decimal(_) => "decimal.Decimal".into(),
         Type::Uuid => "uuid.UUID".into(),
+        Type::Duration => "time.Duration".into(),
         Type::Option(inner) => format!("*{}", ty(names, inner)),
         Type::List(item) => format!("[]{}", ty(names, item)),
         Type::Ref(name) => names.enums[name].clone(),

@@ -7,7 +7,8 @@ use crate::names::{Case, Scope};
 use crate::rust::{KEYWORDS, comment, quote};
 use crate::text::emit;
 
-pub(super) const RESERVED: &str = "Date Decimal Option Record Self String Timestamp Uuid Vec";
+pub(super) const RESERVED: &str =
+    "Date Decimal Duration Option Record Self String Timestamp Uuid Vec";
 
 pub(super) fn source(names: &mut Names<'_>) -> String {
     let imports = [
@@ -25,8 +26,13 @@ pub(super) fn source(names: &mut Names<'_>) -> String {
         ),
     ];
     let imports: Vec<_> = imports.iter().filter(|it| it.1).map(|it| it.0).collect();
+    let std = if names.has(&Type::Duration) {
+        "use std::time::Duration;\n\n"
+    } else {
+        ""
+    };
     let mut out = format!(
-        "//! The plugin's tables.\n\nuse hostd_sdk::{};\n",
+        "//! The plugin's tables.\n\n{std}use hostd_sdk::{};\n",
         group(&imports, '{', '}')
     );
     for (name, identifier) in &names.enums {
@@ -199,7 +205,7 @@ fn ty(names: &Names<'_>, of: &Type) -> String {
         Type::List(item) => format!("Vec<{}>", ty(names, item)),
         Type::Ref(name) => names.enums[name].clone(),
         // The other types have the names of their variants.
-        Type::Date | Type::Timestamp | Type::Uuid => format!("{of:?}"),
+        Type::Date | Type::Duration | Type::Timestamp | Type::Uuid => format!("{of:?}"),
         _ => format!("{of:?}").to_lowercase(),
     }
 }

@@ -1,9 +1,11 @@
 //! What a database says about its tables, in its own names.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use hostd_schema::Type;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+
+use super::gaps::Gaps;
+use crate::DataError;
+use crate::files::read::{self, Pointer};
 
 /// The tables of an SQLite file, or of one schema in PostgreSQL.
 #[derive(Default, Deserialize)]
@@ -19,6 +21,8 @@ pub(super) struct Table {
     pub(super) name: String,
     /// What follows `FROM` in a query of its rows.
     pub(super) path: String,
+    /// Whether other tables inherit from it, so that a query also finds their rows.
+    pub(super) has_children: bool,
     pub(super) columns: Vec<Column>,
     pub(super) key: Vec<String>,
     pub(super) indexes: Vec<Index>,
@@ -27,6 +31,7 @@ pub(super) struct Table {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct Column {
     pub(super) name: String,
     /// The name of its type in lower case, without domains and arrays.
@@ -46,13 +51,50 @@ pub(super) struct Column {
     pub(super) ty: Type,
     /// Whether it has timestamps without a time zone.
     pub(super) needs_zone: bool,
+    /// Whether its values only name content elsewhere in the database, as an `oid` does.
+    pub(super) is_pointer: bool,
+    pub(super) collation: Collation,
+    /// The user's options for it.
+    #[serde(skip)]
+    pub(super) reading: read::Options,
+    /// An option that its import needs and the user has not given, as `OPTION=VALUE`.
+    pub(super) needed_option: Option<String>,
 }
 
-/// An index over whole columns and all rows.
-#[derive(Clone, Deserialize)]
+/// Which texts count as equal.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Collation {
+    #[default]
+    Exact,
+    IgnoresCase,
+    /// Some different texts are equal, by a rule that hostd does not have.
+    Other,
+}
+
+#[derive(Clone, Default, Deserialize)]
+#[serde(default)]
 pub(super) struct Index {
+    pub(super) name: String,
+    /// An expression has the empty name, until `indexes` has read it.
     pub(super) columns: Vec<String>,
+    /// For each of the columns.
+    pub(super) collations: Vec<Collation>,
     pub(super) is_unique: bool,
+    /// Its `CREATE INDEX` statement, if it has an expression or a condition.
+    pub(super) definition: Option<String>,
+    /// What a row must satisfy to be in it: columns, each with its test.
+    #[serde(skip)]
+    pub(super) conditions: Vec<(String, Test)>,
+}
+
+/// What a partial index asks of one column.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Test {
+    IsNull,
+    IsNotNull,
+    /// With a literal of SQL.
+    Equals(String),
 }
 
 /// A foreign key.
@@ -67,41 +109,58 @@ pub(super) struct Reference {
     pub(super) acts_on_update: bool,
 }
 
-/// What a plugin does not get from its database: each difference, with the objects that it concerns.
-#[derive(Debug, Default, Deserialize, Serialize)]
-pub struct Gaps(BTreeMap<String, BTreeSet<String>>);
-
-impl Gaps {
-    pub(super) fn add(&mut self, difference: &str, object: impl Into<String>) {
-        self.0
-            .entry(difference.into())
-            .or_default()
-            .insert(object.into());
+impl Catalog {
+    /// Gives each column its options.
+    pub(super) fn set_options(&mut self, options: &read::Options) -> Result<(), DataError> {
+        let mut unused: Vec<_> = options.per_column.iter().collect();
+        for table in &mut self.tables {
+            for column in &mut table.columns {
+                let place = format!("{}.{}", table.name, column.name);
+                column.reading = options.of_column(|it| it == place);
+                column.is_optional |= column.reading.has_own("null");
+                unused.retain(|it| it.column != place);
+                let can_follow = matches!(
+                    &*column.declared,
+                    "oid" | "bigint" | "text" | "character varying"
+                ) && !column.is_array;
+                if column.reading.pointer == Some(Pointer::Follow) && !can_follow {
+                    return Err(DataError::Usage(format!(
+                        "{place} cannot have the numbers of large objects; pointer=keep imports its values as they are"
+                    )));
+                }
+            }
+        }
+        unused.first().map_or(Ok(()), |it| {
+            Err(DataError::Usage(format!(
+                "--read '{it}' names no TABLE.COLUMN of the database"
+            )))
+        })
     }
+}
 
-    /// Only those that leave out whole tables.
-    pub(super) fn of_tables(mut self) -> Self {
-        let kinds = [
-            "virtual tables",
-            "foreign tables",
-            "tables of other schemas",
-        ];
-        self.0
-            .retain(|difference, _| kinds.iter().any(|it| difference.starts_with(it)));
-        self
-    }
-
-    /// One line for each difference.
-    pub fn lines(&self) -> Vec<String> {
-        let line = |(difference, objects): (_, &BTreeSet<String>)| {
-            let objects: Vec<_> = objects.iter().map(String::as_str).collect();
-            format!("{difference}: {}", objects.join(", ")).replace(char::is_control, " ")
-        };
-        self.0.iter().map(line).collect()
+impl Column {
+    /// The type that an option for this column asks for.
+    pub(super) fn requested_type(&self) -> Option<Type> {
+        let is_text = matches!(&*self.declared, "text" | "character varying");
+        match (self.reading.pointer, self.reading.round) {
+            (Some(Pointer::Follow), _) => Some(if is_text { Type::Text } else { Type::Bytes }),
+            (_, Some(decimals)) => Some(Type::Decimal(decimals)),
+            _ if !self.reading.has_own("unix-time") => None,
+            _ => Some(if self.declared == "date" {
+                Type::Date
+            } else {
+                Type::Timestamp
+            }),
+        }
     }
 }
 
 impl Table {
+    /// What follows `FROM`. With `is_only`, the query leaves out the rows of child tables.
+    pub(super) fn source(&self, is_only: bool) -> String {
+        format!("{}{}", if is_only { "ONLY " } else { "" }, self.path)
+    }
+
     pub(super) fn position(&self, column: &str) -> Option<usize> {
         self.columns.iter().position(|it| it.name == column)
     }

@@ -3,11 +3,12 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use super::catalog::{Catalog, Selected, Table};
+use super::catalog::{Catalog, Column, Selected, Table};
 use super::design::Design;
 use super::postgres::Postgres;
 use super::sqlite::Sqlite;
 use crate::files::load::Reader;
+use crate::files::read;
 use crate::{DataError, Observer};
 
 /// Where a database is.
@@ -76,9 +77,16 @@ impl Database {
     }
 
     /// The tables of a plugin that can hold this database. It reads the values of columns whose declaration leaves their type open.
-    pub async fn design(&self, observer: &dyn Observer) -> Result<Design, DataError> {
+    ///
+    /// The options for single columns in `reading` name a `TABLE.COLUMN`.
+    pub async fn design(
+        &self,
+        reading: &read::Options,
+        observer: &dyn Observer,
+    ) -> Result<Design, DataError> {
         let progress = observer.start("reading the catalog");
         let mut catalog = self.catalog().await?;
+        catalog.set_options(reading)?;
         for table in &mut catalog.tables {
             progress.set(&format!("choosing the types of {}", table.name));
             match &self.engine {
@@ -86,7 +94,38 @@ impl Database {
                 Engine::Postgres(it) => it.choose_types(table, &mut catalog.gaps).await?,
             }
         }
+        self.finish().await?;
         Ok(Design::of(catalog))
+    }
+
+    /// Ends the transaction.
+    pub(super) async fn finish(&self) -> Result<(), DataError> {
+        match &self.engine {
+            Engine::Sqlite(it) => it.finish(),
+            Engine::Postgres(it) => it.finish().await,
+        }
+    }
+
+    /// The number of rows that a plain query of a table finds. With `is_only`, those of its child tables do not count.
+    pub(super) async fn count(&self, table: &Table, is_only: bool) -> Result<u64, DataError> {
+        let query = format!("SELECT count(*) FROM {}", table.source(is_only));
+        let count = match &self.engine {
+            Engine::Sqlite(it) => it.count(&query)?,
+            Engine::Postgres(it) => it.value::<i64>(&query).await?,
+        };
+        Ok(count.unsigned_abs())
+    }
+
+    /// Whether a column has values that point elsewhere, and no option says what becomes of them.
+    pub(super) async fn lacks_decision(
+        &self,
+        table: &Table,
+        column: &Column,
+    ) -> Result<bool, DataError> {
+        match &self.engine {
+            Engine::Sqlite(_) => Ok(false),
+            Engine::Postgres(it) => it.lacks_decision(&table.path, column).await,
+        }
     }
 
     pub(super) async fn catalog(&self) -> Result<Catalog, DataError> {
@@ -124,10 +163,10 @@ impl Database {
         }
     }
 
-    pub(super) fn reader(&self, table: &Table, selected: &[Selected<'_>]) -> Reader {
+    pub(super) fn reader(&self, table: &Table, selected: &[Selected<'_>], is_only: bool) -> Reader {
         match &self.engine {
             Engine::Sqlite(it) => it.reader(table, selected),
-            Engine::Postgres(it) => it.reader(table, selected),
+            Engine::Postgres(it) => it.reader(table.source(is_only), selected),
         }
     }
 }

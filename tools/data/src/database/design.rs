@@ -1,15 +1,19 @@
 //! Turns a catalog into the tables of a schema. It must not know which database the catalog is from.
 
 use std::collections::BTreeSet;
-use std::mem::take;
 
-use hostd_schema::{Field, ForeignKey, OnDelete, Schema, Type, Variant};
+use hostd_schema::{Condition, Field, ForeignKey, OnDelete, Schema, Type, Variant};
 
-use super::catalog::{Catalog, Column, Gaps, Index, Reference, Table};
-use super::{defaults, names};
+use super::catalog::{Catalog, Collation, Column, Index, Reference, Table, Test};
+use super::gaps::{Gaps, Loss};
+use super::{defaults, indexes, names};
 
 /// The limit of the SDK for Rust.
 const KEY_FIELDS_MAX: usize = 6;
+
+/// The limits of a partial index in a schema.
+const CONDITIONS_MAX: usize = 16;
+const CONSTANT_BYTES_MAX: usize = 1024;
 
 /// The tables of a plugin that can hold a database.
 #[derive(Debug)]
@@ -20,6 +24,8 @@ pub struct Design {
     pub gaps: Gaps,
     /// Whether an import must be told the time zone of some timestamps.
     pub needs_zone: bool,
+    /// The options for single columns that an import needs, each as `TABLE.COLUMN:OPTION=VALUE`.
+    pub column_options: Vec<String>,
 }
 
 impl Design {
@@ -30,17 +36,19 @@ impl Design {
         }: Catalog,
     ) -> Self {
         for table in &mut tables {
+            read_indexes(table, &mut gaps);
             choose_key(table, &mut gaps);
         }
         match_types(&mut tables);
         let needs_zone = tables
             .iter()
             .flat_map(|it| &it.columns)
-            .any(|it| it.needs_zone);
+            .any(|it| it.needs_zone && it.reading.timezone.is_none());
         let mut design = Self {
             schema: Schema::default(),
             gaps,
             needs_zone,
+            column_options: Vec::new(),
         };
         let names = names::tables(&tables);
         for (table, name) in tables.iter().zip(&names) {
@@ -65,20 +73,7 @@ impl Design {
                     },
                 );
             }
-            let (mut indexes, mut taken) = (Vec::new(), BTreeSet::new());
-            for index in design.indexes(table) {
-                let fields = named(&index.columns);
-                let name = names::take(
-                    &names::ascii(&format!("by {}", fields.join(" "))),
-                    &mut taken,
-                );
-                indexes.push(hostd_schema::Index {
-                    name,
-                    fields,
-                    unique: index.is_unique,
-                    ..Default::default()
-                });
-            }
+            let indexes = design.indexes(table, &fields);
             let mut references = Vec::<ForeignKey>::new();
             for reference in &table.references {
                 let Some((parent, columns, on_delete)) =
@@ -115,7 +110,8 @@ impl Design {
     fn note_name(&mut self, place: &str, old: &str, new: &str) {
         let letters = |name: &str| name.replace([' ', '_', '-'], "").to_lowercase();
         if letters(old) != letters(new) {
-            self.gaps.add("renamed", format!("{place} to {new}"));
+            self.gaps
+                .add(Loss::Other, "renamed", format!("{place} to {new}"));
         }
     }
 
@@ -136,6 +132,15 @@ impl Design {
     fn field(&mut self, table: &Table, column: &Column, name: &str) -> Field {
         let place = format!("{}.{}", table.name, column.name);
         self.note_name(&place, &column.name, name);
+        let given = column.reading.per_column.iter().map(ToString::to_string);
+        self.column_options.extend(
+            given.chain(
+                column
+                    .needed_option
+                    .iter()
+                    .map(|it| format!("{place}:{it}")),
+            ),
+        );
         if !column.labels.is_empty() {
             let variant = |(name, rank): (&String, u32)| Variant {
                 name: name.clone(),
@@ -158,6 +163,7 @@ impl Design {
             }
             if default.is_none() {
                 self.gaps.add(
+                    Loss::Other,
                     "defaults are left out, except constants of required fields outside the key",
                     place,
                 );
@@ -177,31 +183,86 @@ impl Design {
         }
     }
 
-    /// Without those that repeat the primary key or another index.
-    fn indexes(&mut self, table: &Table) -> Vec<Index> {
-        let mut kept = Vec::<Index>::new();
-        for mut index in table.indexes.iter().cloned() {
-            let mut seen = BTreeSet::new();
-            index.columns.retain(|it| seen.insert(it.clone()));
-            if index
-                .columns
-                .iter()
-                .filter_map(|it| table.column(it))
-                .any(|it| it.is_array)
-            {
-                self.gaps.add(
-                    "indexes over whole arrays are left out",
-                    table.place(&index.columns),
+    /// Without those that repeat the primary key or another index. `fields` has the field of each column.
+    fn indexes(&mut self, table: &Table, fields: &[String]) -> Vec<hostd_schema::Index> {
+        let (mut kept, mut taken) = (Vec::<hostd_schema::Index>::new(), BTreeSet::new());
+        for written in &table.indexes {
+            let mut index = match self.index(table, fields, written) {
+                Ok(index) => index,
+                Err(kind) => {
+                    self.gaps
+                        .add_index(kind, written.is_unique, describe(table, written));
+                    continue;
+                }
+            };
+            if index.unique && !index.ignore_case.is_empty() {
+                let difference = "indexes ignore the case of all letters of Unicode, and the import refuses rows that then collide";
+                self.gaps
+                    .add(Loss::Other, difference, describe(table, written));
+            }
+            let repeats_key = index.is_plain()
+                && (table.key == written.columns
+                    || !index.unique && table.key.starts_with(&written.columns));
+            let is_same = |it: &&mut hostd_schema::Index| {
+                (&it.fields, &it.ignore_case, &it.conditions)
+                    == (&index.fields, &index.ignore_case, &index.conditions)
+            };
+            if let Some(same) = kept.iter_mut().find(is_same) {
+                same.unique |= index.unique;
+            } else if !repeats_key {
+                index.name = names::take(
+                    &names::ascii(&format!("by {}", index.fields.join(" "))),
+                    &mut taken,
                 );
-            } else if let Some(same) = kept.iter_mut().find(|it| it.columns == index.columns) {
-                same.is_unique |= index.is_unique;
-            } else if table.key != index.columns
-                && (index.is_unique || !table.key.starts_with(&index.columns))
-            {
                 kept.push(index);
             }
         }
         kept
+    }
+
+    /// An index without its name. The error is the kind of index that hostd lacks.
+    fn index(
+        &self,
+        table: &Table,
+        fields: &[String],
+        written: &Index,
+    ) -> Result<hostd_schema::Index, &'static str> {
+        let find = |name: &str| {
+            let at = table.position(name).ok_or("indexes over system columns")?;
+            Ok::<_, &str>((&table.columns[at], fields[at].clone()))
+        };
+        let mut index = hostd_schema::Index {
+            unique: written.is_unique,
+            ..Default::default()
+        };
+        for (name, collation) in written.columns.iter().zip(&written.collations) {
+            let (column, field) = find(name)?;
+            if column.is_array {
+                return Err("indexes over whole arrays");
+            }
+            index
+                .ignore_case
+                .extend((*collation == Collation::IgnoresCase).then(|| field.clone()));
+            index.fields.push(field);
+        }
+        for (name, test) in &written.conditions {
+            let (column, field) = find(name)?;
+            let is = match test {
+                Test::IsNull => column.is_optional.then_some(hostd_schema::Test::Absent),
+                Test::IsNotNull => Some(hostd_schema::Test::Present),
+                Test::Equals(_) if matches!(column.ty, Type::F32 | Type::F64 | Type::List(_)) => {
+                    None
+                }
+                Test::Equals(literal) => defaults::encode(&self.schema, &column.ty, literal)
+                    .filter(|hex| hex.len() <= 2 * CONSTANT_BYTES_MAX)
+                    .map(hostd_schema::Test::Equal),
+            };
+            let has_room = index.conditions.len() < CONDITIONS_MAX
+                && index.conditions.iter().all(|it| it.field != field);
+            let is = is.filter(|_| has_room).ok_or(indexes::CONDITIONS)?;
+            index.conditions.push(Condition { field, is });
+        }
+        Ok(index)
     }
 
     /// The position of the other table, the columns in the order of its key, and what a deletion does.
@@ -211,7 +272,10 @@ impl Design {
         table: &Table,
         reference: &Reference,
     ) -> Option<(usize, Vec<String>, OnDelete)> {
-        let mut note = |difference| self.gaps.add(difference, table.place(&reference.columns));
+        let mut note = |difference| {
+            self.gaps
+                .add(Loss::Rule, difference, table.place(&reference.columns))
+        };
         let Some((parent, pairs)) = resolve(tables, table, reference) else {
             note(
                 "foreign keys to anything but the primary key of one of these tables are left out",
@@ -248,6 +312,55 @@ impl Design {
     }
 }
 
+/// Leaves only the indexes whose parts are columns, each once.
+fn read_indexes(table: &mut Table, gaps: &mut Gaps) {
+    let mut kept = Vec::new();
+    for written in &table.indexes {
+        let mut index = match indexes::read(table, written) {
+            Ok(index) => index,
+            Err(kind) => {
+                gaps.add_index(kind, written.is_unique, describe(table, written));
+                continue;
+            }
+        };
+        if index.is_unique && index.collations.contains(&Collation::Other) {
+            let difference = "unique indexes compare texts by their bytes, so duplicates will be accepted if they are written differently";
+            gaps.add(Loss::Rule, difference, describe(table, &index));
+        }
+        let mut parts = Vec::<(String, Collation)>::new();
+        for (name, collation) in index.columns.drain(..).zip(index.collations.drain(..)) {
+            let is_text = table.column(&name).is_some_and(|it| it.ty == Type::Text);
+            let collation = if is_text && collation == Collation::IgnoresCase {
+                collation
+            } else {
+                Collation::Exact
+            };
+            match parts.iter_mut().find(|it| it.0 == name) {
+                // `(lower(a), a)` tells as many rows apart as `a` does.
+                Some(earlier) if earlier.1 != collation => earlier.1 = Collation::Exact,
+                Some(_) => {}
+                None => parts.push((name, collation)),
+            }
+        }
+        (index.columns, index.collations) = parts.into_iter().unzip();
+        kept.push(index);
+    }
+    table.indexes = kept;
+}
+
+/// Names an index in a message.
+fn describe(table: &Table, index: &Index) -> String {
+    let part = |name: &String| {
+        if name.is_empty() {
+            "...".into()
+        } else {
+            name.clone()
+        }
+    };
+    let parts: Vec<_> = index.columns.iter().map(part).collect();
+    format!("{} on {}({})", index.name, table.name, parts.join(", "))
+}
+
 /// Takes the primary key, or else a unique index. If none of them can be a key, the key stays empty.
 fn choose_key(table: &mut Table, gaps: &mut Gaps) {
     let can_be_key = |columns: &[String]| {
@@ -264,22 +377,20 @@ fn choose_key(table: &mut Table, gaps: &mut Gaps) {
     let unique = table
         .indexes
         .iter()
-        .find(|it| it.is_unique && can_be_key(&it.columns))
+        .find(|it| it.is_unique && it.conditions.is_empty() && can_be_key(&it.columns))
         .cloned();
-    if !table.key.is_empty() {
-        table.indexes.push(Index {
-            columns: take(&mut table.key),
-            is_unique: true,
-        });
-    }
+    // The index of a primary key stays, and keeps its values unique.
+    table.key.clear();
     if let Some(Index { columns, .. }) = unique {
         gaps.add(
+            Loss::Other,
             "there is no usable primary key, so a unique index becomes it",
             table.place(&columns),
         );
         table.key = columns;
     } else {
         gaps.add(
+            Loss::Other,
             "there is no usable primary key, so the import numbers the rows",
             table.place(&[names::fields(table).1]),
         );

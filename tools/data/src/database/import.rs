@@ -5,31 +5,50 @@ use std::mem::take;
 use std::path::Path;
 use std::sync::Arc;
 
+use hostd_schema::Type;
+
 use super::catalog::{Selected, Table};
 use super::connection::Database;
+use super::gaps::Loss;
 use super::names;
 use crate::files::load::{FileOptions, Input, Replacement};
-use crate::files::read::{self, is_like};
+use crate::files::read::{self, Pointer, is_like};
 use crate::source::SourceTable;
 use crate::{DataError, Observer};
 
+/// The numbers of rows of one table in the database.
+#[derive(Debug)]
+pub struct Compared {
+    /// The plugin's table.
+    pub table: String,
+    /// The table of the database that fills it.
+    pub source: String,
+    /// What `SELECT count(*)` gives there.
+    pub source_rows: u64,
+    /// How many of these rows are left out at the user's request, because they are in child tables.
+    pub child_rows: u64,
+}
+
 /// Adds all tables of one state of the database, with their sequences. Its transaction ends before any row is sent to the cluster.
 ///
-/// In `reading`, `ignore` and `rename` name a `TABLE` or a `TABLE.COLUMN`. This blocks its thread, so the runtime needs another.
+/// In `reading`, options name a `TABLE` or a `TABLE.COLUMN`. The tables in `without_children` do not get the rows of those that inherit
+/// from them. This blocks its thread, so the runtime needs another.
 pub async fn stage(
     database: Database,
     replacement: &mut Replacement<'_>,
     mut reading: read::Options,
+    without_children: &[String],
     scratch: Option<&Path>,
     observer: &dyn Observer,
-) -> Result<(), DataError> {
+) -> Result<Vec<Compared>, DataError> {
     if reading.need_csv() || !reading.ignore_line.is_empty() {
         return Err(DataError::Usage(
             "the options for lines and quotes of a file are not for a database".into(),
         ));
     }
-    let catalog = database.catalog().await?;
-    for line in catalog.gaps.of_tables().lines() {
+    let mut catalog = database.catalog().await?;
+    catalog.set_options(&reading)?;
+    for line in catalog.gaps.lines(Loss::Data) {
         observer.warn(&line);
     }
     let ignored = take(&mut reading.ignore).into_iter().map(|it| (it, None));
@@ -43,13 +62,21 @@ pub async fn stage(
     let pairs = matcher.tables(&catalog.tables, replacement.tables());
     let refusal = format!("{database} cannot be imported; nothing was written");
     let mut problems = matcher.problems;
+    for name in without_children {
+        if !pairs
+            .iter()
+            .any(|it| it.from.name == *name && it.from.has_children)
+        {
+            problems.push(format!("--without-children names '{name}', which is no table of the import from which others inherit"));
+        }
+    }
     if !problems.is_empty() {
         return Err(DataError::Invalid(refusal, problems));
     }
     for table in replacement
         .tables()
         .iter()
-        .filter(|it| pairs.iter().all(|pair| pair.to != it.name))
+        .filter(|it| pairs.iter().all(|pair| pair.to.name != it.name))
     {
         observer.note(&format!(
             "{} stays as it is, because no table of the database fills it",
@@ -59,39 +86,33 @@ pub async fn stage(
     database
         .hold(&pairs.iter().map(|it| it.from).collect::<Vec<_>>())
         .await?;
-    for Pair { from, to, selected } in pairs {
-        let last_id = database
-            .last_id(from, &selected)
-            .await?
-            .filter(|it| *it > 0)
-            .map(|it| it.to_string());
+    let mut compared = Vec::new();
+    for pair in &pairs {
         let options = FileOptions {
-            file: format!("the table {}", from.name).into(),
+            file: format!("the table {}", pair.from.name).into(),
             scratch: scratch.map(Path::to_owned),
-            reading: reading.clone(),
+            reading: pair.reading(&reading),
             ..FileOptions::default()
         };
-        match replacement.add(
-            &to,
-            &Input::of_query(options, database.reader(from, &selected)),
-            last_id.as_deref(),
-        ) {
-            Ok(_) => {}
+        let is_only = without_children.contains(&pair.from.name);
+        match pair.add(&database, replacement, options, is_only).await {
+            Ok(counts) => compared.push(counts),
             // One run shows the problems of all tables.
             Err(DataError::Invalid(_, found)) => {
-                problems.extend(found.iter().map(|it| format!("{}: {it}", from.name)));
+                problems.extend(found.iter().map(|it| format!("{}: {it}", pair.from.name)));
             }
             Err(DataError::Sequence(_)) => {
                 problems.push(format!(
                     "{}: its sequence is beyond the range of its primary key; declare a wider key",
-                    from.name
+                    pair.from.name
                 ));
             }
             Err(error) => return Err(error),
         }
     }
+    database.finish().await?;
     if problems.is_empty() {
-        Ok(())
+        Ok(compared)
     } else {
         Err(DataError::Invalid(refusal, problems))
     }
@@ -100,8 +121,110 @@ pub async fn stage(
 /// A table of the database, and the plugin's table that it fills.
 struct Pair<'a> {
     from: &'a Table,
-    to: String,
+    to: Arc<SourceTable>,
     selected: Vec<Selected<'a>>,
+}
+
+impl Pair<'_> {
+    /// The options with the names of this table's fields. Pointers are the matter of the query.
+    fn reading(&self, all: &read::Options) -> read::Options {
+        let mut reading = read::Options {
+            per_column: Vec::new(),
+            ..all.clone()
+        };
+        for (field, column) in &self.selected {
+            let Some(column) = column else { continue };
+            reading
+                .places
+                .push((field.clone(), format!("{}.{}", self.from.name, column.name)));
+            for mut option in column
+                .reading
+                .per_column
+                .iter()
+                .filter(|it| it.name != "pointer")
+                .cloned()
+            {
+                option.column.clone_from(field);
+                reading.per_column.push(option);
+            }
+        }
+        reading
+    }
+
+    /// Checks the rows, and that they are as many as a plain query finds.
+    async fn add(
+        &self,
+        database: &Database,
+        replacement: &mut Replacement<'_>,
+        options: FileOptions,
+        is_only: bool,
+    ) -> Result<Compared, DataError> {
+        let Self { from, to, selected } = self;
+        let refuse = |problems| Err(DataError::Invalid(String::new(), problems));
+        let undecided = self.pointer_problems(database).await?;
+        if !undecided.is_empty() {
+            return refuse(undecided);
+        }
+        let last_id = database
+            .last_id(from, selected)
+            .await?
+            .filter(|it| *it > 0)
+            .map(|it| it.to_string());
+        let input = Input::of_query(options, database.reader(from, selected, is_only));
+        let rows = match replacement.add(&to.name, &input, last_id.as_deref()) {
+            Err(DataError::Invalid(_, mut problems)) if from.has_children && !is_only => {
+                problems.push(format!("these rows include those of its child tables; --without-children '{}' leaves them out", from.name));
+                return refuse(problems);
+            }
+            added => added?,
+        };
+        let source_rows = database.count(from, false).await?;
+        let expected = if is_only {
+            database.count(from, true).await?
+        } else {
+            source_rows
+        };
+        if rows != expected {
+            return refuse(vec![format!(
+                "{rows} rows were read, but count(*) gives {expected}; a foreign table may have changed, or an index may be damaged"
+            )]);
+        }
+        Ok(Compared {
+            table: to.name.clone(),
+            source: from.name.clone(),
+            source_rows,
+            child_rows: source_rows.saturating_sub(rows),
+        })
+    }
+
+    async fn pointer_problems(&self, database: &Database) -> Result<Vec<String>, DataError> {
+        let mut problems = Vec::new();
+        for (field, column) in &self.selected {
+            let Some(column) = column else { continue };
+            let place = format!("{}.{}", self.from.name, column.name);
+            let is = |ty: Type| {
+                self.to
+                    .columns
+                    .iter()
+                    .any(|it| it.name == *field && it.ty == ty)
+            };
+            match column.reading.pointer {
+                Some(Pointer::Follow) if !is(Type::Bytes) && !is(Type::Text) => {
+                    problems.push(format!("the field `{field}` must be bytes or text to hold a large object"));
+                }
+                Some(Pointer::Keep) if is(Type::Bytes) => {
+                    problems.push(format!("the field `{field}` must be a number or text to hold a pointer"));
+                }
+                None if database.lacks_decision(self.from, column).await? => problems.push(format!(
+                    "the values of {} ({}) only point to something else in the database; use --read '{place}:pointer=follow' for the \
+                     content of large objects, --read '{place}:pointer=keep' for the values themselves, or --ignore '{place}'",
+                    column.name, column.declared
+                )),
+                _ => {}
+            }
+        }
+        Ok(problems)
+    }
 }
 
 /// Nothing of the database is left out unless an option says so.
@@ -119,10 +242,11 @@ impl Matcher {
             let Some(at) = self.find(&from.name, [&from.name, &name], &known) else {
                 continue;
             };
-            let to = targets[at].name.clone();
+            let to = Arc::clone(&targets[at]);
             if !filled.insert(at) {
                 self.problems.push(format!(
-                    "two tables would fill {to}; leave one out with --ignore"
+                    "two tables would fill {}; leave one out with --ignore",
+                    to.name
                 ));
             }
             pairs.push(Pair {

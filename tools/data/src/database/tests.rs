@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::{Database, Location};
+use super::{Database, Location, Loss};
+use crate::files::read::Options;
 use crate::observer::Silent;
 
 async fn open(sql: &str) -> (Database, rusqlite::Connection, tempfile::TempDir) {
@@ -26,8 +27,12 @@ async fn open(sql: &str) -> (Database, rusqlite::Connection, tempfile::TempDir) 
 
 /// The tables as a schema's document has them, and the gaps.
 async fn design(sql: &str) -> (Value, String) {
-    let design = open(sql).await.0.design(&Silent).await.unwrap();
-    (json!(design.schema.tables), design.gaps.lines().join("\n"))
+    let (database, _writer, _directory) = open(sql).await;
+    let design = database.design(&Options::default(), &Silent).await.unwrap();
+    (
+        json!(design.schema.tables),
+        design.gaps.lines(Loss::Other).join("\n"),
+    )
 }
 
 #[tokio::test]
@@ -38,7 +43,25 @@ async fn declared_type_counts_if_the_values_agree() {
             "DECIMAL(10,2)",
             "(0.1 + 0.2)",
             json!({"decimal": 2}),
+            "round=N",
+        ),
+        (
+            "DECIMAL(10,2)",
+            "(0.125)",
+            json!({"decimal": 2}),
             "round them",
+        ),
+        (
+            "decimal",
+            "(19.99 + 0.2), (100.1 - 100), (0.1 + 0.2 - 0.3)",
+            json!({"decimal": 2}),
+            "round=N",
+        ),
+        (
+            "decimal",
+            "(1234567890123.01), (1e-10)",
+            json!({"decimal": 10}),
+            "no scale",
         ),
         ("NUMERIC", "(1.125), (2)", json!({"decimal": 3}), "no scale"),
         ("NUMERIC", "(1e40)", json!("f64"), "too few digits"),
@@ -87,6 +110,38 @@ async fn declared_type_counts_if_the_values_agree() {
 }
 
 #[tokio::test]
+async fn options_for_single_columns_decide_their_types() {
+    let (database, _writer, _directory) = open(
+        "CREATE TABLE t (id INTEGER PRIMARY KEY, made DATETIME NOT NULL, ends INT NOT NULL, price REAL NOT NULL,
+             age INT NOT NULL, sum decimal NOT NULL);
+         INSERT INTO t VALUES (1, 1718000000123, 1718003600, 4.99, '?', 19.99 + 0.2), (2, '2024-01-01 10:00Z', 0, 1, 7, 1)",
+    )
+    .await;
+    let given = ["t.ends:unix-time=s", "t.price:round=2", "t.age:null=?"];
+    let mut reading = Options {
+        unix_time: Some(1_000_000),
+        per_column: given.map(|it| it.parse().unwrap()).into(),
+        ..Options::default()
+    };
+    let design = database.design(&reading, &Silent).await.unwrap();
+    let types = design
+        .schema
+        .row_fields(&design.schema.tables[0])
+        .iter()
+        .map(|it| &it.ty);
+    assert_eq!(
+        json!(types.collect::<Vec<_>>()),
+        json!(["i64", "timestamp", "timestamp", {"decimal": 2}, {"option": "i64"}, {"decimal": 2}])
+    );
+    assert_eq!(
+        design.column_options,
+        [&given[..], &["t.sum:round=2"]].concat()
+    );
+    reading.per_column.push("t.gone:trim".parse().unwrap());
+    assert!(database.design(&reading, &Silent).await.is_err());
+}
+
+#[tokio::test]
 async fn only_constants_are_defaults() {
     for (column, default) in [
         ("NUMERIC(4,2) DEFAULT 1.2", json!("78")),
@@ -131,7 +186,7 @@ async fn keys_and_references_are_found_however_they_are_spelt() {
     );
     assert_eq!(
         tables[0]["indexes"],
-        json!([{"name": "by_code", "fields": ["code"], "unique": true}])
+        json!([{"name": "by_code", "fields": ["code"], "unique": true, "ignore_case": ["code"]}])
     );
     assert_eq!(
         tables[1]["references"],
@@ -142,18 +197,85 @@ async fn keys_and_references_are_found_however_they_are_spelt() {
     );
     assert_eq!(
         gaps,
-        "checks are left out: Boat Log
+        "lost data: virtual tables are left out, with their rows: words
+lost data: virtual tables' content tables are left out: words_content
+lost rule: checks are left out: Boat Log
+lost rule: foreign keys to anything but the primary key of one of these tables are left out: Boat Log.references, Boat Log.row_id
 collations are left out: Berth
-foreign keys to anything but the primary key of one of these tables are left out: Boat Log.references, Boat Log.row_id
-indexes over expressions are left out: low
-partial indexes are left out: few
+indexes ignore the case of all letters of Unicode, and the import refuses rows that then collide: sqlite_autoindex_Berth_1 on Berth(Code)
+indexes with conditions that hostd cannot express are left out: few on Berth(Code)
 renamed: Kühl to ku00fchl
 there is no usable primary key, so a unique index becomes it: Kühl.code
 there is no usable primary key, so the import numbers the rows: Boat Log.row_id_2
-views are left out: v
-virtual tables are left out, with their rows: words
-virtual tables' content tables are left out: words_content"
+views are left out: v"
     );
+}
+
+#[tokio::test]
+async fn unique_index_is_carried_over_or_listed_as_a_lost_rule() {
+    for (index, expected) in [
+        (
+            r#"("mail") WHERE "gone" IS NULL"#,
+            "(mail) where gone is absent",
+        ),
+        (
+            r#"(mail) WHERE NOT ("gone" IS NULL)"#,
+            "(mail) where gone is present",
+        ),
+        (
+            r#"((LOWER("mail")) DESC, "rank") WHERE ("live" AND "rank" = -1)"#,
+            "(lower(mail), rank) where live = true and rank = -1",
+        ),
+        (
+            r#"(upper(MAIL)) WHERE NOT "t"."live""#,
+            "(lower(mail)) where live = false",
+        ),
+        (
+            "(mail COLLATE NOCASE) WHERE live = 't' AND live IS NOT NULL",
+            "(lower(mail)) where live = true",
+        ),
+        (
+            "(nick) WHERE 'a''::b' = `mail` AND live IS FALSE",
+            r#"(lower(nick)) where live = false and mail = "a'::b""#,
+        ),
+        ("(lower(mail), mail)", "(mail)"),
+        ("(mail) WHERE gone IS NULL OR live", ""),
+        ("(mail) WHERE NOT (rank = 1)", ""),
+        ("(mail) WHERE rank", ""),
+        ("(mail) WHERE rank = 1.5", ""),
+        ("(mail) WHERE rank = id", ""),
+        ("(mail) WHERE rank = 1 AND rank = 2", ""),
+        ("(mail) WHERE weight = 1", ""),
+        ("(mail) WHERE nick = 'a'", ""),
+        ("(mail) WHERE mail COLLATE NOCASE = 'a'", ""),
+        ("(lower(trim(mail)))", ""),
+        ("(lower(rank))", ""),
+    ] {
+        let (database, _writer, _directory) = open(&format!(
+            "CREATE TABLE t (id INTEGER PRIMARY KEY, mail varchar(9), nick TEXT COLLATE NOCASE, gone datetime, live bool,
+                 rank INT, weight REAL);
+             CREATE UNIQUE INDEX rule ON t {index}"
+        ))
+        .await;
+        let design = database.design(&Options::default(), &Silent).await.unwrap();
+        let table = &design.schema.tables[0];
+        let found = table
+            .indexes
+            .iter()
+            .filter(|it| it.unique)
+            .map(|it| design.schema.index_text(table, it));
+        assert_eq!(
+            found.collect::<String>().replace("\"-1\"", "-1"),
+            expected,
+            "{index}"
+        );
+        let lost = design.gaps.lines(Loss::Rule).concat();
+        assert_eq!(
+            lost.contains("duplicates will be accepted: rule on t("),
+            expected.is_empty(),
+            "{index}: {lost}"
+        );
+    }
 }
 
 #[tokio::test]
@@ -162,7 +284,7 @@ async fn import_names_a_table_that_sqlite_takes_for_a_shadow_table() {
         "CREATE TABLE t (a); CREATE TABLE notes_content (body); CREATE VIRTUAL TABLE notes USING fts5(body, content = notes_content)",
     )
     .await;
-    let warnings = database.catalog().await.unwrap().gaps.of_tables().lines();
+    let warnings = database.catalog().await.unwrap().gaps.lines(Loss::Data);
     assert!(warnings.iter().any(|it| it.ends_with(": notes_content")));
 }
 

@@ -29,7 +29,7 @@ use hostd_protocol::rows::feed::{FeedPosition, FeedQuery};
 use tokio::time::sleep;
 
 use self::feed::Feed;
-use self::server::Server;
+pub(crate) use self::server::Server;
 use self::stop::{Outage, Stop};
 use self::table::Table;
 use self::target::{Kept, Target};
@@ -38,16 +38,6 @@ use crate::{DataError, Observer};
 
 /// Time between two queries of a follower that is current.
 const POLL: Duration = Duration::from_millis(100);
-
-/// Connects as an export does. Also returns a name for messages, which has no password.
-pub(crate) async fn connect(
-    url: &str,
-    password_file: Option<PathBuf>,
-    observer: &'static dyn Observer,
-) -> Result<(tokio_postgres::Client, String), DataError> {
-    let server = Server::new(url, password_file, observer)?;
-    Ok((server.connect().await?, server.to_string()))
-}
 
 /// What is copied, and where to.
 pub struct Options<'a> {

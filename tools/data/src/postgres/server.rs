@@ -11,7 +11,8 @@ use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tokio_postgres::config::{ChannelBinding, SslNegotiation};
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, Config};
+use tokio_postgres::types::Type;
+use tokio_postgres::{Client, Config, SimpleQueryMessage};
 
 use super::parameters::{Parameters, in_home};
 use super::stop::Stop;
@@ -26,10 +27,10 @@ const WAIT_SECONDS: i32 = 5;
 /// Default time for which the server may take no data, or answer no probe.
 const TCP_USER_TIMEOUT_MS: i32 = 120_000;
 
-/// Floats and times are compared as text, which must be exact.
-const SETTINGS: &str = "SET extra_float_digits = 3; SET DateStyle = ISO; SET default_transaction_isolation = 'read committed'";
+/// How often two connections compare their sessions. A busy pooler may give each the same session by chance.
+const PROBES: usize = 8;
 
-pub(super) struct Server {
+pub(crate) struct Server {
     parameters: Parameters,
     hosts: Vec<Host>,
     /// What all hosts have in common.
@@ -52,7 +53,7 @@ struct Host {
 type Attempt = Result<Client, String>;
 
 impl Server {
-    pub(super) fn new(
+    pub(crate) fn new(
         url: &str,
         password_file: Option<PathBuf>,
         observer: &'static dyn Observer,
@@ -68,8 +69,27 @@ impl Server {
         })
     }
 
-    /// Reads the files of password and certificates each time, so that they can be replaced while a follower runs.
+    /// A connection that has changed nothing in its session, which a pooler may share with other programs.
+    pub(crate) async fn connect_shared(&self) -> Result<Client, DataError> {
+        Ok(self.find().await?.0)
+    }
+
+    /// A connection with a session of its own, which is set up for an export.
     pub(super) async fn connect(&self) -> Result<Client, Stop> {
+        let (client, host, address) = self.find().await?;
+        if self.shares_sessions(&client, host, address).await? {
+            return Err(Stop::Other(DataError::Usage(format!(
+                "{} is a pooler that shares sessions between its clients, and the export needs its own for a lock and temporary \
+                 tables; connect to PostgreSQL directly, or to a pool in session mode. Nothing was changed",
+                self.describe([host])
+            ))));
+        }
+        self.set_up(&client, false).await?;
+        Ok(client)
+    }
+
+    /// Reads the files of password and certificates each time, so that they can be replaced while a follower runs.
+    async fn find(&self) -> Result<(Client, &Host, Option<IpAddr>), Stop> {
         // The library's timeout does not cover the handshake.
         let limit = *self.config.get_connect_timeout().unwrap_or(&Duration::MAX);
         let mut reasons = Vec::new();
@@ -82,7 +102,7 @@ impl Server {
             for address in addresses {
                 let attempt = timeout(limit, self.attempt(host, address, &context)).await;
                 match attempt.unwrap_or_else(|_| Ok(Err(format!("{context} does not answer"))))? {
-                    Ok(client) => return self.set_up(client).await,
+                    Ok(client) => return Ok((client, host, address)),
                     Err(reason) => reasons.push(reason),
                 }
             }
@@ -144,14 +164,59 @@ impl Server {
             ),
             _ => return Ok(Ok(client)),
         };
-        if client.query_one(query, &[]).await?.try_get(0)? {
+        if text(&client, query).await? == "t" {
             return Ok(Err(format!("{context} is {kind}")));
         }
         Ok(Ok(client))
     }
 
-    async fn set_up(&self, client: Client) -> Result<Client, Stop> {
-        let rows = client.query(include_str!("session.sql"), &[]).await?;
+    /// Whether a pooler moves this connection between sessions, or lends its session to a second connection. No pooler announces
+    /// its mode, and a setting or a lock as a marker would stay behind in a shared session.
+    async fn shares_sessions(
+        &self,
+        client: &Client,
+        host: &Host,
+        address: Option<IpAddr>,
+    ) -> Result<bool, Stop> {
+        const SESSION: &str = "SELECT pg_backend_pid()";
+        let reached = text(
+            client,
+            "SELECT host(inet_server_addr()) || ' ' || inet_server_port()",
+        )
+        .await?;
+        if address.is_some_and(|it| reached == format!("{it} {}", host.port)) {
+            return Ok(false);
+        }
+        // A pool in session mode, or a user's limit, may have no second connection.
+        let wait = Duration::from_secs(WAIT_SECONDS.unsigned_abs().into());
+        let second = timeout(wait, self.attempt(host, address, "")).await;
+        let mut second = second.ok().and_then(|it| it.ok()?.ok());
+        let own = text(client, SESSION).await?;
+        for _ in 0..PROBES {
+            if let Some(other) = &second {
+                match timeout(wait, text(other, SESSION)).await {
+                    Ok(Ok(session)) if session == own => return Ok(true),
+                    Ok(Ok(_)) => {}
+                    _ => second = None,
+                }
+            }
+            // Two queries in a row show a pooler that takes turns between two sessions.
+            if text(client, SESSION).await? != own || text(client, SESSION).await? != own {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Lifts the server's time limits, and makes the text of values exact. With `is_local`, that ends with the open transaction.
+    pub(crate) async fn set_up(
+        &self,
+        client: &Client,
+        is_local: bool,
+    ) -> Result<(), tokio_postgres::Error> {
+        let rows = client
+            .query_typed(include_str!("session.sql"), &[(&is_local, Type::BOOL)])
+            .await?;
         self.noted.call_once(|| {
             for name in rows.iter().filter_map(|row| row.try_get::<_, &str>(0).ok()) {
                 self.observer.note(&format!(
@@ -159,8 +224,12 @@ impl Server {
                 ));
             }
         });
-        client.batch_execute(SETTINGS).await?;
-        Ok(client)
+        // Floats and times are compared as text, which must be exact.
+        let scope = if is_local { "LOCAL" } else { "SESSION" };
+        let settings = format!(
+            "SET {scope} extra_float_digits = 3; SET {scope} DateStyle = ISO; SET {scope} default_transaction_isolation = 'read committed'"
+        );
+        client.batch_execute(&settings).await
     }
 
     fn password(&self, host: &Host) -> Result<Option<Vec<u8>>, DataError> {
@@ -213,6 +282,16 @@ impl Host {
         let found = lookup_host((&*self.name, self.port)).await?;
         Ok(found.map(|it| Some(it.ip())).collect())
     }
+}
+
+/// The first value of a query, or empty text. It prepares no statement, which could stay behind in a pooler's session.
+async fn text(client: &Client, query: &str) -> Result<String, tokio_postgres::Error> {
+    let messages = client.simple_query(query).await?;
+    let value = messages.iter().find_map(|message| match message {
+        SimpleQueryMessage::Row(row) => row.get(0),
+        _ => None,
+    });
+    Ok(value.unwrap_or_default().into())
 }
 
 /// The hosts, in the order in which they are tried.

@@ -5,23 +5,32 @@ mod types;
 use std::path::Path;
 use std::rc::Rc;
 
-use rusqlite::{Connection, OpenFlags, Params, Row};
+use hostd_schema::Type;
+use rusqlite::{Params, Row};
 
 use self::types::Seen;
-use super::catalog::{Catalog, Column, Gaps, Index, Reference, Selected, Table};
-use crate::files::load::{Reader, read_query};
+use super::catalog::{Catalog, Collation, Column, Index, Reference, Selected, Table};
+use super::gaps::{Gaps, Loss};
+use super::indexes;
+use crate::files::load::{Reader, SqliteFile, read_query};
 use crate::{DataError, quoted};
 
-pub(super) struct Sqlite(Rc<Connection>);
+pub(super) struct Sqlite(Rc<SqliteFile>);
 
 impl Sqlite {
     pub(super) fn open(path: &Path) -> Result<Self, DataError> {
-        let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-        let connection = Connection::open_with_flags(path, flags).map_err(unreadable)?;
-        connection
-            .execute_batch("PRAGMA trusted_schema = OFF; BEGIN")
-            .map_err(unreadable)?;
-        Ok(Self(Rc::new(connection)))
+        Ok(Self(Rc::new(SqliteFile::open(path).map_err(unreadable)?)))
+    }
+
+    pub(super) fn finish(&self) -> Result<(), DataError> {
+        self.0.check_unchanged().map_err(unreadable)
+    }
+
+    pub(super) fn count(&self, query: &str) -> Result<i64, DataError> {
+        self.0
+            .connection
+            .query_row(query, [], |row| row.get(0))
+            .map_err(unreadable)
     }
 
     /// The rows of a query, as tuples.
@@ -29,7 +38,7 @@ impl Sqlite {
     where
         T: for<'a> TryFrom<&'a Row<'a>, Error = rusqlite::Error>,
     {
-        let mut query = self.0.prepare(query).map_err(unreadable)?;
+        let mut query = self.0.connection.prepare(query).map_err(unreadable)?;
         let rows = query.query_map(parameters, |row| T::try_from(row));
         rows.and_then(Iterator::collect).map_err(unreadable)
     }
@@ -48,18 +57,28 @@ impl Sqlite {
                     note_clauses(&name, &sql, &mut gaps);
                     tables.push(Table {
                         path: quoted(&name),
-                        columns: self.columns(&name, &mut gaps)?,
+                        columns: self.columns(&name, &sql, &mut gaps)?,
                         key: self.key(&name)?,
-                        indexes: self.indexes(&name, &mut gaps)?,
+                        indexes: self.indexes(&name)?,
+                        has_children: false,
                         references: self.references(&name)?,
                         name,
                     });
                 }
-                "view" | "trigger" => gaps.add(&format!("{kind}s are left out"), name),
-                "virtual" => gaps.add("virtual tables are left out, with their rows", name),
+                "view" => gaps.add(Loss::Other, "views are left out", name),
+                "trigger" => gaps.add(Loss::Rule, "triggers are left out", name),
+                "virtual" => gaps.add(
+                    Loss::Data,
+                    "virtual tables are left out, with their rows",
+                    name,
+                ),
                 // SQLite goes by the name, so this may be the user's own table, which a full-text index only reads.
                 "shadow" if name.ends_with("_content") => {
-                    gaps.add("virtual tables' content tables are left out", name);
+                    gaps.add(
+                        Loss::Data,
+                        "virtual tables' content tables are left out",
+                        name,
+                    );
                 }
                 _ => {}
             }
@@ -67,12 +86,14 @@ impl Sqlite {
         Ok(Catalog { tables, gaps })
     }
 
-    fn columns(&self, table: &str, gaps: &mut Gaps) -> Result<Vec<Column>, DataError> {
+    fn columns(&self, table: &str, sql: &str, gaps: &mut Gaps) -> Result<Vec<Column>, DataError> {
+        let collated = indexes::collated_columns(sql);
         let query = r#"SELECT name, lower(type), NOT "notnull", dflt_value, hidden FROM pragma_table_xinfo(?)"#;
         let column =
             |(name, ty, is_optional, default, is_generated): (String, String, _, _, bool)| {
                 if is_generated {
                     gaps.add(
+                        Loss::Rule,
                         "generated columns become plain fields",
                         format!("{table}.{name}"),
                     );
@@ -83,7 +104,13 @@ impl Sqlite {
                     .unwrap_or((&ty, ""));
                 let (precision, scale) = size.split_once(',').unwrap_or((size, "0"));
                 let digits = precision.trim().parse().ok().zip(scale.trim().parse().ok());
+                let is_exact = collated.as_ref().is_some_and(|it| !it.contains(&name));
                 Column {
+                    collation: if is_exact {
+                        Collation::Exact
+                    } else {
+                        Collation::Other
+                    },
                     name,
                     declared: declared.trim().into(),
                     digits,
@@ -103,22 +130,34 @@ impl Sqlite {
         Ok(names.into_iter().map(|(name,)| name).collect())
     }
 
-    fn indexes(&self, table: &str, gaps: &mut Gaps) -> Result<Vec<Index>, DataError> {
-        let query = r#"SELECT name, "unique", partial FROM pragma_index_list(?) WHERE origin <> 'pk' ORDER BY 1"#;
+    /// With that of the primary key, which may have a collation.
+    fn indexes(&self, table: &str) -> Result<Vec<Index>, DataError> {
+        let query = r#"SELECT l.name, "unique", partial, sql FROM pragma_index_list(?) l
+            LEFT JOIN sqlite_schema s ON s.name = l.name AND type = 'index' ORDER BY 1"#;
         let mut indexes = Vec::new();
-        for (name, is_unique, is_partial) in self.all::<(String, bool, bool)>(query, [table])? {
-            let parts: Vec<(Option<String>, bool)> = self.all(
-                "SELECT name, upper(coll) <> 'BINARY' FROM pragma_index_xinfo(?) WHERE key",
+        for (name, is_unique, is_partial, sql) in
+            self.all::<(String, bool, bool, Option<String>)>(query, [table])?
+        {
+            let parts: Vec<(Option<String>, String)> = self.all(
+                "SELECT name, upper(coll) FROM pragma_index_xinfo(?) WHERE key",
                 [&name],
             )?;
-            if parts.iter().any(|(_, has_collation)| *has_collation) {
-                gaps.add("collations are left out", table);
-            }
-            match parts.into_iter().map(|(column, _)| column).collect() {
-                _ if is_partial => gaps.add("partial indexes are left out", name),
-                None => gaps.add("indexes over expressions are left out", name),
-                Some(columns) => indexes.push(Index { columns, is_unique }),
-            }
+            let collation = |name: &str| match name {
+                "BINARY" => Collation::Exact,
+                "NOCASE" => Collation::IgnoresCase,
+                _ => Collation::Other,
+            };
+            indexes.push(Index {
+                name,
+                is_unique,
+                definition: sql.filter(|_| is_partial || parts.iter().any(|it| it.0.is_none())),
+                collations: parts.iter().map(|it| collation(&it.1)).collect(),
+                columns: parts
+                    .into_iter()
+                    .map(|it| it.0.unwrap_or_default())
+                    .collect(),
+                conditions: Vec::new(),
+            });
         }
         Ok(indexes)
     }
@@ -154,22 +193,40 @@ impl Sqlite {
         let mut seen: Vec<_> = table.columns.iter().map(Seen::new).collect();
         let mut query = self
             .0
+            .connection
             .prepare(&format!("SELECT * FROM {}", table.path))
             .map_err(unreadable)?;
         let mut rows = query.raw_query();
         while let Some(row) = rows.next().map_err(unreadable)? {
             for (position, seen) in seen.iter_mut().enumerate() {
-                seen.add(row.get_ref(position).map_err(unreadable)?);
+                seen.add(
+                    row.get_ref(position).map_err(unreadable)?,
+                    &table.columns[position].reading,
+                );
             }
         }
         for (column, seen) in table.columns.iter_mut().zip(seen) {
             let (ty, difference) = seen.choose(column);
             if let Some(difference) = difference {
-                gaps.add(difference, format!("{}.{}", table.name, column.name));
+                gaps.add(
+                    Loss::Other,
+                    difference,
+                    format!("{}.{}", table.name, column.name),
+                );
             }
             // A primary key can have NULL in SQLite.
             column.is_optional &= seen.has_null || !table.key.contains(&column.name);
-            column.needs_zone = ty == hostd_schema::Type::Timestamp && seen.lacks_zone;
+            column.needs_zone = ty == Type::Timestamp && seen.lacks_zone;
+            if let (Type::Decimal(scale), true, None) = (&ty, seen.has_noise, column.reading.round)
+            {
+                let difference = "calculations with floats have left errors such as 20.189999999999998, so the import needs round=N";
+                gaps.add(
+                    Loss::Other,
+                    difference,
+                    format!("{}.{}", table.name, column.name),
+                );
+                column.needed_option = Some(format!("round={scale}"));
+            }
             column.ty = ty;
         }
         // SQLite enforces foreign keys only on request. Its check fails if one of them names no unique columns.
@@ -178,7 +235,12 @@ impl Sqlite {
             .all::<(String,)>(query, [&table.name])
             .unwrap_or_default()
         {
-            gaps.add("the import refuses references to missing rows; `PRAGMA foreign_key_check` lists them", format!("{} to {parent}", table.name));
+            let difference = "the import refuses references to missing rows; `PRAGMA foreign_key_check` lists them";
+            gaps.add(
+                Loss::Other,
+                difference,
+                format!("{} to {parent}", table.name),
+            );
         }
         Ok(())
     }
@@ -228,14 +290,13 @@ impl Sqlite {
 fn note_clauses(table: &str, sql: &str, gaps: &mut Gaps) {
     for word in sql.split(|it: char| it.is_whitespace() || "(),".contains(it)) {
         match &*word.to_ascii_lowercase() {
-            "check" => gaps.add("checks are left out", table),
-            "collate" => gaps.add("collations are left out", table),
+            "check" => gaps.add(Loss::Rule, "checks are left out", table),
+            "collate" => gaps.add(Loss::Other, "collations are left out", table),
             _ => {}
         }
     }
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "it is given to `map_err`")]
-fn unreadable(error: rusqlite::Error) -> DataError {
+fn unreadable(error: impl std::fmt::Display) -> DataError {
     DataError::Usage(format!("SQLite cannot read the file: {error}"))
 }

@@ -5,6 +5,8 @@ use hostd_schema::{Type, decimal};
 use rusqlite::types::ValueRef;
 
 use crate::database::catalog::{Column, SCALE_OF_VALUES};
+use crate::files::load::decimals_without_noise;
+use crate::files::read::Options;
 
 const INTEGER: u8 = 1;
 const REAL: u8 = 2;
@@ -27,6 +29,8 @@ pub(super) struct Seen {
     /// Whether an integer has more digits than a float keeps.
     has_long_integer: bool,
     has_time_of_day: bool,
+    /// Whether a decimal has the error of a calculation with floats. Its digits count without that error.
+    pub(super) has_noise: bool,
     pub(super) has_null: bool,
     pub(super) lacks_zone: bool,
 }
@@ -48,13 +52,20 @@ impl Seen {
             _ => None,
         };
         Self {
-            declared,
+            declared: column.requested_type().or(declared),
             ..Self::default()
         }
     }
 
-    pub(super) fn add(&mut self, value: ValueRef<'_>) {
+    pub(super) fn add(&mut self, value: ValueRef<'_>, reading: &Options) {
         use ValueRef::{Blob, Integer, Null, Real, Text};
+        let is_placeholder = reading.has_own("null")
+            && match value {
+                Integer(number) => reading.is_own_null(&number.to_string()),
+                Real(number) => reading.is_own_null(&number.to_string()),
+                _ => value.as_str().is_ok_and(|it| reading.is_own_null(it)),
+            };
+        let value = if is_placeholder { Null } else { value };
         self.classes |= match value {
             Null => return self.has_null = true,
             Integer(_) => INTEGER,
@@ -72,6 +83,7 @@ impl Seen {
             (Type::Bool, Integer(0 | 1) | Text(b"t" | b"f" | b"true" | b"false"))
             | (Type::I64, Integer(_))
             | (Type::Bytes, Blob(_)) => true,
+            (Type::Date | Type::Timestamp, Integer(_) | Real(_)) => reading.unix_time.is_some(),
             (Type::Text, _) => value.as_str().is_ok(),
             (Type::Uuid, Blob(bytes)) => bytes.len() == 16,
             (Type::Uuid, Text(text)) => {
@@ -81,6 +93,12 @@ impl Seen {
                     && text.iter().all(|it| *it == b'-' || it.is_ascii_hexdigit())
             }
             (Type::Decimal(_), Real(number)) if !number.is_finite() => false,
+            (Type::Decimal(_), Real(number))
+                if let Some(decimals) = decimals_without_noise(number) =>
+            {
+                self.has_noise = true;
+                return self.add_digits(&format!("{:.decimals$}", number.abs()));
+            }
             (Type::Decimal(_) | Type::F64, Real(number)) => {
                 return self.add_digits(&number.abs().to_string());
             }
@@ -114,6 +132,9 @@ impl Seen {
 
     /// The type, and what the user must know about it.
     pub(super) fn choose(&self, column: &Column) -> (Type, Option<&'static str>) {
+        if let Some(ty) = column.requested_type() {
+            return (ty, None);
+        }
         match self.closest(column) {
             (Type::F64, _) if self.has_long_integer => (
                 Type::Text,
@@ -125,7 +146,7 @@ impl Seen {
 
     fn closest(&self, column: &Column) -> (Type, Option<&'static str>) {
         const STORED: &str = "the values do not fit the declared type, so the field has their type";
-        const MIXED: &str = "the import refuses values of mixed types; correct them first, or name a placeholder with --null";
+        const MIXED: &str = "the import refuses values of mixed types; correct them first, or name a placeholder with null=TEXT";
         let stored = match self.classes {
             INTEGER => Some(Type::I64),
             REAL | NUMBERS => Some(Type::F64),
@@ -142,7 +163,7 @@ impl Seen {
             Some(Type::Date) if self.has_time_of_day => (Type::Timestamp, Some(STORED)),
             Some(Type::F64) if self.digits.1 == 2 => (
                 Type::F64,
-                Some("floats stay floats; for money, declare a decimal before the import"),
+                Some("floats stay floats; for money, round=2 makes them decimals"),
             ),
             Some(ty) => (ty.clone(), None),
         };
@@ -151,7 +172,7 @@ impl Seen {
             Some(Type::I64) if declared == Type::Timestamp => (
                 Type::I64,
                 Some(
-                    "times stay integers; to convert them, declare a timestamp and import with --unix-time",
+                    "times stay integers; --unix-time, or unix-time=UNIT for one column, makes them timestamps",
                 ),
             ),
             Some(ty) => (ty, Some(STORED)),
@@ -169,7 +190,7 @@ impl Seen {
             Some(scale) => (
                 scale,
                 Some(
-                    "the import refuses values with more decimals than declared; round them first, or raise the scale",
+                    "the import refuses values with more decimals than declared; round them with round=N, or raise the scale",
                 ),
             ),
             None => (fraction, Some(SCALE_OF_VALUES)),

@@ -156,11 +156,11 @@ impl<'a> Check<'a> {
             None => format!("the primary key ({})", self.layout.table().key.join(", ")),
             Some(index) => {
                 let unique = if index.unique { "unique " } else { "" };
-                format!(
-                    "the value in the {unique}index {} ({})",
-                    index.name,
-                    index.fields.join(", ")
-                )
+                let fields = order
+                    .refined
+                    .clone()
+                    .unwrap_or_else(|| format!("({})", index.fields.join(", ")));
+                format!("the value in the {unique}index {} {fields}", index.name)
             }
         }
     }
@@ -207,6 +207,9 @@ impl Pass<'_> {
         let mut key_bytes = layout.prefix().len() + key.len();
         check.fits(value, Some(&layout.orders[0]), key_bytes)?;
         duplicates.add(0, key, row.line)?;
+        let size = &mut checked.spool.size;
+        size.keys += 1;
+        size.bytes += (key_bytes + value.len()) as u64;
         for (number, order) in layout.orders.iter().enumerate().skip(1) {
             let (mut longest, mut added) = (0, Ok(()));
             entry.clear();
@@ -214,6 +217,9 @@ impl Pass<'_> {
                 layout.entries(order, (value, fields), key, entry, |entry, is_exclusive| {
                     longest = longest.max(entry.len());
                     key_bytes += entry.len() + key.len();
+                    size.keys += 1;
+                    // Other entries end with the primary key, which is the value of this one.
+                    size.bytes += (entry.len() + if is_exclusive { key.len() } else { 0 }) as u64;
                     if is_exclusive && added.is_ok() {
                         added = duplicates.add(number as u8, entry, row.line);
                     }

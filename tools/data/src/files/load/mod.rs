@@ -4,11 +4,14 @@ mod check;
 mod duplicates;
 mod ids;
 mod input;
+mod orphans;
 mod parents;
+mod quota;
 mod replace;
 mod sequence;
 mod spool;
 mod sqlite;
+mod sqlite_file;
 #[cfg(test)]
 mod tests;
 mod upload;
@@ -25,7 +28,8 @@ use self::check::{Check, Checked};
 pub(crate) use self::input::Reader;
 pub use self::input::{FileOptions, Input};
 pub use self::replace::{ReplaceOptions, Replaced, Replacement};
-pub(crate) use self::sqlite::read_query;
+pub(crate) use self::sqlite::{decimals_without_noise, read_query};
+pub(crate) use self::sqlite_file::SqliteFile;
 use self::upload::Upload;
 use crate::source::{Source, SourceTable};
 use crate::{DataError, Observer};
@@ -143,6 +147,16 @@ pub async fn run<F: Future<Output = ()>>(
             return Err(check::refusal(input, findings, advice));
         }
         if dry_run {
+            if existing != Existing::Skip || counts.inserted > 0 {
+                let plugin = quota::plugin(client, &table.plugin).await?;
+                quota::check(
+                    &plugin,
+                    &table.limits,
+                    spool.size,
+                    counts.inserted < total,
+                    observer,
+                )?;
+            }
             counts += written.unwrap_or_default().counts;
             return Ok(Loaded {
                 table,

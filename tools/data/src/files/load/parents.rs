@@ -67,13 +67,13 @@ pub(super) async fn check(
 }
 
 /// Each row of a batch, between its line and the fields that it omits.
-fn rows(batch: &Batch) -> impl Iterator<Item = (u64, &[u8], &[usize])> {
+pub(super) fn rows(batch: &Batch) -> impl Iterator<Item = (u64, &[u8], &[usize])> {
     let parts = batch.parts.iter();
     let rows = parts.flat_map(|it| it.1.each().flatten().map(|row| (row.bytes, &it.0[..])));
     (rows.zip(&batch.lines)).map(|((row, omitted), line)| (*line, row, omitted))
 }
 
-fn primary_key(layout: &Layout, row: &[u8]) -> io::Result<Vec<u8>> {
+pub(super) fn primary_key(layout: &Layout, row: &[u8]) -> io::Result<Vec<u8>> {
     let (mut fields, mut key) = (Fields::default(), Vec::new());
     layout.split(row, &mut fields).map_err(io::Error::other)?;
     (layout.push_primary_key((row, &fields), &mut key)).map_err(io::Error::other)?;
@@ -82,21 +82,26 @@ fn primary_key(layout: &Layout, row: &[u8]) -> io::Result<Vec<u8>> {
 
 /// The keys to which a batch refers, each with its first line.
 fn parents(table: &SourceTable, link: &Link, batch: &Batch) -> io::Result<BTreeMap<Vec<u8>, u64>> {
-    let (layout, mut parents) = (table.layout(), BTreeMap::new());
-    let order = &layout.orders[link.order];
+    let mut parents = BTreeMap::new();
     let refers = |field: &usize| link.declared.fields.contains(&table.columns[*field].name);
     for (line, row, _) in rows(batch).filter(|it| !it.2.iter().any(refers)) {
-        let mut parts = primary_key(layout, row)?;
-        if link.order > 0 {
-            let entries = layout.index_keys(order, &parts, row).unwrap_or_default();
-            let Some(entry) = entries.first() else {
-                continue;
-            };
-            parts = entry[order.prefix.len()..].into();
-        }
-        if let (key, true) = link.parent_key(&parts) {
-            parents.entry(key.into()).or_insert(line);
+        if let Some(key) = parent_key(table.layout(), link, row)? {
+            parents.entry(key).or_insert(line);
         }
     }
     Ok(parents)
+}
+
+/// The primary key to which a row refers, unless a field of the reference is absent.
+pub(super) fn parent_key(layout: &Layout, link: &Link, row: &[u8]) -> io::Result<Option<Vec<u8>>> {
+    let (order, mut parts) = (&layout.orders[link.order], primary_key(layout, row)?);
+    if link.order > 0 {
+        let entries = layout.index_keys(order, &parts, row).unwrap_or_default();
+        let Some(entry) = entries.first() else {
+            return Ok(None);
+        };
+        parts = entry[order.prefix.len()..].into();
+    }
+    let (key, is_whole) = link.parent_key(&parts);
+    Ok(is_whole.then(|| key.into()))
 }

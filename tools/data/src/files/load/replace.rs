@@ -10,9 +10,9 @@ use hostd_protocol::{CallError, Revision, codec};
 
 use super::check::{Check, Checked};
 use super::input::Input;
-use super::sequence;
 use super::spool::Spool;
 use super::upload::{self, Upload};
+use super::{orphans, quota, sequence};
 use crate::source::{Source, SourceTable};
 use crate::{DataError, Observer};
 
@@ -145,11 +145,7 @@ impl<'a> Replacement<'a> {
             checked?;
         }
         if options.dry_run {
-            let has_references = |it: &Arc<SourceTable>| !it.table().references.is_empty();
-            if self.tables.iter().any(has_references) {
-                self.observer
-                    .note("references are checked before the swap, and not in a dry run");
-            }
+            Box::pin(self.try_out(options.only_if_empty)).await?;
             return Ok(replaced);
         }
         let mut stopped = Box::pin(interrupt()?);
@@ -171,6 +167,34 @@ impl<'a> Replacement<'a> {
             }
         }
         Ok(replaced)
+    }
+
+    /// Checks what the cluster would check during the staging and before the swap.
+    async fn try_out(&self, only_if_empty: bool) -> Result<(), DataError> {
+        let Some(Added { table, .. }) = self.added.first() else {
+            return Ok(());
+        };
+        // A cluster that cannot swap tables refuses this question.
+        self.client.kept_rows().await?;
+        let plugin = quota::plugin(self.client, &self.plugin).await?;
+        if plugin.migration.is_some() {
+            let message = format!(
+                "'{}' is being upgraded; try again when that is done",
+                plugin.name
+            );
+            return Err(DataError::Call(rejection("migrating", message).into()));
+        }
+        let size = self.uploads().iter().map(|it| it.spool.size).sum();
+        quota::check(&plugin, &table.limits, size, !only_if_empty, self.observer)?;
+        let _progress = self.observer.start("checking references");
+        let new = self
+            .added
+            .iter()
+            .map(|it| (&*it.table.name, it.rows.as_ref().map(|rows| &rows.0)));
+        let source = open(self.client, &self.plugin).await?;
+        let checked = orphans::check(&source, &self.tables, &new.collect()).await;
+        source.close().await;
+        checked
     }
 
     async fn check_empty(&self, source: &Source) -> Result<(), DataError> {

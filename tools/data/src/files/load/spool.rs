@@ -9,6 +9,7 @@ use hostd_client::write::{Changes, Expect};
 use hostd_protocol::{Limits, codec};
 use serde::Deserialize;
 
+use super::quota::Size;
 use crate::files::read::Row;
 
 /// Other writes wait while a batch is applied.
@@ -40,6 +41,7 @@ pub(super) struct Spool {
     /// Of all batches, without their lines.
     pub(super) hash: blake3::Hasher,
     pub(super) rows: u64,
+    pub(super) size: Size,
 }
 
 impl Spool {
@@ -53,6 +55,7 @@ impl Spool {
             batch_bytes_max: BATCH_BYTES.min(limits.overlay_bytes_max / 16),
             hash: blake3::Hasher::new(),
             rows: 0,
+            size: Size::default(),
         }
     }
 
@@ -119,7 +122,7 @@ impl Spool {
             }
             copy.flush()?;
         }
-        copy.hash = self.hash.clone();
+        (copy.hash, copy.size) = (self.hash.clone(), self.size);
         Ok(copy)
     }
 

@@ -4,13 +4,30 @@ use std::path::Path;
 
 use hostd_schema::Type;
 use rusqlite::types::ValueRef;
-use rusqlite::{Connection, OpenFlags};
 
+use super::SqliteFile;
 use crate::files::read::{Given, Origin, Rows, Stop, Target};
 use crate::quoted;
 
 /// From here on, a double does not hold every integer.
 const EXACT_MAX: u64 = 1 << 53;
+
+/// A float is taken for the inexact form of a decimal only up to this scale.
+const NOISE_DECIMALS_MAX: usize = 8;
+
+/// The number of decimals that a float such as 20.189999999999998 seems to stand for. `None` if it has no such noise.
+pub(crate) fn decimals_without_noise(number: f64) -> Option<usize> {
+    let text = number.abs().to_string();
+    let (whole, fraction) = text.split_once('.')?;
+    let significant = format!("{whole}{fraction}").trim_start_matches('0').len();
+    // A difference of large amounts keeps their absolute error.
+    let error_max = (number.abs() * 1e-14).max(1e-9);
+    let is_near = |decimals: &usize| {
+        let rounded = format!("{number:.decimals$}").parse::<f64>();
+        fraction.len() >= decimals + 4 && rounded.is_ok_and(|it| (it - number).abs() <= error_max)
+    };
+    (significant >= 14).then(|| (0..=NOISE_DECIMALS_MAX).find(is_near))?
+}
 
 impl From<rusqlite::Error> for Stop {
     fn from(error: rusqlite::Error) -> Self {
@@ -19,11 +36,8 @@ impl From<rusqlite::Error> for Stop {
 }
 
 pub(super) fn read(path: &Path, table: &str, rows: &mut Rows<'_>) -> Result<(), Stop> {
-    let database = Connection::open_with_flags(
-        path,
-        OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX,
-    )?;
-    database.execute_batch("PRAGMA trusted_schema = OFF")?;
+    let file = SqliteFile::open(path)?;
+    let database = &file.connection;
     let mut tables =
         database.prepare("SELECT name FROM sqlite_schema WHERE type IN ('table', 'view')")?;
     let tables: Vec<String> = tables
@@ -35,15 +49,11 @@ pub(super) fn read(path: &Path, table: &str, rows: &mut Rows<'_>) -> Result<(), 
             tables.join(", ")
         )));
     }
-    read_query(&database, &format!("SELECT * FROM {}", quoted(table)), rows)
+    read_query(&file, &format!("SELECT * FROM {}", quoted(table)), rows)
 }
 
-pub(crate) fn read_query(
-    database: &Connection,
-    query: &str,
-    rows: &mut Rows<'_>,
-) -> Result<(), Stop> {
-    let mut select = database.prepare(query)?;
+pub(crate) fn read_query(file: &SqliteFile, query: &str, rows: &mut Rows<'_>) -> Result<(), Stop> {
+    let mut select = file.connection.prepare(query)?;
     rows.origin = Origin::Database;
     let targets = rows.header(&select.column_names().collect::<Vec<_>>())?;
     let mut found = select.raw_query();
@@ -72,7 +82,7 @@ pub(crate) fn read_query(
         });
         rows.end()?;
     }
-    Ok(())
+    Ok(file.check_unchanged()?)
 }
 
 /// SQLite lets any column have values of any type.
@@ -84,6 +94,8 @@ fn set(
 ) -> Result<(), Stop> {
     let column = &rows.columns[field];
     let takes_number = rows.takes_number(field);
+    let is_exact_decimal =
+        matches!(column.ty, Type::Decimal(_)) && rows.options_of(field).round.is_none();
     let mut set = |given: Given<'_>| rows.set(position, field, given);
     let is_float = matches!(column.ty, Type::F32 | Type::F64);
     match value {
@@ -99,12 +111,30 @@ fn set(
             set(Given::Text(&format!("{number:?}")))
         }
         ValueRef::Integer(number) if takes_number => set(Given::Number(&number.to_string())),
+        ValueRef::Real(number)
+            if is_exact_decimal && let Some(decimals) = decimals_without_noise(number) =>
+        {
+            let value = if column.is_secret {
+                "the value".into()
+            } else {
+                format!("'{number}'")
+            };
+            // Other rows may need all decimals of the field.
+            let decimals = match column.ty {
+                Type::Decimal(scale) if usize::from(scale) <= NOISE_DECIMALS_MAX => scale.into(),
+                _ => decimals,
+            };
+            let option = rows.option_for(field, &format!("round={decimals}"));
+            let text = format!(
+                "{value} has the error of a calculation with floats; round the column with {option}"
+            );
+            rows.problem(position, &column.name, &text);
+            Ok(())
+        }
         // These are its shortest digits. A larger float may have lost some before its point.
         ValueRef::Real(number) if takes_number && number.abs() < EXACT_MAX as f64 => {
             set(Given::Number(&number.to_string()))?;
-            if matches!(column.ty, Type::Decimal(_))
-                && format!("{number:.14e}").parse() != Ok(number)
-            {
+            if is_exact_decimal && format!("{number:.14e}").parse() != Ok(number) {
                 rows.warn(position, field, "SQLite has stored this decimal as a float, so digits after the 15th may not be those that were written");
             }
             Ok(())

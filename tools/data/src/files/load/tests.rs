@@ -15,7 +15,7 @@ use super::check::{Check, Checked};
 use super::duplicates::Duplicates;
 use super::input::{FileOptions, Input};
 use crate::DataError;
-use crate::files::read::{DateOrder, Dialect, Options, QuotedNull, Spelling, options};
+use crate::files::read::{DateOrder, Decimal, Dialect, Options, QuotedNull, Spelling, options};
 use crate::files::save::writer::Writer;
 use crate::observer::Silent;
 
@@ -57,6 +57,8 @@ fn reading(words: &str) -> Options {
                 all.bytes = one_of(&[Spelling::Base64, Spelling::Hex, Spelling::Text], value());
             }
             "--unix-time" => all.unix_time = Some(options::time_unit(value()).unwrap()),
+            "--read" => all.per_column.push(value().parse().unwrap()),
+            "--decimal" => all.decimal = one_of(&[Decimal::Point, Decimal::Comma], value()),
             "--new-ids" => all.new_ids = true,
             "--trim" => all.trim = true,
             "--keep-apostrophes" => all.keep_apostrophes = true,

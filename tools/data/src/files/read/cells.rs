@@ -1,11 +1,14 @@
 //! Reads the text of a cell as a value of its field. Scalars allocate only for an error, which is the rest of a sentence about
 //! the value.
 
+use std::rc::Rc;
+
 use hostd_schema::calendar::spreadsheet::{self, Part, SECOND_NS};
 use hostd_schema::{Cell, Column, Type, decimal, uuid};
 
 use super::notation::{DateOrder, Decimal, Notation};
 use super::options::Options;
+use super::unix_times::UnixTimes;
 use super::{bytes, numbers};
 
 /// As databases write them, and spreadsheets in several languages.
@@ -30,7 +33,12 @@ const FALSE: [&str; 9] = [
 const DAYS: std::ops::Range<i128> = -719_162..2_932_897;
 
 pub(super) struct Cells<'a> {
-    options: &'a Options,
+    /// The options of each field.
+    pub(super) options: Rc<[Options]>,
+    /// What the Unix times of each field show.
+    pub(super) unix_times: Vec<UnixTimes>,
+    /// The number of values of each field that rounding has changed.
+    pub(super) rounded: Vec<u64>,
     pub(super) notation: &'a mut Notation,
     /// Whether the format suggests a decimal point. Spreadsheets with decimal commas put semicolons between cells.
     pub(super) expects_point: bool,
@@ -41,8 +49,10 @@ pub(super) struct Cells<'a> {
 }
 
 impl<'a> Cells<'a> {
-    pub(super) fn new(options: &'a Options, notation: &'a mut Notation) -> Self {
+    pub(super) fn new(options: Rc<[Options]>, notation: &'a mut Notation) -> Self {
         Self {
+            unix_times: vec![UnixTimes::default(); options.len()],
+            rounded: vec![0; options.len()],
             options,
             notation,
             expects_point: true,
@@ -71,14 +81,14 @@ impl<'a> Cells<'a> {
             | Type::I32
             | Type::I64 => Some(Cell::Integer(match text.parse::<i64>() {
                 Ok(number) => number.into(),
-                Err(_) => numbers::integer(self.number(text, false)?)?,
+                Err(_) => numbers::integer(self.number(column, text, false)?)?,
             })),
             // NaN and infinity.
             Type::F32 | Type::F64 if !text.bytes().any(|it| it.is_ascii_digit()) => {
                 text.parse().ok().map(Cell::Float)
             }
             ty @ (Type::F32 | Type::F64) => Some(Cell::Float(numbers::float(
-                self.number(text, true)?,
+                self.number(column, text, true)?,
                 *ty == Type::F32,
             )?)),
             Type::Uuid => read_uuid(text).map(Cell::Uuid),
@@ -86,10 +96,24 @@ impl<'a> Cells<'a> {
                 && (matches!(column.ty, Type::Decimal(_))
                     || spreadsheet::parse(text).is_none()) =>
             {
-                numbers::without_exponent(self.number(text, true)?)?;
-                Some(self.digits(column, &self.number)?)
+                // PostgreSQL writes an exponent only for a float, and leaves no digit out.
+                let is_postgres = self.is_postgres;
+                let number = self.number(column, text, true)?;
+                if !is_postgres {
+                    numbers::without_exponent(number)?;
+                }
+                let number = std::mem::take(&mut self.number);
+                let cell = self.digits(column, &number);
+                self.number = number;
+                Some(cell?)
             }
             Type::Date | Type::Timestamp | Type::Time => Some(self.moment(column, text)?),
+            Type::Duration if text.contains(" year") || text.contains(" mon") => {
+                return Err(
+                    "has months or years, which have no fixed length; declare the field as text"
+                        .into(),
+                );
+            }
             // With one colon, it could be hours or minutes.
             Type::Duration if text.matches(':').count() == 2 => {
                 // PostgreSQL writes `2 days 01:30:00`, and Python `2 days, 1:30:00`.
@@ -114,30 +138,69 @@ impl<'a> Cells<'a> {
         })
     }
 
+    /// The option for this column alone that may make a refused value readable, as `OPTION=VALUE`.
+    pub(super) fn remedy(&self, column: &Column, text: &str) -> Option<String> {
+        let (options, is_number) = (
+            &self.options[column.number],
+            text.parse::<f64>().is_ok_and(f64::is_finite),
+        );
+        match column.ty {
+            Type::Decimal(scale)
+                if is_number
+                    && numbers::rounded(text, scale).is_some_and(|it| {
+                        numbers::units(&it, scale) != numbers::units(text, scale)
+                    }) =>
+            {
+                Some(format!("round={scale}"))
+            }
+            Type::Date | Type::Timestamp | Type::Time if is_number => Some("unix-time=UNIT".into()),
+            Type::Date | Type::Timestamp | Type::Time if options.date_order.is_some() => {
+                Some("date-order=ORDER".into())
+            }
+            Type::Decimal(_) | Type::F32 | Type::F64 if options.decimal.is_some() => {
+                Some("decimal=MARK".into())
+            }
+            _ => None,
+        }
+    }
+
     /// Whether a number for this field must not pass through a float.
     pub(super) fn needs_digits(&self, column: &Column) -> bool {
         match column.ty {
             Type::Decimal(_) => true,
-            Type::Date | Type::Timestamp | Type::Time => self.options.unix_time.is_some(),
+            Type::Date | Type::Timestamp | Type::Time => {
+                self.options[column.number].unix_time.is_some()
+            }
             _ => false,
         }
     }
 
     /// Reads a number as a decimal or as a Unix time.
-    pub(super) fn digits(&self, column: &Column, number: &str) -> Result<Cell<'static>, String> {
+    pub(super) fn digits(
+        &mut self,
+        column: &Column,
+        number: &str,
+    ) -> Result<Cell<'static>, String> {
         const DAY_NS: i128 = 86_400 * SECOND_NS;
+        let options = &self.options[column.number];
         if let Type::Decimal(scale) = column.ty {
-            return numbers::units(number, scale).map(|it| Cell::Decimal(it, scale)).ok_or_else(|| {
+            let exact = numbers::units(number, scale);
+            let units = options.round.map_or(exact, |decimals| {
+                numbers::units(&numbers::rounded(number, decimals)?, scale)
+            });
+            self.rounded[column.number] += u64::from(units.is_some() && units != exact);
+            return units.map(|it| Cell::Decimal(it, scale)).ok_or_else(|| {
                 let whole = decimal::DIGITS_MAX - scale;
-                format!("must have at most {whole} digits before the point and {scale} after it; an import rounds nothing")
+                format!("must have at most {whole} digits before the point and {scale} after it; an import rounds nothing unasked")
             });
         }
-        let unit = self.options.unix_time.ok_or(
+        let unit = options.unix_time.ok_or(
             "is a number; for a time since 1970, name its unit with --unix-time s, ms, us or ns",
         )?;
         let nanos = numbers::units(number, unit.ilog10() as u8)
             .filter(|it| DAYS.contains(&it.div_euclid(DAY_NS)));
         let nanos = nanos.ok_or("is no time of the years 1 to 9999 in the unit of --unix-time")?;
+        self.unix_times[column.number].add(nanos, unit, self.line);
         match column.ty {
             Type::Date if nanos % DAY_NS == 0 => Ok(Cell::Date((nanos / DAY_NS) as i32)),
             Type::Date => Err("is not midnight in UTC, so a date cannot hold it".into()),
@@ -145,13 +208,13 @@ impl<'a> Cells<'a> {
         }
     }
 
-    fn number(&mut self, text: &str, is_float: bool) -> Result<&str, String> {
+    fn number(&mut self, column: &Column, text: &str, is_float: bool) -> Result<&str, String> {
         let (evidence, out) = (&mut self.notation.decimal, &mut self.number);
         let with_comma = numbers::rewrite(text, Decimal::Comma, out);
         let with_point = numbers::rewrite(text, Decimal::Point, out);
         let is_usual =
             is_float && self.expects_point && text.contains('.') && !evidence.is(Decimal::Comma);
-        let decimal = match (self.options.decimal, with_point, with_comma) {
+        let decimal = match (self.options[column.number].decimal, with_point, with_comma) {
             (_, true, _) if self.is_postgres => Decimal::Point,
             (_, false, false) if text.contains(['$', '€', '£', '¥']) => {
                 return Err("must be a number without a currency; in PostgreSQL, select COLUMN::numeric, and in a spreadsheet, format the column as a number".into());
@@ -200,7 +263,10 @@ impl<'a> Cells<'a> {
             let date = (written.time_ns == 0).then_some(Cell::Date(days as i32));
             return Ok(date.ok_or("has a time of day, which a date cannot hold")?);
         }
-        let offset = match (written.offset_seconds, &self.options.timezone) {
+        let offset = match (
+            written.offset_seconds,
+            &self.options[column.number].timezone,
+        ) {
             (Some(offset), _) => offset,
             (None, Some(zone)) => {
                 zone.offset(days * 86_400 + (written.time_ns / SECOND_NS) as i64)?
@@ -219,7 +285,7 @@ impl<'a> Cells<'a> {
     fn days(&mut self, field: usize, parts: [Part; 3]) -> Result<i64, String> {
         use DateOrder::{Dmy, Mdy, Ymd};
         use Part::{Month, Short, Year};
-        let given = self.options.date_order;
+        let given = self.options[field].date_order;
         let order = match (parts, given) {
             ([Year(_), ..], _) => Ymd,
             ([Month(_), ..], _) => Mdy,
@@ -242,8 +308,7 @@ impl<'a> Cells<'a> {
                 spreadsheet::days(year, month, day)
             }
             (Short(year), Short(month) | Month(month), Short(day)) => {
-                let first = self
-                    .options
+                let first = self.options[field]
                     .years_from
                     .ok_or("has no century; name the earliest year, such as --years-from 1950")?;
                 spreadsheet::days(

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{Read, Seek};
+use std::rc::Rc;
 
 use hostd_schema::Type;
 
@@ -44,6 +45,7 @@ struct Header {
 
 pub(crate) fn read(mut file: impl Read + Seek, rows: &mut Rows<'_>) -> Result<(), Stop> {
     let options = rows.options;
+    rows.has_quotes = true;
     let (start, delimiter) = if options.columns.is_empty() {
         find_header(Lines::new(&mut file, options.encoding)?, rows)?
     } else {
@@ -294,7 +296,8 @@ impl<'a> Cell<'a> {
 
     /// A database adds neither spaces nor apostrophes, and marks NULL.
     fn of_dump(self, rows: &mut Rows<'_>) -> Given<'a> {
-        let options = rows.options;
+        let all = Rc::clone(&rows.cells.options);
+        let options = &all[self.field];
         let text = if options.trim {
             self.text.trim()
         } else {
@@ -323,7 +326,8 @@ impl<'a> Cell<'a> {
             mut text,
             is_quoted,
         } = self;
-        let (column, options, trimmed) = (&rows.columns[field], rows.options, text.trim());
+        let all = Rc::clone(&rows.cells.options);
+        let (column, options, trimmed) = (&rows.columns[field], &all[field], text.trim());
         let is_text = match column.ty {
             Type::Bytes | Type::FixedBytes(_) => options.bytes == Some(Spelling::Text),
             _ => column.ty == Type::Text,
@@ -365,7 +369,7 @@ impl<'a> Cell<'a> {
     fn is_absent(self, header: &Header, can_be_text: bool, rows: &mut Rows<'_>) -> Option<bool> {
         let is_certain = !(self.is_quoted && can_be_text);
         let (line, evidence) = (rows.cells.line, &mut rows.cells.notation.quoted_null);
-        let meaning = match rows.options.quoted_null {
+        let meaning = match rows.cells.options[self.field].quoted_null {
             Some(given) => Some(given),
             None if !header.is_quoted => Some(QuotedNull::Text),
             None if !self.is_quoted => evidence.show(QuotedNull::Text, line).ok(),

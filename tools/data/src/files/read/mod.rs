@@ -13,8 +13,10 @@ mod lines;
 mod notation;
 mod numbers;
 pub mod options;
+mod per_column;
 mod record;
 mod rows;
+mod unix_times;
 mod zone;
 
 pub use bytes::Spelling;
@@ -22,6 +24,7 @@ pub(crate) use findings::{Findings, Stop};
 pub(crate) use notation::Notation;
 pub use notation::{DateOrder, Decimal, QuotedNull};
 pub use options::Options;
+pub use per_column::{ColumnOption, Pointer};
 pub use record::Dialect;
 pub(crate) use rows::{Given, Origin, Row, Rows, Target, is_like};
 pub use zone::Zone;

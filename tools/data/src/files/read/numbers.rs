@@ -67,6 +67,26 @@ pub(super) fn units(number: &str, scale: u8) -> Option<i128> {
     decimal::rescale(sign * units, (-scale).max(0) as u8, 0)
 }
 
+/// The number for [`units`] with at most this many decimals. A half is rounded away from zero, as in SQL.
+pub(super) fn rounded(number: &str, decimals: u8) -> Option<String> {
+    let (sign, number) = number
+        .strip_prefix('-')
+        .map_or((1, number), |rest| (-1, rest));
+    let (number, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let shift = isize::from(decimals) + isize::from(exponent.parse::<i8>().ok()?);
+    let Some(kept) = whole.len().checked_add_signed(shift) else {
+        return Some("0".into());
+    };
+    let digits = format!("0{whole}{fraction}{}", "0".repeat(kept + 1));
+    let units = digits
+        .get(..=kept)?
+        .parse::<i128>()
+        .ok()?
+        .checked_add((digits.as_bytes()[kept + 1] >= b'5').into())?;
+    Some(decimal::show(sign * units, decimals))
+}
+
 /// Reads what [`rewrite`] has written.
 pub(super) fn integer(number: &str) -> Result<i128, &'static str> {
     let whole = without_exponent(number)?

@@ -5,6 +5,7 @@ use hostd_schema::calendar::spreadsheet;
 
 use super::bytes::Spelling;
 use super::notation::{DateOrder, Decimal, QuotedNull};
+use super::per_column::{ColumnOption, Pointer};
 use super::record::Dialect;
 use super::zone::Zone;
 
@@ -49,6 +50,14 @@ pub struct Options {
     pub keep_apostrophes: bool,
     /// Whether it is removed, also if another program has saved the export.
     pub remove_apostrophes: bool,
+    /// The number of decimals to which a column is rounded.
+    pub round: Option<u8>,
+    /// What becomes of a column that points to content elsewhere in its database.
+    pub pointer: Option<Pointer>,
+    /// Options that hold for one column each.
+    pub per_column: Vec<ColumnOption>,
+    /// In the import of a whole database: each field, with the `TABLE.COLUMN` by which options name it.
+    pub places: Vec<(String, String)>,
 }
 
 impl Options {

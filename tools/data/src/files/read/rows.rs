@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
+use std::rc::Rc;
 
 use hostd_schema::{Cell, Column, Invalid, Type};
 use serde_json::Value;
@@ -72,6 +73,10 @@ pub(crate) struct Rows<'a> {
     pub(crate) origin: Origin,
     /// Whether characters beyond ASCII may stand for other bytes than their UTF-8.
     pub(super) is_transcoded: bool,
+    /// Whether the format tells text in quotes from an absent value by itself.
+    pub(super) has_quotes: bool,
+    /// The position of each field's column in the file.
+    positions: Vec<Option<usize>>,
     /// Each ambiguity, with the line, position and field of its first value.
     doubts: BTreeMap<Doubt, (u64, usize, usize)>,
     /// For each field.
@@ -104,12 +109,30 @@ impl<'a> Rows<'a> {
         notation.dates.resize_with(columns.len(), Default::default);
         let ignored = options.ignore.iter().map(|it| ("--ignore", it.as_str()));
         let renamed = options.rename.iter().map(|it| ("--rename", it.0.as_str()));
+        let is_field = |name: &str, field: &Column| {
+            target(columns, options, name) == Target::Field(field.number)
+        };
+        let of_fields = columns
+            .iter()
+            .map(|field| options.of_column(|name| is_field(name, field)));
+        let mut findings = Findings::default();
+        for option in &options.per_column {
+            let checked = match target(columns, options, &option.column) {
+                Target::Field(field) => option.check(&columns[field].ty),
+                _ => Err(format!("--read '{option}' names no column of the import")),
+            };
+            if let Err(problem) = checked {
+                findings.problem(0, || problem);
+            }
+        }
         Self {
             columns,
+            has_quotes: false,
+            positions: vec![None; columns.len()],
             unit: "line",
             options,
-            cells: Cells::new(options, notation),
-            findings: Findings::default(),
+            cells: Cells::new(of_fields.collect(), notation),
+            findings,
             key,
             origin: Origin::Export,
             is_transcoded: options.encoding.is_some_and(|it| it != encoding_rs::UTF_8),
@@ -133,21 +156,20 @@ impl<'a> Rows<'a> {
         names.join(", ")
     }
 
-    /// `Unit Price` is the field `unit_price`, unless another field is as similar.
     pub(super) fn target(&self, name: &str) -> Target {
-        if self.options.ignore.iter().any(|it| is_like(it, name)) {
-            return Target::Ignored;
-        }
-        let renamed = self
-            .options
-            .rename
-            .iter()
-            .find(|(column, _)| is_like(column, name));
-        let name = renamed.map_or(name, |(_, field)| field);
-        let mut similar = self.columns.iter().filter(|it| is_like(&it.name, name));
-        let exact = self.columns.iter().find(|it| it.name == name);
-        let found = exact.or_else(|| similar.next().filter(|_| similar.next().is_none()));
-        found.map_or(Target::Unknown, |column| Target::Field(column.number))
+        target(self.columns, self.options, name)
+    }
+
+    /// The options for all columns, with those for this field's column in their place.
+    pub(crate) fn options_of(&self, field: usize) -> &Options {
+        &self.cells.options[field]
+    }
+
+    /// The words that give one column an option.
+    pub(crate) fn option_for(&self, field: usize, option: &str) -> String {
+        let name = &self.columns[field].name;
+        let place = self.options.places.iter().find(|it| it.0 == *name);
+        format!("--read '{}:{option}'", place.map_or(name, |it| &it.1))
     }
 
     /// Notes that the file has this column.
@@ -264,6 +286,7 @@ impl<'a> Rows<'a> {
         given: Given<'_>,
     ) -> Result<(), Stop> {
         let (column, start) = (&self.columns[field], self.encoded.len());
+        self.positions[field] = Some(position);
         if let Err(problem) = self.encode(position, column, given) {
             let value = match given {
                 Given::Text(text) | Given::Number(text)
@@ -296,8 +319,13 @@ impl<'a> Rows<'a> {
                     }
                     _ => r#", such as {"name": "value"}"#.into(),
                 },
-                Given::Text(_) if is_bytes(column) && self.options.bytes.is_none() => {
+                Given::Text(_) if is_bytes(column) && self.options_of(field).bytes.is_none() => {
                     format!("; {}", bytes::ADVICE)
+                }
+                Given::Text(text) | Given::Number(text)
+                    if let Some(option) = self.cells.remedy(column, text) =>
+                {
+                    format!("; for this column, use {}", self.option_for(field, &option))
                 }
                 _ => String::new(),
             };
@@ -324,19 +352,29 @@ impl<'a> Rows<'a> {
     }
 
     fn encode(&mut self, position: usize, column: &Column, given: Given<'_>) -> Result<(), String> {
-        let out = &mut self.encoded;
+        let all = Rc::clone(&self.cells.options);
+        let (out, options) = (&mut self.encoded, &all[column.number]);
         let pushed = match given {
+            Given::Text(text) | Given::Number(text)
+                if !self.has_quotes && options.is_own_null(text) =>
+            {
+                column.push(&Cell::Absent, out)
+            }
+            Given::Json(Value::Number(number))
+                if options.has_own("null") && options.is_own_null(&number.to_string()) =>
+            {
+                column.push(&Cell::Absent, out)
+            }
             Given::Absent => column.push(&Cell::Absent, out),
             // Quotes protect only what can be text.
             Given::Text(text)
-                if column.ty != Type::Text && self.options.null.iter().any(|it| it == text) =>
+                if column.ty != Type::Text && options.null.iter().any(|it| it == text) =>
             {
                 column.push(&Cell::Absent, out)
             }
             Given::Text(text) if is_bytes(column) && !text.is_empty() => {
                 let shown = text.starts_with("\\x").then_some(Spelling::Hex);
-                match self
-                    .options
+                match options
                     .bytes
                     .or(shown.filter(|_| self.origin != Origin::Database))
                 {
@@ -366,7 +404,7 @@ impl<'a> Rows<'a> {
             // Many applications store 0 for no time, which `--unix-time` would read as 1970.
             Given::Number(number)
                 if matches!(column.ty, Type::Timestamp | Type::Date)
-                    && self.options.null.iter().any(|it| it == number) =>
+                    && options.null.iter().any(|it| it == number) =>
             {
                 column.push(&Cell::Absent, out)
             }
@@ -545,8 +583,43 @@ impl<'a> Rows<'a> {
         }
     }
 
+    /// Refuses a unit for all columns that does not suit one of them, and says what was rounded.
+    fn report_numbers(&mut self) {
+        let (mut early, mut rounded) = (Vec::new(), Vec::new());
+        for (field, column) in self.columns.iter().enumerate() {
+            match self.cells.unix_times[field].implausible() {
+                Some(_) if self.options_of(field).has_own("unix-time") => early.push(&*column.name),
+                Some(line) => {
+                    let text = format!(
+                        "--unix-time makes this a time around 1970; name the unit of this column with {}, also if it is the same",
+                        self.option_for(field, "unix-time=UNIT")
+                    );
+                    let position = self.positions[field].unwrap_or(field);
+                    self.findings.problem(line, || {
+                        located(self.unit, line, position, &column.name, &text)
+                    });
+                }
+                None => {}
+            }
+            if let count @ 1.. = self.cells.rounded[field] {
+                rounded.push(format!("{count} of `{}`", column.name));
+            }
+        }
+        if !early.is_empty() {
+            self.findings.warn("early", || {
+                format!("these columns have times around 1970: {}", early.join(", "))
+            });
+        }
+        if !rounded.is_empty() {
+            self.findings.warn("rounded", || {
+                format!("rounding changes values: {}", rounded.join(", "))
+            });
+        }
+    }
+
     pub(crate) fn finish(mut self) -> Findings {
         self.report_doubts();
+        self.report_numbers();
         let (unit, notation) = (self.unit, &*self.cells.notation);
         let dates = notation
             .dates
@@ -571,6 +644,22 @@ impl<'a> Rows<'a> {
         }
         self.findings
     }
+}
+
+/// `Unit Price` is the field `unit_price`, unless another field is as similar.
+fn target(columns: &[Column], options: &Options, name: &str) -> Target {
+    if options.ignore.iter().any(|it| is_like(it, name)) {
+        return Target::Ignored;
+    }
+    let renamed = options
+        .rename
+        .iter()
+        .find(|(column, _)| is_like(column, name));
+    let name = renamed.map_or(name, |(_, field)| field);
+    let mut similar = columns.iter().filter(|it| is_like(&it.name, name));
+    let exact = columns.iter().find(|it| it.name == name);
+    let found = exact.or_else(|| similar.next().filter(|_| similar.next().is_none()));
+    found.map_or(Target::Unknown, |column| Target::Field(column.number))
 }
 
 fn is_bytes(column: &Column) -> bool {

@@ -120,7 +120,7 @@ fn values_are_read_exactly() {
         csv,
         "at",
         "-1500",
-        "--unix-time ms",
+        "--read at:unix-time=ms",
         json!("1969-12-31T23:59:58.500Z"),
     );
     check(
@@ -130,7 +130,13 @@ fn values_are_read_exactly() {
         "--unix-time s",
         json!("2023-11-14T22:13:20.123456789Z"),
     );
-    check(sqlite, "day", "86400", "--unix-time s", json!("1970-01-02"));
+    check(
+        sqlite,
+        "day",
+        "86400",
+        "--read day:unix-time=s",
+        json!("1970-01-02"),
+    );
     check(sqlite, "at", "0", "--unix-time s --null 0", Value::Null);
     check(
         csv,
@@ -221,6 +227,104 @@ fn a_whole_number_is_not_rounded_and_a_name_is_not_repeated() {
             table.assert_refuses(&format(field, value), "", reason);
         }
     }
+}
+
+#[test]
+fn option_for_one_column_replaces_that_for_all() {
+    let table = table();
+    let file = b"id;At;time;day;name;count;total;rate\n1;1718000000123;1718003600;01/02/2025;-;-1;1,5;2.500\n";
+    let options = "--unix-time ms --read time:unix-time=s --read day:date-order=mdy --read count:null=-1 --decimal point \
+                   --read total:decimal=comma";
+    for (field, value) in [
+        ("at", json!("2024-06-10T06:13:20.123Z")),
+        ("time", json!("2024-06-10T07:13:20Z")),
+        ("day", json!("2025-01-02")),
+        ("count", Value::Null),
+        ("total", json!("1.50")),
+        ("rate", json!("2.500")),
+    ] {
+        table.assert_reads(file, options, field, &json!([value]));
+    }
+    let zones = "--timezone UTC --read at:timezone=+01:00";
+    table.assert_reads(
+        &csv("at", "2025-01-31 13:00"),
+        zones,
+        "at",
+        &json!(["2025-01-31T12:00:00Z"]),
+    );
+    table.assert_reads(
+        &sqlite("count", "-1"),
+        "--read count:null=-1",
+        "count",
+        &json!([null]),
+    );
+    table.assert_reads(
+        &sqlite("name", "'?'"),
+        "--read name:null=?",
+        "name",
+        &json!([null]),
+    );
+    table.assert_reads(
+        &csv("name", "?"),
+        "--read name:null=?",
+        "name",
+        &json!(["?"]),
+    );
+    table.assert_refuses(file, "--read when:trim", "names no column");
+    table.assert_refuses(
+        file,
+        "--read count:unix-time=s",
+        "only for a field that is a date",
+    );
+}
+
+#[test]
+fn unix_times_around_1970_need_the_option_for_their_column() {
+    let table = table();
+    for (times, unit) in [
+        ("1718003600", "ms"),
+        ("1718003600000", "us"),
+        ("2460000", "s"),
+        ("1718000000123\n2,1718003600", "ms"),
+    ] {
+        let file = format!("id,at\n1,{times}\n");
+        table.assert_refuses(
+            file.as_bytes(),
+            &format!("--unix-time {unit}"),
+            "--read 'at:unix-time=UNIT'",
+        );
+        table
+            .check(file.as_bytes(), &format!("--read at:unix-time={unit}"))
+            .unwrap();
+    }
+    table
+        .check(b"id,at\n1,0\n2,86400\n3,631152000\n", "--unix-time s")
+        .unwrap();
+}
+
+#[test]
+fn decimals_are_rounded_only_on_request() {
+    let table = table();
+    for (value, rounded) in [
+        ("19.99 + 0.2", "20.19"),
+        ("100.1 - 100", "0.10"),
+        ("0.1 + 0.2 - 0.3", "0.00"),
+        ("-0.995", "-1.00"),
+        ("1.004", "1.00"),
+    ] {
+        let file = sqlite("total", value);
+        table.assert_refuses(&file, "", "--read 'total:round=2'");
+        table.assert_reads(&file, "--read total:round=2", "total", &json!([rounded]));
+        let warnings = table.check(&file, "--read total:round=2").unwrap().warnings;
+        assert_eq!(warnings, ["rounding changes values: 1 of `total`"]);
+    }
+    table.assert_reads(
+        &jsonl("total", "1255e-3"),
+        "--read total:round=2",
+        "total",
+        &json!(["1.26"]),
+    );
+    table.assert_refuses(&csv("nap", "1 year"), "", "no fixed length");
 }
 
 #[test]
