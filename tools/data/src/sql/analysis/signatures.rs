@@ -43,7 +43,11 @@ const FIXED: [(&str, &[Parameter], Ty); 20] = [
     ),
     ("hex", &[TEXT_OR_BLOB], Ty::Text),
     ("char", &[WHOLE], Ty::Text),
-    ("concat concat_ws quote typeof", &[SHOWN], Ty::Text),
+    (
+        "concat concat_ws quote unistr_quote typeof",
+        &[SHOWN],
+        Ty::Text,
+    ),
     ("group_concat string_agg", &[SHOWN, TEXT], Ty::Text),
     ("glob", &[TEXT], Ty::Boolean),
     ("unbase64", &[TEXT], Ty::Blob),
@@ -53,7 +57,11 @@ const FIXED: [(&str, &[Parameter], Ty); 20] = [
         &[JSON],
         Ty::Json,
     ),
-    ("json_group_array json_group_object", &[JSON], Ty::Json),
+    (
+        "json_array_insert json_group_array json_group_object",
+        &[JSON],
+        Ty::Json,
+    ),
     (
         "jsonb jsonb_array jsonb_object jsonb_insert jsonb_replace jsonb_set jsonb_patch jsonb_remove",
         &[JSON],

@@ -329,6 +329,9 @@ impl Common {
                 Ok(value.to_text())
             }
             (Ty::Any, Ty::Any) if self.has_quoted => value.convert(casts::ONLY_TEXT, Ty::Text),
+            (Ty::Json, _) if self.usage == Use::Order => {
+                value.refuse("a value with an order", "take one out with ->>")
+            }
             (own, ty) if own == ty => Ok(value),
             (Ty::Any, ty) if ty.is_text() && self.usage == Use::Order => {
                 value.convert(casts::ONLY_TEXT, Ty::Text)

@@ -359,6 +359,8 @@ impl Value {
             self.number()?
         };
         match number.ty {
+            // The literal keeps a collation, as in `x ->> 0 COLLATE instant`.
+            Ty::Integer if number.integer().is_some() => Ok(number),
             Ty::Quoted | Ty::Integer => number.convert(casts::INTEGER, Ty::Integer),
             // The text of a float has a point, which no integer has.
             Ty::Number => number

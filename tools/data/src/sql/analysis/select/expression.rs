@@ -68,11 +68,14 @@ fn literal(literal: &Literal) -> Checked<Value> {
 }
 
 fn collate(value: Value, name: &str) -> Value {
-    // A collation is for text, so an ordered enum then counts by its name.
-    let value = if value.ty == Ty::Ranked && plain(name) != INSTANT {
-        value.shown()
-    } else {
-        value
+    let value = match (value.ty, plain(name) == INSTANT) {
+        // A collation is for text, so an ordered enum then counts by its name.
+        (Ty::Ranked, false) => value.shown(),
+        (Ty::Text, true) => Value {
+            ty: Ty::Formatted,
+            ..value
+        },
+        _ => value,
     };
     let sql = format!("{} COLLATE {name}", value.sql);
     // A literal stays one, because the collation in `x ->> 'at' COLLATE instant` belongs to the path.
