@@ -2,7 +2,7 @@
 //! command does.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fmt;
 
 use base64::Engine as _;
@@ -110,14 +110,17 @@ pub(crate) fn pairs(query: Option<&str>) -> impl Iterator<Item = Pair> {
     })
 }
 
-/// As [`pairs`], but refuses a name that comes twice, unless it `may_repeat`.
+/// As [`pairs`], but refuses a name that comes with two different values, unless it `may_repeat`.
 pub(crate) fn distinct_pairs(
     query: Option<&str>,
     may_repeat: impl Fn(&[u8]) -> bool,
 ) -> Result<Vec<Pair>, Malformed> {
-    let (all, mut seen) = (pairs(query).collect::<Vec<_>>(), BTreeSet::new());
-    for (name, _) in all.iter().filter(|(name, _)| !may_repeat(name)) {
-        if !seen.insert(name) {
+    let (all, mut seen) = (pairs(query).collect::<Vec<_>>(), BTreeMap::new());
+    for (name, value) in all.iter().filter(|(name, _)| !may_repeat(name)) {
+        if seen
+            .insert(name, value)
+            .is_some_and(|before| before != value)
+        {
             let name = show_bytes(&name[..name.len().min(SHOWN_BYTES_MAX)]);
             return Err(malformed(format!(
                 "the parameter {name} must be given once"
@@ -413,7 +416,7 @@ mod tests {
             "timeout_ms=x",
             "args=1",
             "read=stale&read=linearizable",
-            "timeout_ms=1&timeout%5Fms=1",
+            "timeout_ms=1&timeout%5Fms=2",
             "=",
             "%ff",
         ] {

@@ -21,18 +21,7 @@ const PROGRESS_MS: u32 = 15_000;
 pub(crate) fn asked(plugin: &str, query: Option<&str>) -> Result<Watch, Malformed> {
     let mut watch = Watch::keys("").of(name(plugin)?);
     watch.progress_ms = PROGRESS_MS;
-    let pairs = distinct_pairs(query, |_| false)?;
-    for rivals in [&["prefix", "topics"][..], &["from", "after", "present"]] {
-        let given = pairs.iter().filter(|(name, value)| {
-            rivals.iter().any(|it| it.as_bytes() == name)
-                && (name != b"present" || value != b"false")
-        });
-        if given.count() > 1 {
-            let rivals = rivals.join(", ");
-            return Err(Malformed(format!("a watch takes only one of {rivals}")));
-        }
-    }
-    for (name, value) in pairs {
+    for (name, value) in distinct_pairs(query, |_| false)? {
         match name.as_slice() {
             b"prefix" => watch.subject = Subject::Keys(value.into()),
             b"topics" => {
@@ -173,15 +162,7 @@ mod tests {
         assert_eq!(start("present=false"), Start::Now);
         let topics = asked("kv", Some("topics=news.")).unwrap();
         assert_eq!(topics.subject, Subject::Topics("news.".into()));
-        for query in [
-            "from=x",
-            "prefx=a",
-            "topics=%ff",
-            "prefix=a&prefix=b",
-            "prefix=a&topics=b",
-            "from=1&after=2",
-            "present&from=1",
-        ] {
+        for query in ["from=x", "prefx=a", "topics=%ff", "prefix=a&prefix=b"] {
             assert!(asked("kv", Some(query)).is_err(), "{query}");
         }
     }

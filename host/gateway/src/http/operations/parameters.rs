@@ -20,7 +20,7 @@ pub(super) fn name(request: &Request, position: usize) -> Result<String, Refused
 pub(super) struct Parameters(Vec<(&'static str, String)>);
 
 impl Parameters {
-    /// Refuses a parameter that is not `known`, or that has a single value and comes twice.
+    /// Refuses a parameter that is not `known`, or that takes one value and has two.
     pub(super) fn of(request: &Request, known: &[Parameter]) -> Result<Self, Refused> {
         let may_repeat = |name: &[u8]| {
             (known.iter())
