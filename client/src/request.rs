@@ -280,17 +280,14 @@ impl Attempts<'_> {
         match route {
             Ok(route) => {
                 set_timeout(request, self.deadline);
-                match route.link.send(request) {
-                    Ok(pending) => {
-                        self.sends += 1;
-                        self.wait(self.attempt_timeout + transfer_time(pending.size_bytes()));
-                        self.pending.push((route.node, pending));
-                        self.attempt_timeout = (self.attempt_timeout * 2).min(ATTEMPT_TIMEOUT_MAX);
-                    }
-                    Err(_) => {
-                        self.cluster.unsettle(&route.node);
-                        self.pause_after_loss();
-                    }
+                if let Ok(pending) = route.link.send(request) {
+                    self.sends += 1;
+                    self.wait(self.attempt_timeout + transfer_time(pending.size_bytes()));
+                    self.pending.push((route.node, pending));
+                    self.attempt_timeout = (self.attempt_timeout * 2).min(ATTEMPT_TIMEOUT_MAX);
+                } else {
+                    self.cluster.unsettle(&route.node);
+                    self.pause_after_loss();
                 }
                 Ok(())
             }

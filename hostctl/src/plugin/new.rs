@@ -87,7 +87,7 @@ pub(super) fn run(global: &Global, new: &New) -> Result<(), Exit> {
     let design = new
         .from
         .as_deref()
-        .map(|from| crate::run_here(design(from, &new)))
+        .map(|from| crate::run_here(design(from, new)))
         .transpose()?;
     let gaps = design
         .as_ref()

@@ -151,7 +151,11 @@ fn definition(names: &Names<'_>, table: &Table, index: &Index) -> String {
         }
     };
     let parts: Vec<_> = index.fields.iter().map(part).collect();
-    let fields = group(&Vec::from_iter(parts.iter().map(String::as_str)), '(', ')');
+    let fields = group(
+        &parts.iter().map(String::as_str).collect::<Vec<_>>(),
+        '(',
+        ')',
+    );
     let tests: Vec<_> = index.conditions.iter().map(test).collect();
     if tests.is_empty() {
         fields

@@ -274,7 +274,7 @@ impl Design {
     ) -> Option<(usize, Vec<String>, OnDelete)> {
         let mut note = |difference| {
             self.gaps
-                .add(Loss::Rule, difference, table.place(&reference.columns))
+                .add(Loss::Rule, difference, table.place(&reference.columns));
         };
         let Some((parent, pairs)) = resolve(tables, table, reference) else {
             note(

@@ -80,7 +80,7 @@ impl Sum {
             }
             Number::Real(number) => {
                 self.not_finite[usize::from(number > 0.0) + 2 * usize::from(number < 0.0)] +=
-                    i64::from(sign)
+                    i64::from(sign);
             }
         }
         Ok(())

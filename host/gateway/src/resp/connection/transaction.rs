@@ -86,7 +86,7 @@ impl<S: Service, T: Io> Connection<'_, S, T> {
         match builtin::answer(builtin, &mut self.invocation(), words) {
             Step::Now(error @ Value::Error(_)) => self.refuse_within_transaction(&error),
             Step::Now(answer) | Step::NotSet(answer) => {
-                self.queue_own(Own::Answered(answer), bytes)
+                self.queue_own(Own::Answered(answer), bytes);
             }
             Step::Later(_) | Step::First(_) => {}
         }

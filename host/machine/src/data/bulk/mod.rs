@@ -124,7 +124,7 @@ impl KeptTable {
     /// Whether a staged or replaced table has any row.
     fn has_rows(&self, layers: &Layers) -> Result<bool, Fault> {
         let start = [&space_prefix(self.space)[..], &table_prefix(&self.name)].concat();
-        Ok(layers.has_rows(&start, &prefix_end(&start))?)
+        layers.has_rows(&start, &prefix_end(&start))
     }
 }
 

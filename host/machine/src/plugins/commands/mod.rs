@@ -129,7 +129,7 @@ impl Machine {
                 return refuse(RejectionCode::NotFound, message);
             }
         };
-        let reason = MigrationFailure::Cancelled(&principal).to_string();
+        let reason = MigrationFailure::Cancelled(principal).to_string();
         self.fail_migration(moment, installed.id, reason)?;
         Ok(Ok(Reply::Text(version)))
     }

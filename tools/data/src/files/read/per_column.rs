@@ -85,17 +85,17 @@ impl ColumnOption {
         match (self.name, self.value.as_deref()) {
             ("trim", None) => all.trim = true,
             ("keep-apostrophes", None) => {
-                (all.keep_apostrophes, all.remove_apostrophes) = (true, false)
+                (all.keep_apostrophes, all.remove_apostrophes) = (true, false);
             }
             ("remove-apostrophes", None) => {
-                (all.keep_apostrophes, all.remove_apostrophes) = (false, true)
+                (all.keep_apostrophes, all.remove_apostrophes) = (false, true);
             }
             (name, None) => return Err(format!("expected {name}=VALUE")),
             ("decimal", Some(value)) => {
                 all.decimal = Some(one_of(
                     value,
                     &[("point", Decimal::Point), ("comma", Decimal::Comma)],
-                )?)
+                )?);
             }
             ("date-order", Some(value)) => {
                 all.date_order = Some(one_of(
@@ -108,7 +108,7 @@ impl ColumnOption {
                 )?);
             }
             ("years-from", Some(value)) => {
-                all.years_from = Some(value.parse().map_err(|_| "expected a year")?)
+                all.years_from = Some(value.parse().map_err(|_| "expected a year")?);
             }
             ("timezone", Some(value)) => all.timezone = Some(options::zone(value)?),
             ("unix-time", Some(value)) => all.unix_time = Some(options::time_unit(value)?),
@@ -137,7 +137,7 @@ impl ColumnOption {
                 all.pointer = Some(one_of(
                     value,
                     &[("follow", Pointer::Follow), ("keep", Pointer::Keep)],
-                )?)
+                )?);
             }
             (name, Some(_)) => return Err(format!("{name} takes no value")),
         }

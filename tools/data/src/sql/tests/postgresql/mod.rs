@@ -380,10 +380,10 @@ fn generated_queries_give_the_rows_of_postgresql_or_are_refused() {
                         },
                         outcome,
                     ))
-                    .or_default() += 1
+                    .or_default() += 1;
             }
             Err(difference) => {
-                differences.push(format!("seed {seed}: {}\n    {difference}", query.own))
+                differences.push(format!("seed {seed}: {}\n    {difference}", query.own));
             }
         }
     }
