@@ -19,8 +19,7 @@ impl Problem {
         Self {
             code: "too_large",
             message: format!("{what} has {bytes} bytes; a plugin may have {bytes_max}"),
-            advice: "build it optimised (`hostctl plugin build` without --debug), and remove dependencies \
-                     and tables that it does not need"
+            advice: "remove dependencies and tables that it does not need, and do not build it with --debug"
                 .into(),
         }
     }

@@ -39,7 +39,8 @@ function filters(table, selection) {
     go({ ...selection, key: entered() });
   };
   update();
-  const partial = (where) => (where ? ` (only some rows, by ${where.map(({ field }) => field).join(", ")})` : "");
+  const condition = ({ field, is }) => `${field} ${is.equal === undefined ? `is ${is}` : "has a fixed value"}`;
+  const partial = (where) => (where ? ` (only rows where ${where.map(condition).join(" and ")})` : "");
   const orders = [["", "primary key"], ...table.indexes.map(({ name, where }) => [name, name + partial(where)])];
   const index = select(orders, selection.index, { id: "index", onchange: () => go({ index: index.value, reverse: selection.reverse }) });
   return make("form.filters", { onsubmit, oninput: update },

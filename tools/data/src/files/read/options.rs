@@ -5,9 +5,26 @@ use hostd_schema::calendar::spreadsheet;
 
 use super::bytes::Spelling;
 use super::notation::{DateOrder, Decimal, QuotedNull};
-use super::per_column::{ColumnOption, Pointer};
 use super::record::Dialect;
 use super::zone::Zone;
+
+/// What becomes of a value that points to content elsewhere in PostgreSQL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pointer {
+    /// The field gets the content of the large object.
+    Follow,
+    /// The field gets the number or name itself.
+    Keep,
+}
+
+/// An option that holds for one column, in place of that for all columns.
+#[derive(Clone, Debug)]
+pub struct ColumnOption {
+    /// A column or field; in a database, `TABLE.COLUMN`.
+    pub column: String,
+    pub(crate) name: &'static str,
+    pub(super) value: Option<String>,
+}
 
 /// What is `None` is inferred from the file, or refused if the file does not show it.
 #[derive(Clone, Debug, Default)]

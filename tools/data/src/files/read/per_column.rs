@@ -1,11 +1,11 @@
-//! Options for single columns: `--read COLUMN:OPTION=VALUE`.
+//! Parses, checks and applies the options for single columns: `--read COLUMN:OPTION=VALUE`.
 
 use std::fmt;
 use std::str::FromStr;
 
 use hostd_schema::{Type, decimal};
 
-use super::options::{self, Options};
+use super::options::{self, ColumnOption, Options, Pointer};
 use super::{DateOrder, Decimal, QuotedNull, Spelling};
 
 const NAMES: [&str; 13] = [
@@ -23,24 +23,6 @@ const NAMES: [&str; 13] = [
     "round",
     "pointer",
 ];
-
-/// What becomes of a value that points to content elsewhere in PostgreSQL.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pointer {
-    /// The field gets the content of the large object.
-    Follow,
-    /// The field gets the number or name itself.
-    Keep,
-}
-
-/// An option that holds for one column, in place of that for all columns.
-#[derive(Clone, Debug)]
-pub struct ColumnOption {
-    /// A column or field; in a database, `TABLE.COLUMN`.
-    pub column: String,
-    pub(crate) name: &'static str,
-    value: Option<String>,
-}
 
 impl FromStr for ColumnOption {
     type Err = String;
