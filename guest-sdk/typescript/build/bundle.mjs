@@ -8,7 +8,7 @@ import { formatUses } from "./formats.mjs";
 import { MARKS, guardMissing, modulesFor } from "./globals.mjs";
 import { markLoops, ownSource, sourceLines } from "./lines.mjs";
 import { builtins, isPackage, libraries } from "./modules.mjs";
-import { OPTIONS, arrange, checkDecorators, entryOf, refusals, restoreDeadZones } from "./semantics.mjs";
+import { OPTIONS, arrange, checkDecorators, entryOf, refusals, restoreDeadZones, sloppyCommonJs } from "./semantics.mjs";
 import { BuildError, SDK, requireInPlugin, tool } from "./tools.mjs";
 
 /** A line of a template, such as an item of a list in Markdown, can begin as a comment does. */
@@ -30,7 +30,7 @@ export async function bundle(entry) {
   const required = new Set();
 
   // The first pass is without the SDK, and shows what is left of the plugin after tree shaking.
-  const used = await compile(plugin, required, { external: ["@hostd/sdk"], plugins: [builtins(required, true)] });
+  const used = await compile(plugin, required, { external: ["@hostd/sdk"], plugins: [builtins(required, true), sloppyCommonJs] });
   const texts = used.code.split("\n").map((text) => (COMMENT.test(text) ? "" : text));
   const [all, own] = [texts.join("\n"), texts.filter((_, line) => ownPlace(used.lines, line)).join("\n")];
   const modules = modulesFor(all);
@@ -42,7 +42,7 @@ export async function bundle(entry) {
     // Shared code gets the plugin's SDK, also if npm has installed another plugin's copy above it.
     alias: { "@hostd/sdk": join(SDK, "src/index.ts") },
     define: { ...MARKS, "import.meta": "__importMeta" },
-    plugins: [libraries(), builtins(required, false)],
+    plugins: [libraries(), builtins(required, false), sloppyCommonJs],
   });
   return {
     ...guardMissing(arrange(code), (line) => ownPlace(lines, line)),

@@ -3,7 +3,7 @@
 //
 // A rope is a string in two parts. The engine makes one when it joins long strings, and gives it a tag of its own.
 
-import { findOne, replace } from "./assemble.mjs";
+import { assemble, findOne, replace } from "./assemble.mjs";
 import { LAYOUT } from "./layout.mjs";
 
 /** @typedef {import("./wasm.mjs").Module} Module */
@@ -94,4 +94,136 @@ export function sparseArraysLoseAllItems(engine) {
     (if (i32.eqz (i32.load offset=${shape.deletedCount} (i32.load offset=${object.shape} $array)))
       (then (local.set $index 0) (local.set $offset ${shape.propertiesAfterMask})))`;
   replace([{ ...place, names }], deletion + restart + reload);
+}
+
+/**
+ * Finds the call of `close_scopes` after the body of a `for (…; …; …)`. It emits `leave_scope` for each scope from the first
+ * number out to the second. That instruction gives closures their own copy of the scope's variables, which is called closing it.
+ *
+ * @param {Module} engine
+ */
+function endOfForBody(engine) {
+  const pattern = `
+    (call $emit_label $parser $body)
+    (br_if $fail (call $js_parse_statement $parser))
+    (call $close_scopes $parser (i32.load offset=$scopeLevel (i32.load $functionField)) $outerScope)`;
+  return findOne(engine.functions, pattern);
+}
+
+/**
+ * `continue` jumps past the end of the body of a `for (let …; …; …)`, so closures share the variable with the next iteration.
+ * A jump closes the scopes out to the one in the loop's `BlockEnv`. That becomes the scope around the loop, as in `for … of`.
+ *
+ * @param {Module} engine
+ */
+export function continueClosesLoopVariables(engine) {
+  const { func, names } = endOfForBody(engine);
+  const pushEntryAndTestForUsing = `
+    (i32.store offset=$entryScope $frame
+      (i32.load offset=$scopeLevel (local.tee $function (i32.load (i32.add $parser (i32.const $current))))))
+    (i32.store offset=$entry $frame (i32.load offset=$topEntry $function))
+    (i32.store offset=$topEntry $function (i32.add $frame (i32.const $entry)))
+    (i32.load8_u offset=$flags (i32.add (i32.load offset=$scopes $function) (i32.mul $loopScope (i32.const $scopeBytes))))`;
+  const place = findOne([func], pushEntryAndTestForUsing, names);
+  replace([place], `${pushEntryAndTestForUsing} (i32.store offset=$entryScope $frame $outerScope)`);
+}
+
+/**
+ * An exception or a `return` leaves scopes without closing them. If the function goes on and enters one again, the old closures
+ * share its variables with the new ones. So `push_scope` closes a scope before it is entered, which costs nothing if no closure
+ * uses it. The parameters and the body of a function, whose parents are -1 and 0, are entered only once.
+ *
+ * @param {Module} engine
+ */
+export function scopesBeginWithNewVariables(engine) {
+  const { func, names } = endOfForBody(engine);
+  // The stock engine emits `enter_scope` for the variable of `catch` before the label, where it never runs.
+  const [push, label] = ["(drop (call $push_scope $parser))", "(call $emit_label $parser $catch)"];
+  const ofCatch = findOne([func], push + label, names);
+  replace([ofCatch], label + push);
+
+  const enter = `
+    (call $emit_op (i32.load (local.tee $field (i32.add $state (i32.const $current)))) (i32.const $enter_scope))
+    (call $dbuf_put_u16 (i32.add (i32.load $field) (i32.const $code)) (i32.and $scope 0xffff))
+    (i32.store offset=$scopeLevel $function $scope)`;
+  const parent = "(i32.load offset=$scopeLevel $function)";
+  const close = `(if (i32.gt_s ${parent} 0) (then (call $close_scopes $state $scope ${parent})))`;
+  replace([findOne([engine.at(ofCatch.names.push_scope)], enter, ofCatch.names)], close + enter);
+}
+
+/** The parameters of a function that compares two items for the engine's `rqsort`. */
+const COMPARISON = { left: 0, right: 1, state: 2 };
+
+/**
+ * Makes a comparison swap its items on a condition, and negate the result.
+ *
+ * @param {import("./wasm.mjs").Func} comparison
+ * @param {string} condition
+ */
+function swapItemsIf(comparison, condition) {
+  const swap = `(if ${condition} (then (return (i32.sub 0 (call ${comparison.index} $right $left $state)))))`;
+  comparison.code.unshift(...assemble(swap, COMPARISON));
+}
+
+/**
+ * V8 moves an item of an array before an earlier one only if `compare(later, earlier) < 0`, and one of a typed array only if
+ * `compare(earlier, later) > 0`. Programs rely on that, as in `(a, b) => (a < b ? -1 : 0)`. `js_array_cmp_generic` and
+ * `js_TA_cmp_generic` pass the items in any order, and take the original positions if the result is 0.
+ *
+ * @param {Module} engine
+ */
+export function sortsCompareAsInNode(engine) {
+  const comparisons = engine.functions.filter(({ signature }) => signature === "i32 i32 i32 -> i32");
+  const byPosition = `
+    (local.set $order (i32.sub
+      (i64.gt_s (local.tee $first (i64.load offset=$position $left)) (local.tee $second (i64.load offset=$position $right)))
+      (i64.lt_s $first $second)))`;
+  const { func, names } = findOne(comparisons, byPosition, COMPARISON);
+  swapItemsIf(func, `(i64.lt_s (i64.load offset=${names.position} $left) (i64.load offset=${names.position} $right))`);
+
+  // For a typed array, the engine sorts the indexes.
+  const byIndex = "(local.set $order (i32.sub (i32.gt_u $left $right) (i32.lt_u $left $right)))";
+  swapItemsIf(findOne(comparisons, byIndex, COMPARISON).func, "(i32.gt_u (i32.load $left) (i32.load $right))");
+}
+
+/**
+ * `JS_CopyDataProperties` ignores all but objects, so `{ ..."ab" }` is empty. No other primitive value has properties of its own.
+ *
+ * @param {Module} engine
+ */
+export function stringsSpreadIntoObjects(engine) {
+  const candidates = engine.functions.filter(({ signature }) => signature === "i32 i64 i64 i64 i32 -> i32");
+  const { func } = findOne(candidates, `(br_if $done (i64.lt_u (local.get 2) (i64.const ${tag.object * 2 ** 32}))) (local.set $flags 19)`);
+  const hasTag = (/** @type {number} */ wanted) => `(i32.eq (i32.wrap_i64 (i64.shr_u $source (i64.const 32))) ${wanted})`;
+  // To make the object fails only without memory, and then the plugin has trapped.
+  const viaObject = `
+    (if (i32.or ${hasTag(tag.string)} ${hasTag(tag.rope)})
+      (then
+        (local.set $source (call ${engine.exported("JS_ToObject").index} $context $source))
+        (call ${func.index} $context $target $source $excluded $assigns)
+        (call ${engine.exported("JS_FreeValue").index} $context $source)
+        (return)))`;
+  func.code.unshift(...assemble(viaObject, { context: 0, target: 1, source: 2, excluded: 3, assigns: 4 }));
+}
+
+/**
+ * The stack of an error of a subclass begins with its constructors, so it does not name the place that has made the error.
+ * `js_error_constructor` now skips the calls up to that of `new.target`. The flag with which `Error.captureStackTrace` does that
+ * also stores the stack in a property, so `build_backtrace` gets a flag that only skips.
+ *
+ * @param {Module} engine
+ */
+export function stacksBeginAboveConstructors(engine) {
+  const [SKIP_FIRST, CAPTURE, FROM_FUNCTION] = [1, 4, 8];
+  const constructors = engine.functions.filter(({ signature }) => signature === "i32 i64 i32 i32 i32 -> i64");
+  const place = findOne(constructors, `(call $build_backtrace $context $error (i64.const ${tag.undefined * 2 ** 32}) 0 0 0 ${SKIP_FIRST})`);
+  // The function reuses the local of its parameter.
+  const names = { ...place.names, parameter: 1, newTarget: place.func.locals.push("i64") - 1 };
+  replace([{ ...place, names }], `(call $build_backtrace $context $error $newTarget 0 0 0 ${SKIP_FIRST | FROM_FUNCTION})`);
+  place.func.code.unshift(...assemble("(local.set $newTarget $parameter)", names));
+
+  // The compiler tests for the highest flag by comparing, so it sees the new one too. That is right for skipping, but not for storing.
+  const backtrace = [engine.at(place.names.build_backtrace)];
+  const { flags } = findOne(backtrace, `(i32.lt_u $flags ${CAPTURE})`).names;
+  replace([findOne(backtrace, `(i32.ge_u (local.get ${flags}) ${CAPTURE})`)], `(i32.and (local.get ${flags}) ${CAPTURE})`);
 }

@@ -76,6 +76,7 @@ function checkValues(engine) {
   for (const [name, code] of /** @type {[keyof typeof samples, string][]} */ (Object.entries(samples))) {
     check(`tag.${name}`, Number(engine.evaluate(code) >> 32n), tag[name]);
   }
+  check("tag.undefined", Number(engine.evaluate("undefined") >> 32n), tag.undefined);
   check("the length of a string", word(make("'ab'.repeat(2)")), 4);
   check("the length of a rope", word(make(samples.rope)), 601);
   check("string.characters", word(make("'ab'.repeat(2)") + string.characters), Buffer.from("abab").readUint32LE());

@@ -19,6 +19,24 @@ export const OPTIONS = {
 };
 
 /**
+ * esbuild makes the project's `.cjs` files strict if tsconfig.json has `strict`. It applies no tsconfig.json to a file that a
+ * plugin has resolved.
+ *
+ * @type {import("esbuild").Plugin}
+ */
+export const sloppyCommonJs = {
+  name: "sloppy-commonjs",
+  setup(build) {
+    build.onResolve({ filter: /\.cjs$/, namespace: "file" }, async ({ path, kind, importer, resolveDir, pluginData }) => {
+      if (pluginData || isPackage(importer)) return undefined;
+      const found = await build.resolve(path, { kind, importer, resolveDir, pluginData: true });
+      // The import can also mean a `.cts` file, which tsc makes strict.
+      return found.path.endsWith(".cjs") && !isPackage(found.path) ? { path: found.path, sideEffects: found.sideEffects } : undefined;
+    });
+  },
+};
+
+/**
  * The errors for those warnings that concern the author's code.
  *
  * @param {import("esbuild").Message[]} warnings

@@ -24,8 +24,9 @@ const NAMES = {
   0x28: "i32.load i64.load f32.load f64.load i32.load8_s i32.load8_u i32.load16_s i32.load16_u",
   0x36: "i32.store i64.store f32.store f64.store i32.store8 i32.store16",
   0x41: "i32.const i64.const f32.const f64.const i32.eqz i32.eq i32.ne i32.lt_s i32.lt_u i32.gt_s i32.gt_u i32.le_s i32.le_u",
-  0x4e: "i32.ge_s i32.ge_u i64.eqz i64.eq i64.ne i64.lt_s i64.lt_u",
+  0x4e: "i32.ge_s i32.ge_u i64.eqz i64.eq i64.ne i64.lt_s i64.lt_u i64.gt_s",
   0x6a: "i32.add i32.sub i32.mul i32.div_s i32.div_u i32.rem_s i32.rem_u i32.and i32.or i32.xor i32.shl i32.shr_s i32.shr_u",
+  0x88: "i64.shr_u",
   0xa7: "i32.wrap_i64",
 };
 

@@ -10,6 +10,7 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 
 import { PRELUDE, SAMPLES, declaredValues } from "./declared.mjs";
+import { generateFlow } from "./flows.mjs";
 import { generate, stepsFor } from "./programs.mjs";
 
 const SCRIPT = "tests/scripts/generated.script";
@@ -26,26 +27,34 @@ copyFileSync("../../../../../hostctl/templates/typescript/tsconfig.json.in", "ts
 writeFileSync("target/samples.ts", SAMPLES);
 const declared = declaredValues("tsconfig.json", "target/samples.ts");
 const programs = Array.from({ length: lastSeed - firstSeed + 1 }, (_, at) => generate(firstSeed + at));
+const flows = programs.map((_, at) => generateFlow(firstSeed + at));
 const functions = programs.map(({ steps }) => steps.map((code, at) => `  v[${at}] = ${code};\n`).join(""));
 writeFileSync(
   "target/generated.js",
   `${PRELUDE}export const declared = [\n${declared.map(({ code }) => `() => ${code},\n`).join("")}];
+  export const flows = [\n${flows.join(",\n")}];
   export const programs = [\n${functions.map((body) => `(v, input, storage) => {\n${body}},\n`).join("")}];`,
 );
-writeFileSync("target/generated.d.ts", 'export const declared: (() => unknown)[], programs: import("../src/observe.js").Program[];');
+writeFileSync(
+  "target/generated.d.ts",
+  'export const declared: (() => unknown)[], flows: import("../src/flow.js").Flow[], programs: import("../src/observe.js").Program[];',
+);
 
 // Node.js gets the modules one by one, so no bundler has a part in its answers.
 const compile = "--ignoreConfig --noCheck --isolatedModules --target es2023 --module preserve --rootDir src --outDir target/node";
-execFileSync("../node_modules/.bin/tsc", [...compile.split(" "), "src/observe.ts", "src/modules/index.ts"]);
+execFileSync("../node_modules/.bin/tsc", [...compile.split(" "), "src/flow.ts", "src/observe.ts", "src/modules/index.ts"]);
 cpSync("src/modules/package", "target/node/modules/package", { recursive: true });
+copyFileSync("src/modules/own.cjs", "target/node/modules/own.cjs");
 const load = (/** @type {string} */ file) => import(new URL(`language/target/${file}`, import.meta.url).href);
-const [generated, { run, attempt }, modules] = await Promise.all(["generated.js", "node/observe.js", "node/modules/index.js"].map(load));
+const files = ["generated.js", "node/flow.js", "node/observe.js", "node/modules/index.js"];
+const [generated, { runFlow }, { run, attempt }, modules] = await Promise.all(files.map(load));
 
 const quoted = (/** @type {Uint8Array | string} */ value) => `"${Buffer.from(value).toString("hex").replace(/../g, "\\x$&")}"`;
 const calls = [
   "declared",
   ...Object.keys({ ...modules.asInNode, ...modules.stacks }).map((name) => `modules ${name}`),
   ...Object.keys(modules.refused).map((name) => `refused '${name}'`),
+  ...flows.map((_, at) => `flow ${at}`),
   ...programs.map(({ input: { text, bytes, big, real } }, at) =>
     `${real ? "mixed" : "simple"} ${at} ${quoted(text)} ${quoted(bytes)} ${big} ${real ? `'${real}'` : ""}`.trim(),
   ),
@@ -112,6 +121,21 @@ test("what depends on the bundle or on the last match fails by name", () => {
   }
 });
 
+test("closures in generated control flow see the variables that they see in Node.js", async () => {
+  const differences = [];
+  for (const [at, code] of flows.entries()) {
+    const [node, [plugin]] = [await runFlow(generated.flows[at]), replyTo(`flow ${at}`)];
+    if (node !== plugin) differences.push(`SEEDS=${firstSeed + at}\n${code}\n  Node.js: ${node}\n  plugin:  ${plugin}`);
+  }
+  assertNone(differences);
+});
+
+/** @param {string[]} differences At most one for each seed. The shortest are shown. */
+function assertNone(differences) {
+  const shortest = differences.sort((one, other) => one.length - other.length).slice(0, 5);
+  assert.ok(differences.length === 0, `${differences.length} of ${programs.length} differ\n\n${shortest.join("\n\n")}`);
+}
+
 /** Gives Node.js 20 the functions of ECMAScript 2024 that the programs use, for those arguments. */
 function completeNode() {
   /** @type {(items: unknown[], keyOf: (item: unknown) => unknown) => Map<unknown, unknown[]>} */
@@ -168,6 +192,5 @@ test("generated programs give the values that they give in Node.js", () => {
     const place = isStep ? `v[${first}]` : "the reply";
     return [`SEEDS=${firstSeed + at}, ${place}\n${code.join("\n")}\n  Node.js: ${show(node[first])}\n  plugin:  ${show(plugin[first])}`];
   });
-  const shortest = differences.sort((one, other) => one.length - other.length).slice(0, 5);
-  assert.ok(differences.length === 0, `${differences.length} of ${programs.length} differ\n\n${shortest.join("\n\n")}`);
+  assertNone(differences);
 });

@@ -75,7 +75,8 @@ const KINDS = {
     first: lines("Array.from({ length: #count }, (_, i) => (i * 2654435761) | 0) ¦ Array(#count).fill(#count)"),
     next: lines(`
       $l.toSorted((a, b) => (a & 7) - (b & 7)) ¦ $l.toSorted() ¦ $l.map((it) => it >> 24) ¦ $l.concat($l)
-      Array.from($y.subarray(0, 1100))`),
+      Array.from($y.subarray(0, 1100)) ¦ $l.toSorted((a, b) => (a % 5 < b % 5 ? -1 : 0)) ¦ $l.toSorted((a, b) => (a % 5 > b % 5 ? 1 : -1))
+      $l.toSorted((a, b) => +(a > b))`),
   },
   a: {
     first: lines("[$x, $x, $x] ¦ [...$l] ¦ Array(#count) ¦ [$s, , $n] ¦ $s.split(#piece, 1100)"),
@@ -92,7 +93,7 @@ const KINDS = {
   o: {
     first: lines(`
       Object.fromEntries(Array.from({ length: #count }, (_, i) => [i % 3 ? "k" + i : #count - i, i]))
-      { [$s]: 1, [#key]: 2, [$n]: 3, b: 4 }`),
+      { [$s]: 1, [#key]: 2, [$n]: 3, b: 4 } ¦ { ...(#piece + $s.slice(-600)), ...$n }`),
     next: lines(`
       ($o[$s] = $x, $^o) ¦ ($o[$n] = $x, $^o) ¦ ($o[#key] = $x, $^o) ¦ (delete $o[$s], $^o) ¦ { ...$o, ...$o } ¦ { ...$a }
       (Object.keys($o).slice(0, #count).forEach((key) => delete $^o[key]), $^o.k1 = 1, $^o) ¦ (({ k1, [$s]: _, ...rest }) => rest)($o)
@@ -117,7 +118,9 @@ const KINDS = {
   },
   t: {
     first: lines("#typed.of($n, $n, $n) ¦ #typed.from($l)"),
-    next: lines("new #typed($t) ¦ $t.toSorted() ¦ $t.map((it) => it * $n) ¦ ($t[$n] = $n, $^t) ¦ $t.subarray(#index).reverse()"),
+    next: lines(`
+      new #typed($t) ¦ $t.toSorted() ¦ $t.map((it) => it * $n) ¦ ($t[$n] = $n, $^t) ¦ $t.subarray(#index).reverse()
+      $t.toSorted((a, b) => +((a & 7) > (b & 7))) ¦ $t.toSorted((a, b) => ((a & 7) < (b & 7) ? -1 : 1))`),
   },
   x: {
     first: [],
@@ -136,7 +139,7 @@ const KINDS = {
 };
 
 /** @param {string} text Templates, separated by line breaks and `¦`. */
-function lines(text) {
+export function lines(text) {
   return text.trim().split(/\s*[¦\n]\s*/);
 }
 
@@ -147,10 +150,11 @@ function lines(text) {
  */
 
 /**
+ * Random choices that depend only on the seed.
+ *
  * @param {number} seed
- * @returns {Program}
  */
-export function generate(seed) {
+export function choices(seed) {
   let state = Math.imul(seed, 0x2c1b3c6d);
   const below = (/** @type {number} */ limit) => {
     state = (state + 0x9e3779b9) | 0;
@@ -158,6 +162,15 @@ export function generate(seed) {
     return Math.floor(((Math.imul(mixed ^ (mixed >>> 15), 0x735a2d97) >>> 0) / 2 ** 32) * limit);
   };
   const pick = /** @type {<T>(items: T[]) => T} */ ((items) => items[below(items.length)]);
+  return { below, pick };
+}
+
+/**
+ * @param {number} seed
+ * @returns {Program}
+ */
+export function generate(seed) {
+  const { below, pick } = choices(seed);
   const near = (/** @type {number[]} */ sizes) => Math.max(pick(sizes) + pick([-1, 0, 1, 1, -below(48)]), 0);
   const power = () => 2n ** BigInt(pick(POWERS)) + BigInt(below(3) - 1);
   const piece = () => JSON.stringify(pick(PIECES));

@@ -1,6 +1,7 @@
 import { type Context, plugin, read, t, table, write } from "@hostd/sdk";
 
-import { declared, programs } from "../target/generated.js";
+import { declared, flows, programs } from "../target/generated.js";
+import { runFlow } from "./flow.js";
 import { asInNode, refused, stacks } from "./modules/index.js";
 import { type Storage, attempt, run } from "./observe.js";
 
@@ -32,6 +33,7 @@ export default plugin({
       reply,
       run: (ctx, input) => run(programs[input.program], input, storageOf(ctx)),
     }),
+    flow: read({ args: { flow: t.u32 }, reply: t.text, run: (_, { flow }) => runFlow(flows[flow]) }),
     declared: write({ reply: t.list(t.text), run: () => declared.map(attempt) }),
     modules: read({
       args: { name: t.text },

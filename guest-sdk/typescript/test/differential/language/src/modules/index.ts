@@ -2,6 +2,7 @@
 
 import "./first.js";
 import * as other from "./other.js";
+import own from "./own.cjs";
 import sloppy from "./package/sloppy.cjs";
 import unnamed, { Conflict as Imported, format as imported } from "./other.js";
 import { early } from "./cycle.js";
@@ -88,6 +89,7 @@ export const asInNode: Record<string, () => unknown> = {
   fields: () => [Object.keys(new Fields()), new Fields().names()],
   decorators: () => [decorated, Account.name],
   commonjs: () => [Object.keys(sloppy), sloppy.aliased(1), sloppy.receiver(), sloppy.frozen(), sloppy.strict(), sloppy.names()],
+  "own-commonjs": () => own.receiver(),
   strict: () => [other.receiver(), caught(() => Object.assign(Object.freeze({ a: 1 }), { a: 2 }))],
   async "on-demand"() {
     const { receiver, arrow, parse } = await import("./lazy.js");

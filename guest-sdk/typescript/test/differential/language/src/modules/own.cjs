@@ -1,0 +1,6 @@
+// The option `strict` of the project does not apply to this file.
+
+exports.receiver = () =>
+  (function () {
+    return typeof this;
+  })();

@@ -1,0 +1,2 @@
+declare const own: { receiver(): string };
+export = own;
