@@ -11,30 +11,40 @@ use super::number::{DECIMAL_OVERFLOW, FLOAT_OVERFLOW, Number, Operation};
 use super::values::text_of;
 
 pub(super) fn register(connection: &Connection) -> Result<()> {
-    let float = |sum: Number| Number::Real(sum.real());
-    connection.create_window_function("hostd_sum", 1, flags(), Summing(|sum, _| sum))?;
-    connection.create_window_function(
-        "hostd_total",
-        1,
-        flags(),
-        Summing(move |sum, _| float(sum)),
-    )?;
-    connection.create_window_function(
-        "hostd_avg",
-        1,
-        flags(),
-        Summing(|sum: Number, rows| Number::Real(sum.real() / rows as f64)),
-    )?;
+    let results: [(&str, Finish); 3] = [
+        ("sum", |sum, _| Ok(sum)),
+        ("total", |sum, _| Ok(Number::Real(sum.real()))),
+        ("avg", |sum, terms| {
+            terms.apply(
+                Number::Real(sum.real()),
+                Operation::Divide(0),
+                Number::Integer(terms.rows.into()),
+            )
+        }),
+    ];
+    for (name, finish) in results {
+        for (prefix, is_exact) in [("hostd", false), ("hostd_exact", true)] {
+            let name = format!("{prefix}_{name}");
+            connection.create_window_function(&*name, 1, flags(), Summing { finish, is_exact })?;
+        }
+    }
     connection.create_aggregate_function("hostd_only_row", 1, flags(), OnlyRow)?;
     connection.create_aggregate_function("hostd_only_value", 2, flags(), OnlyValue)
 }
 
-/// Makes its result of the sum and the number of values.
-struct Summing<F>(F);
+/// Makes the result of the sum and its terms.
+type Finish = fn(Number, &Sum) -> Checked<Number>;
+
+struct Summing {
+    finish: Finish,
+    /// Whether the floats stand for decimals, as in [`Number::apply_exactly`].
+    is_exact: bool,
+}
 
 /// Each kind of number has its own sum, so that a row can leave a window again.
 #[derive(Default)]
 struct Sum {
+    is_exact: bool,
     rows: i64,
     integers: i128,
     decimals: Option<Decimal>,
@@ -54,16 +64,21 @@ impl Sum {
             return Ok(());
         }
         self.rows += i64::from(sign);
+        let apply = if sign > 0 {
+            i128::checked_add
+        } else {
+            i128::checked_sub
+        };
+        let sum = self.decimals.unwrap_or(Decimal { units: 0, scale: 0 });
+        let plus = |number| sum.aligned(number, apply);
         match Number::read(value)? {
             Number::Integer(number) => self.integers += number * i128::from(sign),
-            Number::Decimal(number) => {
-                let apply = if sign > 0 {
-                    i128::checked_add
-                } else {
-                    i128::checked_sub
-                };
-                let sum = self.decimals.unwrap_or(Decimal { units: 0, scale: 0 });
-                self.decimals = Some(sum.aligned(number, apply).ok_or(DECIMAL_OVERFLOW)?);
+            Number::Decimal(number) => self.decimals = Some(plus(number).ok_or(DECIMAL_OVERFLOW)?),
+            Number::Real(number)
+                if self.is_exact
+                    && let Some(sum) = Decimal::of_float(number).and_then(plus) =>
+            {
+                self.decimals = Some(sum);
             }
             Number::Real(number) if number.is_finite() => {
                 let ((sum, error), term) =
@@ -86,6 +101,14 @@ impl Sum {
         Ok(())
     }
 
+    fn apply(&self, x: Number, operation: Operation, y: Number) -> Checked<Number> {
+        if self.is_exact {
+            x.apply_exactly(operation, y)
+        } else {
+            x.apply(operation, y)
+        }
+    }
+
     fn total(&self) -> Checked<Number> {
         let not_finite = Self::NOT_FINITE
             .into_iter()
@@ -97,18 +120,23 @@ impl Sum {
             .map(|(sum, error)| sum + error)
             .into_iter()
             .chain(not_finite);
-        let mut parts = floats
-            .map(Number::Real)
-            .chain(self.decimals.map(Number::Decimal));
+        let mut parts = self
+            .decimals
+            .map(Number::Decimal)
+            .into_iter()
+            .chain(floats.map(Number::Real));
         parts.try_fold(Number::Integer(self.integers), |all, it| {
-            all.apply(Operation::Add, it)
+            self.apply(all, Operation::Add, it)
         })
     }
 }
 
-impl<F: Fn(Number, i64) -> Number> Aggregate<Sum, Value> for Summing<F> {
+impl Aggregate<Sum, Value> for Summing {
     fn init(&self, _: &mut Context<'_>) -> Result<Sum> {
-        Ok(Sum::default())
+        Ok(Sum {
+            is_exact: self.is_exact,
+            ..Sum::default()
+        })
     }
 
     fn step(&self, call: &mut Context<'_>, sum: &mut Sum) -> Result<()> {
@@ -120,14 +148,14 @@ impl<F: Fn(Number, i64) -> Number> Aggregate<Sum, Value> for Summing<F> {
     }
 }
 
-impl<F: Fn(Number, i64) -> Number> WindowAggregate<Sum, Value> for Summing<F> {
+impl WindowAggregate<Sum, Value> for Summing {
     /// Without a row, it is NULL.
     fn value(&self, sum: Option<&mut Sum>) -> Result<Value> {
         let Some(sum) = sum.filter(|it| it.rows > 0) else {
             return Ok(Value::Null);
         };
         sum.total()
-            .and_then(|it| self.0(it, sum.rows).value())
+            .and_then(|it| (self.finish)(it, sum)?.value())
             .map_err(refusal)
     }
 

@@ -12,7 +12,7 @@ use super::values::{self, DAY_NS, EXACT_FLOATS, ranked, text_of};
 /// The name of a function in SQL, and what it makes of a value that is not NULL.
 pub(super) type Cast = (&'static str, fn(ValueRef<'_>) -> Checked<Value>);
 
-pub(super) const ALL: [Cast; 18] = [
+pub(super) const ALL: [Cast; 21] = [
     BOOLEAN,
     INTEGER,
     WIDE_INTEGER,
@@ -21,7 +21,9 @@ pub(super) const ALL: [Cast; 18] = [
     INTEGER_BOUND,
     DECIMAL,
     SHORTEST_DECIMAL,
+    EXACT_DECIMAL,
     DIGITS,
+    TIME_OF_DAY,
     TIMESTAMP,
     DATE,
     PERIOD,
@@ -31,6 +33,7 @@ pub(super) const ALL: [Cast; 18] = [
     ONLY_EXACT,
     ONLY_TEXT,
     ONLY_TIME,
+    NO_BOOLEAN,
 ];
 
 pub(super) const BOOLEAN: Cast = ("hostd_boolean", |value| {
@@ -93,6 +96,37 @@ pub(super) const SHORTEST_DECIMAL: Cast = ("decimal", |value| {
     decimal(value, |float| format!("{float:e}"))
 });
 
+/// For a float that stands for a decimal, and must have kept all its digits.
+pub(super) const EXACT_DECIMAL: Cast = ("hostd_exact_decimal", |value| {
+    match value {
+    ValueRef::Real(float) => Decimal::of_float(float).map(|it| it.encode().into()).ok_or_else(|| {
+        format!("{float:e} comes from a subquery, and has too many digits to be exact; there, write CAST(x AS DECIMAL) for an operand")
+    }),
+    _ => ONLY_EXACT.1(value),
+}
+});
+
+/// Gives times of day one form, which sorts as they do. Text without digits is a placeholder, and stays.
+pub(super) const TIME_OF_DAY: Cast = ("hostd_time_of_day", |value| {
+    let text = text_of(value).unwrap_or("0").trim_ascii();
+    if !text.contains(char::is_numeric) {
+        return Ok(text.to_owned().into());
+    }
+    let clock = format!("{}{text}", if text.find(':') == Some(1) { "0" } else { "" });
+    if ["24:00", "24:00:00"].contains(&&*clock) {
+        return Ok("24:00:00".to_owned().into());
+    }
+    let instant = Cell::parse_instant(&format!("2000-01-01 {clock}Z"));
+    let instant = instant
+        .ok_or_else(|| misfit(value, "time of day; write one as in '09:00' or '17:30:15'"))?;
+    let digits = String::from_utf8_lossy(&Cell::sortable_instant(instant)[11..29]).into_owned();
+    Ok(digits
+        .trim_end_matches('0')
+        .trim_end_matches('.')
+        .to_owned()
+        .into())
+});
+
 /// The number in a part of a time, such as `2026` or `07.250`.
 pub(super) const DIGITS: Cast = ("hostd_digits", |value| {
     INTEGER.1(value).or_else(|_| FINITE.1(value))
@@ -112,20 +146,10 @@ pub(super) const DATE: Cast = ("hostd_date", |value| {
         .into())
 });
 
-/// A timestamp, or a year or a month such as `2026-01`, which sorts before its timestamps.
+/// A timestamp, or the first instant of a month such as `2026-01`, or of a year.
 pub(super) const PERIOD: Cast = ("hostd_period", |value| {
-    let begins = |text: &&str| {
-        ["-01", "-01-01"]
-            .iter()
-            .any(|rest| Cell::parse_instant(&format!("{text}{rest}")).is_some())
-    };
-    TIMESTAMP.1(value).or_else(|error| {
-        Ok(text_of(value)
-            .filter(begins)
-            .ok_or(error)?
-            .to_owned()
-            .into())
-    })
+    let begin = |rest| TIMESTAMP.1(format!("{}{rest}", text_of(value)?).as_str().into()).ok();
+    TIMESTAMP.1(value).or_else(|error| ["-01", "-01-01"].into_iter().find_map(begin).ok_or(error))
 });
 
 pub(super) const UUID: Cast = ("hostd_uuid", |value| {
@@ -177,6 +201,14 @@ pub(super) const ONLY_TIME: Cast = ("hostd_only_time", |value| {
         instant(value)?;
     }
     Ok(text.to_owned().into())
+});
+
+/// For a value out of JSON that is compared with `'true'`, where it is not known any more whether 1 was a boolean.
+pub(super) const NO_BOOLEAN: Cast = ("hostd_no_boolean", |value| match value {
+    ValueRef::Integer(0 | 1) => {
+        Err("JSON's true and false are 1 and 0 here, and no text; write CAST(x AS BOOLEAN)".into())
+    }
+    _ => Value::try_from(value).map_err(|error| error.to_string()),
 });
 
 /// The refusal of a value that is no such thing as `wanted`.

@@ -53,6 +53,20 @@ impl Decimal {
         )
     }
 
+    /// The decimal of at most 15 digits whose nearest float this is. No two such decimals have the same float.
+    pub(super) fn of_float(float: f64) -> Option<Self> {
+        let mut factor = 1.0;
+        // Up to this scale, the factor is exact.
+        for scale in 0..=22 {
+            let units = Some((float * factor).round()).filter(|it| it.abs() < 1e15)?;
+            if units / factor - float == 0.0 {
+                return Self::new(units as i128, scale);
+            }
+            factor *= 10.0;
+        }
+        None
+    }
+
     /// The sign, the exponent, the digits without final zeros, and a zero byte. All but the sign are inverted for a negative
     /// number. Equal numbers have equal blobs, whatever their scales.
     pub(super) fn encode(self) -> Vec<u8> {

@@ -38,6 +38,13 @@ pub(super) fn number(call: &Context<'_>, position: usize) -> Checked<Number> {
     Number::read(call.get_raw(position))
 }
 
+/// Combines all arguments, from the left.
+fn fold(call: &Context<'_>, apply: impl Fn(Number, Number) -> Checked<Number>) -> Checked<Value> {
+    (1..call.len())
+        .try_fold(number(call, 0)?, |all, it| apply(all, number(call, it)?))?
+        .value()
+}
+
 /// A count of digits or decimals.
 pub(super) fn places<T: rusqlite::types::FromSql>(
     call: &Context<'_>,
@@ -62,19 +69,24 @@ pub(super) fn register(connection: &Connection) -> Result<()> {
         add(connection, name, 1, move |call| apply(call.get_raw(0)))?;
     }
     for (name, operation) in [
-        ("hostd_add", Operation::Add),
-        ("hostd_subtract", Operation::Subtract),
-        ("hostd_multiply", Operation::Multiply),
-        ("hostd_remainder", Operation::Remainder),
+        ("add", Operation::Add),
+        ("subtract", Operation::Subtract),
+        ("multiply", Operation::Multiply),
+        ("remainder", Operation::Remainder),
     ] {
-        add(connection, name, -1, move |call| {
-            (1..call.len())
-                .try_fold(number(call, 0)?, |all, it| {
-                    all.apply(operation, number(call, it)?)
-                })?
-                .value()
+        add(connection, &format!("hostd_{name}"), -1, move |call| {
+            fold(call, |x, y| x.apply(operation, y))
         })?;
+        add(
+            connection,
+            &format!("hostd_exact_{name}"),
+            -1,
+            move |call| fold(call, |x, y| x.apply_exactly(operation, y)),
+        )?;
     }
+    add(connection, "hostd_exact_divide", -1, |call| {
+        fold(call, |x, y| x.apply_exactly(Operation::Divide(0), y))
+    })?;
     add(connection, "hostd_divide", 3, |call| {
         number(call, 0)?
             .apply(Operation::Divide(places(call, 2)?), number(call, 1)?)?

@@ -74,6 +74,10 @@ impl Number {
         match self {
             Self::Integer(number) => number as f64,
             Self::Real(number) => number,
+            // Both floats are exact, so only the division rounds.
+            Self::Decimal(Decimal { units, scale }) if units.abs() < 1 << 53 && scale <= 22 => {
+                units as f64 / 10i128.pow(scale.into()) as f64
+            }
             Self::Decimal(Decimal { units, scale }) => {
                 format!("{units}e-{scale}").parse().unwrap_or(f64::NAN)
             }
@@ -118,6 +122,35 @@ impl Number {
                     .ok_or_else(|| DECIMAL_OVERFLOW.into())
             }
             _ => floats(self.real(), operation, other.real()).map(Self::Real),
+        }
+    }
+
+    /// For floats that stand for decimals, such as literals. The result is the float that is nearest to the exact result. An operand
+    /// of over 15 digits, such as `1 / 3.0`, is rounded already, and counts as a float.
+    pub(super) fn apply_exactly(self, operation: Operation, other: Self) -> Checked<Self> {
+        let digits = |number| match number {
+            Self::Real(float) => Decimal::of_float(float),
+            _ => number.decimal().ok(),
+        };
+        let exact = || {
+            let (x, y) = (digits(self)?, digits(other)?);
+            let Operation::Divide(_) = operation else {
+                return decimals(x, operation, y).map(|it| Self::Decimal(it).real());
+            };
+            let scale = x.scale.max(y.scale);
+            (y.units != 0).then_some(x.units_at(scale)? as f64 / y.units_at(scale)? as f64)
+        };
+        match (self, operation, other) {
+            (Self::Integer(_), _, Self::Integer(_))
+                if !matches!(operation, Operation::Divide(_)) =>
+            {
+                self.apply(operation, other)
+            }
+            _ if let Some(float) = exact() => Ok(Self::Real(float)),
+            (_, Operation::Remainder, _) if !other.is_zero() => {
+                Ok(Self::Real(self.real() % other.real()))
+            }
+            _ => Self::Real(self.real()).apply(operation, Self::Real(other.real())),
         }
     }
 

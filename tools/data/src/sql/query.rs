@@ -2,6 +2,37 @@
 
 use std::collections::BTreeSet;
 
+/// Tokens of PostgreSQL's syntax, where `'` is any literal in quotes, and what SQLite has for them.
+const HINTS: [(&[&str], &str); 9] = [
+    (&[": :"], "for x::date, write CAST(x AS DATE)"),
+    (
+        &["extract (", "date_part ("],
+        "for extract(year FROM t), write CAST(strftime('%Y', t) AS INTEGER), and for the epoch unixepoch(t)",
+    ),
+    (
+        &["date_trunc ("],
+        "for date_trunc, write date(t) or date(t, 'start of month')",
+    ),
+    (
+        &["interval '"],
+        "for an interval, write datetime(t, '+7 days') to move a time, or duration('2h')",
+    ),
+    (
+        &["date '", "time '", "timestamp '", "timestamptz '"],
+        "for date '2026-01-31' and the like, write only the part in quotes",
+    ),
+    (&["ilike"], "for ILIKE, write LIKE, which ignores case"),
+    (
+        &["greatest (", "least ("],
+        "for greatest and least, write max(a, b) and min(a, b), which are NULL if an argument is",
+    ),
+    (
+        &["position (", "strpos ("],
+        "for position(part IN text), write instr(text, part)",
+    ),
+    (&["now ("], "for now(), write datetime('now')"),
+];
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Class {
     /// A keyword or a name, perhaps in quotes.
@@ -81,6 +112,23 @@ impl Query {
         words
             .iter()
             .any(|word| self.words.contains(&word.to_ascii_lowercase()))
+    }
+
+    /// What to write in place of the syntax that only PostgreSQL has.
+    pub(super) fn hints(&self) -> Vec<&'static str> {
+        let tokens = self.tokens.iter().map(|it| {
+            if it.class == Class::Text {
+                "'"
+            } else {
+                &it.text
+            }
+        });
+        let text = tokens.collect::<Vec<_>>().join(" ").to_ascii_lowercase() + " ";
+        let hints = HINTS.iter().filter(|it| {
+            it.0.iter()
+                .any(|tokens| text.contains(&format!(" {tokens} ")))
+        });
+        hints.map(|it| it.1).collect()
     }
 
     /// Whether it selects `*`.

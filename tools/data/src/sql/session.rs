@@ -220,6 +220,10 @@ fn explain(shared: &Shared, error: Error) -> DataError {
         .find(AMBIGUOUS)
         .filter(|_| message.starts_with("no such table"));
     let message = shortened(&message[ambiguous.unwrap_or(0)..], 1000);
+    let hints = shared.query.hints();
+    if !hints.is_empty() {
+        return DataError::invalid(format!("{message}; {}", hints.join("; ")));
+    }
     if message.starts_with("no such table") || message.starts_with("no such column") {
         return DataError::invalid(format!("{message}; {LISTING}"));
     }

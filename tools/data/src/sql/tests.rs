@@ -472,11 +472,10 @@ fn a_big_literal_keeps_its_name_and_value() {
 }
 
 #[test]
-fn a_literal_that_an_enum_or_a_list_never_equals_gets_a_warning() {
+fn a_literal_that_an_enum_never_equals_gets_a_warning() {
     for (condition, advice) in [
         ("state = 'Open'", Some("'paid', 'open'")),
         ("state IN ('paid', 'Open')", Some("'paid', 'open'")),
-        ("tags = 'a'", Some("tags MATCH 'item'")),
         ("state = 'open' AND tags = '[]'", None),
         ("state > 'a' AND tags MATCH 'a'", None),
     ] {
@@ -577,7 +576,7 @@ fn a_time_is_not_taken_for_a_number() {
         "SELECT at + duration('1h') FROM t => / 1e9",
         "SELECT unixepoch(at) - unixepoch(seen) > duration('1h') FROM t => / 1e9",
         "SELECT datetime(at, '+' || duration('1h') || ' seconds') FROM t => / 1e9",
-        "SELECT duration('2h') > '1h' => duration('1h30m')",
+        "SELECT duration('2h') > '3600' => '1h30m'",
     ] {
         let (query, advice) = case.split_once(" => ").unwrap();
         let answer = answer(session(&SHOP, query, false));

@@ -67,7 +67,12 @@ pub(super) fn cast(value: Value, to: Option<&Type>) -> Checked<Value> {
 
 /// `decimal(x)`, or a cast to a decimal.
 pub(super) fn decimal(value: Value, cast: Cast) -> Checked<Value> {
-    let value = source_of_number(value.exactly())?;
+    // A column has only its float, which the cast may round.
+    let value = source_of_number(if value.is_column {
+        value
+    } else {
+        value.exactly()
+    })?;
     match value.ty {
         Ty::Decimal(_) => Ok(value),
         Ty::Quoted => value.parse(Ty::Decimal(0)),

@@ -55,8 +55,15 @@ pub(super) fn in_json(shape: Shape, sql: String) -> Checked<Value> {
 
 /// The value at a path in a document. `sql` takes it out, as `->>` does.
 pub(super) fn extracted(document: &Value, path: &Value, sql: String) -> Checked<Value> {
-    match document.shape_at(path) {
+    // The type `any` says nothing about the value.
+    match document.shape_at(path).filter(|it| *it.ty != Type::Any) {
         Some(shape) => in_json(shape, sql),
-        None => Ok(Value::new(sql, Ty::Any)),
+        None => Ok(Value {
+            json_text: Some(format!(
+                "iif(typeof({sql}) IN ('integer', 'real'), ({}) -> ({}) || '', {sql})",
+                document.sql, path.sql
+            )),
+            ..Value::new(sql, Ty::Any)
+        }),
     }
 }

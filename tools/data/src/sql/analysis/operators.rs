@@ -48,26 +48,27 @@ pub(super) fn arithmetic(left: Value, operator: Operator, right: Value) -> Check
         ));
     }
     // A factor may change the unit.
-    let mut unit = Unit::None;
+    let (mut unit, mut both) = (Unit::None, [left, right]);
     if matches!(operator, Operator::Add | Operator::Subtract) {
-        same_unit(&[left.clone(), right.clone()])?;
-        unit = left.unit.max(right.unit);
+        same_unit(&mut both)?;
+        unit = both[0].unit.max(both[1].unit);
     }
-    let (mut left, right, mut ty) = match operator {
-        Operator::Modulus => numbers(left.exactly(), right.exactly())?,
-        _ => numbers(left, right)?,
-    };
-    let function = match operator {
-        Operator::Add => "hostd_add(",
-        Operator::Subtract => "hostd_subtract(",
+    let is_inexact = both.iter().any(Value::is_inexact);
+    let [left, right] = both;
+    let (mut left, right, mut ty) = numbers(left, right)?;
+    let is_exact = ty == Ty::Real && !is_inexact;
+    let name = match operator {
+        Operator::Add => "add",
+        Operator::Subtract => "subtract",
         Operator::Multiply => {
             if ty.is_decimal() {
                 ty = Ty::Decimal((left.ty.scale() + right.ty.scale()).min(DIGITS_MAX));
             }
-            "hostd_multiply("
+            "multiply"
         }
-        Operator::Modulus if ty == Ty::Real => return Err(FLOAT_REMAINDER.into()),
-        Operator::Modulus => "hostd_remainder(",
+        Operator::Modulus if is_inexact => return Err(FLOAT_REMAINDER.into()),
+        Operator::Modulus => "remainder",
+        _ if is_exact => "divide",
         _ => {
             // Both floats may be integers in a row.
             if ty == Ty::Real && !(right.ty == Ty::Real && right.constant.is_some()) {
@@ -79,14 +80,16 @@ pub(super) fn arithmetic(left: Value, operator: Operator, right: Value) -> Check
             ));
         }
     };
+    let function = format!("hostd_{}{name}(", if is_exact { "exact_" } else { "" });
     // `a + b + c` is one call, because SQLite limits the nesting of calls.
     let earlier = left
         .sql
-        .strip_prefix(function)
+        .strip_prefix(&function)
         .and_then(|it| it.strip_suffix(')'));
     let sql = format!("{function}{}, {})", earlier.unwrap_or(&left.sql), right.sql);
     Ok(Value {
         unit,
+        is_quotient: operator == Operator::Divide,
         ..Value::new(sql, ty)
     })
 }

@@ -1,5 +1,7 @@
 //! The functions that a query may call, with the types that they take and give. SQLite has checked the numbers of arguments.
 
+use sqlite3_parser::ast::Operator;
+
 use super::unify::{Use, nanoseconds, unify};
 use super::value::{Ty, Unit, Value, list, string};
 use super::{cast, fields, operators};
@@ -109,6 +111,16 @@ impl Call {
             _ if math::takes_floats(name) => self.fixed(arguments, &[Value::float], Ty::Real),
             "coalesce" | "ifnull" => self.choose(arguments, Use::Choice, |_| None),
             "min" | "max" => self.choose(arguments, Use::Extreme, |_| None),
+            // The comparison may change the form of such text.
+            "nullif" if matches!(arguments[0].ty, Ty::Digits | Ty::Formatted) => {
+                let mut both = arguments.clone();
+                unify(&mut both, Use::Equality)?;
+                let first = &arguments[0];
+                Ok(first.like(format!(
+                    "iif(({}) = ({}), NULL, {})",
+                    both[0].sql, both[1].sql, first.sql
+                )))
+            }
             "nullif" => self.choose(arguments, Use::Membership, |_| None),
             "iif" | "if" => self.choose(arguments, Use::Choice, |at| {
                 (at % 2 == 0 && at + 1 < count).then_some(Value::condition)
@@ -206,6 +218,9 @@ impl Call {
             ("round" | "floor" | "ceil" | "ceiling" | "trunc", [_, ..]) => {
                 self.round(convert(arguments, &[Value::number, WHOLE])?)
             }
+            ("mod", [x, y]) if x.ty.max(y.ty) == Ty::Real && !x.is_inexact() && !y.is_inexact() => {
+                operators::arithmetic(x.clone(), Operator::Modulus, y.clone())
+            }
             ("mod", [x, y]) => operators::numbers(x.clone(), y.clone())
                 .map(|(x, y, ty)| Value::new(self.sql(name, &[x, y]), ty)),
             ("substr" | "substring", [text, start, rest @ ..]) => {
@@ -255,19 +270,25 @@ impl Call {
             );
         }
         let term = term.number()?;
-        let of = |function| self.sql(function, std::slice::from_ref(&term));
-        let average = |sum| format!("hostd_divide({sum}, {}, {})", of("count"), term.ty.scale());
+        let of = |function: &str| self.sql(function, std::slice::from_ref(&term));
+        let prefix = if term.exact.is_some() {
+            "hostd_exact"
+        } else {
+            "hostd"
+        };
+        let (own, sum) = (of(&format!("{prefix}_{}", self.name)), of("hostd_sum"));
         let (sql, ty) = match (&*self.name, term.ty) {
-            ("sum", ty) => (of("hostd_sum"), ty),
-            ("total", ty @ Ty::Decimal(_)) => {
-                (format!("coalesce({}, decimal(0))", of("hostd_sum")), ty)
+            ("sum", ty) => (own, ty),
+            ("total", ty @ Ty::Decimal(_)) => (format!("coalesce({sum}, decimal(0))"), ty),
+            ("total", _) => (format!("coalesce({own}, 0.0)"), Ty::Real),
+            (_, ty @ Ty::Decimal(scale)) => {
+                (format!("hostd_divide({sum}, {}, {scale})", of("count")), ty)
             }
-            ("total", _) => (format!("coalesce({}, 0.0)", of("hostd_total")), Ty::Real),
-            (_, ty @ Ty::Decimal(_)) => (average(of("hostd_sum")), ty),
-            _ => (of("hostd_avg"), Ty::Real),
+            _ => (own, Ty::Real),
         };
         let mut result = Value {
             unit: term.unit,
+            is_quotient: self.name == "avg",
             ..Value::new(sql, ty)
         };
         if self.name == "avg" && term.ty == Ty::Integer {
@@ -310,29 +331,18 @@ impl Call {
         };
         let (takes_number, has_fraction) =
             (has("unixepoch julianday auto"), has("subsec subsecond"));
-        let is_one_part = |format: &str| {
-            format.len().is_multiple_of(2)
-                && format
-                    .as_bytes()
-                    .chunks(2)
-                    .all(|it| it[0] == b'%' && !b"FRTpP%".contains(&it[1]))
-        };
         let (ty, unit, times) = match &*self.name {
             "date" => (Ty::Date, Unit::None, 0..1),
             "datetime" if !has_fraction => (Ty::DateTime, Unit::None, 0..1),
             "unixepoch" if !has_fraction => (Ty::Integer, Unit::Epoch, 0..1),
             "unixepoch" | "julianday" => (Ty::Real, Unit::Epoch, 0..1),
-            "strftime"
-                if arguments
-                    .first()
-                    .and_then(Value::text)
-                    .is_some_and(is_one_part) =>
-            {
-                (Ty::Digits, Unit::None, 1..2)
+            "datetime" => (Ty::Formatted, Unit::Period, 0..1),
+            "strftime" => {
+                let (ty, unit) = formatted(arguments.first().and_then(Value::text).unwrap_or("?"));
+                (ty, unit, 1..2)
             }
-            "strftime" => (Ty::Formatted, Unit::None, 1..2),
             "timediff" => (Ty::Formatted, Unit::None, 0..2),
-            _ => (Ty::Formatted, Unit::None, 0..1),
+            _ => (Ty::Formatted, Unit::TimeOfDay, 0..1),
         };
         for (at, argument) in arguments.iter_mut().enumerate() {
             let own = std::mem::take(argument);
@@ -392,6 +402,45 @@ fn convert(arguments: Vec<Value>, parameters: &[Parameter]) -> Checked<Vec<Value
         .zip(parameters)
         .map(|(argument, parameter)| parameter(argument))
         .collect()
+}
+
+/// What `strftime` gives for a format.
+fn formatted(format: &str) -> (Ty, Unit) {
+    const EXAMPLES: [(&str, &str); 10] = [
+        ("%F", "2000-01-28"),
+        ("%Y", "2000"),
+        ("%m", "01"),
+        ("%d", "28"),
+        ("%T", "23:59:59"),
+        ("%R", "23:59"),
+        ("%H", "23"),
+        ("%M", "59"),
+        ("%S", "59"),
+        ("%f", "59.5"),
+    ];
+    let is_digits = |it: &[u8]| matches!(it, [b'%', letter] if !b"FRTpP%".contains(letter));
+    if format.as_bytes().chunks(2).all(is_digits) {
+        // Several parts, as in `%Y%m%d`, compare as text with their beginning.
+        return (
+            Ty::Digits,
+            if format.len() == 2 {
+                Unit::Part
+            } else {
+                Unit::None
+            },
+        );
+    }
+    let example = EXAMPLES
+        .iter()
+        .fold(format.to_owned(), |text, it| text.replace(it.0, it.1));
+    let unit = match example.as_str().into() {
+        example if casts::PERIOD.1(example).is_ok() => Unit::Period,
+        example if format.contains(['H', 'T', 'R']) && casts::TIME_OF_DAY.1(example).is_ok() => {
+            Unit::TimeOfDay
+        }
+        _ => Unit::None,
+    };
+    (Ty::Formatted, unit)
 }
 
 /// The time that a function of times begins with. A number needs a modifier that names its unit, unless it comes from `julianday`.

@@ -47,6 +47,12 @@ pub(super) fn unify(values: &mut [Value], usage: Use) -> Checked<Value> {
         has_placeholder: values.iter().any(|it| it.has_placeholder),
         keeps_integers: !usage.is_result() && keeps_integers(values),
         has_quoted: values.iter().any(|it| it.ty == Ty::Quoted),
+        has_true_or_false: values
+            .iter()
+            .any(|it| matches!(it.text(), Some("true" | "false"))),
+        has_time_of_day: values
+            .iter()
+            .any(|it| it.ty == Ty::Formatted && it.unit == Unit::TimeOfDay),
         first: values[0].sql.clone(),
         leader,
         usage,
@@ -64,6 +70,16 @@ pub(super) fn unify(values: &mut [Value], usage: Use) -> Checked<Value> {
         *value = common.convert(std::mem::take(value), position)?;
     }
     let scale = values.iter().map(|it| it.ty.scale()).max().unwrap_or(0);
+    let units = values
+        .iter()
+        .filter(|it| it.ty != Ty::Null)
+        .map(|it| it.unit);
+    // Other text among periods may be no time.
+    let unit = units
+        .clone()
+        .max()
+        .filter(|it| *it != Unit::Period)
+        .or(units.min());
     Ok(Value {
         written: common.leader.written,
         ty: if common.ty.is_decimal() {
@@ -71,41 +87,59 @@ pub(super) fn unify(values: &mut [Value], usage: Use) -> Checked<Value> {
         } else {
             common.ty
         },
-        unit: values.iter().map(|it| it.unit).max().unwrap_or_default(),
+        unit: unit.unwrap_or_default(),
         has_placeholder: values.iter().any(|it| it.has_placeholder),
         shape,
         ..Value::default()
     })
 }
 
-/// Refuses durations beside times or seconds.
-pub(super) fn same_unit(values: &[Value]) -> Checked<()> {
+/// Refuses durations beside times or seconds. Beside a duration, a literal in quotes becomes one.
+pub(super) fn same_unit(values: &mut [Value]) -> Checked<()> {
     let is_time = |it: &Value| it.unit == Unit::Epoch || it.ty.is_time() || it.ty == Ty::Digits;
-    let word = values.iter().find(|it| {
-        it.text()
-            .is_some_and(|text| text.contains(char::is_numeric) && text.parse::<f64>().is_err())
-    });
-    match values.iter().max_by_key(|it| it.unit) {
-        Some(duration) if duration.unit == Unit::Nanoseconds && values.iter().any(is_time) => {
-            Err(nanoseconds(duration))
-        }
-        Some(number) => match (number.unit, word) {
-            (Unit::Nanoseconds, Some(word)) => {
-                word.refuse("a duration", "write it as in duration('1h30m')")
-            }
-            (Unit::Epoch, Some(word)) => word.refuse(
-                "a number",
-                &format!("write unixepoch({}) for seconds", word.written),
-            ),
-            _ => Ok(()),
-        },
-        None => Ok(()),
+    let duration = values.iter().find(|it| it.unit == Unit::Nanoseconds);
+    if let Some(duration) = duration.filter(|_| values.iter().any(is_time)) {
+        return Err(nanoseconds(duration));
     }
+    let unit = values.iter().map(|it| it.unit).max().unwrap_or_default();
+    for value in values {
+        match (
+            unit,
+            value.text().filter(|it| it.contains(char::is_numeric)),
+        ) {
+            (Unit::Nanoseconds, Some(text)) => {
+                // Months and years have no fixed length.
+                let has_months = text
+                    .split(|it: char| !it.is_alphabetic())
+                    .any(|it| it == "M" || it.starts_with("mo") || it.starts_with('y'));
+                let duration = hostd_schema::parse_duration(text).filter(|_| !has_months);
+                let Some(nanos) = duration.and_then(|it| i64::try_from(it.as_nanos()).ok()) else {
+                    return value.refuse(
+                        "a duration",
+                        "write it with units up to weeks, as in '90s' or '1h30m'",
+                    );
+                };
+                *value = Value {
+                    written: value.written.clone(),
+                    unit,
+                    ..Value::constant(nanos.into(), Ty::Integer)
+                };
+            }
+            (Unit::Epoch, Some(text)) if text.parse::<f64>().is_err() => {
+                return value.refuse(
+                    "a number",
+                    &format!("write unixepoch({}) for seconds", value.written),
+                );
+            }
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn nanoseconds(Value { written: x, .. }: &Value) -> String {
     format!(
-        "{x} is a duration in nanoseconds; write ({x}) / 1e9 for seconds, as in datetime(TIME, (({x}) / 1e9) || ' seconds')"
+        "{x} is a duration in nanoseconds; write ({x}) / 1e9 for seconds, as in datetime(TIME, (({x}) / 1e9) || ' seconds', 'subsec')"
     )
 }
 
@@ -127,9 +161,6 @@ pub(super) fn warning(value: &Value, literal: &Value, usage: Use) -> Option<Stri
         literal.text().filter(|_| usage.is_equality())?,
     );
     match &*shape.ty {
-        Type::List(_) if !text.starts_with('[') => Some(format!(
-            "{name} is a list, which never equals an item; write {name} MATCH 'item'"
-        )),
         Type::Enum(variants)
             if !text.starts_with(['{', '"']) && variants.iter().all(|it| it.name != text) =>
         {
@@ -167,6 +198,9 @@ fn keeps_integers(values: &[Value]) -> bool {
 fn common_type(values: &[Value], leader: &Value, usage: Use) -> Ty {
     let has = |is_wanted: &dyn Fn(&Value) -> bool| values.iter().any(is_wanted);
     let has_text = has(&|it| it.ty == Ty::Any || (it.ty.is_text() && it.ty != Ty::Quoted));
+    let all_quoted = |fits: fn(&str) -> bool| {
+        has(&|it| it.ty == Ty::Quoted) && values.iter().filter_map(Value::text).all(fits)
+    };
     match leader.ty {
         Ty::Quoted => values
             .iter()
@@ -174,6 +208,20 @@ fn common_type(values: &[Value], leader: &Value, usage: Use) -> Ty {
             .max()
             .unwrap_or(Ty::Text),
         ty if ty.is_text() && usage.is_result() && has(&|it| it.ty == Ty::Any) => Ty::Any,
+        Ty::Digits
+            if leader.unit == Unit::Part
+                && (usage == Use::Order
+                    || (usage.is_equality() && all_quoted(|it| it.parse::<f64>().is_ok()))) =>
+        {
+            Ty::Number
+        }
+        Ty::Formatted
+            if leader.unit == Unit::Period
+                && !usage.is_result()
+                && all_quoted(|it| Cell::parse_instant(it).is_some()) =>
+        {
+            Ty::Timestamp
+        }
         Ty::Digits if has(&|it| it.text().is_some_and(|text| text.parse::<u64>().is_err())) => {
             Ty::Text
         }
@@ -210,6 +258,7 @@ fn common_type(values: &[Value], leader: &Value, usage: Use) -> Ty {
 }
 
 /// The type that several values must take, and what their conversions depend on.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 struct Common {
     ty: Ty,
     /// The value whose type comes last in [`Ty`].
@@ -217,6 +266,8 @@ struct Common {
     usage: Use,
     has_placeholder: bool,
     has_quoted: bool,
+    has_true_or_false: bool,
+    has_time_of_day: bool,
     /// Whether floats take a form that compares with integers, and not the reverse.
     keeps_integers: bool,
     /// The SQL of the first value.
@@ -320,6 +371,30 @@ impl Common {
         let is_text = value.ty.is_text() || value.ty == Ty::Any;
         Some(match (value.ty, self.ty) {
             (Ty::Ranked, Ty::Ranked) if value.shape != self.leader.shape => return None,
+            (Ty::Quoted, _)
+                if self.has_time_of_day && self.usage == Use::Order && !value.sql.contains(':') =>
+            {
+                return None;
+            }
+            (own, ty)
+                if self.has_time_of_day
+                    && is_text
+                    && ty.is_text()
+                    && (!self.usage.is_result()
+                        || (own == Ty::Quoted && self.usage == Use::Extreme)) =>
+            {
+                value.convert(casts::TIME_OF_DAY, ty)
+            }
+            (Ty::Quoted, Ty::Json) if self.usage != Use::Order => self.json(value),
+            (Ty::Any, _)
+                if self.has_true_or_false
+                    && self.usage.is_equality()
+                    && value.json_text.is_none() =>
+            {
+                value
+                    .convert(casts::NO_BOOLEAN, Ty::Any)
+                    .map(|it| it.to_text())
+            }
             (Ty::Any | Ty::Quoted, Ty::Any) if self.usage.is_result() => Ok(value),
             (Ty::Any, Ty::Any) if self.usage == Use::Order && position > 0 => {
                 Ok(value.like(format!("hostd_alike({}, {})", value.sql, self.first)))
@@ -347,6 +422,26 @@ impl Common {
             (_, Ty::Ranked) if is_text => self.variant(&value),
             _ => return None,
         })
+    }
+
+    /// A literal in quotes beside JSON.
+    fn json(&self, value: Value) -> Checked<Value> {
+        let (name, shape) = (
+            &self.leader.written,
+            self.leader.shape.as_ref().filter(|it| it.is_json()),
+        );
+        let parsed = serde_json::from_str::<serde_json::Value>(value.text().unwrap_or_default());
+        match (shape.map(|it| &*it.ty), parsed) {
+            (_, Ok(_)) if self.usage.is_result() => Ok(value),
+            // A field of these types has its strings without quotes.
+            (Some(Type::Enum(_) | Type::Any | Type::Option(_)), _) if self.usage.is_equality() => Ok(value),
+            (Some(Type::List(_)), parsed) if !parsed.as_ref().is_ok_and(serde_json::Value::is_array) => value.refuse(
+                "a list",
+                &format!(r#"write all items as in '["a", "b"]', or search for one with {name} MATCH 'item'"#),
+            ),
+            (_, Ok(_)) => Ok(value.like(format!("json({})", value.sql))),
+            (_, Err(_)) => value.refuse("JSON", r#"take text out with ->>, or write JSON as in '"text"'"#),
+        }
     }
 
     fn variant(&self, value: &Value) -> Checked<Value> {
@@ -386,6 +481,10 @@ impl Common {
             (ty, Ty::Text) if ty.is_time() => format!("write CAST({x} AS TIMESTAMP)"),
             (ty, _) if ty.is_time() => {
                 format!("use a time in quotes, or write unixepoch({leader}) for seconds")
+            }
+            _ if self.has_time_of_day => "write a time of day in quotes, as in '09:00'".into(),
+            (ty, Ty::Formatted) if ty.is_number() => {
+                "write the number in quotes, or take one part as in strftime('%H', TIME)".into()
             }
             (Ty::Ranked, Ty::Ranked) => {
                 "they have no common order, so write CAST(x AS TEXT) for one of them".into()

@@ -89,11 +89,17 @@ impl Ty {
     }
 }
 
-/// What a number counts.
+/// What a number counts, or what text that is made of a time stands for.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Unit {
     #[default]
     None,
+    /// One part of a time, such as the hour.
+    Part,
+    /// Text that [`casts::PERIOD`] reads, such as `2026-01`.
+    Period,
+    /// Text such as `12:30`.
+    TimeOfDay,
     /// Seconds or days, from `unixepoch` or `julianday`.
     Epoch,
     /// A duration.
@@ -114,7 +120,12 @@ pub(super) struct Value {
     pub(super) is_column: bool,
     pub(super) constant: Option<Constant>,
     /// For a float that only literals have made one, such as `1 + rate / 100.0`: the same as a decimal.
+    /// The float itself is the nearest one to that decimal.
     pub(super) exact: Option<Box<Value>>,
+    /// Whether a division may have rounded it.
+    pub(super) is_quotient: bool,
+    /// For a value out of JSON: the SQL of its text there, such as `true` or `1.50`, which SQLite's value does not keep.
+    pub(super) json_text: Option<String>,
     /// Its type in the schema.
     pub(super) shape: Option<Shape>,
 }
@@ -139,7 +150,9 @@ pub(super) fn with_exact(
 ) -> Checked<Value> {
     let has_exact = operands.iter().any(|it| it.exact.is_some());
     let exact = has_exact.then(|| operands.iter().cloned().map(Value::exactly).collect());
+    let has_quotient = operands.iter().any(|it| it.is_quotient);
     let mut result = rule(operands)?;
+    result.is_quotient |= has_quotient;
     if result.ty == Ty::Real
         && let Some(exact) = exact
     {
@@ -238,6 +251,28 @@ impl Value {
             shape: self.shape.clone(),
             ..Self::new(sql, ty)
         }
+    }
+
+    /// A column of a subquery, as `sql` reads it outside. Only the float gets there, so its digits give the decimal.
+    pub(super) fn read_by(&self, sql: String) -> Self {
+        let (function, _) = if self.is_quotient {
+            casts::SHORTEST_DECIMAL
+        } else {
+            casts::EXACT_DECIMAL
+        };
+        Self {
+            exact: self
+                .exact
+                .as_ref()
+                .map(|it| it.like(format!("{function}({sql})")).into()),
+            is_quotient: self.is_quotient,
+            ..self.like(sql)
+        }
+    }
+
+    /// Whether it is a float that stands for no decimal.
+    pub(super) fn is_inexact(&self) -> bool {
+        self.ty == Ty::Real && self.exact.is_none()
     }
 
     pub(super) fn in_parentheses(self) -> Self {
@@ -410,9 +445,13 @@ impl Value {
         } else {
             Ty::Text
         };
+        let sql = self
+            .json_text
+            .clone()
+            .unwrap_or_else(|| self.clone().shown().sql);
         Self {
             written: self.written.clone(),
-            ..Self::new(format!("CAST({} AS TEXT)", self.clone().shown().sql), ty)
+            ..Self::new(format!("CAST({sql} AS TEXT)"), ty)
         }
     }
 

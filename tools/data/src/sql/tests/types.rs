@@ -85,6 +85,83 @@ fn coercions_without_a_meaning_are_refused() {
 }
 
 #[test]
+fn literals_with_a_point_are_exact() {
+    assert_answers(
+        &[
+            "SELECT 100 * 1.1 > 110, round(3 * 0.145, 2), floor(4.35 * 100), 0.1 + 0.2, 0.3 / 0.1, mod(0.3, \
+             0.1) => 0,0.44,435.0,0.3,3.0,0.0",
+            "SELECT sum(id * 1.1), avg(id * 0.1), total(id * 0.1) FROM t WHERE id < 3 => 3.3,0.1,0.3",
+            "SELECT count(*) FROM t WHERE id * 1.1 > 3.3 AND id < 5 => 1",
+            "WITH v(r) AS (VALUES (1.1), (2)) SELECT r * 3, decimal('10.00') * r FROM v => 3.3,11.000 6,20.000",
+            "SELECT (SELECT 1.1) * 3, CASE WHEN true THEN 1.1 ELSE 1 END * 3, decimal(3) * (SELECT 1 / 4.0) => 3.3,3.3,0.75",
+            "WITH r(x) AS (SELECT 0.1 UNION ALL SELECT x + 0.1 FROM r WHERE x < 0.3) SELECT x FROM r => 0.1 0.2 0.3",
+            "SELECT CAST(1.1 AS REAL) * 3, x * 3 FROM (SELECT 1.1 x UNION SELECT sqrt(4)) LIMIT 1 => 3.3000000000000003,3.3000000000000003",
+            "SELECT 1.0 / 3 * 3, 1.0 / 3e20 > 0, round(sqrt(x * x * x), 3), round(decimal(3) * x, 2) \
+             FROM (SELECT 100.0 * 1 / 3 x) => 1.0,1,192.45,100.00",
+        ],
+        |got, wanted| got == wanted,
+    );
+    let query = "SELECT 3 * 1.1 a, 5.5 % 2 b, sum(r) c FROM (SELECT 0.19 r)";
+    let printed = print(session(&SHOP, query, false), Style::JsonLines);
+    assert_eq!(printed.unwrap().0, "{\"a\":3.3,\"b\":1.5,\"c\":0.19}\n");
+}
+
+#[test]
+fn literals_in_quotes_are_read_as_the_other_side() {
+    assert_answers(
+        &[
+            "SELECT j ->> 0 = 'true', j ->> 0 = '1', j ->> 0 = true, j ->> 0 FROM (SELECT '[true]' j) => 1,0,1,1",
+            r#"SELECT j ->> 'n' IN ('true'), json_extract(j, '$.f') = '1.50' FROM (SELECT '{"n":1,"f":1.50}' j) => 0,1"#,
+            r#"SELECT sum(value = 'false'), ('["A"]' ->> 0) COLLATE NOCASE = 'a' FROM json_each('[false, 0, "false"]') => 2,1"#,
+            r#"SELECT tags = '["b", "a", "b"]', tags -> 0 = '"b"', coalesce(tags, 'none') = 'none' FROM t WHERE id = 2 => 1,1,0"#,
+            "SELECT time(at) BETWEEN '08:00' AND '12:00', time(at) = '12:00', time(at) > '9:00', time(at) < '24:00' \
+             FROM t WHERE id = 1 => 1,1,1,1",
+            "SELECT x > '9:00', x = time(at, 'subsec'), x > lower('9:30'), nullif(x, '0:00'), max(time(at), '9:00') \
+             FROM (SELECT at, strftime('%H:%M', at) x FROM t WHERE id = 1) => 1,1,1,12:00,12:00:00",
+            "SELECT strftime('%H', at) >= '9', strftime('%d', at) < '5', strftime('%m', at) = '1', strftime('%Y%m%d', \
+             at) < '202602' FROM t WHERE id = 1 => 1,0,1,1",
+            "SELECT x >= date('2026-02-01'), x >= '2026-02-01', x > '2026-02-01', x = '2026-02' \
+             FROM (SELECT strftime('%Y-%m', '2026-02-10') x) => 1,1,0,1",
+            "SELECT x > '1h', x = '2 hours', x - '30m' = '90m', x > '0', coalesce(x, 'none') \
+             FROM (SELECT duration('2h') x) => 1,1,1,1,7200000000000",
+            "SELECT datetime('2026-01-31', (duration('1500ms') / 1e9) || ' seconds', 'subsec') = '2026-01-31 00:00:01.5' => 1",
+            "SELECT (1 < 2) < 5, 1 < 2 = true, 1 = 1 = true => 1,1,1",
+        ],
+        |got, wanted| got == wanted,
+    );
+}
+
+#[test]
+fn refusals_say_what_to_write() {
+    assert_answers(
+        &[
+            r#"SELECT '{"a":"de"}' -> 'a' = 'de' => ->>"#,
+            "SELECT coalesce('[true]' ->> 0, 'false') = 'true' => CAST(x AS BOOLEAN)",
+            "SELECT id FROM t WHERE tags = '{a,b}' => tags MATCH 'item'",
+            "SELECT id FROM t WHERE tags IN ('{}') => tags MATCH 'item'",
+            "SELECT time(at) > 9 FROM t => '09:00'",
+            "SELECT time(at) > 'noon' FROM t => '09:00'",
+            "SELECT time(at) > CAST(9 AS TEXT) FROM t => '09:00'",
+            "SELECT duration('1h') < '1 month' => up to weeks",
+            "SELECT at + duration('1h') FROM t => 'subsec'",
+            "SELECT decimal(1) * x FROM (SELECT 9007199254740993 * 1.1 x) => too many digits",
+            "SELECT id FROM t WHERE 1 < id < 5 => BETWEEN",
+            "SELECT id FROM t WHERE id = n = parent => AND",
+            "SELECT at::date FROM t => CAST(x AS DATE)",
+            "SELECT EXTRACT(year FROM at) FROM t => strftime",
+            "SELECT date_trunc('month', at) FROM t => 'start of month'",
+            "SELECT now() - interval '1 day' => '+7 days'",
+            "SELECT now() => datetime('now')",
+            "SELECT date '2026-01-31' => only the part in quotes",
+            "SELECT word ILIKE 'a' FROM t => write LIKE",
+            "SELECT least(1, 2) => min(a, b)",
+            "SELECT position('a' IN word) FROM t => instr(text, part)",
+        ],
+        |got, wanted| got.contains(wanted),
+    );
+}
+
+#[test]
 fn idioms_of_sqlite_stay() {
     assert_answers(
         &[

@@ -11,7 +11,7 @@ use super::from::{column_name, plain, read_as};
 use super::{Checker, clause, direction, tokens};
 use crate::sql::analysis::signatures::{self, Call};
 use crate::sql::analysis::unify::{Use, unify, warning};
-use crate::sql::analysis::value::{Ty, Value, list, with_exact};
+use crate::sql::analysis::value::{Ty, Unit, Value, list, with_exact};
 use crate::sql::analysis::{cast, fields, operators};
 use crate::sql::values::INSTANT;
 use crate::sql::{Checked, casts};
@@ -60,7 +60,12 @@ fn literal(literal: &Literal) -> Checked<Value> {
         Literal::Null => Ty::Null,
         Literal::Blob(_) => Ty::Blob,
         Literal::CurrentDate => Ty::Date,
-        Literal::CurrentTime => Ty::Formatted,
+        Literal::CurrentTime => {
+            return Ok(Value {
+                unit: Unit::TimeOfDay,
+                ..Value::new(tokens(literal), Ty::Formatted)
+            });
+        }
         Literal::CurrentTimestamp => Ty::DateTime,
         Literal::Keyword(word) => return Err(format!("{word} is no value")),
     };
@@ -78,8 +83,34 @@ fn collate(value: Value, name: &str) -> Value {
         _ => value,
     };
     let sql = format!("{} COLLATE {name}", value.sql);
+    let json_text = value
+        .json_text
+        .as_ref()
+        .map(|it| format!("{it} COLLATE {name}"));
     // A literal stays one, because the collation in `x ->> 'at' COLLATE instant` belongs to the path.
-    Value { sql, ..value }
+    Value {
+        sql,
+        json_text,
+        ..value
+    }
+}
+
+/// Whether SQLite would compare the truth of one comparison, as in `1 < x < 5`.
+fn is_chain(left: &Expr, operator: Operator, right: &Expr) -> bool {
+    use Operator as Op;
+    let is_order = |it| {
+        matches!(
+            it,
+            Op::Less | Op::LessEquals | Op::Greater | Op::GreaterEquals
+        )
+    };
+    let is_equality = |it| matches!(it, Op::Equals | Op::NotEquals);
+    matches!(left, Expr::Binary(_, first, _) if (is_order(*first) && is_order(operator)) || (is_equality(*first) && is_equality(operator)))
+        && !is_truth(right)
+}
+
+fn is_truth(expr: &Expr) -> bool {
+    ["true", "false"].contains(&&*column_name(expr))
 }
 
 impl<'q> Checker<'q> {
@@ -268,8 +299,13 @@ impl<'q> Checker<'q> {
             Op::Less | Op::LessEquals | Op::Greater | Op::GreaterEquals => Some(Use::Order),
             _ => None,
         };
-        let tests_truth = matches!(operator, Op::Is | Op::IsNot)
-            && ["true", "false"].contains(&&*column_name(right));
+        if is_chain(left, operator, right) {
+            return Err(format!(
+                "{} is a chain of comparisons; write x BETWEEN a AND b, which includes both, or join two comparisons with AND",
+                join(&left.to_string(), &right.to_string())
+            ));
+        }
+        let tests_truth = matches!(operator, Op::Is | Op::IsNot) && is_truth(right);
         if let Some(usage) = usage.filter(|_| !tests_truth) {
             return self
                 .compare([left, right], usage)
@@ -348,7 +384,7 @@ impl<'q> Checker<'q> {
             let sql = format!("hostd_only_row({})", value.sql);
             Value {
                 written: expr.to_string(),
-                ..value.like(sql)
+                ..value.read_by(sql)
             }
         };
         let values = read_as(rows.columns, &own)
@@ -360,11 +396,11 @@ impl<'q> Checker<'q> {
             from: Some(format!("({}) AS {own}", rows.sql)),
         };
         if row.values.len() == 1 {
-            row.values[0].sql = if rows.is_single {
+            row.values[0] = row.values[0].read_by(if rows.is_single {
                 format!("({})", rows.sql)
             } else {
                 row.sql()
-            };
+            });
             row.from = None;
         }
         Ok(row)

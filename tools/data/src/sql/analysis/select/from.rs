@@ -58,6 +58,7 @@ impl Column {
         let own = &self.value;
         (own.ty == other.ty || (own.ty.is_decimal() && other.ty.is_decimal()))
             && own.has_placeholder == other.has_placeholder
+            && (own.exact.is_some(), own.is_quotient) == (other.exact.is_some(), other.is_quotient)
             && (own.shape.is_none() || own.shape == other.shape)
     }
 
@@ -102,7 +103,7 @@ pub(super) fn column_name(expr: &Expr) -> String {
 /// The columns of a checked `SELECT`, as a query around it reads them.
 pub(super) fn read_as(columns: Vec<Column>, table: &str) -> Vec<Column> {
     let read = |(it, number): (Column, usize)| {
-        Column::new(it.name, it.value.like(format!("{table}.column{number}")))
+        Column::new(it.name, it.value.read_by(format!("{table}.column{number}")))
     };
     columns.into_iter().zip(1..).map(read).collect()
 }
@@ -398,6 +399,12 @@ fn json_columns(function: &str, arguments: &[Value], own: &str) -> Checked<Vec<C
         let sql = format!("{own}.{}", quoted(name));
         let value = match (name, &item) {
             ("value" | "atom", Some(item)) => fields::in_json(item.clone(), sql)?,
+            ("value" | "atom", None) => Value {
+                json_text: Some(format!(
+                    "iif({own}.type IN ('true', 'false'), {own}.type, {sql})"
+                )),
+                ..Value::new(sql, ty)
+            },
             ("key", Some(_)) => Value::new(sql, if is_list { Ty::Integer } else { Ty::Text }),
             _ => Value::new(sql, ty),
         };

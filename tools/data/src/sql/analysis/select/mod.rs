@@ -20,7 +20,7 @@ use self::from::{Column, alias, column_name, plain};
 use self::grouping::Grouping;
 use crate::sql::Checked;
 use crate::sql::analysis::unify::{Use, unify};
-use crate::sql::analysis::value::{Value, list};
+use crate::sql::analysis::value::{Value, list, with_exact};
 use crate::sql::query::distinct;
 use crate::sql::table::Shared;
 
@@ -168,7 +168,8 @@ fn unite(parts: &mut [Part], decimals: &[bool]) -> Checked<Vec<Column>> {
         if decimals.get(at) == Some(&true) {
             values = values.into_iter().map(Value::exactly).collect();
         }
-        let common = unify(&mut values, Use::Choice)?;
+        let common = with_exact(values.clone(), |mut all| unify(&mut all, Use::Choice))?;
+        unify(&mut values, Use::Choice)?;
         for (slot, value) in slots.into_iter().zip(values) {
             *slot = value;
         }

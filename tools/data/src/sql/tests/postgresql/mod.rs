@@ -362,7 +362,7 @@ fn generated_queries_give_the_rows_of_postgresql_or_are_refused() {
         let query = generate(seed);
         let compare =
             |text: &str| outcome(&source, &query, runtime.block_on(client.simple_query(text)));
-        // A literal with a point is a float here, unless it meets a decimal. For PostgreSQL, it is a decimal unless it has this cast.
+        // The generator's floats include literals, which are exact unless they meet a float. For PostgreSQL, they have this cast.
         let as_decimals = |difference| match query.wrong {
             Some(_) => {
                 compare(&query.postgresql.replace("::double precision", "")).map_err(|_| difference)

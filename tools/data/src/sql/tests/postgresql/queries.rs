@@ -6,7 +6,7 @@ use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
 /// Each type has a letter, its columns and literals, and its expressions. `{X}` is one type for all operands of a template.
-const TYPES: [(char, &str, &str); 10] = [
+const TYPES: [(char, &str, &str); 11] = [
     (
         'I',
         "n; n; small; small; id; «0¦0::bigint»; «2¦2::bigint»; «100¦100::bigint»; «(-7)¦(-7)::bigint»; \
@@ -60,6 +60,10 @@ const TYPES: [(char, &str, &str); 10] = [
          ({B} = 'true'); ({Y} >= '2026-01-31'); ({S} > '2026-01-31 12:00'); ({E} <= 'PG-13'); \
          ({U} = '0A000000-0000-4000-8000-0000000000FF'); \
          (big > {I}); (big <= {R}); (big = {D}); (big - 1 > 9223372036854775807); (big % 10 = {I}); CAST({N} AS BOOLEAN); \
+         ({l} * 3 > 3.3); («time(at)¦date_trunc('second', at)::time» BETWEEN '9:00' AND '12:00'); \
+         («strftime('%m', ¦extract(month FROM »{s}) < '10'); («strftime('%d', ¦extract(day FROM »{s}) >= '5'); \
+         («strftime('%Y-%m', ¦date_trunc('month', »{s}) >= {y}); \
+         ('[true, 1, 1.50]'«¦::jsonb» ->> CAST(id % 3 AS INT) IN ('true', '1.50')); \
          EXISTS (SELECT 1 FROM t o WHERE o.id < 6 AND o.price > t.small)",
     ),
     (
@@ -77,6 +81,11 @@ const TYPES: [(char, &str, &str); 10] = [
         "token; CAST('b0000000-0000-4000-8000-000000000000' AS UUID)",
         "CAST(upper(CAST({u} AS TEXT)) AS UUID)",
     ),
+    (
+        'L',
+        "1.1; 0.145; 4.35; 0.1; 0.7",
+        "({l} * small); ({l} + {l}); ({l} - id); ({l} * {l}); (SELECT {l}); round({l} * 3, 2); ({l} / 4); (id % {l})",
+    ),
     ('E', "rating", "coalesce({E}, 'R')"),
 ];
 
@@ -91,6 +100,7 @@ const QUOTED: &str = "'1'; '2.5'; 'abc'; ''; '2026-01-31'; 'true'; ' 7 '; '1e400
 const QUERIES: &str = "SELECT {X} FROM {F} ORDER BY t.id; SELECT {X} FROM {F} ORDER BY t.id; SELECT {X} FROM {F} ORDER BY t.id; \
     SELECT {B} FROM {F} ORDER BY id; SELECT {B} FROM {F} ORDER BY id; SELECT id FROM {F} WHERE {B} ORDER BY id; \
     SELECT id FROM {F} ORDER BY coalesce({X}, NULL) NULLS FIRST, id; SELECT DISTINCT {X} FROM {F} ORDER BY 1 NULLS FIRST; \
+    SELECT floor(v * 1000), ceil(sum(v) OVER (ORDER BY id) * 1000), price * v FROM (SELECT id, price, {l} AS v FROM {F}) u ORDER BY id; \
     SELECT sum({I}), avg({i}) FROM {F}; SELECT sum({D}), avg({d}) FROM {F}; \
     SELECT sum(v), «avg(v)¦sum(v)::float8 / count(v)» FROM (SELECT {R} AS v FROM {F}) u; SELECT sum(big), avg(big) FROM {F}; \
     SELECT min({T}), max({D}), max({S}), min({E}), max({R}) FROM {F}; SELECT count(DISTINCT {X}), count(*) FILTER (WHERE {B}) FROM {F}; \
