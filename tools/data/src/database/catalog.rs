@@ -178,6 +178,14 @@ impl Table {
     }
 }
 
+/// The error for a column whose values cannot have its [`Column::requested_type`].
+pub(super) fn words_refused(place: &str) -> DataError {
+    DataError::Usage(format!(
+        "{place} has words, which the import cannot read with round or unix-time; leave the option out, or name a placeholder with \
+         --read '{place}:null=TEXT'"
+    ))
+}
+
 /// A field, and the column that fills it. `None` stands for the number of the row.
 pub(super) type Selected<'a> = (String, Option<&'a Column>);
 

@@ -80,8 +80,6 @@ WITH RECURSIVE space AS (
         JOIN pg_attribute a ON attrelid = child WHERE attnum > 0 AND NOT attisdropped AND NOT EXISTS (
             SELECT FROM children c JOIN columns ON attrelid = c.root WHERE c.child = a.attrelid AND attname = a.attname
         )
-    UNION ALL SELECT 'data', 'large objects that no column with pointer=follow names', count(*) || ' in the database'
-        FROM pg_largeobject_metadata HAVING count(*) > 0
     UNION ALL SELECT 'rule', 'foreign keys of single partitions and child tables', root_name FROM absorbed
         JOIN pg_constraint ON conrelid = child WHERE contype = 'f' AND conparentid = 0
 ), not_unique (kind, name) AS (

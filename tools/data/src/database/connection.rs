@@ -93,9 +93,35 @@ impl Database {
                 Engine::Sqlite(it) => it.choose_types(table, &mut catalog.gaps)?,
                 Engine::Postgres(it) => it.choose_types(table, &mut catalog.gaps).await?,
             }
+            for column in &table.columns {
+                let mut options = column
+                    .reading
+                    .per_column
+                    .iter()
+                    .filter(|it| it.name != "pointer");
+                options
+                    .try_for_each(|it| it.check(&column.ty))
+                    .map_err(DataError::Usage)?;
+            }
         }
+        self.note_lost_objects(&mut catalog).await?;
         self.finish().await?;
         Ok(Design::of(catalog))
+    }
+
+    /// Adds a gap for the large objects that the options of the columns leave out.
+    pub(super) async fn note_lost_objects(&self, catalog: &mut Catalog) -> Result<(), DataError> {
+        if let Engine::Postgres(it) = &self.engine
+            && let count @ 1.. = it.count_lost_objects(&catalog.tables).await?
+        {
+            let difference = "large objects that no column with pointer=follow names are left out";
+            catalog.gaps.add(
+                super::Loss::Data,
+                difference,
+                format!("{count} in the database"),
+            );
+        }
+        Ok(())
     }
 
     /// Ends the transaction.

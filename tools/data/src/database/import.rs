@@ -48,6 +48,7 @@ pub async fn stage(
     }
     let mut catalog = database.catalog().await?;
     catalog.set_options(&reading)?;
+    database.note_lost_objects(&mut catalog).await?;
     for line in catalog.gaps.lines(Loss::Data) {
         observer.warn(&line);
     }

@@ -16,7 +16,7 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{self, FromSqlOwned};
 use tokio_postgres::{Client, Error};
 
-use super::catalog::{Catalog, Collation, Column, SCALE_OF_VALUES, Selected, Table};
+use super::catalog::{Catalog, Collation, Column, SCALE_OF_VALUES, Selected, Table, words_refused};
 use super::gaps::{Gaps, Loss};
 use crate::files::load::Reader;
 use crate::files::read::{Given, Origin, Pointer, Rows, Stop, Target};
@@ -144,6 +144,7 @@ impl Postgres {
                 };
                 gaps.add(difference.0, difference.1, &place);
             }
+            self.check_requested_type(column, &values, &place).await?;
             let (mut ty, difference) = self.item_type(column, &values).await?;
             if ty == Type::Text && difference.is_some() {
                 // PostgreSQL compares the values, of which each may have several texts.
@@ -202,6 +203,25 @@ impl Postgres {
         Ok(())
     }
 
+    /// The number of large objects that no column with `pointer=follow` names.
+    pub(super) async fn count_lost_objects(&self, tables: &[Table]) -> Result<i64, DataError> {
+        let mut queries = vec!["SELECT oid::text FROM pg_largeobject_metadata".to_owned()];
+        for table in tables {
+            let followed = table
+                .columns
+                .iter()
+                .filter(|it| it.reading.pointer == Some(Pointer::Follow));
+            queries.extend(
+                followed.map(|it| format!("SELECT {}::text FROM {}", quoted(&it.name), table.path)),
+            );
+        }
+        self.value(&format!(
+            "SELECT count(*) FROM ({}) lost",
+            queries.join(" EXCEPT ")
+        ))
+        .await
+    }
+
     /// Follows the pointers of a column if all of them are large objects.
     async fn choose_pointer(&self, column: &mut Column, values: &str) -> Result<(), DataError> {
         let is_other =
@@ -215,6 +235,28 @@ impl Postgres {
         };
         (column.reading.pointer, column.needed_option) = (Some(pointer), Some(option.into()));
         Ok(())
+    }
+
+    /// Fails if `round` or `unix-time` is given for a column of words.
+    async fn check_requested_type(
+        &self,
+        column: &Column,
+        values: &str,
+        place: &str,
+    ) -> Result<(), DataError> {
+        let is_word = match column.requested_type() {
+            Some(Type::Decimal(_)) if column.declared != "money" => "v::text ~* '[a-df-z]'",
+            Some(Type::Date | Type::Timestamp) => "v::text ~* '[a-z]' AND v::text !~ '[0-9]'",
+            _ => return Ok(()),
+        };
+        let query = format!(
+            "SELECT array(SELECT DISTINCT v::text FROM {values} WHERE {is_word} LIMIT 100)"
+        );
+        let words = self.value::<Vec<String>>(&query).await?;
+        if words.iter().all(|it| column.reading.is_own_null(it)) {
+            return Ok(());
+        }
+        Err(words_refused(place))
     }
 
     /// The type of a column or of its array's items, and what the user must know about it.

@@ -142,6 +142,61 @@ async fn options_for_single_columns_decide_their_types() {
 }
 
 #[tokio::test]
+async fn options_that_the_import_would_refuse_are_refused() {
+    let (database, _writer, _directory) = open(
+        "CREATE TABLE t (id INTEGER PRIMARY KEY, email TEXT, price TEXT); INSERT INTO t VALUES (1, 'a@x', '4.995'), (2, NULL, 'none')",
+    )
+    .await;
+    for (given, is_accepted) in [
+        ("t.email:round=2", false),
+        ("t.email:unix-time=s", false),
+        ("t.email:timezone=UTC", false),
+        ("t.price:round=2", false),
+        ("t.price:round=2 t.price:null=none", true),
+    ] {
+        let reading = Options {
+            per_column: given.split(' ').map(|it| it.parse().unwrap()).collect(),
+            ..Options::default()
+        };
+        assert_eq!(
+            database.design(&reading, &Silent).await.is_ok(),
+            is_accepted,
+            "{given}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn postgresql_loses_only_the_large_objects_that_no_column_names() {
+    if !cluster_tests::has(&[cluster_tests::Tool::POSTGRESQL]) {
+        return;
+    }
+    let postgres = cluster_tests::Postgres::start().unwrap();
+    let sql = "CREATE TABLE t (id int PRIMARY KEY, body oid, email text);
+        INSERT INTO t VALUES (1, lo_from_bytea(0, 'a'), 'a@x'), (2, NULL, '')";
+    postgres.sql(sql).unwrap();
+    for (given, wanted) in [
+        ("t.body:pointer=follow", "Ok([])"),
+        ("t.body:pointer=keep", "1 in the database"),
+        ("t.email:round=2", "t.email has words"),
+    ] {
+        let location = Location {
+            address: postgres.url().into(),
+            schema: None,
+            password_file: None,
+        };
+        let reading = Options {
+            per_column: vec![given.parse().unwrap()],
+            ..Options::default()
+        };
+        let database = Database::open(location, &Silent).await.unwrap();
+        let design = database.design(&reading, &Silent).await;
+        let said = format!("{:?}", design.map(|it| it.gaps.lines(Loss::Data)));
+        assert!(said.contains(wanted), "{given}: {said}");
+    }
+}
+
+#[tokio::test]
 async fn only_constants_are_defaults() {
     for (column, default) in [
         ("NUMERIC(4,2) DEFAULT 1.2", json!("78")),

@@ -206,6 +206,12 @@ impl Sqlite {
             }
         }
         for (column, seen) in table.columns.iter_mut().zip(seen) {
+            if seen.has_word && column.requested_type().is_some() {
+                return Err(super::catalog::words_refused(&format!(
+                    "{}.{}",
+                    table.name, column.name
+                )));
+            }
             let (ty, difference) = seen.choose(column);
             if let Some(difference) = difference {
                 gaps.add(

@@ -32,6 +32,8 @@ pub(super) struct Seen {
     /// Whether a decimal has the error of a calculation with floats. Its digits count without that error.
     pub(super) has_noise: bool,
     pub(super) has_null: bool,
+    /// Whether a decimal or a time is text that no option makes readable.
+    pub(super) has_word: bool,
     pub(super) lacks_zone: bool,
 }
 
@@ -79,6 +81,16 @@ impl Seen {
         let Some(declared) = &self.declared else {
             return;
         };
+        if let Text(text) = value {
+            let mut letters = text.iter().filter(|it| it.is_ascii_alphabetic());
+            self.has_word |= match declared {
+                Type::Decimal(_) => letters.any(|it| !it.eq_ignore_ascii_case(&b'e')),
+                Type::Date | Type::Timestamp => {
+                    letters.next().is_some() && !text.iter().any(u8::is_ascii_digit)
+                }
+                _ => false,
+            };
+        }
         let fits = match (declared, value) {
             (Type::Bool, Integer(0 | 1) | Text(b"t" | b"f" | b"true" | b"false"))
             | (Type::I64, Integer(_))

@@ -587,13 +587,22 @@ impl<'a> Rows<'a> {
     fn report_numbers(&mut self) {
         let (mut early, mut rounded) = (Vec::new(), Vec::new());
         for (field, column) in self.columns.iter().enumerate() {
-            match self.cells.unix_times[field].implausible() {
+            let times = self.cells.unix_times[field];
+            match times.implausible().or(times.placeholder()) {
                 Some(_) if self.options_of(field).has_own("unix-time") => early.push(&*column.name),
                 Some(line) => {
-                    let text = format!(
-                        "--unix-time makes this a time around 1970; name the unit of this column with {}, also if it is the same",
-                        self.option_for(field, "unix-time=UNIT")
-                    );
+                    let own_unit = self.option_for(field, "unix-time=UNIT");
+                    let text = if times.placeholder().is_some() {
+                        let absent = self.option_for(field, "null=0");
+                        format!(
+                            "--unix-time makes this 1970-01-01; use {absent} if it stands for no time, and otherwise {own_unit}"
+                        )
+                    } else {
+                        format!(
+                            "--unix-time makes this a time around 1970; name the unit of this column with {own_unit}, \
+                             also if it is the same"
+                        )
+                    };
                     let position = self.positions[field].unwrap_or(field);
                     self.findings.problem(line, || {
                         located(self.unit, line, position, &column.name, &text)

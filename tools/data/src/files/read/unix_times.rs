@@ -12,6 +12,8 @@ pub(super) struct UnixTimes {
     first_early: Option<u64>,
     /// The first line with such a time that would be between 2001 and 2096 in a larger unit.
     first_misread: Option<u64>,
+    /// The first line with 0, which many programs write for no time.
+    first_zero: Option<u64>,
     has_other: bool,
 }
 
@@ -19,8 +21,9 @@ impl UnixTimes {
     pub(super) fn add(&mut self, time_ns: i128, unit_ns: i128, line: u64) {
         if time_ns.abs() >= YEAR_NS {
             self.has_other = true;
-        // Zero is the same time in each unit.
-        } else if time_ns != 0 {
+        } else if time_ns == 0 {
+            self.first_zero.get_or_insert(line);
+        } else {
             self.first_early.get_or_insert(line);
             let is_recent = |factor: i128| {
                 unit_ns * factor <= SECOND_NS
@@ -30,6 +33,11 @@ impl UnixTimes {
                 self.first_misread.get_or_insert(line);
             }
         }
+    }
+
+    /// The line with a 0 that is probably a placeholder, because no other time is near it.
+    pub(super) fn placeholder(self) -> Option<u64> {
+        self.first_zero.filter(|_| self.first_early.is_none())
     }
 
     /// The line that makes the unit implausible. A few birthdays in 1970 among other times do not.

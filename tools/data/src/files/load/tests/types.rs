@@ -303,6 +303,22 @@ fn unix_times_around_1970_need_the_option_for_their_column() {
 }
 
 #[test]
+fn a_unix_time_of_zero_may_be_a_placeholder() {
+    let table = table();
+    for file in [
+        b"id,at\n1,0\n2,2026-01-01T10:00:00Z\n".to_vec(),
+        b"id,at\n1,0\n2,1718000000123\n".to_vec(),
+        sqlite("at", "0"),
+    ] {
+        table.assert_refuses(&file, "--unix-time ms", "--read 'at:null=0'");
+        table.check(&file, "--read at:unix-time=ms").unwrap();
+        table
+            .check(&file, "--unix-time ms --read at:null=0")
+            .unwrap();
+    }
+}
+
+#[test]
 fn decimals_are_rounded_only_on_request() {
     let table = table();
     for (value, rounded) in [
