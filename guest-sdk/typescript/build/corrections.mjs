@@ -227,3 +227,57 @@ export function stacksBeginAboveConstructors(engine) {
   const { flags } = findOne(backtrace, `(i32.lt_u $flags ${CAPTURE})`).names;
   replace([findOne(backtrace, `(i32.ge_u (local.get ${flags}) ${CAPTURE})`)], `(i32.and (local.get ${flags}) ${CAPTURE})`);
 }
+
+/** Opcodes of the engine's bytecode, from its `quickjs-opcode.h`. */
+const OPCODES = {
+  ...{ undefined: 6, drop: 14, nip: 15, dup2: 19, dup3: 20, rot3r: 30 },
+  ...{ throw: 48, goto: 106, catch: 107, for_await_of_start: 127, await: 138 },
+};
+
+/**
+ * If an exception leaves a `for await`, the engine calls the iterator's `return`, but does not await it. So the `catch` around the
+ * loop runs before the end of the generator's `finally`. The parser now gives the loop a handler that awaits it.
+ *
+ * During the loop, the stack has the iterator, its `next`, and a mark that makes an exception close the iterator. The offset of
+ * the handler takes the place of that mark, so that `break` and `return` stay as they are.
+ *
+ * @param {Module} engine
+ */
+export function forAwaitAwaitsReturn(engine) {
+  const parser = endOfForBody(engine);
+  const beginning = `
+    (call $emit_op (i32.load $startField) $startOpcode) (drop (call $emit_goto $parser ${OPCODES.goto} $continue))
+    (br_if $failure (call $js_parse_expect $parser ${")".charCodeAt(0)}))`;
+  const start = findOne([parser.func], beginning, parser.names);
+  const awaitNext = `(call $emit_op (i32.load $nextField) ${OPCODES.await})`;
+  const next = findOne([parser.func], awaitNext, start.names);
+  const ending = "(call $emit_source_loc $function $line $column) (call $emit_iterator_close $parser $isAsync 0)";
+  const [handler, after] = [parser.func.locals.push("i32") - 1, parser.func.locals.push("i32") - 1];
+  const names = { ...findOne([parser.func], ending, next.names).names, handler, after };
+
+  /** @type {(field: string, ...opcodes: (keyof typeof OPCODES)[]) => string} */
+  const emit = (field, ...opcodes) => opcodes.map((opcode) => `(call $emit_op (i32.load ${field}) ${OPCODES[opcode]})`).join("");
+  /** @type {(opcode: "goto" | "catch", label: string) => string} Makes a new label. */
+  const jump = (opcode, label) => `(local.set ${label} (call $emit_goto $parser ${OPCODES[opcode]} -1))`;
+  const label = (/** @type {string} */ local) => `(call $emit_label $parser ${local})`;
+
+  // If the promise of `next` is rejected, the iterator has ended. This handler removes the loop's, and throws again.
+  const guardedNext = `
+    ${jump("catch", "$handler")} ${emit("$nextField", "dup2", "drop", "await", "nip", "nip")} ${jump("goto", "$after")}
+    ${label("$handler")} ${emit("$nextField", "nip", "nip", "throw")} ${label("$after")}`;
+  const isAwait = `(i32.eq $startOpcode ${OPCODES.for_await_of_start})`;
+  // The handler moves the exception below the iterator, and throws it again whether or not `return` fails.
+  const withHandler = `
+    (call $emit_op (i32.load $startField) $startOpcode)
+    (if ${isAwait} (then ${emit("$startField", "drop")} ${jump("catch", "$handler")}))
+    (drop (call $emit_goto $parser ${OPCODES.goto} $continue))
+    (if ${isAwait}
+      (then
+        ${label("$handler")} ${emit("$startField", "rot3r")} ${jump("catch", "$after")} ${emit("$startField", "dup3")}
+        (call $emit_iterator_close $parser 1 0) ${emit("$startField", "drop", "undefined")}
+        ${label("$after")} ${emit("$startField", "drop", "drop", "drop", "throw")}))
+    (br_if $failure (call $js_parse_expect $parser ${")".charCodeAt(0)}))`;
+  // The later place comes first, so that the earlier one does not move.
+  replace([{ ...next, names }], guardedNext);
+  replace([{ ...start, names }], withHandler);
+}

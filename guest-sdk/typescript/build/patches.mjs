@@ -20,6 +20,7 @@ const PASSES = [
   corrections.sparseArraysLoseAllItems,
   corrections.continueClosesLoopVariables,
   corrections.scopesBeginWithNewVariables,
+  corrections.forAwaitAwaitsReturn,
   corrections.sortsCompareAsInNode,
   corrections.stringsSpreadIntoObjects,
   corrections.stacksBeginAboveConstructors,

@@ -25,7 +25,8 @@ const COMPOUND = lines(`
 
 /** Only in async functions. */
 const AWAITING = lines(`
-  for await (const #const of t.items()) { #loop } ¦ for await (let #new of (async function* () { #asyncGenerator })()) { #loop }`);
+  for await (const #const of t.items()) { #loop } ¦ for await (let #new of (async function* () { #asyncGenerator })()) { #loop }
+  for await (const #const of t.slowItems()) { #loop }`);
 
 const SIMPLE = lines(`
   t.keep(() => #read); ¦ t.keep(() => #read); ¦ t.keep(() => ++#write); ¦ #write++; ¦ t.log(#read); ¦ t.callOne(); ¦ t.fail();

@@ -38,6 +38,16 @@ class Trace {
     }
   }
 
+  async *slowItems(): AsyncGenerator<number> {
+    try {
+      yield 1;
+      yield 2;
+    } finally {
+      this.log(await "closed");
+      this.fail();
+    }
+  }
+
   /** Resumes a generator in each of the three ways. */
   drive(generator: Generator): void {
     for (let step = 0; step < 5; step++) this.log(generator[this.#way()](this.next()));
