@@ -17,11 +17,12 @@ const COMPOUND = lines(`
   try { #block } catch { #block } ¦ try { #block } finally { #block } ¦ try { #block } catch (#new) { #same = t.caught(#same); #block }
   try { #block t.fail(); } catch ({ code: #new = 0 }) { #block } finally { #block } ¦ try { #block t.fail(); } catch {}
   try { t.fail(); } catch (#new) { #same = t.caught(#same); t.keep(() => #same++); #block }
-  t.log((() => { #plain })()); ¦ t.keep(function (#const = t.next(), _ = t.keep(() => #read)) { #plain }); ¦ t.log(...(function* () { #generator })());
+  t.log((() => { #plain })()); ¦ t.keep(function (#const = t.next(), _ = t.keep(() => #read)) { #plain });
+  t.log(...(function* () { #generator })());
   t.drive((function* () { #generator })()); ¦ for (const #const of (function* () { #generator })()) { #loop }
   t.wait((async () => { #async })()); ¦ t.wait(t.driveAsync((async function* () { #asyncGenerator })()));
   (class Named { static #id = t.next(); static { t.keep(() => Named.#id++); } static last = t.fail(); });
-  new (class { #own = #read; [(t.keep(() => #read), "field")] = t.keep(() => this.#own); constructor() { t.log((() => { #plain })()); } })();`);
+  new (class { #own = #read; [(t.keep(() => #read), "field")] = t.keep(() => this.#own); constructor() { (() => { #plain })(); } })();`);
 
 /** Only in async functions. */
 const AWAITING = lines(`
