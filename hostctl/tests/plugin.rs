@@ -298,18 +298,19 @@ fn an_integer_that_overflows_fails_the_call_unless_the_project_lets_it_wrap() {
     let take = || {
         let said = author.hostctl(&["plugin", "test", "stock", "take", "--bless"]);
         assert_eq!(said.code, 0, "{}", said.error);
-        (author.read(script), said.error.contains("integers wrap"))
+        (author.read(script), said.error)
     };
-    let (reply, warns) = take();
-    assert!(reply.contains("subtract with overflow"), "{reply}");
-    assert!(!warns);
+    let (reply, log) = take();
+    assert!(reply.contains("(error) trapped"), "{reply}");
+    assert!(log.contains("subtract with overflow"), "{log}");
+    assert!(!log.contains("integers wrap"), "{log}");
 
     for (decision, should_warn) in [("#", true), ("overflow-checks = false", false)] {
         let manifest = author.read("stock/Cargo.toml");
         author.edit("stock/Cargo.toml", "overflow-checks = true", decision);
-        let (reply, warns) = take();
+        let (reply, log) = take();
         assert!(reply.contains("4294967294"), "{reply}");
-        assert_eq!(warns, should_warn);
+        assert_eq!(log.contains("integers wrap"), should_warn, "{log}");
         author.write("stock/Cargo.toml", &manifest);
     }
 }

@@ -29,7 +29,7 @@ Examples:
   hostctl table import shop orders copy.txt --dialect postgres --columns id,sum
   hostctl table import shop orders shop.sqlite --existing skip
   hostctl table import shop postgres://ada@db1/shop --ignore users.photo
-  hostctl table import shop shop.sqlite --unix-time ms --read logins.expires:unix-time=s
+  hostctl table import shop shop.sqlite --read logins.expires:unix-time=s
 
 If the check finds a problem, nothing is written. Without --replace, no row is deleted, and a field that the file lacks keeps its stored value.";
 
