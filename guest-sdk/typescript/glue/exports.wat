@@ -32,12 +32,19 @@
 ;; long call reports it now and then: at polls 1, 2 and 4, and at each eighth.
 (global $polls (mut i32) (i32.const 0))
 (func (export "engine:host_interrupt") (result i32)
-  (local $value i64)
+  (local $value i64) (local $first i64) (local $second i64) (local $third i64)
   (global.set $polls (i32.add (global.get $polls) (i32.const 1)))
   (if (i32.and (i32.and (global.get $polls) (i32.sub (global.get $polls) (i32.const 1))) (i32.const 7))
     (then (return (i32.const 0))))
+  ;; A function polls before it copies its arguments. The glue passes up to three in `$returned`, which the sample overwrites.
+  (local.set $first (i64.load (global.get $returned)))
+  (local.set $second (i64.load offset=8 (global.get $returned)))
+  (local.set $third (i64.load offset=16 (global.get $returned)))
   (local.set $value (call $JS_Call
     (global.get $context) (call $object (global.get $sample)) (global.get $UNDEFINED) (i32.const 0) (i32.const 0)))
+  (i64.store (global.get $returned) (local.get $first))
+  (i64.store offset=8 (global.get $returned) (local.get $second))
+  (i64.store offset=16 (global.get $returned) (local.get $third))
   ;; The stack may be too deep for it.
   (if (i64.eq (local.get $value) (global.get $EXCEPTION)) (then (call $release (call $JS_GetException (global.get $context)))))
   (i32.const 0))
