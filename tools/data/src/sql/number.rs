@@ -16,7 +16,7 @@ const DIVISION_BY_ZERO: &str = "division by zero; write x / nullif(y, 0) to get 
 const INEXACT: &str = "a decimal is combined with a float, which is not exact; write decimal(x) for the float's digits, or \
     CAST(x AS REAL) for the decimal";
 
-/// A quotient has at least so many decimals before it is rounded.
+/// The least number of decimals to which a quotient is rounded.
 const QUOTIENT_PLACES: u8 = 16;
 
 #[derive(Clone, Copy)]

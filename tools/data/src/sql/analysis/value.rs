@@ -35,7 +35,7 @@ pub(super) enum Ty {
     Number,
     /// A row may hold a small integer instead, as from `coalesce(ratio, 0)`.
     Real,
-    /// It is shown with at least so many decimals.
+    /// With the least number of decimals that it is shown with.
     Decimal(u8),
     /// `2026-01-31`.
     Date,

@@ -24,7 +24,7 @@ use crate::sql::analysis::value::{Value, list, with_exact};
 use crate::sql::query::distinct;
 use crate::sql::table::Shared;
 
-/// A recursive table whose types still change after so many rounds is refused.
+/// The most rounds in which the types of a recursive table may change before it is refused.
 const ROUNDS_MAX: usize = 8;
 
 pub(super) struct Checker<'q> {
