@@ -58,8 +58,17 @@ struct Plan {
 }
 
 impl<S: Service> Client<'_, S> {
+    /// The error for a call for which [`Self::block`] has returned `None`.
+    pub(super) fn unfinished(&self) -> CallError {
+        if self.closed.is_some_and(CancellationToken::is_cancelled) {
+            half_closed()
+        } else {
+            shutting_down()
+        }
+    }
+
     /// Attempts a blocking call until it finds something. The reply is nil if the time is over before. `None` if the
-    /// node stops while the call is blocked.
+    /// node stops while the call is blocked, or if the client closes its side of the connection.
     pub(crate) async fn block(
         &self,
         call: &mut ResolvedCall,
@@ -88,7 +97,7 @@ impl<S: Service> Client<'_, S> {
         loop {
             // A client that may be gone would lose what it takes. An attempt that has begun is finished, and answered.
             if !call.is_read() && self.closed.is_some_and(CancellationToken::is_cancelled) {
-                return Err(half_closed());
+                return Ok(None);
             }
             let hold = Hold::of_attempt(self.shared, call);
             match self.attempt(call, block).await {
@@ -126,7 +135,7 @@ impl<S: Service> Client<'_, S> {
                 biased;
                 () = reached(until) => break,
                 _ = stop.wait_for(|stop| *stop) => return Ok(None),
-                () = cancelled(self.closed) => return Err(half_closed()),
+                () = cancelled(self.closed) => return Ok(None),
                 () = reached(block.expiry.map(|it| it.deadline)) => return Err(crate::expiry::expired()),
                 () = reached(recheck) => recheck = Some(Instant::now() + RECHECK_INTERVAL),
                 unblocked = waiter.woken() => {

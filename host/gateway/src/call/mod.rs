@@ -108,7 +108,7 @@ impl<S: Service> Client<'_, S> {
                     ..Block::default()
                 };
                 let ended = Box::pin(self.block(call, block)).await;
-                ended.and_then(|it| it.ok_or_else(blocking::shutting_down))
+                ended.and_then(|it| it.ok_or_else(|| self.unfinished()))
             }
             (Some(_), IfBlocking::Announced(limit)) => {
                 let block = Block {
@@ -116,7 +116,7 @@ impl<S: Service> Client<'_, S> {
                     ..Block::default()
                 };
                 let ended = Box::pin(self.block(call, block)).await;
-                ended.and_then(|it| it.ok_or_else(blocking::shutting_down))
+                ended.and_then(|it| it.ok_or_else(|| self.unfinished()))
             }
             _ => self.submit(call, mode, false).await,
         };

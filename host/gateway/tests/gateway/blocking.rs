@@ -502,7 +502,11 @@ async fn a_client_that_closes_its_side_stops_waiting_but_gets_what_it_has_taken(
         let attempt_time = Duration::from_secs(1);
         let mut clients = world.blocked(&[request; 2], attempt_time).await;
         let ended = answer(clients.remove(0)).await;
-        assert!(ended.contains("has closed its side"), "{ended}");
+        if request == post {
+            assert!(ended.contains("has closed its side"), "{ended}");
+        } else {
+            assert_eq!(ended, "", "Redis sends nothing");
+        }
         world.push("jobs element").await;
         tokio::time::sleep(attempt_time / 2).await;
         let taken = answer(clients.remove(0)).await;

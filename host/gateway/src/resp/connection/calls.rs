@@ -102,20 +102,20 @@ impl<'a, S: Service, T: Io> Connection<'a, S, T> {
                 connection,
                 has_written: written.fetch_or(writes, Ordering::Relaxed),
             };
-            match (Client {
+            let client = Client {
                 shared,
                 caller,
                 permit,
                 closed: Some(&closed),
-            })
-            .block(&mut call, block)
-            .await
-            {
+            };
+            Some(match client.block(&mut call, block).await {
                 Ok(Some((Reply::Nil, _))) if as_in_redis => Value::NoArray,
                 Ok(Some((reply, _))) => shape::value(shape, reply, version),
+                // Redis sends nothing. Libraries such as ioredis close a connection in this way, and would report an error.
+                Ok(None) if closed.is_cancelled() => return None,
                 Ok(None) => Value::Error(SHUTDOWN.into()),
                 Err(error) => Value::Error(shape::error(shape, &error, writes)),
-            }
+            })
         });
         self.in_flight = InFlight::Blocked {
             answer,

@@ -45,9 +45,9 @@ pub(crate) enum InFlight<'a> {
         rest: Later<'a, Result<Rest, Value>>,
         request_permit: RequestPermit,
     },
-    /// A blocking command. It ends when its client is gone.
+    /// A blocking command. It ends without an answer when its client closes the connection.
     Blocked {
-        answer: Later<'a, Value>,
+        answer: Later<'a, Option<Value>>,
         request_permit: RequestPermit,
     },
 }
@@ -143,25 +143,40 @@ impl InFlight<'_> {
             Self::Builtin {
                 answer,
                 request_permit,
-            }
-            | Self::Blocked {
-                answer,
-                request_permit,
             } => {
                 let answer = ready!(answer.as_mut().poll(context));
                 answer.errors(failed);
-                let before = output.len();
-                if !silent || answer.is_push() {
-                    encode(&answer, version, output);
-                }
-                let bytes = output.len() - before;
-                if bytes > FREE_BYTES && !request_permit.add(bytes) {
-                    output.truncate(before);
-                    encode(&Value::Error(NO_ROOM.into()), version, output);
+                add_answer(&answer, (version, silent), output, request_permit);
+            }
+            Self::Blocked {
+                answer,
+                request_permit,
+            } => {
+                if let Some(answer) = ready!(answer.as_mut().poll(context)) {
+                    answer.errors(failed);
+                    add_answer(&answer, (version, silent), output, request_permit);
                 }
             }
         }
         *self = Self::Nothing;
         Poll::Ready(())
+    }
+}
+
+/// Adds a single answer to `output`, or an error if there is no memory for it.
+fn add_answer(
+    answer: &Value,
+    (version, silent): (Version, bool),
+    output: &mut Vec<u8>,
+    request_permit: &mut RequestPermit,
+) {
+    let before = output.len();
+    if !silent || answer.is_push() {
+        encode(answer, version, output);
+    }
+    let bytes = output.len() - before;
+    if bytes > FREE_BYTES && !request_permit.add(bytes) {
+        output.truncate(before);
+        encode(&Value::Error(NO_ROOM.into()), version, output);
     }
 }
