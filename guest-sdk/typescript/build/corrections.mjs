@@ -231,7 +231,7 @@ export function stacksBeginAboveConstructors(engine) {
 /** Opcodes of the engine's bytecode, from its `quickjs-opcode.h`. */
 const OPCODES = {
   ...{ undefined: 6, drop: 14, nip: 15, dup2: 19, dup3: 20, rot3r: 30 },
-  ...{ throw: 48, goto: 106, catch: 107, for_await_of_start: 127, await: 138 },
+  ...{ throw: 48, get_loc: 87, put_loc: 88, close_loc: 103, goto: 106, catch: 107, for_await_of_start: 127, await: 138 },
 };
 
 /**
@@ -280,4 +280,146 @@ export function forAwaitAwaitsReturn(engine) {
   // The later place comes first, so that the earlier one does not move.
   replace([{ ...next, names }], guardedNext);
   replace([{ ...start, names }], withHandler);
+}
+
+/**
+ * Code for the variables of `$function`, a `JSFunctionDef` whose parameters have default values. Its scope 0 has the `var`s of the body,
+ * and scope 1 the parameters. A scope is a linked list of indexes, which goes on in the enclosing scope and ends with a negative one.
+ * Both have 20 bytes: a variable begins with its name, its scope and the next index, and a scope with its parent and its first index.
+ *
+ * @param {import("./wasm.mjs").Func} func Gets locals for the loops.
+ */
+function variablesIn(func) {
+  const locals = Object.fromEntries(["parameter", "variable", "link"].map((name) => [name, func.locals.push("i32") - 1]));
+  const at = (/** @type {string} */ index) => `(i32.add (i32.load offset=$variables $function) (i32.mul ${index} 20))`;
+  const first = (/** @type {number} */ scope) => `(i32.add (i32.load offset=$scopes $function) ${20 * scope + 4})`;
+  /** @type {(index: string, scope: number, body: string) => string} */
+  const forEach = (index, scope, body) => `
+    (local.set ${index} (i32.load ${first(scope)}))
+    (block $end none (loop $next none
+      (br_if $end (i32.lt_s ${index} 0)) (br_if $end (i32.ne (i32.load offset=4 ${at(index)}) ${scope}))
+      ${body}
+      (local.set ${index} (i32.load offset=8 ${at(index)})) (br $next)))`;
+  return { locals, at, first, forEach, nameOf: (/** @type {string} */ index) => `(i32.load ${at(index)})` };
+}
+
+/** Whether `$function` has a scope for its parameters. */
+const HAS_DEFAULTS = "(i32.and (i32.load8_u offset=$flags $function) 64)";
+
+/** `find_var` gives an index with this bit for an argument, and -1 for no variable. */
+const ARGUMENT = 0x20000000;
+
+/**
+ * If parameters have default values, the body of the function works on copies of them, so `(a, b = a++) => a` misses the increment. Now
+ * the scope of the body goes on in that of the parameters. Only a parameter that the body declares again with `var` has a copy.
+ *
+ * @param {Module} engine
+ */
+export function defaultValuesShareParameters(engine) {
+  const parsers = engine.functions.filter(({ signature }) => signature === "i32 i32 i32 i32 i32 i32 i32 i32 -> i32");
+  const needsCopy = findOne(parsers, "(i32.lt_s (call $find_var $parsed (local.tee $copied (i32.load $pattern))) 0)");
+  replace([needsCopy], "0");
+  const { find_var = 0 } = needsCopy.names;
+  const { find_arg = 0 } = findOne([engine.at(find_var)], "(return (call $find_arg $function $name))").names;
+  const { args = 0 } = findOne([engine.at(find_arg)], "(i32.load offset=$args $function) (local.get $offset)").names;
+
+  const compiler = findOne(engine.functions, `(if ${HAS_DEFAULTS} (then (i32.store offset=24 (i32.load offset=$scopes $function) -2)))`);
+  const { flags = 0 } = compiler.names;
+  const lookUp = "(local.tee $index (call $find_var $function $name))";
+  const declare = "(br_if $done (i32.lt_s (local.tee $index (call $add_var $context $function $name)) 0))";
+  const ofVar = findOne(engine.functions, `(br_if $done (i32.ge_s ${lookUp} 0)) ${declare}`, { find_var, flags });
+  replace([ofVar], `(br_if $done (i32.lt_u ${lookUp} (select ${ARGUMENT} -1 ${HAS_DEFAULTS}))) ${declare}`);
+  // A function in a block does not replace a parameter, and `find_var` can now find the copy first.
+  const isArgument = (/** @type {string} */ search) => `(i32.and (call ${search} $function $name) ${ARGUMENT | (1 << 31)})`;
+  replace([findOne([needsCopy.func], isArgument("$find_var"), { find_var, find_arg })], isArgument("$find_arg"));
+
+  linkBodyToParameters(compiler.func, { ...compiler.names, find_var, find_arg, args, add_var: ofVar.names.add_var ?? 0, context: 0 });
+}
+
+/**
+ * The part of {@link defaultValuesShareParameters} in `js_create_function`.
+ *
+ * @param {import("./wasm.mjs").Func} func
+ * @param {import("./assemble.mjs").Names} known
+ */
+function linkBodyToParameters(func, known) {
+  const { locals, at, first, forEach, nameOf } = variablesIn(func);
+  const hasEval = "(i32.and (i32.load offset=$flags $function) 256)";
+  const inEnclosingScope = "(local.set $scopesLeft (i32.sub (select 2 $scopeCount (i32.le_s $scopeCount 2)) 2))";
+  const variable = "(local.tee $entry (i32.add (i32.load offset=$variables $function) (i32.mul $captured 20)))";
+  const isInScope = `(br_if $left (i32.ne (i32.load offset=4 ${variable}) $leftScope))`;
+  const close = `
+    (if (i32.and (i32.load8_u offset=12 $entry) 4)
+      (then
+        (call $dbuf_putc (local.tee $output (i32.add $frame (i32.const $code))) ${OPCODES.close_loc})
+        (call $dbuf_put_u16 $output (i32.and $captured 0xffff))))`;
+  const { names } = findOne([func], isInScope + close, { ...known, ...locals });
+
+  // A direct `eval` can declare any parameter again, so such a function has copies of all. It would find the arguments before them.
+  const declareCopy = `
+    (if (i32.ge_s (local.tee $variable (call $find_arg $function ${nameOf("$parameter")})) 0)
+      (then (i32.store (i32.add (i32.load offset=$args $function) (i32.mul (i32.sub $variable ${ARGUMENT}) 20)) 0)))
+    (if (i32.lt_s (call $find_var $function ${nameOf("$parameter")}) 0)
+      (then
+        (local.set $variable (call $add_var $context $function ${nameOf("$parameter")}))
+        (i32.store offset=8 ${at("$variable")} (i32.load ${first(0)}))
+        (i32.store ${first(0)} $variable)))`;
+  const append = `
+    (local.set $link ${first(0)})
+    ${forEach("$variable", 0, `(local.set $link (i32.add ${at("$variable")} 8))`)}
+    (i32.store $link (i32.load ${first(1)}))`;
+  const link = `(if ${HAS_DEFAULTS} (then (if ${hasEval} (then ${forEach("$parameter", 1, declareCopy)}) (else ${append}))))`;
+  replace([findOne([func], inEnclosingScope, names)], link + inEnclosingScope);
+
+  /** @type {(opcode: "get_loc" | "put_loc", index: string) => string} */
+  const emit = (opcode, index) => `
+    (call $dbuf_putc (local.tee $output (i32.add $frame (i32.const $code))) ${OPCODES[opcode]}) (call $dbuf_put_u16 $output ${index})`;
+  const copies = forEach("$variable", 0, `
+    (if (i32.eq ${nameOf("$variable")} ${nameOf("$captured")}) (then ${emit("get_loc", "$captured")} ${emit("put_loc", "$variable")}))`);
+  // The end of the parameters' scope initialises the copies, and does not close the parameters.
+  const endOfScope = `(if (i32.and (i32.eq $leftScope 1) (i32.ne ${HAS_DEFAULTS} 0)) (then ${copies}) (else ${close}))`;
+  replace([findOne([func], isInScope + close, names)], isInScope + endOfScope);
+
+  // For an `eval` in an inner function, the end of the list no longer tells whether that function is in a default value.
+  const ofOuter = `
+    (drop (call $add_func_var $context $outer $outerName)) (end)
+    (local.set $next (i32.add (i32.add (i32.load offset=$scopes $outer) (i32.mul $scope 20)) 4))`;
+  const outer = findOne([func], ofOuter).names;
+  const isInBody = `
+    (loop $up none
+      (if (i32.gt_s $scope 1)
+        (then (local.set $scope (i32.load (i32.add (i32.load offset=$scopes $outer) (i32.mul $scope 20)))) (br $up))))
+    (i32.or (i32.ne $next -2) (i32.eqz $scope))`;
+  replace([findOne([func], "(i32.ne $next -2)", outer)], isInBody);
+}
+
+/**
+ * A typed array ignores a number that is not one of its indexes, but `JS_AtomIsNumericIndex1` takes `NaN` for an ordinary name. It
+ * converts a name to a number and back only if the first character fits.
+ *
+ * @param {Module} engine
+ */
+export function typedArraysIgnoreNaN(engine) {
+  const candidates = engine.functions.filter(({ signature }) => signature === "i32 i32 -> i64");
+  const isDigit = "(i32.gt_u (i32.and (i32.sub $first 58) 255) 245)";
+  const isNotI = `(i32.ne (i32.and $first 255) ${"I".charCodeAt(0)})`;
+  const place = findOne(candidates, `(br_if $convert ${isDigit}) ${isNotI}`);
+  replace([place], `(br_if $convert (i32.or ${isDigit} (i32.eq $first ${"N".charCodeAt(0)}))) ${isNotI}`);
+}
+
+/**
+ * A `defineProperty` trap must not claim to have made a writable property read-only. `js_proxy_define_own_property` throws for every
+ * change of such a property if it is not configurable. The `length` of an array is one, so `push` fails on a proxy with that trap.
+ *
+ * @param {Module} engine
+ */
+export function proxiesDefineWritableProperties(engine) {
+  const WRITABLE = 2;
+  const candidates = engine.functions.filter(({ signature }) => signature === "i32 i64 i32 i64 i64 i64 i32 -> i32");
+  const attributes = "(local.tee $attributes (i32.and $attributes 3))";
+  // The second check covers the first.
+  const first = findOne(candidates, `(br_if $fail (i32.and (i32.eqz (i32.and $flags ${WRITABLE})) (i32.eq ${attributes} ${WRITABLE})))`);
+  replace([first], `(drop ${attributes})`);
+  const second = `(i32.ne (i32.and (i32.load $descriptor) 19) ${WRITABLE})`;
+  replace([findOne([first.func], second, first.names)], `(i32.or ${second} (i32.and $flags ${WRITABLE}))`);
 }

@@ -37,8 +37,39 @@ function makeBuiltIns(): void {
   }
 }
 
+type KeyOf<Key> = (item: unknown, index: number) => Key;
+
+/** The engine's own leave the iterator open after an exception, pass a `this`, and convert a key to a string twice. */
+function replaceGroupBy(): void {
+  const check = (keyOf: unknown): void => {
+    if (typeof keyOf !== "function") throw new TypeError("not a function");
+  };
+  define(Object, {
+    groupBy(items: Iterable<unknown>, keyOf: KeyOf<PropertyKey>) {
+      check(keyOf);
+      const groups: Record<PropertyKey, unknown[]> = Object.create(null);
+      let index = 0;
+      for (const item of items) (groups[keyOf(item, index++)] ??= []).push(item);
+      return groups;
+    },
+  });
+  define(Map, {
+    groupBy(items: Iterable<unknown>, keyOf: KeyOf<unknown>) {
+      check(keyOf);
+      const groups = new Map<unknown, unknown[]>();
+      let index = 0;
+      for (const item of items) {
+        const key = keyOf(item, index++);
+        if (!groups.get(key)?.push(item)) groups.set(key, [item]);
+      }
+      return groups;
+    },
+  });
+}
+
 export function installGlobals(): void {
   makeBuiltIns();
+  replaceGroupBy();
   // The engine's own generator would start from the same seed in each call.
   Math.random = native.randomFloat;
   // The author's line must be in the trace, below the SDK's calls.

@@ -17,8 +17,11 @@ const COMPOUND = lines(`
   try { #block } catch { #block } ¦ try { #block } finally { #block } ¦ try { #block } catch (#new) { #same = t.caught(#same); #block }
   try { #block t.fail(); } catch ({ code: #new = 0 }) { #block } finally { #block } ¦ try { #block t.fail(); } catch {}
   try { t.fail(); } catch (#new) { #same = t.caught(#same); t.keep(() => #same++); #block }
-  t.log((() => { #plain })()); ¦ t.keep(function (#const = t.next(), _ = t.keep(() => #read)) { #plain });
-  t.log(...(function* () { #generator })());
+  t.log((() => { #plain })()); ¦ t.keep(function (#new = t.next(), _ = t.keep(() => #read)) { #plain });
+  t.log(((#new, _ = #same++, $ = t.keep(() => ++#same)) => { #plain })(t.next()));
+  t.log((({ #new = 1 }, _ = t.keep(() => #same++)) => { t.callOne(); t.log(#same++); #plain })({}));
+  t.log(((#new, _ = t.keep(() => #same), $ = #same++) => { var #same; t.log(#same++); #plain })(t.next()));
+  t.log(...(function* (#new = t.next(), _ = t.keep(() => #same++)) { #generator })());
   t.drive((function* () { #generator })()); ¦ for (const #const of (function* () { #generator })()) { #loop }
   t.wait((async () => { #async })()); ¦ t.wait(t.driveAsync((async function* () { #asyncGenerator })()));
   (class Named { static #id = t.next(); static { t.keep(() => Named.#id++); } static last = t.fail(); });
