@@ -21,7 +21,7 @@ pub(super) const ALL: [Cast; 21] = [
     INTEGER_BOUND,
     DECIMAL,
     SHORTEST_DECIMAL,
-    EXACT_DECIMAL,
+    EXACT_FLOAT,
     DIGITS,
     TIME_OF_DAY,
     TIMESTAMP,
@@ -96,14 +96,21 @@ pub(super) const SHORTEST_DECIMAL: Cast = ("decimal", |value| {
     decimal(value, |float| format!("{float:e}"))
 });
 
-/// For a float that stands for a decimal, and must have kept all its digits.
-pub(super) const EXACT_DECIMAL: Cast = ("hostd_exact_decimal", |value| {
-    match value {
-    ValueRef::Real(float) => Decimal::of_float(float).map(|it| it.encode().into()).ok_or_else(|| {
-        format!("{float:e} comes from a subquery, and has too many digits to be exact; there, write CAST(x AS DECIMAL) for an operand")
-    }),
-    _ => ONLY_EXACT.1(value),
-}
+/// The float that is printed with the digits of a decimal or an integer.
+pub(super) const EXACT_FLOAT: Cast = ("hostd_exact_float", |value| {
+    let number = Number::read(value)?;
+    let (exact, float) = (number.decimal()?, number.real());
+    let digits = Decimal::of_float(float).or_else(|| Decimal::parse(&format!("{float:e}")));
+    if digits
+        .and_then(|it| it.aligned(exact, i128::checked_sub))
+        .is_some_and(|it| it.units == 0)
+    {
+        return Ok(float.into());
+    }
+    let exact = exact.cell(0);
+    Err(format!(
+        "{exact} has too many digits for a float; write CAST(x AS DECIMAL) to keep them, or CAST(x AS REAL) to round"
+    ))
 });
 
 /// Gives times of day one form, which sorts as they do. Text without digits is a placeholder, and stays.

@@ -92,7 +92,7 @@ fn convert(value: Value, ty: Ty, name: &str) -> Checked<Value> {
     let is_text = value.ty.is_text() || matches!(value.ty, Ty::Null | Ty::Any);
     match ty {
         Ty::Integer => source_of_number(value)?.convert(casts::INTEGER, ty),
-        Ty::Real => source_of_number(value)?.convert(casts::REAL, ty),
+        Ty::Real => source_of_number(value.nearest())?.convert(casts::REAL, ty),
         Ty::Boolean => source_of_number(value)?.convert(casts::BOOLEAN, ty),
         Ty::Decimal(_) => decimal(value, casts::DECIMAL),
         Ty::Text => Ok(value.to_text()),

@@ -38,6 +38,27 @@ pub(super) fn numbers(left: Value, right: Value) -> Checked<(Value, Value, Ty)> 
     Ok((left, right, ty))
 }
 
+/// The unit of a result of arithmetic.
+fn result_unit(both: &mut [Value; 2], operator: Operator) -> Checked<Unit> {
+    if !matches!(operator, Operator::Multiply | Operator::Divide) {
+        same_unit(both)?;
+        return Ok(both[0].unit.max(both[1].unit));
+    }
+    let [left, right] = &*both;
+    let is_duration = |it: &Value| matches!(it.unit, Unit::Nanoseconds | Unit::Scaled);
+    let (duration, factor) = match (is_duration(left), is_duration(right), operator) {
+        (true, false, _) => (left, right),
+        (false, true, Operator::Multiply) => (right, left),
+        _ => return Ok(Unit::None),
+    };
+    let is_multiple = operator == Operator::Multiply && factor.ty == Ty::Integer;
+    Ok(if is_multiple {
+        duration.unit
+    } else {
+        Unit::Scaled
+    })
+}
+
 /// `+`, `-`, `*`, `/` and `%`.
 pub(super) fn arithmetic(left: Value, operator: Operator, right: Value) -> Checked<Value> {
     let (x, y) = (&left.written, &right.written);
@@ -47,12 +68,8 @@ pub(super) fn arithmetic(left: Value, operator: Operator, right: Value) -> Check
              julianday({y}) for days"
         ));
     }
-    // A factor may change the unit.
-    let (mut unit, mut both) = (Unit::None, [left, right]);
-    if matches!(operator, Operator::Add | Operator::Subtract) {
-        same_unit(&mut both)?;
-        unit = both[0].unit.max(both[1].unit);
-    }
+    let mut both = [left, right];
+    let unit = result_unit(&mut both, operator)?;
     let is_inexact = both.iter().any(Value::is_inexact);
     let [left, right] = both;
     let (mut left, right, mut ty) = numbers(left, right)?;
@@ -74,10 +91,11 @@ pub(super) fn arithmetic(left: Value, operator: Operator, right: Value) -> Check
             if ty == Ty::Real && !(right.ty == Ty::Real && right.constant.is_some()) {
                 left = left.convert(casts::REAL, ty)?;
             }
-            return Ok(Value::new(
-                format!("hostd_divide({}, {}, {})", left.sql, right.sql, ty.scale()),
-                ty,
-            ));
+            let sql = format!("hostd_divide({}, {}, {})", left.sql, right.sql, ty.scale());
+            return Ok(Value {
+                unit,
+                ..Value::new(sql, ty)
+            });
         }
     };
     let function = format!("hostd_{}{name}(", if is_exact { "exact_" } else { "" });
@@ -89,7 +107,7 @@ pub(super) fn arithmetic(left: Value, operator: Operator, right: Value) -> Check
     let sql = format!("{function}{}, {})", earlier.unwrap_or(&left.sql), right.sql);
     Ok(Value {
         unit,
-        is_quotient: operator == Operator::Divide,
+        is_rounded: operator == Operator::Divide,
         ..Value::new(sql, ty)
     })
 }

@@ -218,7 +218,11 @@ impl Call {
             ("round" | "floor" | "ceil" | "ceiling" | "trunc", [_, ..]) => {
                 self.round(convert(arguments, &[Value::number, WHOLE])?)
             }
-            ("mod", [x, y]) if x.ty.max(y.ty) == Ty::Real && !x.is_inexact() && !y.is_inexact() => {
+            ("mod", [x, y])
+                if (x.ty.max(y.ty) == Ty::Real || x.unit == Unit::Nanoseconds)
+                    && !x.is_inexact()
+                    && !y.is_inexact() =>
+            {
                 operators::arithmetic(x.clone(), Operator::Modulus, y.clone())
             }
             ("mod", [x, y]) => operators::numbers(x.clone(), y.clone())
@@ -288,7 +292,7 @@ impl Call {
         };
         let mut result = Value {
             unit: term.unit,
-            is_quotient: self.name == "avg",
+            is_rounded: self.name == "avg",
             ..Value::new(sql, ty)
         };
         if self.name == "avg" && term.ty == Ty::Integer {

@@ -36,6 +36,20 @@ impl Use {
 /// Converts the values to their common type. Returns a value of that type, without SQL.
 pub(super) fn unify(values: &mut [Value], usage: Use) -> Checked<Value> {
     same_unit(values)?;
+    let has = |is_wanted: fn(&Value) -> bool| values.iter().any(is_wanted);
+    let has_float = has(Value::is_inexact);
+    let is_exact = !has_float && !has(Value::may_be_rounded);
+    // As floats, integers next to such a bound would equal it.
+    let has_large_bound = !usage.is_result()
+        && has(|it| it.ty == Ty::Integer)
+        && has(|it| it.ty == Ty::Real && it.constant.is_some() && !is_below(it, EXACT_FLOATS));
+    for value in &mut *values {
+        if has_float {
+            *value = std::mem::take(value).nearest();
+        } else if is_exact && has_large_bound {
+            *value = std::mem::take(value).exactly();
+        }
+    }
     let Some(leader) = values.iter().max_by_key(|it| it.ty).cloned() else {
         return Ok(Value::default());
     };
@@ -45,6 +59,7 @@ pub(super) fn unify(values: &mut [Value], usage: Use) -> Checked<Value> {
     let common = Common {
         ty: common_type(values, &leader, usage),
         has_placeholder: values.iter().any(|it| it.has_placeholder),
+        is_exact,
         keeps_integers: !usage.is_result() && keeps_integers(values),
         has_quoted: values.iter().any(|it| it.ty == Ty::Quoted),
         has_true_or_false: values
@@ -124,6 +139,13 @@ pub(super) fn same_unit(values: &mut [Value]) -> Checked<()> {
                     unit,
                     ..Value::constant(nanos.into(), Ty::Integer)
                 };
+            }
+            (Unit::Scaled, Some(text)) if text != "0" => {
+                return Err(format!(
+                    "{} stands beside a duration that may no longer be in nanoseconds; write a number without quotes, or \
+                     duration('1h') for nanoseconds",
+                    value.written
+                ));
             }
             (Unit::Epoch, Some(text)) if text.parse::<f64>().is_err() => {
                 return value.refuse(
@@ -268,6 +290,8 @@ struct Common {
     has_quoted: bool,
     has_true_or_false: bool,
     has_time_of_day: bool,
+    /// Whether all floats stand for decimals, so that no integer may be rounded.
+    is_exact: bool,
     /// Whether floats take a form that compares with integers, and not the reverse.
     keeps_integers: bool,
     /// The SQL of the first value.
@@ -330,7 +354,15 @@ impl Common {
             (Ty::Integer | Ty::Number, Ty::Real)
                 if !self.keeps_integers && !is_below(&value, EXACT_FLOATS) =>
             {
-                value.convert(casts::REAL, Ty::Real)
+                let is_exact = self.is_exact && self.usage.is_result();
+                value.convert(
+                    if is_exact {
+                        casts::EXACT_FLOAT
+                    } else {
+                        casts::REAL
+                    },
+                    Ty::Real,
+                )
             }
             _ => Ok(value),
         })

@@ -100,6 +100,8 @@ pub(super) enum Unit {
     Period,
     /// Text such as `12:30`.
     TimeOfDay,
+    /// A duration after a division or a fractional factor, which may have changed its unit.
+    Scaled,
     /// Seconds or days, from `unixepoch` or `julianday`.
     Epoch,
     /// A duration.
@@ -120,10 +122,10 @@ pub(super) struct Value {
     pub(super) is_column: bool,
     pub(super) constant: Option<Constant>,
     /// For a float that only literals have made one, such as `1 + rate / 100.0`: the same as a decimal.
-    /// The float itself is the nearest one to that decimal.
+    /// Unless it is rounded, the float has the digits of that decimal, or its SQL fails.
     pub(super) exact: Option<Box<Value>>,
-    /// Whether a division may have rounded it.
-    pub(super) is_quotient: bool,
+    /// Whether a division, or a float out of JSON, may have rounded it.
+    pub(super) is_rounded: bool,
     /// For a value out of JSON: the SQL of its text there, such as `true` or `1.50`, which SQLite's value does not keep.
     pub(super) json_text: Option<String>,
     /// Its type in the schema.
@@ -150,9 +152,9 @@ pub(super) fn with_exact(
 ) -> Checked<Value> {
     let has_exact = operands.iter().any(|it| it.exact.is_some());
     let exact = has_exact.then(|| operands.iter().cloned().map(Value::exactly).collect());
-    let has_quotient = operands.iter().any(|it| it.is_quotient);
-    let mut result = rule(operands)?;
-    result.is_quotient |= has_quotient;
+    let is_rounded = operands.iter().any(Value::may_be_rounded);
+    let mut result = rule(operands.into_iter().map(Value::nearest).collect())?;
+    result.is_rounded |= is_rounded;
     if result.ty == Ty::Real
         && let Some(exact) = exact
     {
@@ -160,6 +162,7 @@ pub(super) fn with_exact(
             .ok()
             .filter(|it| it.ty.is_decimal())
             .map(Box::new);
+        result = result.via_decimal(casts::EXACT_FLOAT);
     }
     Ok(result)
 }
@@ -199,10 +202,25 @@ impl Value {
             let float: f64 = digits
                 .parse()
                 .map_err(|_| format!("{written} is no number"))?;
-            return Ok(Self {
-                exact: exact.map(Box::new),
-                ..Self::constant(float.into(), Ty::Real)
-            });
+            let mut value = Self::constant(float.into(), Ty::Real);
+            let mantissa = digits
+                .split(['e', 'E'])
+                .next()
+                .unwrap_or_default()
+                .replace('.', "");
+            if mantissa.trim_matches(['-', '0']).len() > f64::DIGITS as usize {
+                // A float may not keep so many digits.
+                let decimal = exact.as_ref().ok_or(DECIMAL_OVERFLOW)?;
+                if decimal
+                    .clone()
+                    .convert(casts::EXACT_FLOAT, Ty::Real)
+                    .is_err()
+                {
+                    value.constant = None;
+                }
+            }
+            value.exact = exact.map(Box::new);
+            return Ok(value.via_decimal(casts::EXACT_FLOAT));
         }
         match digits
             .parse()
@@ -255,17 +273,13 @@ impl Value {
 
     /// A column of a subquery, as `sql` reads it outside. Only the float gets there, so its digits give the decimal.
     pub(super) fn read_by(&self, sql: String) -> Self {
-        let (function, _) = if self.is_quotient {
-            casts::SHORTEST_DECIMAL
-        } else {
-            casts::EXACT_DECIMAL
-        };
+        let (function, _) = casts::SHORTEST_DECIMAL;
         Self {
             exact: self
                 .exact
                 .as_ref()
                 .map(|it| it.like(format!("{function}({sql})")).into()),
-            is_quotient: self.is_quotient,
+            is_rounded: self.is_rounded,
             ..self.like(sql)
         }
     }
@@ -273,6 +287,29 @@ impl Value {
     /// Whether it is a float that stands for no decimal.
     pub(super) fn is_inexact(&self) -> bool {
         self.ty == Ty::Real && self.exact.is_none()
+    }
+
+    /// Whether a row may have a rounded float.
+    pub(super) fn may_be_rounded(&self) -> bool {
+        self.is_rounded || matches!(self.ty, Ty::Any | Ty::Digits | Ty::Number)
+    }
+
+    /// Computes a float from the decimal that it stands for, if it has one.
+    fn via_decimal(mut self, (function, _): Cast) -> Self {
+        let is_computed = self.constant.is_none() && !self.is_column;
+        if let Some(exact) = &self.exact
+            && is_computed
+            && !self.is_rounded
+            && !self.has_placeholder
+        {
+            self.sql = format!("{function}({})", exact.sql);
+        }
+        self
+    }
+
+    /// For a use that is not exact anyway: the nearest float to its decimal, however many digits that has.
+    pub(super) fn nearest(self) -> Self {
+        self.via_decimal(casts::REAL)
     }
 
     pub(super) fn in_parentheses(self) -> Self {

@@ -92,7 +92,7 @@ fn literals_with_a_point_are_exact() {
              0.1) => 0,0.44,435.0,0.3,3.0,0.0",
             "SELECT sum(id * 1.1), avg(id * 0.1), total(id * 0.1) FROM t WHERE id < 3 => 3.3,0.1,0.3",
             "SELECT count(*) FROM t WHERE id * 1.1 > 3.3 AND id < 5 => 1",
-            "WITH v(r) AS (VALUES (1.1), (2)) SELECT r * 3, decimal('10.00') * r FROM v => 3.3,11.000 6,20.000",
+            "WITH v(r) AS (VALUES (1.1), (2)) SELECT r * 3, decimal('10.00') * r FROM v => 3.3,11.000 6.0,20.000",
             "SELECT (SELECT 1.1) * 3, CASE WHEN true THEN 1.1 ELSE 1 END * 3, decimal(3) * (SELECT 1 / 4.0) => 3.3,3.3,0.75",
             "WITH r(x) AS (SELECT 0.1 UNION ALL SELECT x + 0.1 FROM r WHERE x < 0.3) SELECT x FROM r => 0.1 0.2 0.3",
             "SELECT CAST(1.1 AS REAL) * 3, x * 3 FROM (SELECT 1.1 x UNION SELECT sqrt(4)) LIMIT 1 => 3.3000000000000003,3.3000000000000003",
@@ -104,6 +104,34 @@ fn literals_with_a_point_are_exact() {
     let query = "SELECT 3 * 1.1 a, 5.5 % 2 b, sum(r) c FROM (SELECT 0.19 r)";
     let printed = print(session(&SHOP, query, false), Style::JsonLines);
     assert_eq!(printed.unwrap().0, "{\"a\":3.3,\"b\":1.5,\"c\":0.19}\n");
+}
+
+#[test]
+fn digits_beyond_a_float_are_kept_or_refused() {
+    assert_answers(
+        &[
+            "SELECT CAST(0.1234567890123456789 AS DECIMAL), 1.0000000000000000001 - 1 > 0 => 0.1234567890123456789,1",
+            "SELECT 9007199254740993 * 1.0 - 9007199254740992, round(12345678 * 1.0825 * 0.975 * 1.19, 2) => 1.0,15505808.91",
+            "SELECT 1000000000000000001 > 1e18, sum(big > 9.2e18), sum(big + 0 = 1.8446744073709552e19) FROM t WHERE id < 5 => 1,4,0",
+            "SELECT round(100.0 * 9007199254740993 / 9e15), CAST(0.1 + 1e-30 AS REAL), x * 2 = 2e20 FROM (SELECT 1e20 x) => 100.0,0.1,1",
+            "SELECT pi() = 3.14159265358979323846, 2 * 3.14159265358979323846 * sqrt(1), sin(3.141592653589793 / 2) => 1,6.283185307179586,1.0",
+            "SELECT '[1.5]' ->> 0 * 1.1 * 2, coalesce(nullif(1.5, 1.5), 'none') => 3.3,none",
+        ],
+        |got, wanted| got == wanted,
+    );
+    assert_answers(
+        &[
+            "SELECT 0.1234567890123456789 => AS DECIMAL",
+            "SELECT 1.0000000000000000001 > 1 => AS DECIMAL",
+            "SELECT id FROM t WHERE n = 9007199254740993.0 => AS DECIMAL",
+            "SELECT 1e14 + 0.001 => AS DECIMAL",
+            "SELECT 9007199254740993 * 1.0 => AS DECIMAL",
+            "SELECT sum(column1) FROM (VALUES (1e14), (0.001)) => AS DECIMAL",
+            "SELECT big FROM t UNION SELECT 1.5 => AS DECIMAL",
+            "SELECT 1.00000000000000000000000000000000000000001 > 1 => 38 digits",
+        ],
+        |got, wanted| got.contains(wanted),
+    );
 }
 
 #[test]
@@ -125,6 +153,9 @@ fn literals_in_quotes_are_read_as_the_other_side() {
             "SELECT x > '1h', x = '2 hours', x - '30m' = '90m', x > '0', coalesce(x, 'none') \
              FROM (SELECT duration('2h') x) => 1,1,1,1,7200000000000",
             "SELECT datetime('2026-01-31', (duration('1500ms') / 1e9) || ' seconds', 'subsec') = '2026-01-31 00:00:01.5' => 1",
+            "SELECT x * 2 > '3h', 2 * x = '4h', x % '90m' = '30m', x / 2 = duration('1h'), x / duration('1h') = '2', x / 1e9 > '0' \
+             FROM (SELECT duration('2h') x) => 1,1,1,1,1,1",
+            "SELECT 1 < 2 IS NULL, 1 IN (1 < 2), 1 BETWEEN 0 AND 2 = (1 < 2), CASE true WHEN 1 < 2 THEN 7 END => 0,1,1,7",
             "SELECT (1 < 2) < 5, 1 < 2 = true, 1 = 1 = true => 1,1,1",
         ],
         |got, wanted| got == wanted,
@@ -147,6 +178,17 @@ fn refusals_say_what_to_write() {
             "SELECT decimal(1) * x FROM (SELECT 9007199254740993 * 1.1 x) => too many digits",
             "SELECT id FROM t WHERE 1 < id < 5 => BETWEEN",
             "SELECT id FROM t WHERE id = n = parent => AND",
+            "SELECT id FROM t WHERE 1 < id = 5 => parentheses",
+            "SELECT id FROM t WHERE 1 = id < 5 => parentheses",
+            "SELECT id FROM t WHERE flag = id IN (1, 2) => parentheses",
+            "SELECT id FROM t WHERE flag = id NOT IN (SELECT 1) => parentheses",
+            "SELECT id FROM t WHERE flag = id BETWEEN 1 AND 2 => parentheses",
+            "SELECT id FROM t WHERE id BETWEEN 1 AND 2 < 3 => parentheses",
+            "SELECT duration('1h') * 2 > '3600' => '1h30m'",
+            "SELECT mod(duration('1h'), 7) > '3600' => '1h30m'",
+            "SELECT duration('1h') / 2 > '3600' => without quotes",
+            "SELECT x > '1h' FROM (SELECT round(1.5 * duration('1h')) x) => duration('1h')",
+            "SELECT datetime(at, (duration('1h') * 2) || ' seconds') FROM t => / 1e9",
             "SELECT at::date FROM t => CAST(x AS DATE)",
             "SELECT EXTRACT(year FROM at) FROM t => strftime",
             "SELECT date_trunc('month', at) FROM t => 'start of month'",

@@ -95,18 +95,36 @@ fn collate(value: Value, name: &str) -> Value {
     }
 }
 
-/// Whether SQLite would compare the truth of one comparison, as in `1 < x < 5`.
-fn is_chain(left: &Expr, operator: Operator, right: &Expr) -> bool {
+/// How an operator compares its operands, if it does.
+fn usage(operator: Operator) -> Option<Use> {
     use Operator as Op;
-    let is_order = |it| {
-        matches!(
-            it,
-            Op::Less | Op::LessEquals | Op::Greater | Op::GreaterEquals
-        )
+    match operator {
+        Op::Equals | Op::NotEquals | Op::Is | Op::IsNot => Some(Use::Equality),
+        Op::Less | Op::LessEquals | Op::Greater | Op::GreaterEquals => Some(Use::Order),
+        _ => None,
+    }
+}
+
+/// Whether SQLite would compare the truth of a comparison without parentheses. PostgreSQL refuses `1 < x = 5`, and reads
+/// `a = b IN (1, 2)` as `a = (b IN (1, 2))`.
+fn is_chain(expr: &Expr) -> bool {
+    let compares = |it: &Expr| match it {
+        Expr::Binary(_, Operator::Is | Operator::IsNot, _) => false,
+        Expr::Binary(_, operator, _) => usage(*operator).is_some(),
+        _ => false,
     };
-    let is_equality = |it| matches!(it, Op::Equals | Op::NotEquals);
-    matches!(left, Expr::Binary(_, first, _) if (is_order(*first) && is_order(operator)) || (is_equality(*first) && is_equality(operator)))
-        && !is_truth(right)
+    match expr {
+        Expr::Binary(lhs, _, rhs) if compares(expr) => {
+            (compares(lhs) && !is_truth(rhs)) || compares(rhs)
+        }
+        Expr::Between { lhs, end: rhs, .. } | Expr::Like { lhs, rhs, .. } => {
+            compares(lhs) || compares(rhs)
+        }
+        Expr::InList { lhs, .. } | Expr::InSelect { lhs, .. } | Expr::InTable { lhs, .. } => {
+            compares(lhs)
+        }
+        _ => false,
+    }
 }
 
 fn is_truth(expr: &Expr) -> bool {
@@ -119,6 +137,12 @@ impl<'q> Checker<'q> {
     }
 
     pub(super) fn expr(&mut self, expr: &'q Expr) -> Checked<Value> {
+        if is_chain(expr) {
+            return Err(format!(
+                "{expr} is a chain of comparisons; write x BETWEEN a AND b, which includes both, join two comparisons with AND, \
+                 or put one in parentheses"
+            ));
+        }
         let mark = self.level().grouping.mark();
         let value = self.by_kind(expr)?;
         if value.sql.len() > SQL_BYTES_MAX {
@@ -294,19 +318,8 @@ impl<'q> Checker<'q> {
     fn binary(&mut self, left: &'q Expr, operator: Operator, right: &'q Expr) -> Checked<Value> {
         use Operator as Op;
         let join = |left: &str, right: &str| format!("{left} {} {right}", tokens(&operator));
-        let usage = match operator {
-            Op::Equals | Op::NotEquals | Op::Is | Op::IsNot => Some(Use::Equality),
-            Op::Less | Op::LessEquals | Op::Greater | Op::GreaterEquals => Some(Use::Order),
-            _ => None,
-        };
-        if is_chain(left, operator, right) {
-            return Err(format!(
-                "{} is a chain of comparisons; write x BETWEEN a AND b, which includes both, or join two comparisons with AND",
-                join(&left.to_string(), &right.to_string())
-            ));
-        }
         let tests_truth = matches!(operator, Op::Is | Op::IsNot) && is_truth(right);
-        if let Some(usage) = usage.filter(|_| !tests_truth) {
+        if let Some(usage) = usage(operator).filter(|_| !tests_truth) {
             return self
                 .compare([left, right], usage)
                 .map(|sides| boolean(join(&sides[0], &sides[1])));

@@ -58,7 +58,7 @@ impl Column {
         let own = &self.value;
         (own.ty == other.ty || (own.ty.is_decimal() && other.ty.is_decimal()))
             && own.has_placeholder == other.has_placeholder
-            && (own.exact.is_some(), own.is_quotient) == (other.exact.is_some(), other.is_quotient)
+            && (own.exact.is_some(), own.is_rounded) == (other.exact.is_some(), other.is_rounded)
             && (own.shape.is_none() || own.shape == other.shape)
     }
 
