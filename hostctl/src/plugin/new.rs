@@ -61,7 +61,8 @@ pub(crate) struct New {
     #[arg(long, value_name = "UNIT", requires = "from", value_parser = ["s", "ms", "us", "ns"])]
     unix_time: Option<String>,
 
-    /// How the import will read one TABLE.COLUMN, as in `hostctl table import`; unix-time, round, null and pointer decide its type
+    /// How the import will read one TABLE.COLUMN, as in `hostctl table import`; unix-time, duration, round, null and pointer decide its
+    /// type
     #[arg(long, value_name = "COLUMN:OPTION=VALUE", requires = "from")]
     read: Vec<ColumnOption>,
 }

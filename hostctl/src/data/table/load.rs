@@ -149,7 +149,7 @@ struct ReadOptions {
     #[arg(long, conflicts_with = "keep_apostrophes")]
     remove_apostrophes: bool,
     /// Give one column (in a database, TABLE.COLUMN) its own decimal, date-order, years-from, timezone, unix-time, null, quoted-null,
-    /// bytes, trim or option for apostrophes. Also round=DECIMALS, and pointer=follow or keep for large objects
+    /// bytes, trim or option for apostrophes. Also round=DECIMALS, duration=UNIT, and pointer=follow or keep for large objects
     #[arg(long, value_name = "COLUMN:OPTION=VALUE")]
     read: Vec<ColumnOption>,
 }

@@ -145,6 +145,7 @@ impl Column {
         match (self.reading.pointer, self.reading.round) {
             (Some(Pointer::Follow), _) => Some(if is_text { Type::Text } else { Type::Bytes }),
             (_, Some(decimals)) => Some(Type::Decimal(decimals)),
+            _ if self.reading.duration.is_some() => Some(Type::Duration),
             _ if !self.reading.has_own("unix-time") => None,
             _ => Some(if self.declared == "date" {
                 Type::Date
@@ -181,7 +182,7 @@ impl Table {
 /// The error for a column whose values cannot have its [`Column::requested_type`].
 pub(super) fn words_refused(place: &str) -> DataError {
     DataError::Usage(format!(
-        "{place} has words, which the import cannot read with round or unix-time; leave the option out, or name a placeholder with \
+        "{place} has words, which the import cannot read with round, duration or unix-time; leave the option out, or name a placeholder with \
          --read '{place}:null=TEXT'"
     ))
 }

@@ -237,7 +237,7 @@ impl Postgres {
         Ok(())
     }
 
-    /// Fails if `round` or `unix-time` is given for a column of words.
+    /// Fails if `round`, `duration` or `unix-time` is given for a column of words.
     async fn check_requested_type(
         &self,
         column: &Column,
@@ -245,7 +245,9 @@ impl Postgres {
         place: &str,
     ) -> Result<(), DataError> {
         let is_word = match column.requested_type() {
-            Some(Type::Decimal(_)) if column.declared != "money" => "v::text ~* '[a-df-z]'",
+            Some(Type::Decimal(_) | Type::Duration) if column.declared != "money" => {
+                "v::text ~* '[a-df-z]'"
+            }
             Some(Type::Date | Type::Timestamp) => "v::text ~* '[a-z]' AND v::text !~ '[0-9]'",
             _ => return Ok(()),
         };

@@ -142,6 +142,43 @@ async fn options_for_single_columns_decide_their_types() {
 }
 
 #[tokio::test]
+async fn uuids_and_durations_of_django_are_announced() {
+    let tables = "CREATE TABLE plan (id char(32) NOT NULL PRIMARY KEY, trial bigint NOT NULL DEFAULT 1000, hash varchar(32) NOT NULL);
+        CREATE TABLE seat (id bigint NOT NULL PRIMARY KEY, plan char(32) NOT NULL REFERENCES plan, up bigint NOT NULL REFERENCES seat);
+        INSERT INTO plan VALUES (hex(zeroblob(16)), 1500000, hex(zeroblob(16)))";
+    assert!(!design(tables).await.1.contains("Django"));
+    let sql = format!("{tables}; CREATE TABLE django_migrations (id integer PRIMARY KEY)");
+    let (tables, gaps) = design(&sql).await;
+    let types = [0, 1, 2].map(|at| &tables[1]["row"]["record"][at]["type"]);
+    assert_eq!(json!(types), json!(["uuid", "i64", "text"]));
+    let ends: Vec<_> = gaps
+        .lines()
+        .filter_map(|it| it.rsplit(' ').next())
+        .collect();
+    assert_eq!(ends, ["plan.trial", "seat.plan"], "{gaps}");
+    assert!(gaps.contains("duration=us"), "{gaps}");
+
+    let (database, _writer, _directory) = open(&sql).await;
+    let reading = Options {
+        per_column: vec!["plan.trial:duration=us".parse().unwrap()],
+        ..Options::default()
+    };
+    let design = database.design(&reading, &Silent).await.unwrap();
+    let trial = &design.schema.row_fields(&design.schema.tables[1])[1];
+    assert_eq!(
+        (json!(trial.ty), &trial.default),
+        (json!("duration"), &None)
+    );
+    assert!(
+        !design
+            .gaps
+            .lines(Loss::Other)
+            .concat()
+            .contains("duration=us")
+    );
+}
+
+#[tokio::test]
 async fn options_that_the_import_would_refuse_are_refused() {
     let (database, _writer, _directory) = open(
         "CREATE TABLE t (id INTEGER PRIMARY KEY, email TEXT, price TEXT); INSERT INTO t VALUES (1, 'a@x', '4.995'), (2, NULL, 'none')",

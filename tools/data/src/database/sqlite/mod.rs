@@ -190,6 +190,9 @@ impl Sqlite {
     }
 
     pub(super) fn choose_types(&self, table: &mut Table, gaps: &mut Gaps) -> Result<(), DataError> {
+        if self.has_table("django_migrations")? {
+            read_as_django(table, gaps);
+        }
         let mut seen: Vec<_> = table.columns.iter().map(Seen::new).collect();
         let mut query = self
             .0
@@ -206,19 +209,13 @@ impl Sqlite {
             }
         }
         for (column, seen) in table.columns.iter_mut().zip(seen) {
+            let place = format!("{}.{}", table.name, column.name);
             if seen.has_word && column.requested_type().is_some() {
-                return Err(super::catalog::words_refused(&format!(
-                    "{}.{}",
-                    table.name, column.name
-                )));
+                return Err(super::catalog::words_refused(&place));
             }
             let (ty, difference) = seen.choose(column);
             if let Some(difference) = difference {
-                gaps.add(
-                    Loss::Other,
-                    difference,
-                    format!("{}.{}", table.name, column.name),
-                );
+                gaps.add(Loss::Other, difference, &place);
             }
             // A primary key can have NULL in SQLite.
             column.is_optional &= seen.has_null || !table.key.contains(&column.name);
@@ -226,11 +223,7 @@ impl Sqlite {
             if let (Type::Decimal(scale), true, None) = (&ty, seen.has_noise, column.reading.round)
             {
                 let difference = "calculations with floats have left errors such as 20.189999999999998, so the import needs round=N";
-                gaps.add(
-                    Loss::Other,
-                    difference,
-                    format!("{}.{}", table.name, column.name),
-                );
+                gaps.add(Loss::Other, difference, place);
                 column.needed_option = Some(format!("round={scale}"));
             }
             column.ty = ty;
@@ -251,14 +244,13 @@ impl Sqlite {
         Ok(())
     }
 
+    fn has_table(&self, name: &str) -> Result<bool, DataError> {
+        let found = self.all::<(bool,)>("SELECT 1 FROM sqlite_schema WHERE name = ?", [name])?;
+        Ok(!found.is_empty())
+    }
+
     pub(super) fn last_id(&self, table: &Table) -> Result<Option<i64>, DataError> {
-        if self
-            .all::<(bool,)>(
-                "SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'",
-                [],
-            )?
-            .is_empty()
-        {
+        if !self.has_table("sqlite_sequence")? {
             return Ok(None);
         }
         let ids = self.all(
@@ -289,6 +281,33 @@ impl Sqlite {
             format!("SELECT {} FROM {}", values.join(", "), table.path),
         );
         Box::new(move |rows| read_query(&connection, &query, rows))
+    }
+}
+
+/// Django declares only its UUIDs as `char(32)`. Its durations are `bigint`, as large integers are, so only the user can tell these apart.
+fn read_as_django(table: &mut Table, gaps: &mut Gaps) {
+    for column in &mut table.columns {
+        let mut ids = table
+            .references
+            .iter()
+            .flat_map(|it| &it.columns)
+            .chain(&table.key);
+        let difference = match (&*column.declared, column.digits) {
+            _ if column.requested_type().is_some() => continue,
+            ("char", Some((32, 0))) => {
+                column.declared = "uuid".into();
+                "Django's char(32) is read as a UUID, which is printed with hyphens"
+            }
+            ("bigint", _) if ids.all(|it| *it != column.name) => {
+                "Django's bigint stays an integer; for a DurationField, which counts microseconds, add --read TABLE.COLUMN:duration=us"
+            }
+            _ => continue,
+        };
+        gaps.add(
+            Loss::Other,
+            difference,
+            format!("{}.{}", table.name, column.name),
+        );
     }
 }
 

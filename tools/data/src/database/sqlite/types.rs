@@ -1,7 +1,7 @@
 //! Chooses the type of a column. SQLite stores any value in any column, so the declared type counts only if the values agree.
 
 use hostd_schema::calendar::spreadsheet::{self, Part};
-use hostd_schema::{Type, decimal};
+use hostd_schema::{Type, decimal, uuid};
 use rusqlite::types::ValueRef;
 
 use crate::database::catalog::{Column, SCALE_OF_VALUES};
@@ -84,7 +84,9 @@ impl Seen {
         if let Text(text) = value {
             let mut letters = text.iter().filter(|it| it.is_ascii_alphabetic());
             self.has_word |= match declared {
-                Type::Decimal(_) => letters.any(|it| !it.eq_ignore_ascii_case(&b'e')),
+                Type::Decimal(_) | Type::Duration => {
+                    letters.any(|it| !it.eq_ignore_ascii_case(&b'e'))
+                }
                 Type::Date | Type::Timestamp => {
                     letters.next().is_some() && !text.iter().any(u8::is_ascii_digit)
                 }
@@ -99,10 +101,8 @@ impl Seen {
             (Type::Text, _) => value.as_str().is_ok(),
             (Type::Uuid, Blob(bytes)) => bytes.len() == 16,
             (Type::Uuid, Text(text)) => {
-                text.split(|it| *it == b'-')
-                    .map(<[u8]>::len)
-                    .eq([8, 4, 4, 4, 12])
-                    && text.iter().all(|it| *it == b'-' || it.is_ascii_hexdigit())
+                (text.len() == 32 && text.iter().all(u8::is_ascii_hexdigit))
+                    || value.as_str().ok().and_then(uuid::parse).is_some()
             }
             (Type::Decimal(_), Real(number)) if !number.is_finite() => false,
             (Type::Decimal(_), Real(number))

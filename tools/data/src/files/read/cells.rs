@@ -168,6 +168,7 @@ impl<'a> Cells<'a> {
     pub(super) fn needs_digits(&self, column: &Column) -> bool {
         match column.ty {
             Type::Decimal(_) => true,
+            Type::Duration => self.options[column.number].duration.is_some(),
             Type::Date | Type::Timestamp | Type::Time => {
                 self.options[column.number].unix_time.is_some()
             }
@@ -175,7 +176,7 @@ impl<'a> Cells<'a> {
         }
     }
 
-    /// Reads a number as a decimal or as a Unix time.
+    /// Reads a number as a decimal, a duration or a Unix time.
     pub(super) fn digits(
         &mut self,
         column: &Column,
@@ -193,6 +194,13 @@ impl<'a> Cells<'a> {
                 let whole = decimal::DIGITS_MAX - scale;
                 format!("must have at most {whole} digits before the point and {scale} after it; an import rounds nothing unasked")
             });
+        }
+        if let Some(unit) = options.duration {
+            let nanos =
+                numbers::units(number, unit.ilog10() as u8).and_then(|it| it.try_into().ok());
+            return Ok(Cell::Duration(
+                nanos.ok_or("is no duration of 0 to 584 years in whole nanoseconds")?,
+            ));
         }
         let unit = options.unix_time.ok_or(
             "is a number; for a time since 1970, name its unit with --unix-time s, ms, us or ns",

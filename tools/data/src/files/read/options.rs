@@ -53,6 +53,8 @@ pub struct Options {
     pub timezone: Option<Zone>,
     /// Nanoseconds in the unit of numbers that stand for times since 1970.
     pub unix_time: Option<i128>,
+    /// Nanoseconds in the unit of a column's numbers that stand for durations.
+    pub duration: Option<i128>,
     /// Whether the rows lack their primary key, and get ids.
     pub new_ids: bool,
     /// Texts that stand for an absent value, unless they are in quotes.

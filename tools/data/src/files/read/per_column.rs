@@ -8,7 +8,7 @@ use hostd_schema::{Type, decimal};
 use super::options::{self, ColumnOption, Options, Pointer};
 use super::{DateOrder, Decimal, QuotedNull, Spelling};
 
-const NAMES: [&str; 13] = [
+const NAMES: [&str; 14] = [
     "decimal",
     "date-order",
     "years-from",
@@ -21,6 +21,7 @@ const NAMES: [&str; 13] = [
     "keep-apostrophes",
     "remove-apostrophes",
     "round",
+    "duration",
     "pointer",
 ];
 
@@ -94,6 +95,7 @@ impl ColumnOption {
             }
             ("timezone", Some(value)) => all.timezone = Some(options::zone(value)?),
             ("unix-time", Some(value)) => all.unix_time = Some(options::time_unit(value)?),
+            ("duration", Some(value)) => all.duration = Some(options::time_unit(value)?),
             ("null", Some(value)) => all.null.push(value.into()),
             ("quoted-null", Some(value)) => {
                 all.quoted_null = Some(one_of(
@@ -135,6 +137,7 @@ impl ColumnOption {
                 "a date or a timestamp",
             ),
             ("round", _) => (matches!(ty, Type::Decimal(_)), "a decimal"),
+            ("duration", _) => (*ty == Type::Duration, "a duration"),
             ("bytes", _) => (matches!(ty, Type::Bytes | Type::FixedBytes(_)), "bytes"),
             ("pointer", _) => (false, "read from a running PostgreSQL"),
             _ => return Ok(()),

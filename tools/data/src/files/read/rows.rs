@@ -272,7 +272,7 @@ impl<'a> Rows<'a> {
         !self.unused_lines.remove(&line)
     }
 
-    /// Whether a number for this field is a decimal, or can only be a Unix time.
+    /// Whether a number for this field is a decimal, has a given unit, or can only be a Unix time.
     pub(crate) fn takes_number(&self, field: usize) -> bool {
         let column = &self.columns[field];
         self.cells.needs_digits(column) || matches!(column.ty, Type::Timestamp | Type::Date)

@@ -245,6 +245,14 @@ fn option_for_one_column_replaces_that_for_all() {
     ] {
         table.assert_reads(file, options, field, &json!([value]));
     }
+    for format in [csv as Format, jsonl, sqlite] {
+        table.assert_reads(
+            &format("nap", "90000000"),
+            "--read nap:duration=us",
+            "nap",
+            &json!(["1m30s"]),
+        );
+    }
     let zones = "--timezone UTC --read at:timezone=+01:00";
     table.assert_reads(
         &csv("at", "2025-01-31 13:00"),
