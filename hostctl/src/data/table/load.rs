@@ -116,7 +116,7 @@ struct ReadOptions {
     #[arg(long, value_name = "MARK", value_parser = decimal_marks())]
     decimal: Option<Decimal>,
     /// The order in dates such as 01/02/2025 [default: as the column's dates show]
-    #[arg(long, value_name = "ORDER", value_parser = date_orders())]
+    #[arg(long, value_name = "ORDER", value_parser = Choice::of(options::DATE_ORDERS))]
     date_order: Option<DateOrder>,
     /// Years with two digits are among the hundred that begin with this one
     #[arg(long, value_name = "YEAR")]
@@ -134,10 +134,10 @@ struct ReadOptions {
     #[arg(long, value_name = "TEXT")]
     null: Vec<String>,
     /// What "" means, and the text of --null in quotes [default: as the file's absent values show]
-    #[arg(long, value_name = "MEANING", value_parser = meanings())]
+    #[arg(long, value_name = "MEANING", value_parser = Choice::of(options::QUOTED_NULLS))]
     quoted_null: Option<QuotedNull>,
     /// How bytes are written [default: as the column's values show]
-    #[arg(long, value_name = "FORM", value_parser = spellings())]
+    #[arg(long, value_name = "FORM", value_parser = Choice::of(options::SPELLINGS))]
     bytes: Option<Spelling>,
     /// Remove spaces around text that has no quotes
     #[arg(long)]
@@ -190,26 +190,6 @@ fn decimal_marks() -> Choice<Decimal> {
     Choice::of([
         (PossibleValue::new("point").alias("."), Decimal::Point),
         (PossibleValue::new("comma").alias(","), Decimal::Comma),
-    ])
-}
-
-fn date_orders() -> Choice<DateOrder> {
-    Choice::of([
-        ("dmy", DateOrder::Dmy),
-        ("mdy", DateOrder::Mdy),
-        ("ymd", DateOrder::Ymd),
-    ])
-}
-
-fn meanings() -> Choice<QuotedNull> {
-    Choice::of([("text", QuotedNull::Text), ("absent", QuotedNull::Absent)])
-}
-
-fn spellings() -> Choice<Spelling> {
-    Choice::of([
-        ("base64", Spelling::Base64),
-        ("hex", Spelling::Hex),
-        ("text", Spelling::Text),
     ])
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use fallible_iterator::FallibleIterator as _;
 use hostd_schema::Type;
+use rusqlite::vtab::dequote;
 use sqlite3_parser::ast::{
     Cmd, ColumnConstraint, CreateTableBody, Expr, Literal, Operator, Stmt, UnaryOperator,
 };
@@ -87,7 +88,7 @@ pub(super) fn collated_columns(sql: &str) -> Option<BTreeSet<String>> {
             .iter()
             .any(|it| is_collation(&it.constraint))
     });
-    Some(collated.map(|it| unquoted(&it.col_name.0)).collect())
+    Some(collated.map(|it| dequote(&it.col_name.0).into()).collect())
 }
 
 fn parse(sql: &str) -> Option<Stmt> {
@@ -131,14 +132,6 @@ fn with_casts_as_collations(mut rest: &str) -> String {
     out
 }
 
-fn unquoted(name: &str) -> String {
-    match name.chars().next() {
-        Some('[') => name[1..name.len() - 1].into(),
-        Some('"' | '`' | '\'') => name[1..name.len() - 1].replace(&name[..1].repeat(2), &name[..1]),
-        _ => name.into(),
-    }
-}
-
 fn bare(expression: &Expr) -> &Expr {
     match expression {
         Expr::Parenthesized(items) if items.len() == 1 => bare(&items[0]),
@@ -151,7 +144,7 @@ fn cast(expression: &Expr) -> Option<(&Expr, String)> {
     let Expr::Collate(operand, name) = bare(expression) else {
         return None;
     };
-    Some((operand, unquoted(name).strip_prefix(CAST)?.into()))
+    Some((operand, dequote(name).strip_prefix(CAST)?.into()))
 }
 
 /// The column that an expression names. PostgreSQL casts `varchar` to `text`, and a domain to its type.
@@ -161,7 +154,7 @@ fn column<'a>(table: &'a Table, expression: &Expr) -> Option<&'a Column> {
         return column(table, operand)
             .filter(|it| !it.is_array && (ty == it.declared || ty == "text" && is_text(it)));
     }
-    let name = unquoted(match bare(expression) {
+    let name = dequote(match bare(expression) {
         Expr::Id(name) => &name.0,
         Expr::Name(name) | Expr::Qualified(_, name) => &name.0,
         _ => return None,
@@ -185,7 +178,7 @@ fn without_case<'a>(table: &'a Table, expression: &Expr) -> Option<&'a Column> {
     else {
         return None;
     };
-    match (&*unquoted(&name.0).to_ascii_lowercase(), &arguments[..]) {
+    match (&*dequote(&name.0).to_ascii_lowercase(), &arguments[..]) {
         // Ranges have these functions too.
         ("lower" | "upper", [only]) => {
             column(table, only).filter(|it| it.ty == Type::Text && !it.declared.ends_with("range"))

@@ -92,9 +92,6 @@ pub(super) fn register(connection: &Connection) -> Result<()> {
             .apply(Operation::Divide(places(call, 2)?), number(call, 1)?)?
             .value()
     })?;
-    add(connection, "hostd_negate", 1, |call| {
-        number(call, 0)?.negated()?.value()
-    })?;
     add(connection, "hostd_fit", 3, |call| {
         casts::fit(number(call, 0)?, places(call, 1)?, places(call, 2)?)
     })?;
@@ -142,18 +139,10 @@ pub(super) fn register(connection: &Connection) -> Result<()> {
 fn register_for_users(connection: &Connection) -> Result<()> {
     // SQLite's own functions change only ASCII.
     add(connection, "upper", 1, |call| {
-        Ok(text(call, 0)?
-            .chars()
-            .map(|it| in_case(it, it.to_uppercase()))
-            .collect::<String>()
-            .into())
+        in_case(call, char::to_uppercase)
     })?;
     add(connection, "lower", 1, |call| {
-        Ok(text(call, 0)?
-            .chars()
-            .map(|it| in_case(it, it.to_lowercase()))
-            .collect::<String>()
-            .into())
+        in_case(call, char::to_lowercase)
     })?;
     add(connection, "duration", 1, |call| {
         let nanos = hostd_schema::parse_duration(text(call, 0)?)
@@ -180,10 +169,19 @@ fn register_for_users(connection: &Connection) -> Result<()> {
 }
 
 /// A letter stays as it is if the other case needs several, as for `ß`.
-fn in_case(letter: char, mut changed: impl ExactSizeIterator<Item = char>) -> char {
-    if changed.len() == 1 {
-        changed.next().unwrap_or(letter)
-    } else {
-        letter
-    }
+fn in_case<I: ExactSizeIterator<Item = char>>(
+    call: &Context<'_>,
+    change: fn(char) -> I,
+) -> Checked<Value> {
+    let letter = |it| {
+        Some(change(it))
+            .filter(|all| all.len() == 1)
+            .and_then(|mut all| all.next())
+            .unwrap_or(it)
+    };
+    Ok(text(call, 0)?
+        .chars()
+        .map(letter)
+        .collect::<String>()
+        .into())
 }

@@ -86,7 +86,7 @@ pub fn list(
                 Cell::Text(&column.name),
                 Cell::Text(&match column.ty {
                     Type::Decimal(scale) => format!("decimal(28,{scale})"),
-                    _ => values::Kind::of(column).name().into(),
+                    _ => values::Kind::of(&column.ty).name().into(),
                 }),
                 Cell::Bool(column.is_optional),
                 Cell::Bool(column.is_secret),

@@ -63,7 +63,7 @@ impl Table {
             source: Arc::clone(source),
             name: format!("{}.{}", source.plugin, source.name),
             names: distinct(columns.iter().map(|it| &*it.name)),
-            kinds: columns.iter().map(Kind::of).collect(),
+            kinds: columns.iter().map(|it| Kind::of(&it.ty)).collect(),
             columns,
         }
     }

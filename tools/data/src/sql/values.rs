@@ -6,7 +6,6 @@
 //! Decimals and ordered enums are blobs whose bytes sort as the values do, so SQLite compares, groups and joins them without help. A
 //! collation would not do: SQLite loses that of a column in each function, and passes an explicit one on to unrelated results.
 
-use std::cell::RefCell;
 use std::cmp::Ordering;
 
 use hostd_schema::{Cell, Column, Type};
@@ -63,20 +62,22 @@ const DECLARED: [(Kind, &str); 12] = [
 ];
 
 impl Kind {
-    pub(super) fn of(column: &Column) -> Self {
-        match column.ty {
-            _ if column.is_json() => Self::Json,
+    /// The type is no option and no reference.
+    pub(super) fn of(ty: &Type) -> Self {
+        match ty {
             Type::Bool => Self::Boolean,
             Type::Duration => Self::Duration,
             Type::F32 | Type::F64 => Self::Real,
             Type::Decimal(_) => Self::Decimal,
             Type::Uuid => Self::Uuid,
-            _ if column.ty.is_ordered_enum() => Self::Ranked,
+            Type::Enum(variants) if variants.iter().any(|it| it.ty.is_some()) => Self::Json,
+            _ if ty.is_ordered_enum() => Self::Ranked,
             Type::Text | Type::Enum(_) => Self::Text,
             Type::Bytes | Type::FixedBytes(_) => Self::Blob,
             Type::Time | Type::Timestamp => Self::Timestamp,
             Type::Date => Self::Date,
-            _ => Self::Integer,
+            _ if ty.integers().is_some() => Self::Integer,
+            _ => Self::Json,
         }
     }
 
@@ -233,22 +234,6 @@ pub(super) fn compare_instants(one: &[u8], other: &[u8]) -> Ordering {
 
 /// The form that timestamps have in rows, if this is a time in another.
 fn sortable(text: &[u8]) -> Option<[u8; 30]> {
-    type Converted = (Vec<u8>, Option<[u8; 30]>);
-    thread_local! {
-        /// A condition compares each row with the same one or two literals.
-        static RECENT: RefCell<[Converted; 2]> = RefCell::default();
-    }
-    if is_sortable(text) {
-        return None;
-    }
-    RECENT.with_borrow_mut(|recent| {
-        if recent[0].0 != text {
-            recent.swap(0, 1);
-        }
-        if recent[0].0 != text {
-            let instant = str::from_utf8(text).ok().and_then(Cell::parse_instant);
-            recent[0] = (text.into(), instant.map(Cell::sortable_instant));
-        }
-        recent[0].1
-    })
+    let text = str::from_utf8(text).ok().filter(|_| !is_sortable(text))?;
+    Cell::parse_instant(text).map(Cell::sortable_instant)
 }

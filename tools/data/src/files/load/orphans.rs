@@ -5,10 +5,9 @@ use std::io;
 use std::sync::Arc;
 
 use hostd_client::write::{MISSING_REFERENCE, rejection};
-use hostd_protocol::rows::read::{KeyRange, Scan};
 use hostd_schema::Layouts;
 
-use super::parents::{parent_key, primary_key, rows};
+use super::parents::{parent_key, primary_key, remove_stored, rows};
 use super::spool::Spool;
 use crate::DataError;
 use crate::source::{Source, SourceTable};
@@ -61,17 +60,7 @@ pub(super) async fn check(
                 primary_key(parent.layout(), row).map(|key| drop(wanted.remove(&key)))
             })?;
         } else {
-            let mut stored = source.read(Scan {
-                ranges: wanted.keys().map(|key| KeyRange::prefix(key)).collect(),
-                fields: Some(Vec::new()),
-                with_keys: true,
-                ..parent.scan()
-            });
-            while let Some(batch) = stored.next().await? {
-                for row in batch.rows() {
-                    wanted.remove(row.key);
-                }
-            }
+            remove_stored(source, &parent, &mut wanted).await?;
         }
         let name = |table: &SourceTable, key: &[u8]| {
             format!("{}/{}", table.name, table.layout().key_text(key))

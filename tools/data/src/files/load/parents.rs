@@ -34,17 +34,7 @@ pub(super) async fn check(
         for (number, batch) in upload.spool.batches(from).enumerate() {
             let mut wanted = parents(table, link, &batch?)?;
             wanted.retain(|key, _| in_file(key).is_none_or(|it| *it > number));
-            let mut stored = source.read(Scan {
-                ranges: wanted.keys().map(|key| KeyRange::prefix(key)).collect(),
-                fields: Some(Vec::new()),
-                with_keys: true,
-                ..parent.scan()
-            });
-            while let Some(found) = stored.next().await? {
-                for row in found.rows() {
-                    wanted.remove(row.key);
-                }
-            }
+            remove_stored(source, &parent, &mut wanted).await?;
             for (key, line) in wanted {
                 let why = in_file(&key).map_or("does not exist", |_| "comes in a later batch");
                 findings.problem(line, || {
@@ -64,6 +54,26 @@ pub(super) async fn check(
         }
     }
     Ok(advice.map(String::from))
+}
+
+/// Removes the primary keys of the rows that the table has.
+pub(super) async fn remove_stored<T>(
+    source: &Source,
+    table: &SourceTable,
+    keys: &mut BTreeMap<Vec<u8>, T>,
+) -> Result<(), DataError> {
+    let mut stored = source.read(Scan {
+        ranges: keys.keys().map(|key| KeyRange::prefix(key)).collect(),
+        fields: Some(Vec::new()),
+        with_keys: true,
+        ..table.scan()
+    });
+    while let Some(found) = stored.next().await? {
+        for row in found.rows() {
+            keys.remove(row.key);
+        }
+    }
+    Ok(())
 }
 
 /// Each row of a batch, between its line and the fields that it omits.

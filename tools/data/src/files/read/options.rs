@@ -8,6 +8,24 @@ use super::notation::{DateOrder, Decimal, QuotedNull};
 use super::record::Dialect;
 use super::zone::Zone;
 
+/// The values of `date-order`.
+pub const DATE_ORDERS: [(&str, DateOrder); 3] = [
+    ("dmy", DateOrder::Dmy),
+    ("mdy", DateOrder::Mdy),
+    ("ymd", DateOrder::Ymd),
+];
+
+/// The values of `quoted-null`.
+pub const QUOTED_NULLS: [(&str, QuotedNull); 2] =
+    [("text", QuotedNull::Text), ("absent", QuotedNull::Absent)];
+
+/// The values of `bytes`.
+pub const SPELLINGS: [(&str, Spelling); 3] = [
+    ("base64", Spelling::Base64),
+    ("hex", Spelling::Hex),
+    ("text", Spelling::Text),
+];
+
 /// What becomes of a value that points to content elsewhere in PostgreSQL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pointer {

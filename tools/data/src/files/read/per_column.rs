@@ -5,8 +5,8 @@ use std::str::FromStr;
 
 use hostd_schema::{Type, decimal};
 
-use super::options::{self, ColumnOption, Options, Pointer};
-use super::{DateOrder, Decimal, QuotedNull, Spelling};
+use super::Decimal;
+use super::options::{self, ColumnOption, DATE_ORDERS, Options, Pointer, QUOTED_NULLS, SPELLINGS};
 
 const NAMES: [&str; 14] = [
     "decimal",
@@ -24,6 +24,9 @@ const NAMES: [&str; 14] = [
     "duration",
     "pointer",
 ];
+
+const DECIMALS: [(&str, Decimal); 2] = [("point", Decimal::Point), ("comma", Decimal::Comma)];
+const POINTERS: [(&str, Pointer); 2] = [("follow", Pointer::Follow), ("keep", Pointer::Keep)];
 
 impl FromStr for ColumnOption {
     type Err = String;
@@ -74,22 +77,8 @@ impl ColumnOption {
                 (all.keep_apostrophes, all.remove_apostrophes) = (false, true);
             }
             (name, None) => return Err(format!("expected {name}=VALUE")),
-            ("decimal", Some(value)) => {
-                all.decimal = Some(one_of(
-                    value,
-                    &[("point", Decimal::Point), ("comma", Decimal::Comma)],
-                )?);
-            }
-            ("date-order", Some(value)) => {
-                all.date_order = Some(one_of(
-                    value,
-                    &[
-                        ("dmy", DateOrder::Dmy),
-                        ("mdy", DateOrder::Mdy),
-                        ("ymd", DateOrder::Ymd),
-                    ],
-                )?);
-            }
+            ("decimal", Some(value)) => all.decimal = Some(one_of(value, &DECIMALS)?),
+            ("date-order", Some(value)) => all.date_order = Some(one_of(value, &DATE_ORDERS)?),
             ("years-from", Some(value)) => {
                 all.years_from = Some(value.parse().map_err(|_| "expected a year")?);
             }
@@ -97,32 +86,13 @@ impl ColumnOption {
             ("unix-time", Some(value)) => all.unix_time = Some(options::time_unit(value)?),
             ("duration", Some(value)) => all.duration = Some(options::time_unit(value)?),
             ("null", Some(value)) => all.null.push(value.into()),
-            ("quoted-null", Some(value)) => {
-                all.quoted_null = Some(one_of(
-                    value,
-                    &[("text", QuotedNull::Text), ("absent", QuotedNull::Absent)],
-                )?);
-            }
-            ("bytes", Some(value)) => {
-                all.bytes = Some(one_of(
-                    value,
-                    &[
-                        ("base64", Spelling::Base64),
-                        ("hex", Spelling::Hex),
-                        ("text", Spelling::Text),
-                    ],
-                )?);
-            }
+            ("quoted-null", Some(value)) => all.quoted_null = Some(one_of(value, &QUOTED_NULLS)?),
+            ("bytes", Some(value)) => all.bytes = Some(one_of(value, &SPELLINGS)?),
             ("round", Some(value)) => {
                 let decimals = value.parse().ok().filter(|it| *it <= decimal::DIGITS_MAX);
                 all.round = Some(decimals.ok_or("expected a number of decimals from 0 to 28")?);
             }
-            ("pointer", Some(value)) => {
-                all.pointer = Some(one_of(
-                    value,
-                    &[("follow", Pointer::Follow), ("keep", Pointer::Keep)],
-                )?);
-            }
+            ("pointer", Some(value)) => all.pointer = Some(one_of(value, &POINTERS)?),
             (name, Some(_)) => return Err(format!("{name} takes no value")),
         }
         Ok(())

@@ -7,6 +7,7 @@ use hostd_schema::Type;
 use rusqlite::types::Value as Constant;
 
 use crate::source::SourceTable;
+use crate::sql::values::Kind;
 
 /// A type of a table's schema. It is no option and no reference.
 #[derive(Clone)]
@@ -34,22 +35,7 @@ impl Shape {
     }
 
     pub(super) fn is_json(&self) -> bool {
-        match &*self.ty {
-            Type::Enum(variants) => variants.iter().any(|it| it.ty.is_some()),
-            Type::Bool
-            | Type::F32
-            | Type::F64
-            | Type::Text
-            | Type::Bytes
-            | Type::FixedBytes(_)
-            | Type::Uuid
-            | Type::Decimal(_)
-            | Type::Time
-            | Type::Timestamp
-            | Type::Date
-            | Type::Duration => false,
-            ty => ty.integers().is_none(),
-        }
+        Kind::of(&self.ty) == Kind::Json
     }
 
     /// The names of an enum's variants, one on each line.

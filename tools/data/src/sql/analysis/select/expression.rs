@@ -7,8 +7,8 @@ use sqlite3_parser::ast::{
     Literal, Operator, Over, Select, SortedColumn, UnaryOperator, Window,
 };
 
-use super::from::{column_name, plain, read_as};
-use super::{Checker, clause, direction, tokens};
+use super::from::{Column, column_name, plain, read_as};
+use super::{Checker, Rows, clause, direction, tokens};
 use crate::sql::analysis::signatures::{self, Call};
 use crate::sql::analysis::unify::{Use, unify, warning};
 use crate::sql::analysis::value::{Ty, Unit, Value, list, with_exact};
@@ -27,6 +27,15 @@ struct Row {
 }
 
 impl Row {
+    /// The columns that `SELECT *` gives.
+    fn of(columns: Vec<Column>, from: String) -> Self {
+        let shown = columns.into_iter().filter(|it| !it.is_hidden);
+        Self {
+            values: shown.map(|it| it.value).collect(),
+            from: Some(from),
+        }
+    }
+
     fn sql(&self) -> String {
         match (&self.from, &self.values[..]) {
             (Some(from), values) => format!("(SELECT {} FROM {from})", list(values)),
@@ -207,20 +216,7 @@ impl<'q> Checker<'q> {
             } => {
                 let (left, arguments) = (self.row(lhs, &[])?, self.all(args.iter().flatten())?);
                 let (from, columns) = self.table(rhs, arguments, None)?;
-                let values = columns
-                    .into_iter()
-                    .filter(|it| !it.is_hidden)
-                    .map(|it| it.value)
-                    .collect();
-                self.is_in(
-                    left,
-                    *not,
-                    Row {
-                        values,
-                        from: Some(from),
-                    },
-                    None,
-                )
+                self.is_in(left, *not, Row::of(columns, from), None)
             }
             Expr::Like {
                 lhs,
@@ -310,7 +306,7 @@ impl<'q> Checker<'q> {
             UnaryOperator::Negative => with_exact(vec![value], |mut all| {
                 all.remove(0)
                     .number()
-                    .map(|it| it.like(format!("hostd_negate({})", it.sql)))
+                    .map(|it| it.like(format!("hostd_multiply({}, -1)", it.sql)))
             }),
         }
     }
@@ -387,27 +383,20 @@ impl<'q> Checker<'q> {
         }
     }
 
+    fn row_of(&mut self, rows: &Rows) -> Row {
+        let own = self.new_alias("subquery");
+        let from = format!("({}) AS {own}", rows.sql);
+        Row::of(read_as(rows.columns.clone(), &own), from)
+    }
+
     /// A subquery that stands for one row. SQLite would take the first of several.
     fn single_row(&mut self, select: &'q Select, expr: &Expr, decimals: &[bool]) -> Checked<Row> {
-        let (rows, own) = (
-            self.select(select, None, decimals)?,
-            self.new_alias("subquery"),
-        );
-        let only = |value: Value| {
-            let sql = format!("hostd_only_row({})", value.sql);
-            Value {
-                written: expr.to_string(),
-                ..value.read_by(sql)
-            }
-        };
-        let values = read_as(rows.columns, &own)
-            .into_iter()
-            .map(|it| only(it.value))
-            .collect();
-        let mut row = Row {
-            values,
-            from: Some(format!("({}) AS {own}", rows.sql)),
-        };
+        let rows = self.select(select, None, decimals)?;
+        let mut row = self.row_of(&rows);
+        for value in &mut row.values {
+            *value = value.read_by(format!("hostd_only_row({})", value.sql));
+            value.written = expr.to_string();
+        }
         if row.values.len() == 1 {
             row.values[0] = row.values[0].read_by(if rows.is_single {
                 format!("({})", rows.sql)
@@ -469,23 +458,9 @@ impl<'q> Checker<'q> {
         select: &'q Select,
     ) -> Checked<Value> {
         let left = self.row(left, &[])?;
-        let (rows, own) = (
-            self.select(select, None, &left.decimals())?,
-            self.new_alias("subquery"),
-        );
-        let values = read_as(rows.columns, &own)
-            .into_iter()
-            .map(|it| it.value)
-            .collect();
-        self.is_in(
-            left,
-            is_negated,
-            Row {
-                values,
-                from: Some(format!("({}) AS {own}", rows.sql)),
-            },
-            Some(&rows.sql),
-        )
+        let rows = self.select(select, None, &left.decimals())?;
+        let right = self.row_of(&rows);
+        self.is_in(left, is_negated, right, Some(&rows.sql))
     }
 
     /// `select` is the subquery that `right` reads. It stays as it is unless a column needs a conversion, and so keeps its collations.
