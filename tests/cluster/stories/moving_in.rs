@@ -109,6 +109,45 @@ fn a_database_comes_out_as_it_went_in() {
     });
 }
 
+#[test]
+fn import_is_refused_if_count_gives_another_number_of_rows() {
+    story_with(&["zoo"], 1, |cluster| {
+        let (file, hostctl) = (cluster.directory().join("old.sqlite"), cluster.hostctl());
+        let change = |sql| rusqlite::Connection::open(&file)?.execute_batch(sql);
+        // `count(*)` reads the index. That lacks a row, and no longer says that it is partial.
+        change(
+            "PRAGMA synchronous = OFF; CREATE TABLE visits (day date, at datetime, booked datetime, stay bigint, earlier text);
+             INSERT INTO visits SELECT column1, '2026-01-31 12:00Z', '2026-01-31 12:00Z', column2, '[]'
+                 FROM (VALUES ('2026-01-30', 0), ('2026-01-31', 1500000));
+             CREATE INDEX stays ON visits (stay) WHERE stay > 0;
+             PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = replace(sql, ' WHERE stay > 0', '')",
+        )?;
+        let path = file.display().to_string();
+        let import = [
+            "table",
+            "import",
+            "zoo",
+            &path,
+            "--read=visits.stay:duration=us",
+        ];
+        let said = hostctl.run(import)?;
+        ensure!(
+            said.code != Some(0)
+                && said
+                    .stderr
+                    .contains("visits: 2 rows were read, but count(*) gives 1"),
+            "{said:?}"
+        );
+        // Without `--replace`, this import also shows that the first has written nothing.
+        change("REINDEX")?;
+        hostctl.ok(import)?;
+        let rows =
+            hostctl.json(&["sql", "SELECT count(*) n, max(stay) stay FROM visits"])?["rows"].take();
+        ensure!(rows == json!([{"n": 2, "stay": 1_500_000_000}]), "{rows}");
+        Ok(())
+    });
+}
+
 /// Everything that a client of a pooler could leave in its session.
 const SESSION: &str = "SELECT pg_backend_pid(),
     (SELECT string_agg(name, ' ') FROM pg_settings WHERE source = 'session' AND name <> 'application_name'),

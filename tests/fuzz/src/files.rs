@@ -1,5 +1,4 @@
-//! The reader and writer of files of `hostd-data`, under the name that their source expects. Depending on the crate would
-//! compile SQLite and a client of PostgreSQL for the fuzzer.
+//! The reader and writer of files of `hostd-data`, under the name that their source expects. The crate keeps them private.
 #![allow(dead_code, unreachable_pub, unused_imports)]
 
 #[path = "../../../tools/data/src/files/csv.rs"]

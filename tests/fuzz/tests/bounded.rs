@@ -78,6 +78,7 @@ tests! {
     route
     socket
     import
+    sql
     glob
     snapshot
     archive

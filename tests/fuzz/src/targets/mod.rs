@@ -21,6 +21,7 @@ mod script;
 mod snapshot;
 mod sniff;
 mod socket;
+mod sql;
 mod token;
 mod upload;
 mod values;
@@ -67,6 +68,7 @@ pub const TARGETS: &[Target] = &[
     route::TARGET,
     socket::TARGET,
     import::TARGET,
+    sql::TARGET,
     glob::TARGET,
     snapshot::TARGET,
     archive::TARGET,
