@@ -182,8 +182,8 @@ impl Table {
 /// The error for a column whose values cannot have its [`Column::requested_type`].
 pub(super) fn words_refused(place: &str) -> DataError {
     DataError::Usage(format!(
-        "{place} has words, which the import cannot read with round, duration or unix-time; leave the option out, or name a placeholder with \
-         --read '{place}:null=TEXT'"
+        "{place} has words, which the import cannot read with round, duration or unix-time; leave the option out, or name a placeholder \
+         with --read '{place}:null=TEXT'"
     ))
 }
 
