@@ -1,17 +1,22 @@
 //! Lists the archive, which shows what others have uploaded, and what has vanished.
 
-use std::{collections::BTreeSet, io};
+use std::{collections::BTreeSet, io, time::Duration};
 
 use bytes::Bytes;
 use hostd_archive::{Missing, Name, Timeline};
+use tokio::time::Instant;
 
 use super::uploader::{Known, Uploader};
 
 impl Uploader<'_> {
     /// Replaces what is known of the archive. The `damaged` objects count as missing.
-    pub(super) async fn list(&self, damaged: &BTreeSet<Name>) -> io::Result<()> {
+    ///
+    /// Returns how long the store took. The comparison with the log does not count, because it can wait for an election.
+    pub(super) async fn list(&self, damaged: &BTreeSet<Name>) -> io::Result<Duration> {
         self.known.lock().meanwhile = Some(Vec::new());
+        let begun = Instant::now();
         let mut timeline = self.archive.list(|| {}).await?;
+        let took = begun.elapsed();
         self.check_history(&timeline).await?;
         if let Some(start) = self.lost_start(&timeline) {
             // A member that is down cannot record its period again.
@@ -39,7 +44,7 @@ impl Uploader<'_> {
             (known.timeline, known.is_listed) = (timeline, true);
         }
         self.publish();
-        Ok(())
+        Ok(took)
     }
 
     /// Where the archive began, if its marker is gone. Without the marker, an emptied archive looks like a new one.

@@ -26,11 +26,8 @@ impl Uploader<'_> {
         let mut retention = Retention::default();
         loop {
             let begun = Instant::now();
-            if self
-                .archiving
-                .note("list the archive", self.list(&damaged).await)
-                .is_none()
-            {
+            let listed = self.list(&damaged).await;
+            let Some(took) = self.archiving.note("list the archive", listed) else {
                 let is_forked = self.known.lock().is_forked;
                 sleep(if is_forked {
                     RETRY + begun.elapsed()
@@ -39,8 +36,8 @@ impl Uploader<'_> {
                 })
                 .await;
                 continue;
-            }
-            let due = begun + (begun.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
+            };
+            let due = begun + (took * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
             self.update_retention(&mut retention).await;
             let pruned = self.prune(&retention, &mut damaged).await;
             let pruned = self.archiving.note("prune the archive", pruned);
@@ -49,6 +46,7 @@ impl Uploader<'_> {
             while Instant::now() < due {
                 sleep(RETRY).await;
                 if pruned.is_some_and(|has_deleted| has_deleted || self.is_start_due(&retention))
+                    || self.is_update_due(&retention)
                     || std::mem::take(&mut self.archiving.state.lock().is_listing_due)
                 {
                     break;

@@ -30,6 +30,10 @@ pub(super) struct Retention {
     pub(super) keep: Duration,
     /// Since when each recorded period is no longer asked for.
     outdated: BTreeMap<(NodeId, u64), Instant>,
+    /// The members that were asked for their periods.
+    members: Vec<NodeId>,
+    /// When the next of the outdated periods stops counting.
+    grace_end: Option<Instant>,
 }
 
 /// Follows the cluster's clock. Every node does, so that a failover loses no uptime.
@@ -58,8 +62,15 @@ impl Uploader<'_> {
         self.timeline(|timeline| timeline.next_start(uptime, retention.keep))
     }
 
+    /// Whether the members have changed or a grace period has ended. The next regular listing may be an hour away.
+    pub(super) fn is_update_due(&self, retention: &Retention) -> bool {
+        retention.grace_end.is_some_and(|end| end <= Instant::now())
+            || !self.archiver.cluster.nodes().keys().eq(&retention.members)
+    }
+
     /// Takes the longest period that a member names, or has recorded before it fell silent.
     pub(super) async fn update_retention(&self, retention: &mut Retention) {
+        retention.members = self.archiver.cluster.nodes().into_keys().collect();
         let mut reports = self.archiver.ask_backups(RETRY).await;
         reports.insert(self.archiver.cluster.id(), self.archiver.backup_report());
         let (members, location) = (
@@ -95,7 +106,7 @@ impl Uploader<'_> {
             .fold(self.archiving.settings.keep, Duration::max);
         let grace = GRACE.min(keep);
 
-        retention.keep = keep;
+        (retention.keep, retention.grace_end) = (keep, None);
         retention.outdated.retain(|it, _| outdated.contains(it));
         for (node, ms) in outdated {
             let recorded = Duration::from_millis(ms);
@@ -109,7 +120,9 @@ impl Uploader<'_> {
                 Instant::now()
             });
             if since.elapsed() < grace {
+                let end = *since + grace;
                 retention.keep = retention.keep.max(recorded);
+                retention.grace_end = Some(retention.grace_end.map_or(end, |it| it.min(end)));
             } else {
                 drop(self.archive.delete(&[Name::Retention(node, ms)]).await);
             }
