@@ -142,7 +142,10 @@ impl Machine {
         let recorded: Vec<_> = recorded.map(|it| (*it, changes(it, &writes))).collect();
         let overwritten = self.overwritten((write, &places), &writes, checked.counts)?;
         let committed = match (checked.refused.pop(), write.purpose) {
-            (None, _) => self.commit_rows(moment, &plugins, writes)?,
+            (None, _) => match self.check_journal(write, overwritten.as_deref()) {
+                Ok(()) => self.commit_rows(moment, &plugins, writes)?,
+                refused => refused,
+            },
             (Some((number, refusal)), Purpose::Import(step)) => {
                 Err(at_row(step.from + number, refusal))
             }

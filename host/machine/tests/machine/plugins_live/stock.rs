@@ -76,6 +76,32 @@ fn truncate(cluster: &mut Cluster) -> Revision {
     run(cluster, swap(staged))
 }
 
+/// Imports the item 1.
+fn import(cluster: &mut Cluster) -> Outcome {
+    let view = cluster.rig.machine.views().latest();
+    let schema = view.schema_named("stock").unwrap();
+    let table = schema.table("items").unwrap();
+    let mut part = Part {
+        plugin: "stock".into(),
+        table: table.name.clone(),
+        row_type: schema.row_type(table),
+        ..Part::default()
+    };
+    let row = schema.encode_json(&table.row, &json!({"id": 1, "shelf": 1}), Dates::default());
+    part.rows.put(&row.unwrap(), Expect::Any);
+    let step = Step {
+        total: 1,
+        ..Step::default()
+    };
+    let write = Box::new(Write {
+        purpose: Purpose::Import(step),
+        once: None,
+        parts: vec![part],
+    });
+    let principal = "admin".into();
+    cluster.one(Command::Rows { principal, write })
+}
+
 fn kept(cluster: &Cluster) -> Vec<Kept> {
     cluster.rig.machine.views().latest().kept_rows()
 }
@@ -239,30 +265,34 @@ fn the_journal_of_an_import_outlasts_a_clearing() {
         let mut cluster = cluster_of("stock", version);
         // A database with a replaced table is cleared at once, as a large one is.
         truncate(&mut cluster);
-        let view = cluster.rig.machine.views().latest();
-        let schema = view.schema_named("stock").unwrap();
-        let table = schema.table("items").unwrap();
-        let mut part = Part {
-            plugin: "stock".into(),
-            table: table.name.clone(),
-            row_type: schema.row_type(table),
-            ..Part::default()
-        };
-        let row = schema.encode_json(&table.row, &json!({"id": 1, "shelf": 1}), Dates::default());
-        part.rows.put(&row.unwrap(), Expect::Any);
-        let step = Step {
-            total: 1,
-            ..Step::default()
-        };
-        let write = Box::new(Write {
-            purpose: Purpose::Import(step),
-            once: None,
-            parts: vec![part],
-        });
-        let principal = "admin".into();
-        cluster.one(Command::Rows { principal, write }).unwrap();
+        import(&mut cluster).unwrap();
         cluster.call("clear").unwrap();
         kept(&cluster).len()
     });
     assert_eq!(journals, [0, 1]);
+}
+
+#[test]
+fn no_kept_change_is_dropped_for_a_new_one() {
+    let [mut old, mut new] = old_and_new();
+    let [dropped, oldest] = [&mut old, &mut new].map(|cluster| {
+        let ids: Vec<_> = (0..256).map(|_| truncate(cluster)).collect();
+        ids[0]
+    });
+    import(&mut old).unwrap();
+    assert!(kept(&old).iter().all(|it| it.id != dropped));
+
+    refused(new.one(bulk(begin(), new.time)), "hostctl table discard");
+    refused(import(&mut new), "hostctl table discard");
+    assert_eq!((items(&new), kept(&new).len()), (0, 256));
+    let newest = kept(&new).iter().map(|it| it.id).max().unwrap();
+    run(&mut new, Action::Discard(newest));
+    // The second staging replaces the first, and a revert replaces its swap.
+    run(&mut new, begin());
+    let staged = run(&mut new, begin());
+    let (id, later) = (oldest, LaterWrites::Displace);
+    run(&mut new, Action::Revert { id, later });
+    assert_eq!(items(&new), 2);
+    run(&mut new, Action::Discard(staged));
+    import(&mut new).unwrap();
 }

@@ -85,6 +85,18 @@ impl Machine {
         Ok(Some(rows))
     }
 
+    /// Refuses the first batch of an import if no further journal can be kept. `rows` are those that it overwrites.
+    pub(crate) fn check_journal(
+        &self,
+        write: &Write,
+        rows: Option<&[Overwritten]>,
+    ) -> Result<(), Rejection> {
+        match (write.purpose, rows) {
+            (Purpose::Import(step), Some(_)) if step.from == 0 => self.check_entry_count(|_| false),
+            _ => Ok(()),
+        }
+    }
+
     /// Adds a committed batch to the journal of its import. A journal has all batches so far, or does not exist.
     #[hostd_planted::site("journal-misses-batch")]
     pub(crate) fn keep_overwritten(

@@ -7,8 +7,9 @@ mod swap;
 
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::VERSION_PROTECTED_ROWS;
 use hostd_protocol::rows::bulk::{Action, BulkChange, KEPT_HOURS, Kind, Phase, Stepped};
-use hostd_protocol::rows::write::Step;
+use hostd_protocol::rows::write::{Step, rejection};
 use hostd_protocol::text::shortened;
 use hostd_protocol::{Once, Outcome, Rejection, RejectionCode, Revision, TimeNs, database};
 use hostd_schema::Layout;
@@ -182,7 +183,21 @@ impl Machine {
         Arc::make_mut(&mut self.state.kept).insert(entry);
     }
 
-    /// An entry without tables. If there are too many, the oldest goes: imports first, but those being reverted last.
+    /// Refuses a new entry if there are too many besides those that it `replaces`. Each is promised for [`KEPT_HOURS`].
+    fn check_entry_count(&self, replaces: impl Fn(&Entry) -> bool) -> Result<(), Rejection> {
+        let others = self.state.kept.entries.values().filter(|it| !replaces(it));
+        if self.cluster_version() < VERSION_PROTECTED_ROWS || others.count() < ENTRIES_MAX {
+            return Ok(());
+        }
+        let message = format!(
+            "the cluster already keeps the rows of {ENTRIES_MAX} changes, each for {KEPT_HOURS} hours, and can keep no more; \
+             `hostctl table kept` lists them, and `hostctl table discard PLUGIN ID` deletes one that is not needed"
+        );
+        Err(rejection("kept_rows", message))
+    }
+
+    /// An entry without tables. If there are too many before [`VERSION_PROTECTED_ROWS`], the oldest goes: imports first, but
+    /// those being reverted last.
     fn new_entry(
         &mut self,
         moment: &Moment<'_>,
@@ -194,7 +209,9 @@ impl Machine {
         let rank =
             |it: &&Arc<Entry>| (it.journal.passed > 0, it.kind != Kind::Imported, it.expires);
         let oldest = entries.values().min_by_key(rank);
-        if let Some(oldest) = oldest.filter(|_| entries.len() >= ENTRIES_MAX).cloned() {
+        let evicts =
+            entries.len() >= ENTRIES_MAX && self.cluster_version() < VERSION_PROTECTED_ROWS;
+        if let Some(oldest) = oldest.filter(|_| evicts).cloned() {
             self.discard_entry(moment, &oldest)?;
         }
         let database = database::split(plugin).1.unwrap_or(0) as usize;

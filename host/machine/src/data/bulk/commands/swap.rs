@@ -49,10 +49,12 @@ impl Machine {
         }
         self.refuse_during_upgrade(installed)?;
         let mut entry = self.new_entry(moment, (installed, plugin), Kind::Staged, import)?;
-        while let Some(earlier) = self.state.kept.find(|it| {
+        let is_earlier = |it: &Entry| {
             (it.kind, it.origin) == (Kind::Staged, entry.origin)
                 && it.tables.iter().any(|table| names.contains(&table.name))
-        }) {
+        };
+        self.check_entry_count(is_earlier)?;
+        while let Some(earlier) = self.state.kept.find(is_earlier) {
             self.discard_entry(moment, &earlier)?;
         }
         for (staged, place) in tables.iter().zip(places) {
