@@ -22,7 +22,7 @@ use tokio::time::{Instant, Sleep, sleep};
 use tracing::debug;
 
 use super::forwarded;
-use super::half_close::{HiddenEnd, Owed};
+use super::half_close::{HiddenEnd, Owed, ReadAhead};
 use super::leftover::Received;
 use super::request::{Connection, HEADER_LIST_BYTES_MAX, HEADERS_MAX, HalfClose, Upgrade};
 use super::router::Router;
@@ -94,9 +94,9 @@ impl Frontend {
                 && let Ok(parts) = auto::upgrade::downcast::<Wrapped>(upgraded)
             {
                 // Without the time limits of HTTP.
-                let stream = parts.io.into_inner().stream;
+                let Paced { stream, ahead, .. } = parts.io.into_inner();
                 // A copy, because these few bytes would keep the whole buffer of HTTP.
-                let begun = Bytes::copy_from_slice(&parts.read_buf);
+                let begun = Bytes::from([&parts.read_buf[..], &ahead.bytes].concat());
                 drop(parts.read_buf);
                 serve(stream, begun).await;
             }
@@ -181,7 +181,8 @@ struct Paced<T> {
     stream: T,
     permit: Arc<ConnectionPermit>,
     half_close: Arc<HalfClose>,
-    /// Set when the client has closed its side.
+    ahead: ReadAhead,
+    /// Set when hyper has read all that the client sent before it closed its side.
     end: Option<HiddenEnd>,
     idle_timeout: Duration,
     /// Not empty while the socket accepts no bytes, be it the end of an answer or frames of HTTP/2 itself.
@@ -199,6 +200,7 @@ impl<T> Paced<T> {
             stream,
             permit: Arc::clone(permit),
             half_close: Arc::clone(&connection.half_close),
+            ahead: ReadAhead::default(),
             end: None,
             idle_timeout: limits.idle_timeout,
             untaken: Backlog::new(permit),
@@ -242,12 +244,12 @@ impl<T: AsyncRead + Unpin> AsyncRead for Paced<T> {
             return end.poll(context, &this.half_close, is_full).map(Ok);
         }
         let space = into.remaining();
-        let read = Pin::new(&mut self.stream)
-            .poll_read(context, into)
-            .map(plain_end);
+        let read = this.ahead.poll_read(&mut this.stream, context, into);
+        let read = read.map(plain_end);
         if matches!(read, Poll::Ready(Ok(()))) && space > 0 && into.remaining() == space {
             self.end = Some(HiddenEnd::default());
             self.half_close.closed.cancel();
+            self.half_close.drained.cancel();
             return self.poll_read(context, into);
         }
         if read.is_ready() {
@@ -272,7 +274,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for Paced<T> {
     }
 }
 
-impl<T: AsyncWrite + Unpin> AsyncWrite for Paced<T> {
+impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Paced<T> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -289,6 +291,10 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Paced<T> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // hyper flushes whenever its task is woken, also with nothing to write.
+        let this = &mut *self;
+        this.ahead
+            .watch(&mut this.stream, context, &this.half_close);
         let flushed = Pin::new(&mut self.stream).poll_flush(context);
         self.paced(context, flushed)
     }

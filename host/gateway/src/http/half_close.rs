@@ -4,17 +4,23 @@
 //! from hyper while answers are owed. TCP does not tell whether the client still reads, so nothing that waits for an unlimited
 //! time is owed: an event stream ends, and so does a blocking command.
 
+use std::io;
+use std::mem::MaybeUninit;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 
-use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
-use hyper::body::{Body as HttpBody, Frame, SizeHint};
+use http_body_util::BodyExt as _;
+use hyper::body::Body as HttpBody;
+use tokio::io::{AsyncRead, ReadBuf};
 
 use super::request::{Endless, HalfClose};
+
+/// The most bytes that are read ahead. The end of the stream is not noticed behind more.
+const AHEAD_BYTES_MAX: usize = 16 << 10;
 
 /// Counts an answer as owed until it is dropped.
 pub(super) struct Owed(Arc<HalfClose>);
@@ -26,11 +32,18 @@ impl Owed {
     }
 
     /// The answer stays owed until hyper has taken all of it, unless it has no end.
-    pub(super) fn until_sent(self, response: Response) -> Response<OwedBody> {
+    pub(super) fn until_sent(
+        self,
+        response: Response,
+    ) -> Response<impl HttpBody<Data = Bytes, Error = axum::Error>> {
         let has_end = response.extensions().get::<Endless>().is_none();
-        response.map(|body| OwedBody {
-            body,
-            _owed: has_end.then_some(self),
+        let owed = has_end.then_some(self);
+        response.map(|body| {
+            body.map_err(move |error| {
+                // The body owns this closure, and so drops `owed` when hyper drops the body.
+                let _ = &owed;
+                error
+            })
         })
     }
 }
@@ -43,29 +56,54 @@ impl Drop for Owed {
     }
 }
 
-/// The body of an answer that is [`Owed`].
-pub(super) struct OwedBody {
-    body: Body,
-    _owed: Option<Owed>,
+/// Bytes that were read in hyper's place. While hyper holds a pipelined request it reads nothing, and so would not find the end
+/// of the stream behind it. A blocking command would then take an element for a client that is gone.
+#[derive(Default)]
+pub(super) struct ReadAhead {
+    pub(super) bytes: Vec<u8>,
+    /// hyper's last read is pending, so it notices the end itself.
+    is_awaited: bool,
 }
 
-impl HttpBody for OwedBody {
-    type Data = Bytes;
-    type Error = axum::Error;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
+impl ReadAhead {
+    /// Reads for hyper, beginning with the bytes that were read ahead.
+    pub(super) fn poll_read(
+        &mut self,
+        stream: &mut (impl AsyncRead + Unpin),
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        Pin::new(&mut self.body).poll_frame(context)
+        into: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.bytes.is_empty() {
+            let read = Pin::new(stream).poll_read(context, into);
+            self.is_awaited = read.is_pending();
+            return read;
+        }
+        let rest = self.bytes.split_off(self.bytes.len().min(into.remaining()));
+        into.put_slice(&std::mem::replace(&mut self.bytes, rest));
+        Poll::Ready(Ok(()))
     }
 
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+    /// Looks for the end of the stream, if a request runs and hyper does not read. hyper reads that end again later.
+    pub(super) fn watch(
+        &mut self,
+        stream: &mut (impl AsyncRead + Unpin),
+        context: &mut Context<'_>,
+        connection: &HalfClose,
+    ) {
+        if self.is_awaited || connection.owed.load(Ordering::SeqCst) == 0 {
+            return;
+        }
+        while self.bytes.len() < AHEAD_BYTES_MAX && !connection.closed.is_cancelled() {
+            let mut space = [MaybeUninit::uninit(); AHEAD_BYTES_MAX];
+            let mut read = ReadBuf::uninit(&mut space[self.bytes.len()..]);
+            match Pin::new(&mut *stream).poll_read(context, &mut read) {
+                Poll::Pending => return,
+                Poll::Ready(Ok(())) if !read.filled().is_empty() => {
+                    self.bytes.extend_from_slice(read.filled());
+                }
+                Poll::Ready(_) => connection.closed.cancel(),
+            }
+        }
     }
 }
 

@@ -67,7 +67,7 @@ impl HttpBody for Received {
             if is_closed {
                 return Poll::Ready(Some(Err("the client has closed the connection".into())));
             }
-            let closed = || Box::pin(this.half_close.closed.clone().cancelled_owned());
+            let closed = || Box::pin(this.half_close.drained.clone().cancelled_owned());
             ready!(this.closed.get_or_insert_with(closed).poll_unpin(context));
             // The last bytes may have arrived since the body was polled.
             is_closed = true;

@@ -50,6 +50,8 @@ pub(super) struct Connection {
 pub(super) struct HalfClose {
     /// Cancelled when the client has closed its side.
     pub(super) closed: CancellationToken,
+    /// Cancelled when hyper has also read all bytes before that end.
+    pub(super) drained: CancellationToken,
     /// The number of answers that the client must still get.
     pub(super) owed: AtomicUsize,
     /// Woken when that number falls to zero.

@@ -515,6 +515,31 @@ async fn a_client_that_closes_its_side_stops_waiting_but_gets_what_it_has_taken(
 }
 
 #[tokio::test]
+async fn a_client_that_has_pipelined_requests_and_closes_its_side_takes_nothing() {
+    paused_clock::start();
+    let world = World::new().await;
+    let pop = "POST /v1/call/kv/blpop?arg=jobs&arg=0 HTTP/1.1\r\nHost: localhost\r\n";
+    let mut client = world.client(&format!("{pop}\r\n{pop}")).await;
+    world.lists.attempts(1).await;
+    // Its body must still arrive in full, although the node has seen the end of the stream by then.
+    let chunks = "1\r\nx\r\n1\r\ny\r\n0\r\n";
+    let push = format!(
+        "POST /v1/call/kv/push?arg=other HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n{chunks}"
+    );
+    client.send(&push).await;
+    client.0.get_mut().shutdown().await.unwrap();
+    // The clock is paused, so this ends only when the node has read all that it wants to.
+    tokio::time::sleep(SLOW).await;
+    world.push("jobs a").await;
+    let mut answers = String::new();
+    let read = client.0.read_to_string(&mut answers);
+    let ended = tokio::time::timeout(Duration::from_secs(2), read).await;
+    assert_eq!(world.lengths(), ["jobs 1", "other 1"], "{answers}");
+    ended.unwrap().unwrap();
+    assert_eq!(answers.matches("has closed its side").count(), 2);
+}
+
+#[tokio::test]
 async fn a_blocked_call_over_http_ends_with_its_token() {
     paused_clock::start();
     let world = World::new().await;
