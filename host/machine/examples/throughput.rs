@@ -8,13 +8,13 @@
 //!
 //! `{}` in an argument becomes a number below KEYS. The first command runs once with each number, then the last one with
 //! random numbers, BATCH commands in an entry. Checkpoints are made as a node makes them, on another thread and on disk.
-//! The digest at the end is the same for every build that applies alike.
+//! The digest at the end is the same for every build that applies alike. `CLUSTER_VERSION=14` measures the code that wasmtime meters.
 #![allow(missing_docs)]
 
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use hostd_machine::{Applied, Engine, Fault, Flushed, Input, Machine, Plugin, Position};
 use hostd_protocol::{Batch, Command, Entry, Limits};
@@ -105,7 +105,17 @@ fn main() -> ExitCode {
         .expect("a component");
     let disk = tempfile::tempfile().expect("a file");
     let backend = redb::backends::FileBackend::new(disk).expect("a new file");
-    let engine = Arc::new(Engine::new().expect("an engine"));
+    let version =
+        std::env::var("CLUSTER_VERSION").map_or(u32::MAX, |it| it.parse().expect("a number"));
+    let engine = Engine::new().expect("an engine");
+    let engine = Arc::new(engine.up_to_cluster_version(version));
+    let identity = engine.honours().last().expect("a version").clone();
+    let begun = Instant::now();
+    let plugin = engine.compile(&component).expect("a plugin");
+    let metered = begun.elapsed();
+    plugin.prepare(identity.rules).expect("no fault");
+    let older = begun.elapsed().saturating_sub(metered);
+    println!("compiled in {metered:.2?}, and for an older cluster version in {older:.2?}");
     let mut bench = Bench {
         machine: Machine::open(engine, backend).expect("an empty state opens"),
         index: 0,
@@ -116,7 +126,7 @@ fn main() -> ExitCode {
     drop(past.expect("no fault"));
     let found = Command::Bootstrap {
         cluster: "c".into(),
-        engine: Engine::identity(),
+        engine: identity,
         limits: Limits::default(),
     };
     let install = Command::Install {

@@ -54,7 +54,10 @@ pub(super) const ROTATING: &[Check] = &[
     check(&stories::NODE, "host/files host/hostd/src hostctl/src"),
     check(&planted("planted-2"), PLANTED),
     check(&steps::MANUAL, "docs tests/conformance/tests/pages*"),
-    check(&steps::FUZZ, "host/protocol/src host/schema/src tests/fuzz"),
+    check(
+        &steps::FUZZ,
+        "host/protocol/src host/schema/src tests/fuzz tools/data/src/sql",
+    ),
     check(
         &stories::ACCESS,
         "host/gateway/src/auth* host/gateway/src/login* host/jwt host/machine/src/access host/pki",

@@ -64,7 +64,7 @@ impl Directory for Callees {
         }
         Ok(Callee {
             name: &installed.name,
-            blueprint: installed.blueprint(),
+            blueprint: installed.blueprint(caller.cluster_version),
             limits: &installed.limits,
             usage: &target.usage,
             databases: &installed.databases,

@@ -306,7 +306,7 @@ impl Machine {
         let blueprint = Blueprint {
             plugin: code.plugin,
             space: code.databases[0].space,
-            ..installed.blueprint()
+            ..installed.blueprint(cluster_version)
         };
         let mut instance =
             match blueprint.for_log(&self.engine, self.purpose(), &mut self.instances)? {

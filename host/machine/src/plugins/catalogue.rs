@@ -161,8 +161,9 @@ impl Installed {
     }
 
     /// How its instances are made, and where they are kept.
-    pub(crate) fn blueprint(&self) -> Blueprint<'_> {
+    pub(crate) fn blueprint(&self, cluster_version: u32) -> Blueprint<'_> {
         Blueprint {
+            cluster_version,
             plugin: &self.plugin,
             limits: &self.limits,
             space: self.databases[0].space,

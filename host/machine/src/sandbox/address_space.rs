@@ -1,15 +1,14 @@
 //! How many instances fit into the address space of this process.
 //!
 //! Compiled code has no bounds checks: each instance has 4 GiB of addresses and a guard behind them, so that an access out
-//! of bounds hits a page that is not mapped. Code with bounds checks would need far fewer addresses, but it has other stack
-//! frames, and would overflow its stack at another depth than the code of the other nodes. So a node with few addresses
-//! runs the same code in fewer instances.
+//! of bounds hits a page that is not mapped. Code with bounds checks would need far fewer addresses, but is slower, and its memory can move.
+//! So a node with few addresses runs the same code in fewer instances.
 
 use rustix::process::{Resource, getrlimit};
 
 use crate::Fault;
 
-/// Addresses for each instance. It takes 4 GiB and 35 MiB. The rest is for the process, whose heap grows with its plugins.
+/// Addresses for each instance. It takes 4 GiB and 35 MiB, and 208 MiB for its stack. The rest is for the process's heap.
 const INSTANCE_BYTES: u64 = (4 << 30) + (256 << 20);
 
 /// Addresses for everything else: heap, stacks and code.

@@ -14,6 +14,7 @@ use wasmtime::Config;
 use wasmtime::component::Component;
 
 use super::incremental::{self, FunctionCache};
+use super::meter::Metered;
 
 /// How many files are kept, and their total size. The least recently used are removed. There is room for all plugins
 /// that a cluster can have, and for the versions that their state is being migrated to.
@@ -28,6 +29,42 @@ const LARGE_BYTES: usize = 4 << 20;
 
 /// Smaller components compile quickly, and have no language runtime that is worth a file of functions.
 const INCREMENTAL_BYTES_MIN: usize = 1 << 20;
+
+/// What is compiled.
+#[derive(Clone, Copy)]
+pub(super) enum Source<'a> {
+    Metered(&'a Metered),
+    /// A component as it is.
+    Plain(&'a [u8]),
+}
+
+impl<'a> Source<'a> {
+    /// Compiles it, or reads it from the cache.
+    pub(super) fn compile(
+        self,
+        engine: &wasmtime::Engine,
+        cache: Option<&CodeCache>,
+    ) -> wasmtime::Result<Component> {
+        match cache {
+            Some(cache) => cache.component(engine, self),
+            None => load(engine, &self.precompile(engine)?),
+        }
+    }
+
+    fn binary(self) -> &'a [u8] {
+        match self {
+            Self::Metered(metered) => metered.binary(),
+            Self::Plain(binary) => binary,
+        }
+    }
+
+    fn precompile(self, engine: &wasmtime::Engine) -> wasmtime::Result<Vec<u8>> {
+        match self {
+            Self::Metered(metered) => metered.precompile(engine),
+            Self::Plain(binary) => engine.precompile_component(binary),
+        }
+    }
+}
 
 /// The directory.
 pub(super) struct CodeCache {
@@ -53,11 +90,12 @@ impl CodeCache {
     }
 
     /// The compiled component, read or compiled and then written.
-    pub(super) fn component(
+    fn component(
         &self,
         engine: &wasmtime::Engine,
-        binary: &[u8],
+        source: Source<'_>,
     ) -> wasmtime::Result<Component> {
+        let binary = source.binary();
         let file = self.directory.join(name(engine, binary));
         if let Some(component) = self.read(engine, &file) {
             return Ok(component);
@@ -66,14 +104,14 @@ impl CodeCache {
             let bytes = binary.len();
             tracing::info!(bytes, "compiling a large plugin, which can take minutes");
         }
-        let component = match &self.incremental {
-            Some(config) if binary.len() >= INCREMENTAL_BYTES_MIN => {
-                self.compile_incrementally(engine, config, binary)?
+        let code = match (&self.incremental, source) {
+            (Some(config), Source::Metered(metered)) if binary.len() >= INCREMENTAL_BYTES_MIN => {
+                self.compile_incrementally(engine, config, metered)?
             }
-            _ => Component::from_binary(engine, binary)?,
+            _ => source.precompile(engine)?,
         };
-        let code = component.serialize().map_err(io::Error::other);
-        if let Err(error) = code.and_then(|code| self.write(&file, &code)) {
+        let component = load(engine, &code)?;
+        if let Err(error) = self.write(&file, &code) {
             let directory = self.directory.display();
             tracing::warn!(%directory, %error, "compiled code is not kept: the next start takes longer");
         }
@@ -84,17 +122,17 @@ impl CodeCache {
         &self,
         engine: &wasmtime::Engine,
         config: &Config,
-        binary: &[u8],
-    ) -> wasmtime::Result<Component> {
-        let name = name(engine, incremental::imports(binary));
+        metered: &Metered,
+    ) -> wasmtime::Result<Vec<u8>> {
+        let name = name(engine, incremental::imports(metered.binary()));
         let file = self.directory.join(format!("functions-{name}"));
         let functions = FunctionCache::decode(&self.read_verified(&file).unwrap_or_default());
-        let code = functions.compile(config.clone(), binary)?;
+        let code = functions.compile(config.clone(), metered)?;
         if let Some(encoded) = functions.encode() {
             // The component is written next, and that reports a problem of the directory.
             let _ = self.write(&file, &encoded);
         }
-        load(engine, &code)
+        Ok(code)
     }
 
     fn read(&self, engine: &wasmtime::Engine, file: &Path) -> Option<Component> {
@@ -180,7 +218,7 @@ impl CodeCache {
 /// `code` must come from wasmtime, directly or through [`CodeCache::read_verified`].
 #[expect(unsafe_code, reason = "wasmtime cannot tell whether code is its own")]
 fn load(engine: &wasmtime::Engine, code: &[u8]) -> wasmtime::Result<Component> {
-    // SAFETY: both callers in this file pass such code, and cached functions are verified in the same way.
+    // SAFETY: all callers in this file pass such code, and cached functions are verified in the same way.
     unsafe { Component::deserialize(engine, code) }
 }
 
@@ -216,6 +254,9 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
+    use crate::sandbox::engine::FEATURES;
+    use crate::sandbox::meter::instrument;
+    use crate::sandbox::source_lines::SourceLines;
 
     const COMPONENT: &[u8] = b"\0asm\x0d\0\x01\0";
 
@@ -227,11 +268,11 @@ mod tests {
     #[test]
     fn compiled_plugins_are_read_and_damaged_ones_compiled_again() {
         let directory = tempfile::tempdir().unwrap();
-        let engine = wasmtime::Engine::new(&crate::sandbox::engine::config().unwrap()).unwrap();
+        let engine = wasmtime::Engine::new(&crate::sandbox::engine::config()).unwrap();
         let cache = CodeCache::new(directory.path().join("data/compiled"));
         let file = cache.directory.join(name(&engine, COMPONENT));
         assert!(cache.read(&engine, &file).is_none());
-        cache.component(&engine, COMPONENT).unwrap();
+        cache.component(&engine, Source::Plain(COMPONENT)).unwrap();
         assert_eq!(files(&cache.directory), std::slice::from_ref(&file));
         assert!(cache.read(&engine, &file).is_some());
 
@@ -244,7 +285,7 @@ mod tests {
         }
         fs::write(&file, &whole[..whole.len() / 2]).unwrap();
         assert!(cache.read(&engine, &file).is_none());
-        cache.component(&engine, COMPONENT).unwrap();
+        cache.component(&engine, Source::Plain(COMPONENT)).unwrap();
         assert_eq!(fs::read(&file).unwrap(), whole);
     }
 
@@ -252,50 +293,52 @@ mod tests {
     fn incremental_compilation_reuses_functions_and_gives_the_code_of_a_node() {
         let directory = tempfile::tempdir().unwrap();
         let engine = crate::Engine::new().unwrap().wasmtime;
-        let mut config = crate::sandbox::engine::config().unwrap();
+        let mut config = crate::sandbox::engine::config();
         // With several threads, a function is not always found: see `incremental`.
         config.parallel_compilation(false);
         let cache = CodeCache::new(directory.path().join("compiled")).incremental(config);
-        let functions = cache
-            .directory
-            .join(format!("functions-{}", name(&engine, b"")));
+        let functions = || {
+            let mut files = files(&cache.directory).into_iter();
+            files
+                .find(|it| it.to_string_lossy().contains("/functions-"))
+                .unwrap()
+        };
         let compile = |number: u32, padding: u8| {
+            let padding = padding.to_string().repeat(INCREMENTAL_BYTES_MIN);
             let module = format!(
-                r#"(module (memory 1) (func (result i32) i32.const {number})
+                r#"(module (memory 1) (data "{padding}") (func (result i32) i32.const {number})
                     (func (export "f") (result i32) call 0 i32.load))"#
             );
             let mut component = wasm_encoder::ComponentBuilder::default();
             component.core_module_raw(None, &wat::parse_str(module).unwrap());
-            component.custom_section(&wasm_encoder::CustomSection {
-                name: "padding".into(),
-                data: vec![padding; INCREMENTAL_BYTES_MIN].into(),
-            });
-            let binary = component.finish();
-            let code = cache.component(&engine, &binary).unwrap().serialize();
-            let is_same = code.unwrap() == engine.precompile_component(&binary).unwrap();
+            let metered =
+                instrument(&component.finish(), FEATURES, SourceLines::default()).unwrap();
+            let code = cache.component(&engine, Source::Metered(&metered));
+            let is_same =
+                code.unwrap().serialize().unwrap() == metered.precompile(&engine).unwrap();
             assert!(is_same, "{number}");
-            fs::metadata(&functions).unwrap().ino()
+            fs::metadata(functions()).unwrap().ino()
         };
         // The file is replaced if a function was not in it.
         let first = compile(1, 1);
         assert_eq!(compile(1, 2), first);
         assert_ne!(compile(1000, 2), first);
-        fs::write(&functions, [0; 100]).unwrap();
+        fs::write(functions(), [0; 100]).unwrap();
         compile(1000, 3);
     }
 
     #[test]
     fn code_that_others_could_have_written_is_not_run() {
         let directory = tempfile::tempdir().unwrap();
-        let engine = wasmtime::Engine::new(&crate::sandbox::engine::config().unwrap()).unwrap();
+        let engine = wasmtime::Engine::new(&crate::sandbox::engine::config()).unwrap();
         let cache = CodeCache::new(directory.path().join("compiled"));
         let file = cache.directory.join(name(&engine, COMPONENT));
-        cache.component(&engine, COMPONENT).unwrap();
+        cache.component(&engine, Source::Plain(COMPONENT)).unwrap();
         let open = fs::Permissions::from_mode(0o777);
         fs::set_permissions(&cache.directory, open).unwrap();
         assert!(cache.read(&engine, &file).is_none());
         assert!(cache.write(&file, b"code").is_err());
-        cache.component(&engine, COMPONENT).unwrap();
+        cache.component(&engine, Source::Plain(COMPONENT)).unwrap();
         let own = fs::Permissions::from_mode(0o700);
         fs::set_permissions(&cache.directory, own).unwrap();
         assert!(cache.read(&engine, &file).is_some());

@@ -10,13 +10,13 @@ use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::{PluginDescription, codec};
 use hostd_schema::{CommandSpec, Invariant, Language, Layouts, Schema, Secrets, Settings};
 use wasmparser::{Parser, Payload};
-use wasmtime::component::{Component, InstancePre, Lift};
+use wasmtime::component::{Component, Lift};
 use wit_component::ComponentEncoder;
 
+use super::code::{Code, Runnable, Unlinked};
 use super::engine::PARTS_MAX;
 use super::errors::{own_failure, sorted};
-use super::host::HostState;
-use super::instance::{ask, describe};
+use super::probe::{ask, describe};
 use super::source_lines::{self, SourceLines};
 use super::types::WatchedPart;
 use super::{
@@ -113,12 +113,13 @@ impl Engine {
         let instrumented = may_reset
             .then(|| reset::instrument(&component, PARTS_MAX))
             .flatten();
-        let component = self
-            .component(instrumented.as_ref().unwrap_or(&component))
+        let (resets, binary) = (instrumented.is_some(), instrumented.unwrap_or(component));
+        let unlinked = Unlinked::new(self, &binary, source_lines.clone())
             .map_err(|error| blamed(&error, PluginError::Resources))?;
+        let component = unlinked.component.clone();
         first(name_problems(self, &component))?;
-        let code = wasi::linker(self, &component)
-            .and_then(|linker| linker.instantiate_pre(&component))
+        let code = wasi::linker(&self.linker, &component)
+            .and_then(|linker| unlinked.link(&linker))
             .map_err(|error| blamed(&error, PluginError::WrongTypes))?;
         let described = describe(self, &code);
         let (mut description, start_warnings) = sorted(described)?.map_err(|rejection| {
@@ -174,7 +175,7 @@ impl Engine {
         let secrets = usable(name, "schema", Secrets::new(&exported));
         let invariants = Invariant::all_in(&exported).map_err(PluginError::Schema);
         let memory = match self.declared(&code, name, reset::RESETS_MEMORY, Ok)? {
-            true if instrumented.is_some() => reset::Policy::Reset,
+            true if resets => reset::Policy::Reset,
             true => reset::Policy::Replace,
             false => reset::Policy::Keep,
         };
@@ -234,9 +235,8 @@ impl Engine {
             asks_claims,
             cluster_version_min,
             memory,
-            source_lines: Arc::new(source_lines),
             start_warnings,
-            code,
+            code: Arc::new(Code::new(self, code, binary, source_lines)),
         })
     }
 
@@ -244,7 +244,7 @@ impl Engine {
     /// import, by which an older hostd refuses it.
     fn schema(
         &self,
-        code: &InstancePre<HostState>,
+        code: &Runnable,
         description: &PluginDescription,
         has: &dyn Fn(&'static str) -> bool,
     ) -> Result<Result<Schema, PluginError>, Fault> {
@@ -278,11 +278,7 @@ impl Engine {
 
     /// The settings of a plugin that imports `settings`. Another one may be older than this property of the schema, and must
     /// stay what it was.
-    fn settings(
-        &self,
-        code: &InstancePre<HostState>,
-        schema: &Schema,
-    ) -> Result<Settings, CompileError> {
+    fn settings(&self, code: &Runnable, schema: &Schema) -> Result<Settings, CompileError> {
         if !schema.declared {
             return Ok(Settings::default());
         }
@@ -296,7 +292,7 @@ impl Engine {
     /// to refuse the plugin: a hostd that does not know the export accepts the plugin too.
     fn declared<T: Lift + Default + 'static, U: Default>(
         &self,
-        code: &InstancePre<HostState>,
+        code: &Runnable,
         plugin: &str,
         export: &str,
         check: impl FnOnce(T) -> Result<U, String>,

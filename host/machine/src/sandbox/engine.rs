@@ -7,19 +7,29 @@ use std::time::Duration;
 
 use hostd_protocol::cluster_version::SUPPORTED;
 use hostd_protocol::{EngineIdentity, Limits};
-use wasmtime::component::{Component, Linker};
+use wasmparser::WasmFeatures;
+use wasmtime::component::Linker;
 use wasmtime::{Config, InstanceAllocationStrategy, PoolingAllocationConfig, ProfilingStrategy};
 
 use super::code_cache::CodeCache;
 use super::compiled::Compiled;
 use super::errors::own_failure;
 use super::host::{HostState, TYPED_TABLE_ELEMENTS_MAX};
+use super::legacy::Legacy;
+use super::meter::NATIVE_STACK_BYTES;
 use super::slots::{QUERY_INSTANCES_MAX, Slots};
-use super::{Plugin, address_space, imports, instruction_costs};
+use super::{Plugin, address_space, imports};
 use crate::Fault;
 
-/// Native stack that plugins may use. The thread that runs them must have far more.
-pub(super) const WASM_STACK_BYTES: usize = 512 << 10;
+/// The proposals of WebAssembly that a plugin can use, whichever wasmtime knows more. Fixed by the cluster version.
+pub(super) const FEATURES: WasmFeatures = WasmFeatures::WASM2
+    .difference(WasmFeatures::GC_TYPES)
+    .union(WasmFeatures::COMPONENT_MODEL)
+    .union(WasmFeatures::EXTENDED_CONST)
+    .union(WasmFeatures::FUNCTION_REFERENCES)
+    .union(WasmFeatures::GC)
+    .union(WasmFeatures::MULTI_MEMORY)
+    .union(WasmFeatures::TAIL_CALL);
 
 /// Linear memory that one instance can have. Replicated limits above this are refused.
 const POOL_MEMORY_BYTES: u64 = 1 << 30;
@@ -51,6 +61,8 @@ const FRAMES_MAX: Option<NonZeroUsize> = NonZeroUsize::new(128);
 pub struct Engine {
     pub(super) wasmtime: wasmtime::Engine,
     pub(super) linker: Linker<HostState>,
+    /// `None` if older cluster versions must run metered code too.
+    pub(super) legacy: Option<Arc<Legacy>>,
     /// Oldest first.
     supported: Arc<[EngineIdentity]>,
     /// Whether plugins are accepted under a cluster version that lacks their imports.
@@ -63,7 +75,7 @@ pub struct Engine {
     restores: bool,
     pub(super) compiled: Arc<Compiled>,
     /// Where compiled code is kept over restarts.
-    code_cache: Option<Arc<CodeCache>>,
+    pub(super) code_cache: Option<Arc<CodeCache>>,
     pub(super) slots: Arc<Slots>,
     /// Times some runs of plugins, for profiles. No result depends on it.
     pub(crate) stopwatch: fn() -> Duration,
@@ -81,13 +93,30 @@ impl Engine {
         Self::with_profiler(ProfilingStrategy::PerfMap)
     }
 
+    /// Like [`Engine::new`], but with other settings of the compiler, and with metered code in all cluster versions. Tests
+    /// compare with it: no result may differ.
+    pub fn with_compiler(adjust: impl FnOnce(&mut Config)) -> Result<Self, Fault> {
+        let mut config = config();
+        adjust(&mut config);
+        Self::with_configs(config, None)
+    }
+
     fn with_profiler(profiler: ProfilingStrategy) -> Result<Self, Fault> {
-        let (wasmtime, instances) = with_largest_pool(profiler)?;
-        let mut linker = Linker::new(&wasmtime);
-        imports::add_all(&mut linker).map_err(|error| broken(&error))?;
+        let [mut metered, mut legacy] = [config(), common_config()];
+        metered.profiler(profiler);
+        legacy.profiler(profiler);
+        Self::with_configs(metered, Legacy::new(legacy))
+    }
+
+    fn with_configs(config: Config, legacy: Option<Legacy>) -> Result<Self, Fault> {
+        let (wasmtime, instances) = with_largest_pool(config)?;
+        // Its instances are outside of the pool, so they need as many addresses again.
+        let has_room = instances == INSTANCES_MAX
+            && address_space::instances_allowed() >= 2 * u64::from(instances);
         Ok(Self {
+            linker: imports::linker(&wasmtime).map_err(|error| broken(&error))?,
             wasmtime,
-            linker,
+            legacy: legacy.filter(|_| has_room).map(Arc::new),
             supported: supported(TARGET).collect(),
             accepts_all_imports: false,
             reuses_instances: true,
@@ -120,8 +149,8 @@ impl Engine {
     /// The code is the same. A first compilation takes more time and memory, so the nodes of a cluster do without.
     #[must_use]
     pub fn with_incremental_compilation(mut self) -> Self {
-        if let (Some(cache), Ok(config)) = (&mut self.code_cache, config()) {
-            *cache = Arc::new(cache.incremental(config));
+        if let Some(cache) = &mut self.code_cache {
+            *cache = Arc::new(cache.incremental(config()));
         }
         self
     }
@@ -138,14 +167,6 @@ impl Engine {
                 self.keep_compiled(caches.join("hostd/compiled"))
             }
             _ => self,
-        }
-    }
-
-    /// Compiles a valid component, or reads what was compiled before.
-    pub(super) fn component(&self, binary: &[u8]) -> wasmtime::Result<Component> {
-        match &self.code_cache {
-            Some(code_cache) => code_cache.component(&self.wasmtime, binary),
-            None => Component::from_binary(&self.wasmtime, binary),
         }
     }
 
@@ -303,16 +324,12 @@ impl Engine {
     }
 }
 
-/// The triple that guest code is compiled for. Naming it also turns off the detection of this
-/// processor's extensions, so that compiled code, and with it the depth at which a stack
-/// overflows, is the same on every machine of that triple.
+/// The triple of this build.
 const TARGET: &str = env!("HOSTD_TARGET");
 
 /// wasmtime with the largest pool that can be reserved, and its number of instances. Nothing else depends on that number:
 /// compiled code is the same, and so are the components that are accepted.
-fn with_largest_pool(profiler: ProfilingStrategy) -> Result<(wasmtime::Engine, u32), Fault> {
-    let mut config = config().map_err(|error| broken(&error))?;
-    config.profiler(profiler);
+fn with_largest_pool(mut config: Config) -> Result<(wasmtime::Engine, u32), Fault> {
     let mut instances = address_space::instances_allowed().min(INSTANCES_MAX.into()) as u32;
     while instances > 0 {
         config.allocation_strategy(InstanceAllocationStrategy::Pooling(pool(instances)));
@@ -344,21 +361,32 @@ fn pool(instances: u32) -> PoolingAllocationConfig {
     pool
 }
 
-pub(super) fn config() -> wasmtime::Result<Config> {
+/// The settings for metered code.
+pub(super) fn config() -> Config {
+    let mut config = common_config();
+    config
+        .max_wasm_stack(NATIVE_STACK_BYTES)
+        .async_stack_size(NATIVE_STACK_BYTES);
+    // Code that is moved out of a loop would run even if its branch is never taken, and so without fuel.
+    // SAFETY: this only turns an optimisation off.
+    #[expect(unsafe_code, reason = "wasmtime offers no other way to set it")]
+    unsafe {
+        config.cranelift_flag_set("enable_licm", "false");
+    }
+    config
+}
+
+fn common_config() -> Config {
     let mut config = Config::new();
-    config.target(TARGET)?;
     config
         .cranelift_nan_canonicalization(true)
-        .consume_fuel(true)
-        .operator_cost(instruction_costs::COSTS)
-        .max_wasm_stack(WASM_STACK_BYTES)
         .concurrency_support(false)
-        .wasm_relaxed_simd(false)
-        .wasm_memory64(false)
+        .wasm_features(FEATURES.complement(), false)
+        .wasm_features(FEATURES, true)
         // With Mach ports, the first write to a protected page would be a trap: see `reset`.
         .macos_use_mach_ports(false)
         .wasm_backtrace_max_frames(FRAMES_MAX);
-    Ok(config)
+    config
 }
 
 /// The supported cluster versions, oldest first, for a target of the compiler.

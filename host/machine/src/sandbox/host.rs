@@ -9,9 +9,10 @@ use hostd_protocol::{Access, Limits, Outcome, Rejection, RejectionCode, Reply, R
 use hostd_schema::{Layouts, Settings};
 use hostd_store::{Key, Layers, Span, Writes, space_prefix};
 use wasmtime::component::LinkerInstance;
-use wasmtime::{ResourceLimiter, StoreContextMut};
+use wasmtime::{AsContextMut, ResourceLimiter, StoreContextMut};
 
 use super::errors::{out_of_fuel, out_of_memory, trapped};
+use super::meter::Counters;
 use super::output::{Level, Messages, Output};
 use super::random::Generator;
 use super::reply::ReplyBudget;
@@ -43,7 +44,12 @@ pub(crate) type Store<'a> = StoreContextMut<'a, HostState>;
 pub(crate) type Interface<'a> = LinkerInstance<'a, HostState>;
 
 /// Data of a wasmtime store.
+#[repr(C)]
 pub(crate) struct HostState {
+    /// The first field, where metered code expects it.
+    pub(super) counters: Counters,
+    /// False if wasmtime counts the fuel: see `legacy`.
+    pub(super) is_metered: bool,
     pub(crate) scope: Scope,
     pub(super) memory: MemoryLimiter,
     /// Whether the plugin imports `hostd:plugin/typed`.
@@ -54,6 +60,44 @@ pub(crate) struct HostState {
     pub(crate) settings: Arc<Settings>,
     pub(crate) scratch: Scratch,
     pub(crate) shared: SharedBuffer,
+}
+
+const _: () = assert!(std::mem::offset_of!(HostState, counters) == 0);
+
+/// The fuel that the running call has left.
+pub(crate) trait Fuel: AsContextMut<Data = HostState> {
+    #[inline]
+    fn fuel_left(&self) -> u64 {
+        let store = self.as_context();
+        if store.data().is_metered {
+            store.data().counters.fuel()
+        } else {
+            store.get_fuel().expect("wasmtime counts it")
+        }
+    }
+
+    #[inline]
+    fn set_fuel_left(&mut self, fuel: u64) {
+        let mut store = self.as_context_mut();
+        if store.data().is_metered {
+            store.data_mut().counters.set_fuel(fuel);
+        } else {
+            store.set_fuel(fuel).expect("wasmtime counts it");
+        }
+    }
+}
+
+impl<T: AsContextMut<Data = HostState>> Fuel for T {}
+
+impl HostState {
+    /// Every error of a call into the plugin passes through this once.
+    pub(super) fn explain(&mut self, error: wasmtime::Error) -> wasmtime::Error {
+        if self.is_metered {
+            self.counters.explain(error)
+        } else {
+            error
+        }
+    }
 }
 
 impl AsMut<SharedBuffer> for HostState {
@@ -355,10 +399,10 @@ pub(crate) fn metered<T>(
     work: impl FnOnce(&mut Scope, &mut Meter) -> wasmtime::Result<T>,
 ) -> wasmtime::Result<T> {
     let mut meter = Meter {
-        left: store.get_fuel()?,
+        left: store.fuel_left(),
     };
     let result = work(&mut store.data_mut().scope, &mut meter);
-    store.set_fuel(meter.left)?;
+    store.set_fuel_left(meter.left);
     result
 }
 

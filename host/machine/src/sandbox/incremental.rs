@@ -18,6 +18,8 @@ use serde_bytes::{ByteBuf, Bytes};
 use wasmparser::{Parser, Payload};
 use wasmtime::{CacheStore, Config};
 
+use super::meter::Metered;
+
 /// Functions that the last compilation has not used are kept up to this total size. They may belong to another plugin.
 const UNUSED_BYTES_MAX: usize = 16 << 20;
 
@@ -52,10 +54,10 @@ impl FunctionCache {
     pub(super) fn compile(
         self: &Arc<Self>,
         mut config: Config,
-        component: &[u8],
+        component: &Metered,
     ) -> wasmtime::Result<Vec<u8>> {
         config.enable_incremental_compilation(Arc::<Self>::clone(self))?;
-        wasmtime::Engine::new(&config)?.precompile_component(component)
+        component.precompile(&wasmtime::Engine::new(&config)?)
     }
 
     /// The most recently used functions. `None` if none is new.

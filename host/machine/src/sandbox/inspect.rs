@@ -5,15 +5,15 @@ use std::borrow::Cow;
 
 use hostd_protocol::{PluginDescription, Rejection};
 use hostd_schema::Schema;
-use wasmtime::component::{Component, InstancePre, Linker};
+use wasmtime::component::Linker;
 
+use super::code::{Runnable, Unlinked};
 use super::compile::{description_problems, name_problems};
 use super::errors::{own_failure, sorted};
 use super::host::HostState;
-use super::instance::{ask_description, instantiate, mistyped_exports};
-use super::{
-    CompileError, DescriptionProblem, Engine, Plugin, PluginError, Purpose, compile_cost, wasi,
-};
+use super::probe::Probe;
+use super::source_lines::SourceLines;
+use super::{CompileError, DescriptionProblem, Engine, Plugin, PluginError, compile_cost, wasi};
 use crate::Fault;
 
 /// The result of inspecting a component.
@@ -75,13 +75,13 @@ impl Engine {
         if compile_cost::check(&bytes).is_err() {
             return Ok(found);
         }
-        let Ok(component) = Component::from_binary(&self.wasmtime, &bytes) else {
+        let Ok(code) = Unlinked::new(self, &bytes, SourceLines::default()) else {
             return Ok(found);
         };
-        found.problems = name_problems(self, &component);
+        found.problems = name_problems(self, &code.component);
         // Imports that cannot be linked are replaced by traps, so that the rest can be checked.
-        let linker = wasi::linker(self, &component).map(Cow::into_owned);
-        let linked = match linker.and_then(|linker| link(linker, &component)) {
+        let linker = wasi::linker(&self.linker, &code.component).map(Cow::into_owned);
+        let linked = match linker.and_then(|linker| link(linker, &code)) {
             Ok(linked) => Some(linked),
             Err(error) => {
                 if let Some(fault) = own_failure(&error) {
@@ -91,7 +91,7 @@ impl Engine {
                 found
                     .problems
                     .push(PluginError::WrongTypes(format!("{error:#}")));
-                link(nothing, &component).ok()
+                link(nothing, &code).ok()
             }
         };
         if let Some(linked) = linked {
@@ -101,18 +101,16 @@ impl Engine {
     }
 
     /// Finds problems that only a running instance shows: exports of wrong types, and the description.
-    fn run(&self, linked: &InstancePre<HostState>, found: &mut Inspection) -> Result<(), Fault> {
-        let _slot = self.slots.take(Purpose::Describe)?;
-        let instance = instantiate(self, linked);
-        let (mut store, instance) = match sorted(instance)? {
-            Ok(living) => living,
+    fn run(&self, linked: &Runnable, found: &mut Inspection) -> Result<(), Fault> {
+        let mut probe = match sorted(Probe::new(self, linked))? {
+            Ok(probe) => probe,
             Err(rejection) => {
                 found.does_not_run(&rejection);
                 return Ok(());
             }
         };
-        let mut can_describe = instance.get_func(&mut store, "describe").is_some();
-        for (name, error) in mistyped_exports(&mut store, &instance) {
+        let mut can_describe = probe.has("describe");
+        for (name, error) in probe.mistyped_exports() {
             can_describe &= name != "describe";
             if !found.problems.contains(&PluginError::MissingExport(name)) {
                 let what = format!("export `{name}`: {error:#}");
@@ -122,7 +120,7 @@ impl Engine {
         if !can_describe {
             return Ok(());
         }
-        match sorted(ask_description(&mut store, &instance))? {
+        match sorted(probe.description())? {
             Ok(description) => {
                 found.problems.extend(description_problems(&description));
                 found.description = Some(description);
@@ -144,10 +142,7 @@ impl Inspection {
     }
 }
 
-fn link(
-    mut linker: Linker<HostState>,
-    component: &Component,
-) -> wasmtime::Result<InstancePre<HostState>> {
-    linker.define_unknown_imports_as_traps(component)?;
-    linker.instantiate_pre(component)
+fn link(mut linker: Linker<HostState>, code: &Unlinked) -> wasmtime::Result<Runnable> {
+    linker.define_unknown_imports_as_traps(&code.component)?;
+    code.link(&linker)
 }

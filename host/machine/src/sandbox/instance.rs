@@ -2,30 +2,29 @@
 
 use std::sync::Arc;
 
-use hostd_protocol::cause::RejectionCause;
 use hostd_protocol::cluster_version::{
     VERSION_PACKED_CALLS, VERSION_RESET, VERSION_SHARED_BUFFER, VERSION_TRAP_FUEL,
 };
 use hostd_protocol::outbox::{self, HttpResponse};
-use hostd_protocol::{Access, Outcome, PluginDescription, Rejection, RejectionCode, Reply};
+use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply};
 use hostd_store::{Layers, Writes};
 use serde_bytes::ByteBuf;
-use wasmtime::component::{
-    self, ComponentNamedList, InstancePre, Lift, Lower, TypedFunc, WasmList,
-};
-use wasmtime::{AsContextMut as _, Store};
+use wasmtime::component::{self, TypedFunc, WasmList};
+use wasmtime::{AsContextMut as _, Store, Trap};
 
+use super::code::Runnable;
 use super::errors::{is_recoverable, loses_fuel, sort, sorted};
 use super::host::{
-    Event, HostState, MemoryLimiter, Nest, Published, Scope, TABLE_ELEMENTS_MAX,
+    Event, Fuel as _, HostState, MemoryLimiter, Nest, Published, Scope, TABLE_ELEMENTS_MAX,
     TYPED_TABLE_ELEMENTS_MAX, Task, TimeUse,
 };
+use super::meter::{Counters, Stack};
 use super::output::Message;
 use super::reset::{self, Image, Policy};
 use super::shared_buffer::{ABSENT, PACKED_BYTES_MAX, SharedBuffer};
-use super::slots::{Purpose, Slot};
+use super::slots::Slot;
 use super::source_lines::SourceLines;
-use super::types::{Description, Refused, Token, pack};
+use super::types::{Refused, Token, pack};
 use super::{Engine, Plugin, imports, reply};
 use crate::Fault;
 use crate::data::keyspace::databases::Selection;
@@ -44,10 +43,6 @@ const INITIALIZE_FUEL_MIN: u64 = 100_000_000;
 
 /// Fuel for making an instance, besides what the plugin's code uses for it. Fixed by the cluster version.
 const RESTART_FUEL: u64 = 100_000;
-
-/// Limits for the code that runs while a plugin is checked, before it is part of a cluster.
-const DESCRIBE_FUEL: u64 = 50_000_000;
-const DESCRIBE_MEMORY_BYTES: u64 = 64 << 20;
 
 /// One of so many calls shows which keys its command uses. A prime, so that each command of a repeated sequence has
 /// its turn.
@@ -83,15 +78,15 @@ pub(crate) struct Finished {
     pub(crate) messages: Vec<Message>,
 }
 
-type CallParameters<'a> = (&'a str, &'a [&'a [u8]]);
+pub(super) type CallParameters<'a> = (&'a str, &'a [&'a [u8]]);
 type PackedParameters<'a> = (bool, &'a [u8]);
-type CallResults = (Result<Vec<Token>, Refused>,);
+pub(super) type CallResults = (Result<Vec<Token>, Refused>,);
 
-type RespondParameters = (String, Vec<u8>, Result<Response, Undelivered>);
+pub(super) type RespondParameters = (String, Vec<u8>, Result<Response, Undelivered>);
 
-type StepResults = (Result<Option<Vec<u8>>, Refused>,);
-type PairParameters = (u32, Arc<[u8]>, Arc<[u8]>);
-type PairResults = (Result<Vec<GuestPair>, Refused>,);
+pub(super) type StepResults = (Result<Option<Vec<u8>>, Refused>,);
+pub(super) type PairParameters = (u32, Arc<[u8]>, Arc<[u8]>);
+pub(super) type PairResults = (Result<Vec<GuestPair>, Refused>,);
 
 /// A key and its value, from a plugin.
 pub(crate) type GuestPair = (Vec<u8>, Vec<u8>);
@@ -129,6 +124,8 @@ pub(crate) struct Instance {
     /// Declared first: it must not outlive the store.
     image: Option<Image>,
     store: Store<HostState>,
+    /// `None` while a call runs on it.
+    stack: Option<Stack>,
     exports: component::Instance,
     apply: TypedFunc<CallParameters<'static>, CallResults>,
     query: TypedFunc<CallParameters<'static>, CallResults>,
@@ -164,18 +161,19 @@ impl Instance {
     pub(super) fn new(
         engine: &Engine,
         slot: Slot,
-        plugin: &Plugin,
+        (plugin, cluster_version): (&Plugin, u32),
         memory_bytes: u64,
         fuel: u64,
     ) -> Result<Result<Self, Rejection>, Fault> {
+        let (code, mut stack) = (plugin.code.runnable(cluster_version)?, Stack::new()?);
         let make = || -> wasmtime::Result<Self> {
-            // Not `instantiate`: this error can be a replicated outcome, whose text is fixed.
-            let mut store = new_store(engine, &plugin.code, memory_bytes, fuel);
+            // Not `Probe::new`: this error can be a replicated outcome, whose text is fixed.
+            let mut store = new_store(code, memory_bytes, fuel);
             store.data_mut().layouts = Arc::clone(&plugin.layouts);
             store.data_mut().has_host_tables =
                 plugin.has_host_tables || plugin.layouts.has_relations();
             store.data_mut().settings = Arc::clone(&plugin.settings);
-            let instance = plugin.code.instantiate(&mut store)?;
+            let instance = stack.run(|| instantiate(code, &mut store))?;
             Ok(Self {
                 apply: instance.get_typed_func(&mut store, "apply")?,
                 query: instance.get_typed_func(&mut store, "query")?,
@@ -187,12 +185,13 @@ impl Instance {
                 respond: instance.get_typed_func(&mut store, "respond").ok(),
                 migrate: instance.get_typed_func(&mut store, "migrate")?,
                 migrate_key: instance.get_typed_func(&mut store, "migrate-key")?,
-                start_fuel: fuel - store.get_fuel()?,
+                start_fuel: fuel - store.fuel_left(),
                 image: None,
                 store,
+                stack: Some(stack),
                 exports: instance,
                 reuse: Reuse::Undecided(plugin.memory),
-                source_lines: Arc::clone(&plugin.source_lines),
+                source_lines: Arc::clone(&code.lines),
                 is_usable: engine.reuses_instances,
                 packed: Vec::new(),
                 call_restores: false,
@@ -209,6 +208,7 @@ impl Instance {
     pub(super) fn into_slot(self) -> Slot {
         drop(self.image);
         drop(self.store);
+        drop(self.stack);
         self.slot
     }
 
@@ -358,7 +358,7 @@ impl Instance {
         }
         self.reuse = Reuse::Once;
         let fuel = task.limits.fuel_per_command.max(INITIALIZE_FUEL_MIN);
-        self.store.set_fuel(fuel)?;
+        self.store.set_fuel_left(fuel);
         let MemoryLimiter {
             bytes, bytes_max, ..
         } = self.store.data().memory;
@@ -369,7 +369,7 @@ impl Instance {
             initialize.call(&mut self.store, (spare_bytes,))?;
         }
         self.attach_buffer(task.cluster_version)?;
-        self.start_fuel += fuel - self.store.get_fuel()?;
+        self.start_fuel += fuel - self.store.fuel_left();
         // An unfinished line would become part of what the first call writes.
         self.store.data_mut().scope.output.end_lines(None);
         if policy == Policy::Reset {
@@ -413,8 +413,20 @@ impl Instance {
     }
 
     /// Makes a call.
-    #[hostd_planted::site("keep-trapped-writes", "keep-rejected-call")]
     fn run(
+        &mut self,
+        task: Box<Task>,
+        handed: Handed,
+        call: impl FnOnce(&mut Self) -> wasmtime::Result<Outcome>,
+    ) -> Finished {
+        let mut stack = self.stack.take().expect("each call puts it back");
+        let finished = stack.run(|| self.run_on_stack(task, handed, call));
+        self.stack = Some(stack);
+        finished
+    }
+
+    #[hostd_planted::site("keep-trapped-writes", "keep-rejected-call")]
+    fn run_on_stack(
         &mut self,
         mut task: Box<Task>,
         handed: Handed,
@@ -431,8 +443,7 @@ impl Instance {
         scope.task = Some(task);
         // Copying costs time, whether or not the plugin reads what it is given.
         self.store
-            .set_fuel(fuel_max.saturating_sub(handed.bytes as u64))
-            .expect("the engine consumes fuel");
+            .set_fuel_left(fuel_max.saturating_sub(handed.bytes as u64));
         let has_started = started.is_ok();
         let mut result = started.and_then(|()| {
             let Some(mut image) = self.image.take_if(|_| !handed.is_shared) else {
@@ -443,6 +454,7 @@ impl Instance {
             self.image = Some(image);
             result
         });
+        result = result.map_err(|error| self.store.data_mut().explain(error));
         if !self.store.data().layouts.links().is_empty() && matches!(result, Ok(Ok(_))) {
             result = match follow_references(self.store.as_context_mut()) {
                 Ok(Ok(())) => result,
@@ -453,7 +465,7 @@ impl Instance {
         let left = match &result {
             _ if !has_started => 0,
             Err(error) if cluster_version >= VERSION_TRAP_FUEL && loses_fuel(error) => 0,
-            _ => self.store.get_fuel().expect("the engine consumes fuel"),
+            _ => self.store.fuel_left(),
         };
         let mut fuel = fuel_max - left;
 
@@ -514,111 +526,22 @@ fn outcome_of(result: Result<(), Refused>) -> Outcome {
     result.map(|()| Reply::Ok).map_err(Into::into)
 }
 
-/// Asks a plugin for its description, in an instance of its own. Also returns its warnings.
-pub(super) fn describe(
-    engine: &Engine,
-    code: &InstancePre<HostState>,
-) -> wasmtime::Result<(PluginDescription, Vec<String>)> {
-    let _slot = engine.slots.take(Purpose::Describe)?;
-    let (mut store, instance) = instantiate(engine, code)?;
-    if let Some((_, error)) = mistyped_exports(&mut store, &instance).into_iter().next() {
-        return Err(error);
-    }
-    let description = ask_description(&mut store, &instance)?;
-    Ok((description, store.into_data().scope.output.warnings))
-}
-
-/// The exports that have other types than the world's, or are missing, each with how it differs.
-pub(super) fn mistyped_exports(
-    store: &mut Store<HostState>,
-    instance: &component::Instance,
-) -> Vec<(&'static str, wasmtime::Error)> {
-    let looked_up = [
-        mistyped::<CallParameters<'_>, CallResults>(store, instance, "apply"),
-        mistyped::<CallParameters<'_>, CallResults>(store, instance, "query"),
-        mistyped::<(Vec<u8>,), (Result<(), Refused>,)>(store, instance, "wake"),
-        mistyped::<(u32, Vec<u8>), StepResults>(store, instance, "migrate"),
-        mistyped::<PairParameters, PairResults>(store, instance, "migrate-key"),
-        mistyped::<(), (Description,)>(store, instance, "describe"),
-    ];
-    // Older cluster versions accept any export of this name, and none of their plugins imports `typed`.
-    let respond = (store.data().is_typed && instance.get_func(&mut *store, "respond").is_some())
-        .then(|| mistyped::<RespondParameters, (Result<(), Refused>,)>(store, instance, "respond"));
-    looked_up.into_iter().chain(respond).flatten().collect()
-}
-
-fn mistyped<P: ComponentNamedList + Lower, R: ComponentNamedList + Lift>(
-    store: &mut Store<HostState>,
-    instance: &component::Instance,
-    name: &'static str,
-) -> Option<(&'static str, wasmtime::Error)> {
-    let error = instance.get_typed_func::<P, R>(store, name).err()?;
-    Some((name, error))
-}
-
-/// Calls `describe`.
-pub(super) fn ask_description(
-    mut store: &mut Store<HostState>,
-    instance: &component::Instance,
-) -> wasmtime::Result<PluginDescription> {
-    let describe = instance.get_typed_func::<(), (Description,)>(&mut store, "describe")?;
-    let described = describe.call(&mut store, ());
-    Ok(with_standard_error(store, described)?.0.into())
-}
-
-/// Calls an optional export without parameters, in an instance of its own. The result is the default if the plugin does not
-/// have the export.
-pub(super) fn ask<T: Lift + Default + 'static>(
-    engine: &Engine,
-    code: &InstancePre<HostState>,
-    export: &str,
-) -> wasmtime::Result<T> {
-    let component = code.component().component_type();
-    if component.get_export(&engine.wasmtime, export).is_none() {
-        return Ok(T::default());
-    }
-    let _slot = engine.slots.take(Purpose::Describe)?;
-    let (mut store, instance) = instantiate(engine, code)?;
-    let function = instance.get_typed_func::<(), (T,)>(&mut store, export)?;
-    let answer = function.call(&mut store, ());
-    Ok(with_standard_error(&mut store, answer)?.0)
-}
-
-/// A store and a fresh instance in it, to check a plugin. The caller keeps a slot as long as the store exists.
+/// Instantiates the code, for the fuel that this costs. It must run on a [`Stack`].
 pub(super) fn instantiate(
-    engine: &Engine,
-    code: &InstancePre<HostState>,
-) -> wasmtime::Result<(Store<HostState>, component::Instance)> {
-    let mut store = new_store(engine, code, DESCRIBE_MEMORY_BYTES, DESCRIBE_FUEL);
-    let instance = code.instantiate(&mut store);
-    let instance = with_standard_error(&mut store, instance)?;
-    Ok((store, instance))
-}
-
-/// Adds to a failure what the plugin has written to standard error. A runtime that cannot start says why there, and the
-/// trap is only its way to stop.
-fn with_standard_error<T>(
+    code: &Runnable,
     store: &mut Store<HostState>,
-    result: wasmtime::Result<T>,
-) -> wasmtime::Result<T> {
-    result.or_else(|error| {
-        let mut rejection = sort(error)?;
-        let lines = store.data_mut().scope.output.first_errors();
-        if !lines.is_empty() && !lines.contains(&rejection.message) {
-            let (output, trap) = (&lines.join(" | "), &rejection.message);
-            rejection.message = RejectionCause::StoppedAtStart { output, trap }.to_string();
-        }
-        Err(rejection.into())
-    })
+) -> wasmtime::Result<component::Instance> {
+    let left = store.fuel_left().saturating_sub(code.instantiation_fuel);
+    if left == 0 && code.instantiation_fuel > 0 {
+        return Err(Trap::OutOfFuel.into());
+    }
+    store.set_fuel_left(left);
+    let instance = code.linked.instantiate(&mut *store);
+    instance.map_err(|error| store.data_mut().explain(error))
 }
 
-fn new_store(
-    engine: &Engine,
-    code: &InstancePre<HostState>,
-    memory_bytes: u64,
-    fuel: u64,
-) -> Store<HostState> {
-    let is_typed = imports::has(code.component(), "typed");
+pub(super) fn new_store(code: &Runnable, memory_bytes: u64, fuel: u64) -> Store<HostState> {
+    let is_typed = imports::has(code.linked.component(), "typed");
     let memory = MemoryLimiter {
         bytes: 0,
         bytes_max: memory_bytes as usize,
@@ -629,8 +552,10 @@ fn new_store(
         },
     };
     let mut store = Store::new(
-        &engine.wasmtime,
+        code.linked.engine(),
         HostState {
+            counters: Counters::new(),
+            is_metered: code.is_metered,
             scope: Scope::new(),
             memory,
             is_typed,
@@ -642,7 +567,7 @@ fn new_store(
         },
     );
     store.limiter(|state| &mut state.memory);
-    store.set_fuel(fuel).expect("the engine consumes fuel");
+    store.set_fuel_left(fuel);
     store.set_hostcall_fuel(LIFTED_BYTES_MAX);
     store
 }

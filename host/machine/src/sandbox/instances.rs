@@ -20,6 +20,7 @@ type Taken = Result<Result<Box<Instance>, Rejection>, Fault>;
 pub(crate) struct Blueprint<'a> {
     pub(crate) plugin: &'a Plugin,
     pub(crate) limits: &'a Limits,
+    pub(crate) cluster_version: u32,
     /// For the log.
     pub(crate) space: u32,
     /// For queries.
@@ -95,7 +96,8 @@ impl Blueprint<'_> {
 
     fn make(self, engine: &Engine, slot: Slot) -> Taken {
         let (memory_bytes, fuel) = (self.limits.memory_bytes_max, self.limits.fuel_per_command);
-        Ok(Instance::new(engine, slot, self.plugin, memory_bytes, fuel)?.map(Box::new))
+        let plugin = (self.plugin, self.cluster_version);
+        Ok(Instance::new(engine, slot, plugin, memory_bytes, fuel)?.map(Box::new))
     }
 }
 

@@ -5,9 +5,10 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `compile`, `compile_cost`, `inspect` | make a [`Plugin`] of a component, or say what is wrong with it |
+//! | `compile`, `compile_cost`, `inspect`, `probe` | make a [`Plugin`] of a component, or say what is wrong with it |
 //! | `parts`, `shapes` | what follows from its declarations: what watchers see, and how it stores rows |
-//! | `engine`, `instruction_costs`, `compiled`, `code_cache`, `incremental` | wasmtime with the settings that all nodes share, and compiled code |
+//! | `meter`, `legacy` | count fuel and stack by hostd's own rules; as wasmtime does before cluster version 15 |
+//! | `engine`, `code`, `compiled`, `code_cache`, `incremental` | wasmtime with the settings that all nodes share, and compiled code |
 //! | `instance`, `shared_buffer` | call a plugin, and pass small data through its memory |
 //! | `reset` | puts an instance back after each call |
 //! | `nested`, `target` | runs a command of another plugin inside the running one |
@@ -20,6 +21,7 @@
 //! It must not know: the log, sessions, access rules, which plugins a cluster has.
 
 mod address_space;
+mod code;
 mod code_cache;
 mod compile;
 mod compile_cost;
@@ -33,11 +35,13 @@ mod inspect;
 mod instance;
 mod instance_pool;
 mod instances;
-mod instruction_costs;
+mod legacy;
+mod meter;
 mod nested;
 pub(crate) mod output;
 mod parts;
 mod plugin;
+mod probe;
 mod random;
 mod reply;
 mod reset;

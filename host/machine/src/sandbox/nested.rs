@@ -14,7 +14,6 @@ use hostd_schema::{CommandSpec, Dates};
 use hostd_store::Writes;
 use serde_bytes::ByteBuf;
 
-use super::engine::WASM_STACK_BYTES;
 use super::errors::out_of_fuel;
 use super::host::{CallFunction, Meter, Nest, Published, Scope, Task};
 use super::instance::Finished;
@@ -27,10 +26,6 @@ use crate::data::keyspace::prefetch::KeyPatterns;
 
 /// How many calls can be inside each other, below the command itself. Fixed by the cluster version.
 pub const CALL_DEPTH_MAX: usize = 4;
-
-/// Stack that a callee has at least: all that a plugin may use, and as much again for host functions. wasmtime counts a
-/// plugin's stack from where it is entered, so it overflows at the same place on any thread and at any depth.
-const STACK_BYTES_MIN: usize = 2 * WASM_STACK_BYTES;
 
 /// Finds the commands that plugins call, and decides whether they may. The sandbox knows neither the cluster's plugins nor
 /// its access rules.
@@ -50,6 +45,7 @@ pub(crate) struct Caller<'a> {
     pub(crate) name: &'a str,
     /// That of its running command.
     pub(crate) access: Access,
+    pub(crate) cluster_version: u32,
     pub(crate) now: u64,
     pub(crate) dates: Dates,
 }
@@ -129,6 +125,7 @@ fn call(
     let caller = Caller {
         name: &task.plugin_name,
         access: task.access,
+        cluster_version: task.cluster_version,
         now: task.time.peek(),
         dates: task.time.schema_dates(),
     };
@@ -200,17 +197,11 @@ fn run(
     };
     let sample = counters.begin_sample(engine.stopwatch);
 
-    // Making an instance runs the plugin's code too.
-    let ran = stacker::maybe_grow(STACK_BYTES_MIN, CALL_DEPTH_MAX * STACK_BYTES_MIN, || {
-        let instances = &mut nesting_of(caller).instances;
-        let mut instance = instances.take(callee.blueprint, depth)??;
-        let mut task = Box::new(task_for(caller, &callee, fuel_max));
-        task.messages = scope.output.for_callee();
-        task.layers.callers.push(std::mem::take(&mut scope.writes));
-        let finished = instance.call(task, command, arguments, callee.key_patterns);
-        wasmtime::Result::<_>::Ok((instance, finished))
-    });
-    let (instance, mut finished) = ran?;
+    let mut instance = nesting.instances.take(callee.blueprint, depth)??;
+    let mut task = Box::new(task_for(caller, &callee, fuel_max));
+    task.messages = scope.output.for_callee();
+    task.layers.callers.push(std::mem::take(&mut scope.writes));
+    let mut finished = instance.call(task, command, arguments, callee.key_patterns);
     counters.add_run(&finished);
     counters.end_sample(sample);
     counters.add_call(!matches!(finished.outcome, Ok(Ok(_))));

@@ -6,10 +6,8 @@ use hostd_protocol::cluster_version::VERSION_RESET;
 use hostd_protocol::{PluginDescription, Rejection};
 use hostd_schema::{CommandSpec, Invariant, Language, Layouts, Schema, Secrets, Settings};
 use thiserror::Error;
-use wasmtime::component::InstancePre;
 
-use super::host::HostState;
-use super::source_lines::SourceLines;
+use super::code::Code;
 use super::{Parts, Shape, reset, unsupported};
 use crate::Fault;
 
@@ -50,10 +48,9 @@ pub struct Plugin {
     pub(super) asks_claims: bool,
     pub(super) cluster_version_min: u32,
     pub(super) memory: reset::Policy,
-    pub(super) source_lines: Arc<SourceLines>,
     /// What it has said about its own initialisation.
     pub(super) start_warnings: Vec<String>,
-    pub(super) code: InstancePre<HostState>,
+    pub(super) code: Arc<Code>,
 }
 
 /// What is wrong with a component.
@@ -170,6 +167,11 @@ impl PluginError {
 }
 
 impl Plugin {
+    /// Compiles what it needs under this cluster version, so that its first call does not wait for that.
+    pub fn prepare(&self, cluster_version: u32) -> Result<(), Fault> {
+        self.code.runnable(cluster_version).map(drop)
+    }
+
     /// BLAKE3 of the component.
     pub fn digest(&self) -> [u8; 32] {
         self.digest

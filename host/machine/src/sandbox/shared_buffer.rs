@@ -49,7 +49,7 @@ impl SharedBuffer {
     fn areas(&mut self) -> Result<(&mut [u8], &mut [u8]), Rejection> {
         let (address, bytes) = self.place.ok_or_else(misused)?;
         let start = std::ptr::with_exposed_provenance_mut::<u8>(address);
-        // SAFETY: wasmtime has checked that the list lies in the plugin's memory. A memory of the pool never moves or shrinks,
+        // SAFETY: wasmtime has checked that the list lies in the plugin's memory. With 4 GiB of addresses, a memory never moves or shrinks,
         // and lives as long as its store. `self` is part of the store's data, so while it is borrowed neither the plugin
         // nor wasmtime can touch the memory; memories are not shared between threads.
         #[expect(

@@ -8,7 +8,7 @@ use wasmtime::WasmBacktrace;
 pub(super) const SECTION: &str = "hostd-lines";
 
 /// The lines of a component's main module.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct SourceLines {
     files: Vec<String>,
     /// A function's index, an offset in its body, and the file and line of the code from there on. Sorted. Line 0 is code that
@@ -34,6 +34,21 @@ impl SourceLines {
             Ok(lines)
         };
         read().unwrap_or_default()
+    }
+
+    /// The offsets of a function's rows, in their order, for a rewriter to move them.
+    pub(super) fn offsets_in(&mut self, function: u32) -> impl Iterator<Item = &mut u32> {
+        let first = self.rows.partition_point(|row| row[0] < function);
+        let rows = self.rows[first..].iter_mut();
+        rows.take_while(move |row| row[0] == function)
+            .map(|row| &mut row[1])
+    }
+
+    /// Gives the functions other indexes, in the same order.
+    pub(super) fn renumber(&mut self, moved: impl Fn(u32) -> u32) {
+        for row in &mut self.rows {
+            row[0] = moved(row[0]);
+        }
     }
 
     /// The author's places in a backtrace, such as `src/lib.rs:12`, each once. The innermost comes first.

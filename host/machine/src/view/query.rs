@@ -328,7 +328,10 @@ impl View {
             number,
             is_tracked,
         } = run;
-        let (blueprint, limits) = (target.installed.blueprint(), &target.installed.limits);
+        let (blueprint, limits) = (
+            target.installed.blueprint(self.cluster_version()),
+            &target.installed.limits,
+        );
         let makes_calls = !blueprint.plugin.schema().calls.is_empty();
         let checkpoint = self.pool_checkpoint();
         let mut instances =

@@ -9,6 +9,7 @@ mod determinism;
 mod faults;
 mod inspect;
 mod limits;
+mod meter;
 mod plugins_live;
 mod policy;
 mod recorded;

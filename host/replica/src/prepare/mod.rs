@@ -242,10 +242,16 @@ impl Compiler {
 
     fn start_compiling(&self, digest: [u8; 32], component: Arc<[u8]>) -> Result<Job, Failure> {
         let engine = self.cluster.state().replay_source().engine();
+        let version = self.cluster.state().latest().cluster_version();
         let mode = self.cluster.config().mode.clone();
         self.prepared.start(digest, async move {
             tracing::info!(digest = hex(&digest), "preparing a version of a plugin");
-            let compiled = mode.beside(move || engine.compile(&component)).await;
+            let compile = move || {
+                let plugin = engine.compile(&component)?;
+                plugin.prepare(version)?;
+                Ok(plugin)
+            };
+            let compiled = mode.beside(compile).await;
             let compiled = compiled.ok_or_else(|| own("the thread that compiled has panicked"))?;
             compiled.map_err(|error| match error {
                 CompileError::Plugin(error) => {

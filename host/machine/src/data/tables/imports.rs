@@ -10,7 +10,7 @@ use wasmtime::component::{ComponentType, Lift, WasmList};
 
 use crate::data::tables::{Mode, Stop, Tables};
 use crate::sandbox::errors::{out_of_fuel, trapped};
-use crate::sandbox::host::{HostState, Interface, Store, charge, outside};
+use crate::sandbox::host::{Fuel as _, HostState, Interface, Store, charge, outside};
 use crate::sandbox::shared_buffer::SharedBuffer;
 
 /// Fuel of a call, on top of the bytes that it hands over and of its work. Fixed by the cluster version.
@@ -187,7 +187,7 @@ fn add_writes(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
 
 /// Ends a call that has succeeded: adds its cascades to its writes, and rejects it if those would leave an orphan.
 pub(crate) fn follow_references(mut store: Store<'_>) -> wasmtime::Result<Result<(), Rejection>> {
-    let fuel = store.get_fuel()?;
+    let fuel = store.fuel_left();
     let HostState {
         scope,
         layouts,
@@ -213,7 +213,7 @@ pub(crate) fn follow_references(mut store: Store<'_>) -> wasmtime::Result<Result
         tables.enforce_references(layouts, &space_of)
     });
     let fuel = tables.fuel;
-    store.set_fuel(fuel)?;
+    store.set_fuel_left(fuel);
     match followed {
         Ok(()) => Ok(Ok(())),
         Err(Stop::Refused(rejection)) => Ok(Err(rejection)),
@@ -351,8 +351,8 @@ fn run<T, L: List, const N: usize>(
     work: impl FnOnce(&mut Tables<'_>, &Layout, [&[u8]; N]) -> Result<T, Stop>,
 ) -> wasmtime::Result<(T,)> {
     let price = CALL_FUEL + lists.iter().map(L::size).sum::<usize>();
-    let Some(fuel) = store.get_fuel()?.checked_sub(price as u64) else {
-        store.set_fuel(0)?;
+    let Some(fuel) = store.fuel_left().checked_sub(price as u64) else {
+        store.set_fuel_left(0);
         return Err(out_of_fuel().into());
     };
     L::fetch(&lists, store);
@@ -381,7 +381,7 @@ fn run<T, L: List, const N: usize>(
     };
     let result = work(&mut tables, table, lists);
     let fuel = tables.fuel;
-    store.set_fuel(fuel)?;
+    store.set_fuel_left(fuel);
     Ok((result.map_err(ends_command)?,))
 }
 

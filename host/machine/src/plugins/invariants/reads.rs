@@ -307,7 +307,7 @@ impl Audit {
         self.checked[self.next.0].runs += 1;
         let blueprint = Blueprint {
             pool: &self.pool,
-            ..installed.blueprint()
+            ..installed.blueprint(view.cluster_version())
         };
         let taken = match kept.take() {
             Some(instance) => Ok(instance),

@@ -57,13 +57,14 @@ pub(super) fn has(component: &Component, interface: &str) -> bool {
     ty.get_import(component.engine(), &name).is_some()
 }
 
-pub(super) fn add_all(linker: &mut Linker<HostState>) -> wasmtime::Result<()> {
+pub(super) fn linker(engine: &wasmtime::Engine) -> wasmtime::Result<Linker<HostState>> {
+    let mut linker = Linker::new(engine);
     for (name, add) in INTERFACES {
         if let Some(add) = add {
             add(&mut linker.instance(&full_name(name))?)?;
         }
     }
-    Ok(())
+    Ok(linker)
 }
 
 /// `typed`, `triggers` and `indexes` do nothing. A hostd that would ignore a part of the schema lacks its import, and so refuses

@@ -14,7 +14,7 @@ mod pages;
 use wasmtime::Store;
 use wasmtime::component::{Instance, TypedFunc, WasmList};
 
-use super::host::HostState;
+use super::host::{Fuel as _, HostState};
 pub(super) use globals::{CALL_AND_RESTORE, instrument};
 pub(super) use pages::Tracker;
 
@@ -47,7 +47,7 @@ impl Image {
         // The list is the whole memory, and is not copied.
         let lifted_bytes_max = store.hostcall_fuel();
         store.set_hostcall_fuel(usize::MAX);
-        store.set_fuel(globals::FUEL)?;
+        store.set_fuel_left(globals::FUEL);
         let saved = save.call(&mut *store, ());
         store.set_hostcall_fuel(lifted_bytes_max);
         let mut tracker = Tracker::new(store, &saved?.0)?;
@@ -64,7 +64,7 @@ impl Image {
     /// `has_globals` says that they are back already.
     pub(super) fn restore(&mut self, store: &mut Store<HostState>, has_globals: bool) -> bool {
         let mut restore_globals = || {
-            store.set_fuel(globals::FUEL)?;
+            store.set_fuel_left(globals::FUEL);
             self.restore_globals.call(&mut *store, ())
         };
         (has_globals || restore_globals().is_ok()) && self.tracker.restore()

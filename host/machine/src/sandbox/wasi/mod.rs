@@ -24,8 +24,8 @@ use wasmtime::component::{Component, ComponentNamedList, Linker, Lower, Resource
 
 use super::errors::trapped;
 use super::host::{HostState, Interface, charge};
+use super::imports;
 use super::output::{STDERR, STDOUT};
-use super::{Engine, imports};
 
 /// The packages of WASI 0.2, without their version.
 const PACKAGES: [&str; 7] = [
@@ -61,13 +61,13 @@ pub(super) fn provides(import: &str) -> bool {
 
 /// The linker for a component: the engine's own, with the WASI interfaces that the component imports.
 pub(super) fn linker<'a>(
-    engine: &'a Engine,
+    host: &'a Linker<HostState>,
     component: &Component,
 ) -> wasmtime::Result<Cow<'a, Linker<HostState>>> {
-    let mut linker = Cow::Borrowed(&engine.linker);
+    let (engine, mut linker) = (host.engine(), Cow::Borrowed(host));
     let component_type = component.component_type();
     let is_typed = imports::has(component, "typed");
-    for (import, item) in component_type.imports(&engine.wasmtime) {
+    for (import, item) in component_type.imports(engine) {
         let (Some(name), ComponentItem::ComponentInstance(ty)) = (interface(import), item.ty)
         else {
             continue;
@@ -126,12 +126,12 @@ where
 
 /// Links every function that a component imports of an interface to one that ends the command.
 fn refuse_all(
-    engine: &Engine,
+    engine: &wasmtime::Engine,
     import: &str,
     interface: &ComponentInstance,
     linker: &mut Interface<'_>,
 ) -> wasmtime::Result<()> {
-    for (name, item) in interface.exports(&engine.wasmtime) {
+    for (name, item) in interface.exports(engine) {
         match item.ty {
             ComponentItem::ComponentFunc(_) => {
                 let reason = format!("the plugin called `{name}` of {import}, which hostd refuses");

@@ -3,8 +3,11 @@
 use wit_component::{ComponentEncoder, StringEncoding, embed_component_metadata};
 
 use super::*;
+use crate::Engine;
+use crate::sandbox::code::Unlinked;
 use crate::sandbox::errors::sorted;
-use crate::sandbox::instance::instantiate;
+use crate::sandbox::probe::Probe;
+use crate::sandbox::source_lines::SourceLines;
 
 /// Runs `body` while an instance is made, and returns the message of its failure. It can call `$now`, `$complain` and `$exit`.
 fn start(is_typed: bool, body: &str) -> Option<String> {
@@ -37,10 +40,9 @@ fn start(is_typed: bool, body: &str) -> Option<String> {
     let mut encoder = ComponentEncoder::default().module(&module).unwrap();
 
     let engine = Engine::new().unwrap();
-    let component = engine.component(&encoder.encode().unwrap()).unwrap();
-    let linker = linker(&engine, &component).unwrap();
-    let code = linker.instantiate_pre(&component).unwrap();
-    let started = sorted(instantiate(&engine, &code)).unwrap();
+    let code = Unlinked::new(&engine, &encoder.encode().unwrap(), SourceLines::default()).unwrap();
+    let code = code.link(&linker(&engine.linker, &code.component).unwrap());
+    let started = sorted(Probe::new(&engine, &code.unwrap())).unwrap();
     started.err().map(|rejection| rejection.message)
 }
 

@@ -1,6 +1,8 @@
 //! A machine with a disk in memory, to which tests give entries.
 #![allow(dead_code, missing_docs, unreachable_pub)]
 
+pub mod compilers;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -54,10 +54,17 @@ pub(super) fn component(name: &str) -> Vec<u8> {
         let is_chosen = format!("(i32.eq (local.get $case) (i32.const {digits}))");
         writeln!(dispatch, "(if {is_chosen} (then {code}))").unwrap();
     }
+    running(name, &dispatch, "")
+}
+
+/// A plugin whose command `execute` runs `body`, with the first four bytes of its argument in `$case`, and replies with `$reply`.
+/// `items` are added to its module.
+pub(crate) fn running(name: &str, body: &str, items: &str) -> Vec<u8> {
     let text = include_str!("instructions.wat")
         .replace("@NAME@", name)
         .replace("@NAME_BYTES@", &format!("\\{:02x}", name.len()))
-        .replace("@CASES@", &dispatch);
+        .replace("@CASES@", body)
+        .replace("@ITEMS@", items);
     let mut module = wat::parse_str(text).unwrap();
     let (resolve, world) = hostd_plugin_build::wit::parsed("plugin");
     embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();

@@ -26,6 +26,8 @@
 
   (func $one (result i32) (return (i32.const 1)))
 
+  @ITEMS@
+
   (func (export "apply") (export "query") (param i32 i32) (param $arguments i32) (param i32) (result i32)
     (local $case i32) (local $reply i32)
     (local.set $case (i32.load (i32.load (local.get $arguments))))

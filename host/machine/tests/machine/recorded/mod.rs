@@ -4,16 +4,17 @@
 //! A recording contains its plugins, so it depends on no SDK or compiler. Never record one again to make this test pass:
 //! put the change behind a new cluster version. `docs/internals/determinism.md` says how a new release is recorded.
 
-mod instructions;
+pub(crate) mod instructions;
 mod scenario;
 
 use std::io::Read as _;
 use std::sync::Arc;
 
+use hostd_machine::Engine;
 use hostd_protocol::{Command, Entry, Outcome, codec, hex, show};
 use serde::{Deserialize, Serialize};
 
-use crate::common::{Disk, Rig, engine};
+use crate::common::{Disk, Rig, compilers, engine};
 
 /// Each is named after the commit that made it.
 const RECORDINGS: &[&str] = &["a8cfe39", "2ad8567", "5e85c3a"];
@@ -61,8 +62,8 @@ impl Step {
     }
 }
 
-fn open(disk: Disk) -> Rig {
-    let engine = engine().with_target_name(TARGET).with_user_cache();
+fn open(engine: &Engine, disk: Disk) -> Rig {
+    let engine = engine.with_target_name(TARGET).with_user_cache();
     Rig::with_engine(Arc::new(engine), disk)
 }
 
@@ -80,6 +81,24 @@ fn released_logs_replay_with_equal_outcomes_fuel_and_digests() {
     if let Some(file) = std::env::var_os("HOSTD_RECORD") {
         return std::fs::write(file, codec::encode(&scenario::record())).unwrap();
     }
+    replay(&engine());
+}
+
+#[test]
+fn released_logs_replay_with_metered_code() {
+    replay(&compilers::optimised());
+}
+
+#[test]
+fn released_logs_replay_on_other_compilers() {
+    for (name, engine) in compilers::others() {
+        println!("{name}");
+        replay(&engine);
+    }
+}
+
+fn replay(engine: &Engine) {
+    let open = |disk| open(engine, disk);
     for commit in RECORDINGS {
         // The second node restarts at each checkpoint, so it also reads the rows that the release writes.
         let mut nodes = [open(Disk::default()), open(Disk::default())];

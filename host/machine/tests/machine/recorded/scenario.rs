@@ -26,7 +26,7 @@ const SECOND_NS: u64 = 1_000_000_000;
 /// Runs the scenario with the newest cluster version.
 pub(super) fn record() -> Vec<Step> {
     let mut log = Recorder {
-        rig: open(Disk::default()),
+        rig: open(&crate::common::engine(), Disk::default()),
         steps: Vec::new(),
         time: 1_800_000_000 * SECOND_NS,
     };

@@ -1,0 +1,55 @@
+//! Counts fuel and stack by hostd's own rules, so that neither depends on wasmtime, its settings or the processor.
+//!
+//! A component is rewritten before it is compiled. Its functions then keep the [`Counters`] of their store up to date, and trap
+//! when one runs out.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `function` | the rules: what each instruction and each frame costs, and where the counters are checked |
+//! | `module` | gives a core module the imports for that, and prices its instantiation |
+//! | `component` | passes these imports down to each core module |
+//! | `counters` | the counters, as the host reads and writes them |
+//!
+//! The component model hides globals from the host, so the counters are in the store's data. The added code reaches them by
+//! wasmtime's *unsafe intrinsics*, which compile to single loads and stores. A plugin cannot call those: it is validated before
+//! it is rewritten, and no index of a valid plugin is mapped to them.
+
+mod component;
+mod counters;
+mod function;
+mod module;
+
+use wasmtime::{CodeBuilder, Engine};
+
+pub(super) use component::{Metered, instrument};
+pub(super) use counters::{Counters, NATIVE_STACK_BYTES, Stack};
+
+/// The name under which components and core modules import the intrinsics.
+const IMPORT: &str = "hostd-meter";
+
+/// The intrinsics, with their parameters and whether they have a result. All values have 64 bits.
+const INTRINSICS: [(&str, &[&str], bool); 3] = [
+    ("store-data-address", &[], true),
+    ("u64-native-load", &["address"], true),
+    ("u64-native-store", &["address", "value"], false),
+];
+
+/// How many indexes the intrinsics take.
+const ADDED: u32 = INTRINSICS.len() as u32;
+
+type Error = wasm_encoder::reencode::Error;
+
+impl Metered {
+    /// Compiles the component. Only a store whose data begins with [`Counters`] may instantiate the result.
+    pub(super) fn precompile(&self, engine: &Engine) -> wasmtime::Result<Vec<u8>> {
+        let mut builder = CodeBuilder::new(engine);
+        builder.wasm_binary(self.binary(), None)?;
+        // SAFETY: only the code that `function` adds calls the intrinsics, with the addresses of the fields of `Counters`. All
+        // stores of this crate have a `HostState`, which begins with them.
+        #[expect(unsafe_code, reason = "the added code writes to the host's memory")]
+        unsafe {
+            builder.expose_unsafe_intrinsics(IMPORT);
+        }
+        builder.compile_component_serialized()
+    }
+}
