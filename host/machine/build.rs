@@ -1,4 +1,4 @@
-//! Passes wasmtime's version and the target triple to the crate, which puts them into the engine's identity.
+//! Passes the target triple to the crate, for the engine's identity, and wasmtime's version, which `sandbox/legacy` checks.
 
 use std::path::Path;
 

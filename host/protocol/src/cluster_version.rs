@@ -7,7 +7,7 @@
 /// A new cluster starts with this version. After a rolling upgrade, a cluster moves to it once all members support it.
 pub const VERSION_LATEST: u32 = SUPPORTED[SUPPORTED.len() - 1].1;
 
-/// The supported versions, oldest first, each with the wasmtime with which it was released. The current one computes the same results
+/// The supported versions, oldest first, each with the wasmtime that its identity names. The current one computes the same results
 /// and fuel, except for commands that overflow their stack before version 10.
 pub const SUPPORTED: &[(&str, u32)] = &[
     ("48.0.8", 8),
@@ -18,8 +18,11 @@ pub const SUPPORTED: &[(&str, u32)] = &[
     ("48.0.12", 13),
     ("48.0.12", 14),
     // This version is not released yet, so changed results go into it.
-    ("48.0.12", 15),
+    (ANY_WASMTIME, 15),
 ];
+
+/// What an identity has in place of wasmtime's version, from [`VERSION_OWN_METER`] on. Older programs print it.
+pub(crate) const ANY_WASMTIME: &str = "any";
 
 /// Dates can be corrected, and all members can ask the leader for the cluster's time.
 pub const VERSION_DATES: u32 = 9;

@@ -321,7 +321,7 @@ impl Once {
 /// [`Command::Engine`] is logged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EngineIdentity {
-    /// wasmtime's version.
+    /// wasmtime's version. It is `any` from cluster version 15 on, whose results do not depend on it.
     pub wasmtime: String,
     /// The target triple: the depth at which a stack overflows depends on compiled code.
     pub target: String,
@@ -337,6 +337,9 @@ impl std::fmt::Display for EngineIdentity {
             target,
             rules,
         } = self;
+        if wasmtime == crate::cluster_version::ANY_WASMTIME {
+            return write!(formatter, "cluster version {rules} on {target}");
+        }
         write!(
             formatter,
             "wasmtime {wasmtime} on {target} with cluster version {rules}"

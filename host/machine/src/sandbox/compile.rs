@@ -9,19 +9,19 @@ use hostd_protocol::cluster_version::{
 use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::{PluginDescription, codec};
 use hostd_schema::{CommandSpec, Invariant, Language, Layouts, Schema, Secrets, Settings};
-use wasmparser::{Parser, Payload};
+use wasmparser::{Parser, Payload, Validator};
 use wasmtime::component::{Component, Lift};
 use wit_component::ComponentEncoder;
 
 use super::code::{Code, Runnable, Unlinked};
-use super::engine::PARTS_MAX;
+use super::engine::{KNOWN_FEATURES, PARTS_MAX};
 use super::errors::{own_failure, sorted};
 use super::probe::{ask, describe};
 use super::source_lines::{self, SourceLines};
 use super::types::WatchedPart;
 use super::{
     CompileError, DescriptionProblem, Engine, Parts, Plugin, PluginError, Shape, compile_cost,
-    imports, reset, wasi,
+    imports, instance_size, reset, wasi,
 };
 use crate::Fault;
 
@@ -57,7 +57,8 @@ impl Plugin {
         if !file.starts_with(b"\0asm") {
             return Err(PluginError::NotWebAssembly);
         }
-        wasmparser::validate(file).map_err(|error| PluginError::Invalid(error.to_string()))?;
+        let valid = Validator::new_with_features(KNOWN_FEATURES).validate_all(file);
+        valid.map_err(|error| PluginError::Invalid(error.to_string()))?;
         if Parser::is_core_wasm(file) {
             let encode = || {
                 ComponentEncoder::default()
@@ -109,6 +110,7 @@ impl Engine {
     fn compile_anew(&self, component: &[u8], digest: [u8; 32]) -> Result<Plugin, CompileError> {
         let component = Plugin::component_bytes(component)?;
         compile_cost::check(&component)?;
+        instance_size::check(&component)?;
         let (may_reset, source_lines) = outline(&component);
         let instrumented = may_reset
             .then(|| reset::instrument(&component, PARTS_MAX))

@@ -5,7 +5,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `compile`, `compile_cost`, `inspect`, `probe` | make a [`Plugin`] of a component, or say what is wrong with it |
+//! | `compile`, `compile_cost`, `instance_size`, `inspect`, `probe` | make a [`Plugin`] of a component, or say what is wrong with it |
 //! | `parts`, `shapes` | what follows from its declarations: what watchers see, and how it stores rows |
 //! | `meter`, `legacy` | count fuel and stack by hostd's own rules; as wasmtime does before cluster version 15 |
 //! | `engine`, `code`, `compiled`, `code_cache`, `incremental` | wasmtime with the settings that all nodes share, and compiled code |
@@ -34,6 +34,7 @@ mod incremental;
 mod inspect;
 mod instance;
 mod instance_pool;
+mod instance_size;
 mod instances;
 mod legacy;
 mod meter;

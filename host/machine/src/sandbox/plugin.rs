@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hostd_protocol::cluster_version::VERSION_RESET;
+use hostd_protocol::cluster_version::{VERSION_OWN_METER, VERSION_RESET};
 use hostd_protocol::{PluginDescription, Rejection};
 use hostd_schema::{CommandSpec, Invariant, Language, Layouts, Schema, Secrets, Settings};
 use thiserror::Error;
@@ -145,6 +145,19 @@ impl PluginError {
     /// Also for a schema that needs a newer cluster version, for the same reason.
     pub(crate) const UNUSABLE_SCHEMA: &str =
         "the plugin's schema cannot be used; see hostctl plugin check FILE";
+
+    /// The text with which this cluster version refuses a component that does not compile.
+    pub(crate) fn refusal(&self, cluster_version: u32) -> &'static str {
+        match self {
+            // What is invalid for one version of the validator can be a proposal that hostd lacks for the next.
+            PluginError::Invalid(_) | PluginError::Resources(_) | PluginError::CompileCost(_)
+                if cluster_version >= VERSION_OWN_METER =>
+            {
+                "the component is not valid, or needs more than a plugin may have; see hostctl plugin check FILE"
+            }
+            _ => self.kind(),
+        }
+    }
 
     /// A text for replicated outcomes: no part of it comes from a library, whose wording can change.
     pub(crate) fn kind(&self) -> &'static str {

@@ -333,6 +333,7 @@ fn only_the_first_founding_counts_and_another_engine_is_refused() {
         .apply(position, Input::Entry(log.0.remove(0)))
         .unwrap_err()
         .to_string();
+    let own = hostd_machine::Engine::identity().to_string();
     assert!(fault.contains("1.0.0") && fault.contains(&own), "{fault}");
 }
 

@@ -6,6 +6,7 @@
 mod common;
 mod compile_cost;
 mod determinism;
+mod engine;
 mod faults;
 mod inspect;
 mod limits;

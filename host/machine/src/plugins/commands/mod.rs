@@ -220,7 +220,7 @@ impl Machine {
                     // As a string, whose line breaks are escaped: it may quote the component.
                     tracing::warn!(error = error.to_string(), "a plugin was refused");
                 }
-                error.kind()
+                error.refusal(self.cluster_version())
             }
         };
         Ok(Err(Rejection::new(RejectionCode::InvalidArgument, problem)))

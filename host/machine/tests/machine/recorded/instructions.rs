@@ -60,6 +60,12 @@ pub(super) fn component(name: &str) -> Vec<u8> {
 /// A plugin whose command `execute` runs `body`, with the first four bytes of its argument in `$case`, and replies with `$reply`.
 /// `items` are added to its module.
 pub(crate) fn running(name: &str, body: &str, items: &str) -> Vec<u8> {
+    let encoder = ComponentEncoder::default().module(&core_module(name, body, items));
+    encoder.unwrap().validate(true).encode().unwrap()
+}
+
+/// That plugin before it is wrapped in a component.
+pub(crate) fn core_module(name: &str, body: &str, items: &str) -> Vec<u8> {
     let text = include_str!("instructions.wat")
         .replace("@NAME@", name)
         .replace("@NAME_BYTES@", &format!("\\{:02x}", name.len()))
@@ -68,6 +74,5 @@ pub(crate) fn running(name: &str, body: &str, items: &str) -> Vec<u8> {
     let mut module = wat::parse_str(text).unwrap();
     let (resolve, world) = hostd_plugin_build::wit::parsed("plugin");
     embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
-    let encoder = ComponentEncoder::default().module(&module);
-    encoder.unwrap().validate(true).encode().unwrap()
+    module
 }
