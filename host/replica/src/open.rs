@@ -343,6 +343,7 @@ fn start_tasks(
         disk_space,
     ));
     running.spawn(Arc::clone(&parts.watches).cut_watches());
+    running.spawn(tasks::divergence::compare_each(cluster()));
 }
 
 /// Logs the progress of a slow start.

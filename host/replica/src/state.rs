@@ -11,7 +11,7 @@ use std::{
 };
 
 use hostd_machine::{QueryTime, ReplaySource, View, Views};
-use hostd_protocol::{ClockInfo, EngineIdentity, NodeId, TimeNs};
+use hostd_protocol::{ClockInfo, EngineIdentity, NodeId, TimeNs, entry::CheckpointDigest};
 use tokio::sync::watch;
 
 use crate::{
@@ -167,10 +167,10 @@ impl State {
         &self.apply
     }
 
-    /// Called when this node's state differs from the majority's.
-    pub(crate) async fn quarantine(&self) {
+    /// Called when the majority has another digest at this checkpoint.
+    pub(crate) async fn quarantine(&self, wrong: CheckpointDigest) {
         // If apply has stopped, nothing is served anyway.
-        drop(self.apply.run(|applier| applier.quarantine()).await);
+        drop(self.apply.run(move |it| it.quarantine_at(wrong)).await);
     }
 
     /// Tells those who read the whole state to give up, because the process must not wait for them.

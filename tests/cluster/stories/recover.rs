@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
-use cluster_tests::{Cluster, WAIT_TIMEOUT};
+use cluster_tests::{Cluster, Row, WAIT_TIMEOUT};
 use hostd_protocol::Command;
 
-use crate::support::{Load, make_wrong, reason, story};
+use crate::support::http::get;
+use crate::support::{Load, make_wrong, reason, set, story};
 
 /// The directory to which a node's old data was moved.
 fn aside(cluster: &mut Cluster, id: u64, number: u32) -> Result<PathBuf> {
@@ -154,6 +155,35 @@ fn the_only_voter_keeps_its_data() {
 }
 
 #[test]
+fn a_wrong_node_of_an_idle_cluster_stops_serving_at_the_first_checkpoint() {
+    story(3, |cluster| {
+        cluster.hostctl().call(&["set", "price", "right"])?;
+        cluster.compare_digests()?;
+        let wrong = cluster.follower()?;
+        make_wrong(cluster, wrong, set("price", "wrong"))?;
+        cluster.wait_voters(3)?;
+        cluster.make_checkpoint()?;
+        let leader = cluster.wait_leader()?;
+        let rows = cluster.status()?;
+        let first = rows
+            .iter()
+            .find(|row| row.id == leader)
+            .map(|row| row.checkpoint);
+        let rows = cluster.wait_status("the node is quarantined", |rows| {
+            let is_right = |row: &Row| (row.health == "quarantined") == (row.id == wrong);
+            rows.iter().all(is_right)
+        })?;
+        ensure!(
+            rows.iter().all(|row| Some(row.checkpoint) == first),
+            "{rows:?}"
+        );
+        let read = get(&cluster.address(wrong)?, "/v1/call/kv/get?arg=price")?;
+        ensure!(read.text().contains("--recover"), "{}", read.text());
+        Ok(())
+    });
+}
+
+#[test]
 fn a_node_whose_state_is_wrong_is_found_and_recovers_under_load() {
     story(3, |cluster| {
         cluster.hostctl().call(&["set", "k", "v"])?;
@@ -166,16 +196,13 @@ fn a_node_whose_state_is_wrong_is_found_and_recovers_under_load() {
 
         let load = Load::start(cluster)?;
         let found = |id| {
-            move |rows: &[cluster_tests::Row]| {
+            move |rows: &[Row]| {
                 rows.iter()
                     .any(|row| row.id == id && row.health == "quarantined" && row.reachable)
             }
         };
-        // The digest of a checkpoint is in the next checkpoint's entry.
-        for _ in 0..2 {
-            load.wait_for_more(100)?;
-            cluster.make_checkpoint()?;
-        }
+        load.wait_for_more(100)?;
+        cluster.make_checkpoint()?;
         cluster.wait_status("the node is quarantined", found(wrong))?;
         load.wait_for_more(100)?;
         let rows = cluster.status()?;

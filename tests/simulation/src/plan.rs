@@ -140,6 +140,12 @@ impl Plan {
         kinds.all(|kind| needs_backup(kind) || ["checkpoint", "transfer"].contains(&kind))
     }
 
+    /// Whether nothing happens but wrong rows, checkpoints and handovers, so that the nodes always reach each other.
+    pub(crate) fn only_flips_values(&self) -> bool {
+        let mut kinds = self.events.iter().map(|event| event.what.as_str());
+        kinds.all(|kind| ["flip-value", "checkpoint", "transfer"].contains(&kind))
+    }
+
     /// The addresses of the nodes with which the cluster begins.
     pub(crate) fn addresses(&self) -> Vec<String> {
         (1..=self.nodes)

@@ -19,6 +19,8 @@ const FORM_MS: u64 = 60_000;
 const MEND_MS: u64 = 240_000;
 /// Time limit to find wrong states and repair their nodes.
 const SETTLE_MS: u64 = 60_000;
+/// The time in which a node that reaches the voters learns that their digest differs.
+const VERDICT_MS: u64 = 500;
 /// After that, all clients must get answers for this time.
 const AFTER_MS: u64 = 3_000;
 /// Time limit for newer rules to be in force after all nodes are upgraded.
@@ -152,6 +154,23 @@ fn simulate(options: &Options, fixtures: Fixtures, trace: &Trace) -> Outcome {
     }
 }
 
+/// Checks that a node stops serving at the first checkpoint that shows its state to be wrong.
+fn check_quarantine(world: &mut World, outvoted_since: &mut Option<u64>) {
+    let Some(id) = world.invariants.outvoted(world.nodes.len()) else {
+        *outvoted_since = None;
+        return;
+    };
+    if outvoted_since.is_none() {
+        world.counters.add("nodes outvoted", 1);
+    }
+    if world.now_ms() > *outvoted_since.get_or_insert(world.now_ms()) + VERDICT_MS {
+        let text = format!(
+            "node {id} still serves {VERDICT_MS} ms after a majority has written another digest"
+        );
+        world.fail(Violation::new("divergence", text));
+    }
+}
+
 fn story(plan: &Plan, world: &mut World) -> Result<(), Violation> {
     let formed = world.run_until(FORM_MS, |world| world.all_ready())?;
     if !formed {
@@ -177,7 +196,14 @@ fn story(plan: &Plan, world: &mut World) -> Result<(), Violation> {
     }
     let (leader, must_stay) = (world.invariants.leader, plan.is_harmless());
     let pass = |world: &mut World, ms| {
-        if world.run_until(ms, |world| must_stay && world.invariants.leader != leader)? {
+        let mut outvoted_since = None;
+        let has_elected = |world: &mut World| {
+            if plan.only_flips_values() {
+                check_quarantine(world, &mut outvoted_since);
+            }
+            must_stay && world.invariants.leader != leader
+        };
+        if world.run_until(ms, has_elected)? {
             let text = "a healthy cluster has held an election";
             return Err(Violation::new("stable leader", text));
         }

@@ -168,6 +168,12 @@ fn moments_are_restored_around_a_gap() {
 }
 
 #[test]
+fn a_wrong_node_stops_serving_at_the_first_checkpoint() {
+    let flags = "--only flip-value --load tickets --seconds 10";
+    reach_all(1, flags, &["nodes outvoted"]);
+}
+
+#[test]
 fn a_wrong_row_does_not_reach_the_archive() {
     let flags = with_backup("restore-moment,flip-value");
     reach_all(208, &flags, &["wrong rows", "entries archived in time"]);

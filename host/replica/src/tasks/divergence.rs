@@ -1,15 +1,17 @@
 //! Finds the node whose state differs from the majority's, and quarantines it.
 //!
-//! A checkpoint entry carries the digest of the checkpoint before it, but only once a majority of
-//! the voters has reported the same one. A node that then finds another digest in its own state is in
-//! the minority. A leader that finds a majority agreeing on another digest than its own is in the
-//! minority itself. Either way that node quarantines itself: it serves no reads, does not lead,
-//! and stays so over restarts until a snapshot replaces its state.
+//! When a node has written a checkpoint, it asks the voters for their digests, until a majority of them has the same one. If
+//! that is not its own, the node quarantines itself: it serves no reads, does not lead, and stays so over restarts until a
+//! snapshot replaces its state. The question is the status, which nodes of all releases answer.
+//!
+//! A voter reports only its newest checkpoint. So the leader also puts the majority's digest into the next checkpoint's entry,
+//! for nodes that are behind, and for those of older releases, which do not ask.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use hostd_protocol::{Health, NodeId, entry::CheckpointDigest, hex};
+use hostd_machine::Durable;
+use hostd_protocol::{Health, NodeId, backoff::ExponentialBackoff, entry::CheckpointDigest, hex};
 use tokio::time::Instant;
 
 use crate::{
@@ -17,11 +19,13 @@ use crate::{
     membership::Handover,
     messages::{Destination, PeerRequest, PeerResponse},
     raft::log_store::{Fact, LogStore},
-    types::Node,
+    types::{LogId, Node},
 };
 
 /// How long a checkpoint waits for the voters' reports about the one before.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(250);
+/// The longest pause before a node without a verdict asks again.
+const RETRY_MAX: Duration = Duration::from_secs(1);
 /// How long a checkpoint waits for voters that are still writing the one before, and how often it asks them.
 const LAG_TIMEOUT: Duration = Duration::from_secs(5);
 const LAG_POLL: Duration = Duration::from_millis(20);
@@ -35,23 +39,23 @@ enum Verdict {
     Agreed,
     /// A majority has another one.
     InMinority,
-    /// Too few have reported yet, or no state has a majority.
+    /// The digests differ, and none has a majority so far.
+    Split,
+    /// Too few have reported.
     Unknown,
 }
 
-/// Counts the voters' reports, this leader's among them.
-fn judge<'a>(own: &str, others: impl Iterator<Item = &'a str>, voters: usize) -> Verdict {
-    let mut counts: HashMap<&str, usize> = HashMap::from([(own, 1)]);
-    for digest in others {
+/// Counts the digests that voters have reported. This node's own is among them only if it votes.
+fn judge(own: &str, reported: &[String], voters: usize) -> Verdict {
+    let mut counts: HashMap<&str, usize> = HashMap::new();
+    for digest in reported {
         *counts.entry(digest).or_default() += 1;
     }
-    let majority = voters / 2 + 1;
-    if counts[own] >= majority {
-        Verdict::Agreed
-    } else if counts.values().any(|count| *count >= majority) {
-        Verdict::InMinority
-    } else {
-        Verdict::Unknown
+    match counts.iter().find(|(_, count)| **count > voters / 2) {
+        Some((digest, _)) if *digest == own => Verdict::Agreed,
+        Some(_) => Verdict::InMinority,
+        None if reported.iter().any(|digest| digest != own) => Verdict::Split,
+        None => Verdict::Unknown,
     }
 }
 
@@ -60,14 +64,13 @@ async fn report(
     cluster: &Cluster,
     (id, node): (NodeId, Node),
     index: u64,
+    within: Duration,
     on_lag: &(dyn Fn() + Sync),
 ) -> Option<String> {
     let deadline = Instant::now() + LAG_TIMEOUT;
     loop {
         let asked = Destination::Member(id, node.clone());
-        let answer = cluster
-            .ask(asked, PeerRequest::Status, REPORT_TIMEOUT)
-            .await;
+        let answer = cluster.ask(asked, PeerRequest::Status, within).await;
         let Ok(PeerResponse::Status(status)) = answer else {
             return None;
         };
@@ -83,6 +86,42 @@ async fn report(
     }
 }
 
+fn digest_of(durable: &Durable) -> Option<CheckpointDigest> {
+    Some(CheckpointDigest {
+        index: durable.position?.index,
+        digest: durable.digest,
+    })
+}
+
+/// Asks the voters about a checkpoint of this node, and quarantines it if it is in the minority. Each answer may take as
+/// long as `within`.
+async fn compare(
+    cluster: &Cluster,
+    checkpoint: CheckpointDigest,
+    within: Duration,
+    on_lag: &(dyn Fn() + Sync),
+) -> Verdict {
+    let (own, voters) = (hex(&checkpoint.digest), cluster.state().voters());
+    let mut reports: FuturesUnordered<_> = cluster
+        .other_nodes()
+        .into_iter()
+        .filter(|(id, _)| voters.contains(id))
+        .map(|voter| report(cluster, voter, checkpoint.index, within, on_lag))
+        .collect();
+    let mut digests = Vec::from_iter(voters.contains(&cluster.id()).then(|| own.clone()));
+    let mut verdict = judge(&own, &digests, voters.len());
+    while matches!(verdict, Verdict::Unknown | Verdict::Split)
+        && let Some(report) = reports.next().await
+    {
+        digests.extend(report);
+        verdict = judge(&own, &digests, voters.len());
+    }
+    if verdict == Verdict::InMinority {
+        cluster.state().quarantine(checkpoint).await;
+    }
+    verdict
+}
+
 /// The digest of this node's last checkpoint, if a majority of the voters has the same. It waits until they have
 /// written it, and calls `on_lag` if followers keep it waiting.
 pub(crate) async fn agreed(
@@ -90,54 +129,53 @@ pub(crate) async fn agreed(
     on_lag: &(dyn Fn() + Sync),
 ) -> Option<CheckpointDigest> {
     let applied = *cluster.state().progress().checkpoint.borrow();
-    let durable = cluster.state().progress().durable_at(applied).await?;
-    let index = durable.position?.index;
-    let own = hex(&durable.digest);
+    let own = digest_of(&cluster.state().progress().durable_at(applied).await?)?;
+    (compare(cluster, own, REPORT_TIMEOUT, on_lag).await == Verdict::Agreed).then_some(own)
+}
 
-    let voters = cluster.state().voters();
-    let mut reports: FuturesUnordered<_> = cluster
-        .nodes()
-        .into_iter()
-        .filter(|(id, _)| *id != cluster.id() && voters.contains(id))
-        .map(|voter| report(cluster, voter, index, on_lag))
-        .collect();
-    let mut digests: Vec<String> = Vec::new();
-    let judge_all = |digests: &[String]| {
-        let others = digests.iter().map(String::as_str);
-        // A learner's own digest counts too, so it needs one more for a majority.
-        let extra = 2 * usize::from(!voters.contains(&cluster.id()) && !cluster.is_leader());
-        judge(&own, others, voters.len() + extra)
-    };
-    let mut verdict = judge_all(&digests);
-    while verdict == Verdict::Unknown
-        && let Some(report) = reports.next().await
-    {
-        digests.extend(report);
-        verdict = judge_all(&digests);
-    }
-    match verdict {
-        Verdict::Agreed => Some(CheckpointDigest {
-            index,
-            digest: durable.digest,
-        }),
-        Verdict::InMinority => {
-            tracing::error!(
-                index,
-                "this node's state differs from the majority's at the last checkpoint"
-            );
-            cluster.state().quarantine().await;
-            None
-        }
-        Verdict::Unknown => {
-            if digests.iter().any(|digest| *digest != own) {
-                tracing::error!(
-                    index,
-                    "the voters' states differ, and no state has a majority"
-                );
+/// Compares each checkpoint that this node writes, and the one with which it starts. Runs until the replica stops.
+#[hostd_planted::site("await-second-checkpoint")]
+pub(crate) async fn compare_each(cluster: Arc<Cluster>) {
+    let mut durable = cluster.state().progress().durable.clone();
+    loop {
+        let own = digest_of(&durable.borrow_and_update());
+        if let Some(own) = own {
+            tokio::select! {
+                biased;
+                changed = durable.changed() => if changed.is_ok() { continue },
+                () = until_verdict(&cluster, own) => {}
             }
-            None
+        }
+        if durable.changed().await.is_err() {
+            return;
         }
     }
+}
+
+async fn until_verdict(cluster: &Cluster, own: CheckpointDigest) {
+    let within = 2 * cluster.config().timing.election_max;
+    let (mut backoff, mut is_split) = (ExponentialBackoff::new(LAG_POLL, RETRY_MAX), false);
+    while !cluster.state().quarantined() {
+        if knows_voters(cluster) {
+            match compare(cluster, own, within, &|| {}).await {
+                Verdict::Agreed | Verdict::InMinority => return,
+                Verdict::Split if !std::mem::replace(&mut is_split, true) => tracing::error!(
+                    index = own.index,
+                    "the voters' states differ, and no state has a majority"
+                ),
+                Verdict::Split | Verdict::Unknown => {}
+            }
+        }
+        tokio::time::sleep(backoff.next_pause()).await;
+    }
+}
+
+/// Whether the applied voters are the newest ones, and no change is under way. A majority of earlier voters may be a
+/// minority by now.
+fn knows_voters(cluster: &Cluster) -> bool {
+    let applied = cluster.state().applied_membership();
+    applied.log_id().as_ref().map(LogId::index) == cluster.membership_index()
+        && applied.membership().get_joint_config().len() == 1
 }
 
 /// Keeps a node whose state is wrong from leading, and remembers that it is. Runs until the
@@ -172,14 +210,24 @@ mod tests {
 
     #[test]
     fn the_majority_is_right() {
-        let judge = |others: &[&str], voters| judge("own", others.iter().copied(), voters);
-        assert_eq!(judge(&[], 1), Verdict::Agreed);
-        assert_eq!(judge(&["own"], 3), Verdict::Agreed);
-        assert_eq!(judge(&["own", "other"], 3), Verdict::Agreed);
-        assert_eq!(judge(&["other", "other"], 3), Verdict::InMinority);
-        assert_eq!(judge(&["other"], 3), Verdict::Unknown);
-        assert_eq!(judge(&["other"], 2), Verdict::Unknown);
-        assert_eq!(judge(&["one", "another"], 3), Verdict::Unknown);
-        assert_eq!(judge(&["other", "other", "other"], 5), Verdict::InMinority);
+        let judge = |reported: &str, voters| {
+            let reported: Vec<_> = reported.split_whitespace().map(String::from).collect();
+            judge("own", &reported, voters)
+        };
+        assert_eq!(judge("own", 1), Verdict::Agreed);
+        assert_eq!(judge("own own", 3), Verdict::Agreed);
+        assert_eq!(judge("own other own", 3), Verdict::Agreed);
+        assert_eq!(judge("own other other", 3), Verdict::InMinority);
+        assert_eq!(judge("own", 3), Verdict::Unknown);
+        assert_eq!(judge("own other", 3), Verdict::Split);
+        assert_eq!(judge("own other", 2), Verdict::Split);
+        assert_eq!(judge("own one another", 3), Verdict::Split);
+        assert_eq!(judge("own other other", 4), Verdict::Split);
+        assert_eq!(judge("own other other other", 5), Verdict::InMinority);
+        // At a learner.
+        assert_eq!(judge("", 1), Verdict::Unknown);
+        assert_eq!(judge("other", 1), Verdict::InMinority);
+        assert_eq!(judge("other", 3), Verdict::Split);
+        assert_eq!(judge("other other", 3), Verdict::InMinority);
     }
 }

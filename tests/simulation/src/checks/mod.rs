@@ -154,6 +154,16 @@ impl Invariants {
         self.all.iter().find_map(|invariant| invariant.unsettled())
     }
 
+    /// A node that is not quarantined, although a majority of so many voters has written its last checkpoint with another
+    /// digest.
+    pub(crate) fn outvoted(&self, voters: usize) -> Option<u64> {
+        let node = self.unsettled().filter(|id| !self.is_quarantined(*id))?;
+        let index = self.progress.get(&node)?.1;
+        let own = self.digest(node, index)?;
+        let digests = self.voting.iter().filter_map(|id| self.digest(*id, index));
+        (digests.filter(|digest| *digest != own).count() > voters / 2).then_some(node)
+    }
+
     /// Whether a node has reported that its state is wrong.
     pub(crate) fn is_quarantined(&self, node: u64) -> bool {
         self.all

@@ -12,7 +12,9 @@ use hostd_machine::{
     Durable, Flushed, Frozen, Input, InstallError, LazyChanged, Machine, OutboxVersion, Position,
     SnapshotReader, View, Views,
 };
-use hostd_protocol::{Batch, EntryDecoder, Failure, FailureCode, Policy, Revision};
+use hostd_protocol::{
+    Batch, EntryDecoder, Failure, FailureCode, Policy, Revision, entry::CheckpointDigest,
+};
 use openraft::{EntryPayload, storage::ApplyResponder};
 use tokio::{sync::watch, time::Instant};
 
@@ -325,9 +327,20 @@ impl Applier {
         Ok(())
     }
 
+    /// Takes in that the majority has another digest at this checkpoint, unless a snapshot has replaced the state since.
+    pub(crate) fn quarantine_at(&self, wrong: CheckpointDigest) {
+        if self.machine.durable().digest == wrong.digest {
+            tracing::error!(
+                index = wrong.index,
+                "this node's state differs from the majority's at the last checkpoint"
+            );
+            self.quarantine();
+        }
+    }
+
     /// Takes in that the state is wrong.
     #[hostd_planted::site("ignore-divergence")]
-    pub(crate) fn quarantine(&self) {
+    fn quarantine(&self) {
         observe::quarantined();
         self.diverged.send_replace(true);
         self.hub.cut_all(quarantined());
