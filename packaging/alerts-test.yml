@@ -88,6 +88,9 @@ tests:
       - { series: 'hostd_command_calls_total{job="hostd", instance="a", plugin="kv", command="set"}', values: "0+600x1500" }
       - { series: 'hostd_command_rejections_total{job="hostd", instance="a", plugin="kv", command="set", code="timeout"}', values: "0+12x1500" }
       - { series: 'hostd_plugin_traps_total{job="hostd", instance="a", plugin="kv"}', values: "0+1x1500" }
+      - { series: 'hostd_slow_command_seconds_total{job="hostd", instance="a", plugin="kv", command="eval"}', values: "0+2x1500" }
+      - { series: 'hostd_slow_command_seconds_total{job="hostd", instance="a", plugin="app", command="new"}', values: "_x1495 20x5" }
+      - { series: 'hostd_slow_command_seconds_total{job="hostd", instance="a", plugin="app", command="old"}', values: "20x1500" }
       - { series: 'hostd_plugin_failed_timers{job="hostd", instance="a", plugin="kv"}', values: "2x1500" }
       - { series: 'hostd_invariant_broken{job="hostd", instance="a", plugin="bank", invariant="solvent"}', values: "2x1500" }
       - { series: 'hostd_invariant_unknown{job="hostd", instance="a", plugin="bank", invariant="solvent"}', values: "2x1500" }
@@ -110,6 +113,7 @@ tests:
           - { labels: '{alertname="HostdCertificateEnds"}', value: 2 }
           - { labels: '{alertname="HostdClockWrong"}', value: 1 }
           - { labels: '{alertname="HostdLeaderChanges"}', value: 1 }
+          - { labels: '{alertname="HostdSlowCommand"}', value: 2 }
           - { labels: '{alertname="HostdSlowDisk"}', value: 1 }
           - { labels: '{alertname="HostdCallsFail"}', value: 1 }
           - { labels: '{alertname="HostdPluginTraps"}', value: 1 }

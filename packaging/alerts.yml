@@ -99,6 +99,17 @@ groups:
           summary: The leader changed {{ $value | humanize }} times in an hour
           description: Look for slow disks, busy machines and lost packets between the nodes.
 
+      # The series of a command begins with its first stall, which `increase` does not see.
+      - alert: HostdSlowCommand
+        expr: >-
+          increase(hostd_slow_command_seconds_total{job="hostd"}[10m]) > 5
+          or (hostd_slow_command_seconds_total{job="hostd"} > 5 unless hostd_slow_command_seconds_total{job="hostd"} offset 10m)
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.command }} of the plugin {{ $labels.plugin }} has held up all writes for {{ $value | humanizeDuration }}"
+          description: Make the command do less at once, or lower the plugin's fuel_per_command.
+
       - alert: HostdSlowDisk
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, le) (

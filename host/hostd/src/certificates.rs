@@ -11,7 +11,7 @@ use hostd_pki::{
     CA_KEY_FILE, CertificateKind, CurrentCredentials, RENEW_BEFORE_DAYS, check_clock, provision,
 };
 use hostd_protocol::{CertificateWarning, NodeId};
-use hostd_replica::{CertificateWarner, Replica};
+use hostd_replica::{CertificateWarner, Measures, Replica};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
@@ -88,16 +88,19 @@ fn expiry(name: &str, end: SystemTime, now: SystemTime) -> String {
     format!("{name} {verb} on {}", day(end))
 }
 
-/// Answers which of this node's certificates need an operator, and what is wrong with its issuers.
+/// Answers which of this node's certificates need an operator, what is wrong with its issuers, and which command is slow.
 pub(crate) fn warner(
     config: &Config,
     current: CurrentCredentials,
     end_users: EndUsers,
+    measures: Arc<Measures>,
 ) -> CertificateWarner {
     let (pki, id) = (config.pki.clone(), config.node_id);
     Arc::new(move || {
         let mut all = warnings(&pki, id, &current, SystemTime::now());
         all.extend(end_users.warnings(id));
+        let now = || humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
+        all.extend(measures.slow_command().map(|slow| slow.warning(id, now())));
         all
     })
 }

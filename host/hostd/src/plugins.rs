@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use hostd_install::{Location, locate_plugin};
 use hostd_machine::{Engine, Plugin};
+use hostd_protocol::slow_command::delay_by;
 use hostd_protocol::{Command, Limits, RejectionCode};
 use hostd_replica::Replica;
 use tokio::sync::oneshot;
@@ -161,7 +162,19 @@ async fn try_install(replica: &Replica, file: &PluginFile, version_by: Instant) 
         }
     };
     match outcome {
-        Ok(_) => tracing::info!(plugin = name, version, "plugin installed"),
+        Ok(_) => {
+            tracing::info!(plugin = name, version, "plugin installed");
+            if let Some(&fuel) = file.plugin.schema().limits.get("fuel_per_command")
+                && fuel > view.limits().fuel_per_command
+            {
+                let delay = delay_by(fuel);
+                tracing::info!(
+                    plugin = name,
+                    fuel,
+                    "with the fuel that it declares, a write {delay}"
+                );
+            }
+        }
         Err(rejection) if matches!(rejection.code, RejectionCode::Rejected(_)) => {
             another_version(name, file);
         }

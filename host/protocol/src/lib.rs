@@ -45,6 +45,7 @@ pub mod schema;
 pub mod settings;
 mod shared;
 pub mod show;
+pub mod slow_command;
 pub mod snapshot;
 pub mod status;
 pub mod text;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::slow_command::SlowCommand;
 use crate::{EngineIdentity, NodeId, TimeNs};
 
 /// A member of the cluster.
@@ -161,7 +162,7 @@ pub struct ClockComparison {
 pub struct CertificateWarning {
     /// `node`, `authority` or `client`, as in metrics, or one of this type's constants.
     pub certificate: String,
-    /// The date on which it expires, RFC 3339. For issuers, the time of the answer.
+    /// The date on which it expires, RFC 3339. For issuers and slow commands, the time of the answer.
     pub expires: String,
     /// What is wrong and what to do about it, in one line.
     pub problem: String,
@@ -174,6 +175,8 @@ impl CertificateWarning {
     pub const JWT_CONFLICT: &'static str = "jwt_conflict";
     /// In place of a certificate: a member lacks an issuer, or a rule misses one. The health stays `ok`.
     pub const JWT_ISSUER: &'static str = "jwt_issuer";
+    /// In place of a certificate: a [`SlowCommand`] holds up the node's writes.
+    pub const SLOW_COMMAND: &'static str = "slow_command";
 }
 
 /// A node's status in JSON. It mentions clocks and certificates only if something is wrong with them.
@@ -194,18 +197,19 @@ pub struct StatusRow<'a> {
 }
 
 impl StatusRow<'_> {
-    /// The health that is shown in place of `ok` while an issuer conflicts or has no keys. It is no [`Health`], because older
-    /// programs could not decode it, and such a node is as fit to lead as any other.
+    /// The health that is shown in place of `ok` while an issuer conflicts or has no keys, or a command is slow. It is no
+    /// [`Health`], because older programs could not decode it, and such a node is as fit to lead as any other.
     pub fn degraded(&self) -> Option<&'static str> {
         let has = |kind: &str| self.certificates.iter().any(|it| it.certificate == kind);
         match self.status.health {
             Health::Ok if has(CertificateWarning::JWT_CONFLICT) => Some("jwt_conflict"),
             Health::Ok if has(CertificateWarning::JWT_KEYS) => Some("no_keys"),
+            Health::Ok if has(CertificateWarning::SLOW_COMMAND) => Some("slow_command"),
             _ => None,
         }
     }
 
-    /// The JSON, with the [degraded](Self::degraded) health if there is one.
+    /// The JSON, with the [degraded](Self::degraded) health and the slow command, if there are any.
     pub fn shown(&self) -> impl Serialize {
         // A `Value` sorts its members, so ordinary rows do not become one.
         #[derive(Serialize)]
@@ -214,11 +218,22 @@ impl StatusRow<'_> {
             Ordinary(Row),
             Degraded(serde_json::Value),
         }
-        let Some(health) = self.degraded() else {
+        let slow = self.certificates.iter().find_map(SlowCommand::of);
+        if self.degraded().is_none() && slow.is_none() {
             return Shown::Ordinary(self);
-        };
-        let mut row = serde_json::json!(self);
-        row["health"] = health.into();
+        }
+        let mut certificates = self.certificates.to_vec();
+        certificates.retain(|it| SlowCommand::of(it).is_none());
+        let mut row = serde_json::json!(StatusRow {
+            certificates: &certificates,
+            ..*self
+        });
+        if let Some(health) = self.degraded() {
+            row["health"] = health.into();
+        }
+        if let Some(slow) = slow {
+            row["slow_command"] = serde_json::json!(slow);
+        }
         Shown::Degraded(row)
     }
 }

@@ -6,12 +6,12 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
 
-use hostd_protocol::NodeId;
+use hostd_protocol::{NodeId, slow_command::SlowCommand};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -77,6 +77,10 @@ pub struct Measures {
     /// When the checkpoint was applied that is not on disk yet.
     pub(crate) checkpoint_begun: Mutex<Option<Instant>>,
     pub(crate) round_trips: Mutex<BTreeMap<NodeId, Arc<Distribution>>>,
+    /// Whether the apply thread waits for a read from the disk.
+    pub(crate) apply_reads_disk: Arc<AtomicBool>,
+    pub(crate) slow_command: Mutex<Option<SlowCommand>>,
+    pub(crate) slow_totals: Mutex<BTreeMap<(String, String), Duration>>,
 }
 
 impl Measures {
@@ -93,6 +97,16 @@ impl Measures {
     pub fn checkpoint_lag(&self) -> Duration {
         let begun = *self.checkpoint_begun.lock();
         begun.map_or(Duration::ZERO, |begun| begun.elapsed())
+    }
+
+    /// The command that holds up this node's writes, if one does.
+    pub fn slow_command(&self) -> Option<SlowCommand> {
+        self.slow_command.lock().clone()
+    }
+
+    /// How long slow commands have held up writes, by plugin and command.
+    pub fn slow_totals(&self) -> BTreeMap<(String, String), Duration> {
+        self.slow_totals.lock().clone()
     }
 
     /// How often this node has seen a new leader.

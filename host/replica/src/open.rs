@@ -28,6 +28,7 @@ use crate::{
     membership::{self, Handover, MemberChanges},
     network::{Core, Factory, PeerService, Transport, quic::QuicTransport},
     outbox::OutboxLink,
+    pace::WriterMode,
     plugin_logs::PluginOutput,
     prepare::Compiler,
     proposer::{Proposer, Stamp},
@@ -344,6 +345,10 @@ fn start_tasks(
     ));
     running.spawn(Arc::clone(&parts.watches).cut_watches());
     running.spawn(tasks::divergence::compare_each(cluster()));
+    // In a simulation, a command takes no time.
+    if matches!(parts.cluster.config().mode, WriterMode::Thread) {
+        running.spawn(tasks::slow_commands::watch(cluster(), measures()));
+    }
 }
 
 /// Logs the progress of a slow start.

@@ -182,7 +182,7 @@ impl Replica {
     }
 
     /// What this replica has counted since it was opened.
-    pub fn measures(&self) -> &Measures {
+    pub fn measures(&self) -> &Arc<Measures> {
         &self.inner.measures
     }
 

@@ -73,13 +73,15 @@ is almost full; `quarantined`, its state differs from that of most members, so i
 member any more; `unreachable`, it does not answer.
 With `no_keys`, it lacks an issuer's keys, so those end users cannot log in there.
 With `jwt_conflict`, its issuers contradict those of another member.
+With `slow_command`, one command holds up all writes. A line below the table names it.
 
 Exit codes: 0 the cluster has a leader; 7 it has none, so it takes no writes.
 
 The JSON is an array, one object per member: id address version role leader term first_log \
 last_log applied checkpoint digest data_bytes health reachable plugins. A removed node is reachable and has the \
 role unknown. Only if something is wrong, there are also clock_ahead_ms, dates_ahead_ms, and certificates with \
-certificate expires problem.")]
+certificate expires problem.
+A slow command adds slow_command with plugin command seconds runs.")]
 pub(crate) struct Status {
     /// Show all columns, however narrow the terminal is
     #[arg(long)]
@@ -109,7 +111,10 @@ pub(crate) async fn run(global: &Global, client: &Client, status: Status) -> Res
         let backoffs = client.backoffs().await.unwrap_or_default();
         warnings.extend(backoffs.iter().map(timer::backoff_warning));
     }
-    if global.output == Format::Text && rows.iter().any(|row| row.leader) {
+    // These requests need the newest state, so they would wait for a slow command.
+    let mut warned = certificates.values().flatten();
+    let is_held_up = warned.any(|it| it.certificate == CertificateWarning::SLOW_COMMAND);
+    if global.output == Format::Text && !is_held_up && rows.iter().any(|row| row.leader) {
         if cluster_version >= VERSION_OUTBOX
             && let Ok(Ok(endpoints)) = timeout(WARNINGS_TIMEOUT, client.endpoints()).await
         {

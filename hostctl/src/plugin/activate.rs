@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::check::Report;
 use super::compatibility::{Compatibility, Consent, note_unsupported};
-use super::{dry_run, find, report};
+use super::{dry_run, find, limits, report};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output::progress::{self, Progress};
@@ -210,6 +210,7 @@ pub(super) async fn activate(
         });
     }
     let kept = client.kept_rows().await.unwrap_or_default();
+    let fuel = limits::raised_fuel(client).await;
     let progress = Progress::start("the nodes compile the plugin");
     let activated = client
         .activate_with(digest, how.replace, options, |report| progress.set(report))
@@ -249,6 +250,7 @@ pub(super) async fn activate(
         activation.result = "migrated".into();
     }
     warn_of_discarded(client, kept).await;
+    limits::note_declared_fuel(client, &activation.plugin, &fuel).await;
     if checked.is_some() && !matches!(&*activation.result, "migrating" | "unchanged") {
         crate::connect::schemas::warn(client, &activation.plugin).await;
     }

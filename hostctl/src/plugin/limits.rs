@@ -1,6 +1,9 @@
 //! `hostctl plugin limits`: shows and changes how much plugins may use.
 
+use std::collections::BTreeMap;
+
 use hostd_client::Client;
+use hostd_protocol::slow_command::delay_by;
 use hostd_protocol::text::size;
 use hostd_protocol::{Limits as Values, PluginChange};
 use serde_json::json;
@@ -9,6 +12,8 @@ use super::find;
 use crate::args::{Format, Global, time};
 use crate::exit::Exit;
 use crate::output;
+
+const FUEL: &str = "fuel_per_command";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -28,6 +33,7 @@ pub(crate) struct Limits {
 }
 
 pub(super) async fn run(global: &Global, client: &Client, limits: Limits) -> Result<(), Exit> {
+    let changes_fuel = limits.changes.iter().any(|(name, _)| name == FUEL);
     if !limits.changes.is_empty() {
         let change = PluginChange::Limit {
             plugin: limits.plugin.clone(),
@@ -40,7 +46,49 @@ pub(super) async fn run(global: &Global, client: &Client, limits: Limits) -> Res
         Some(name) => Some(find(client, name).await?.limits),
         None => None,
     };
+    let fuel = own.as_deref().and_then(own_fuel);
+    let fuel = fuel.unwrap_or(cluster.fuel_per_command);
+    if changes_fuel && fuel > Values::default().fuel_per_command {
+        let delay = delay_by(fuel);
+        output::note(&match &limits.plugin {
+            Some(plugin) => format!("a write of {plugin} {delay}"),
+            None => format!("a write {delay}, and a transaction ten times as long"),
+        });
+    }
     print(global.output, &cluster, own.as_deref())
+}
+
+fn own_fuel(own: &[(String, u64)]) -> Option<u64> {
+    let mut own = own.iter();
+    own.find_map(|(name, value)| (name == FUEL).then_some(*value))
+}
+
+/// The cluster's plugins, with the fuel of their commands. Plugins that have no more than the cluster's are missing.
+pub(super) async fn raised_fuel(client: &Client) -> BTreeMap<String, u64> {
+    let Ok((plugins, cluster)) = client.plugins().await else {
+        return BTreeMap::new();
+    };
+    let raised = plugins.into_iter().filter_map(|plugin| {
+        let fuel = own_fuel(&plugin.limits).filter(|fuel| *fuel > cluster.fuel_per_command)?;
+        Some((plugin.name, fuel))
+    });
+    raised.collect()
+}
+
+/// Says how long writes can wait, if a new version of a plugin has declared more fuel than it had `before`.
+pub(super) async fn note_declared_fuel(
+    client: &Client,
+    plugin: &str,
+    before: &BTreeMap<String, u64>,
+) {
+    if let Some(fuel) = raised_fuel(client).await.get(plugin)
+        && Some(fuel) > before.get(plugin)
+    {
+        let delay = delay_by(*fuel);
+        output::note(&format!(
+            "{plugin} declares {FUEL}={fuel}, so a write {delay}"
+        ));
+    }
 }
 
 fn print(format: Format, cluster: &Values, own: Option<&[(String, u64)]>) -> Result<(), Exit> {

@@ -82,6 +82,7 @@ mod schema_upgrades;
 mod settings;
 mod shares;
 mod signals;
+mod slow_commands;
 mod slow_compilation;
 mod snapshots;
 mod sql;

@@ -19,7 +19,7 @@ use hostd_pki::CurrentCredentials;
 use hostd_protocol::{Health, NodeStatus};
 use hostd_replica::{DiskSpace, Replica};
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, text};
+use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 
@@ -348,6 +348,18 @@ impl Sources {
                     ([own(plugin), own(command), ("code", code)], count)
                 })
             }),
+        )?;
+        let slow = self.replica.measures().slow_totals().into_iter();
+        page.family(
+            "slow_command_seconds",
+            "Time for which the command has held up all writes, in stalls of a second or more",
+            MetricType::Counter,
+            slow.map(|((plugin, command), time)| {
+                ([("plugin", plugin), ("command", command)], time)
+            }),
+            |mut encoder, time| {
+                encoder.encode_counter::<NoLabelSet, _, u64>(&time.as_secs_f64(), None)
+            },
         )?;
         page.family(
             "command_duration_seconds",

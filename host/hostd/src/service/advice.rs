@@ -1,15 +1,20 @@
-//! Adds to a refusal for a limit how much that limit is, and which command changes it.
+//! Adds to a refusal for a limit how much that limit is, and which command changes it. Adds to the error of a request that has
+//! waited in vain which command holds it up.
 //!
 //! This is done when a client is answered. The state keeps outcomes of calls for retries, and these must be the same on nodes
 //! of every version.
 
 use std::fmt::Write as _;
 
-use hostd_protocol::cause::OverLimit;
-use hostd_protocol::{CallError, Limits, Rejection, RejectionCode};
+use hostd_gateway::Caller;
+use hostd_protocol::cause::{FailureCause, OverLimit};
+use hostd_protocol::operation::Right;
+use hostd_protocol::slow_command::RATE;
+use hostd_protocol::{CallError, FailureCode, Limits, Rejection, RejectionCode};
 use hostd_schema::{ResolvedCall, arguments_bytes};
 
 use super::Service;
+use crate::access::permit;
 
 impl Service {
     /// The error of a call, as its client gets it.
@@ -33,6 +38,44 @@ impl Service {
             bytes,
         )
         .into()
+    }
+
+    /// Adds the slow command to an error that it may have caused. Only a caller who may see the status learns its name.
+    #[cold]
+    pub(super) fn name_slow_command(&self, caller: Option<&Caller>, error: &mut CallError) {
+        use FailureCode::{NoLeader, Overloaded, Timeout};
+        if let CallError::Failed(failure) = error
+            && matches!(failure.code, NoLeader | Overloaded | Timeout)
+            && FailureCause::of(failure).is_none()
+            && let Some(slow) = self.replica.measures().slow_command()
+            // Without a majority, the request would have failed anyway.
+            && self.replica.indecision().is_none()
+        {
+            let view = self.views.latest();
+            let may_observe = caller.is_some_and(|caller| {
+                self.check_credential(caller).is_ok()
+                    && permit(view.policy(), &caller.identity, Right::Observe).is_ok()
+            });
+            // Writing to a string cannot fail.
+            let _ = if may_observe {
+                write!(failure.message, "; {slow}")
+            } else {
+                write!(failure.message, "; a slow command holds up all writes")
+            };
+        }
+    }
+
+    /// The same for a result.
+    pub(super) fn or_slow_command<T>(
+        &self,
+        caller: Option<&Caller>,
+        result: Result<T, impl Into<CallError>>,
+    ) -> Result<T, CallError> {
+        result.map_err(|error| {
+            let mut error = error.into();
+            self.name_slow_command(caller, &mut error);
+            error
+        })
     }
 
     /// The refusal of a change of plugins. `bytes` is the size of the component that is uploaded.
@@ -100,6 +143,12 @@ fn with_limit(
     ) {
         message.push_str("; the plugin's author can declare more in its `limits`");
     }
+    if rejection.code == RejectionCode::FuelExhausted {
+        let _ = write!(
+            message,
+            "; all other writes wait while a write runs, at about {RATE}"
+        );
+    }
     rejection
 }
 
@@ -153,7 +202,8 @@ mod tests {
             (
                 told(FuelExhausted, "all fuel was used", kv, None),
                 "all fuel was used; ask for less at once; fuel_per_command is 100000000, and `hostctl plugin limits -p kv \
-                 fuel_per_command=VALUE` changes it, up to 1000000000000; the plugin's author can declare more in its `limits`",
+                 fuel_per_command=VALUE` changes it, up to 1000000000000; the plugin's author can declare more in its `limits`; \
+                 all other writes wait while a write runs, at about a billion units of fuel a second",
             ),
             (
                 told(MemoryExceeded, "it needs more memory", None, None),

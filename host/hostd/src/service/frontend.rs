@@ -46,26 +46,30 @@ impl hostd_gateway::Service for Service {
         Box::pin(Self::handle(self, caller, request))
     }
 
-    fn key_versions(
+    async fn key_versions(
         &self,
         caller: &Caller,
         database: u32,
         keys: Vec<Vec<u8>>,
-    ) -> impl Future<Output = Result<Vec<SeenKey>, CallError>> + Send {
-        Self::key_versions(self, caller, database, keys)
+    ) -> Result<Vec<SeenKey>, CallError> {
+        let versions = Self::key_versions(self, caller, database, keys).await;
+        self.or_slow_command(Some(caller), versions)
     }
 
     async fn catch_up(&self, timeout_ms: u32) -> Result<(), CallError> {
         self.until_open().await?;
-        let deadline = Instant::now() + timeout_of(timeout_ms);
-        Ok(self.replica.read_barrier(deadline).await?)
+        let barrier = self
+            .replica
+            .read_barrier(Instant::now() + timeout_of(timeout_ms));
+        self.or_slow_command(None, barrier.await)
     }
 
     async fn apply_answered(&self) -> Result<(), CallError> {
         if self.replica.is_leader() {
             return Ok(());
         }
-        Ok(self.replica.read_barrier(Instant::now() + TIMEOUT).await?)
+        let barrier = self.replica.read_barrier(Instant::now() + TIMEOUT);
+        self.or_slow_command(None, barrier.await)
     }
 
     fn redirection(&self, access: Access) -> Option<Redirection> {
@@ -91,7 +95,7 @@ impl hostd_gateway::Service for Service {
         {
             self.audit.note(caller, "watch", Err(error));
         }
-        watching
+        self.or_slow_command(Some(caller), watching)
     }
 
     fn live(&self, caller: &Caller) -> Result<Live, CallError> {

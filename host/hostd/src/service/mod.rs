@@ -137,7 +137,8 @@ impl Service {
             budget.pipelines,
         ));
         let end_users = EndUsers::start(config.all_jwt_providers(), &replica);
-        let warner = certificates::warner(config, credentials.clone(), end_users.clone());
+        let measures = Arc::clone(replica.measures());
+        let warner = certificates::warner(config, credentials.clone(), end_users.clone(), measures);
         replica.answer_certificate_warnings(warner);
         let replays = hostd_backup::Replays::new(&replica);
         let snapshots = hostd_backup::Snapshots::new(&replica, &replays);

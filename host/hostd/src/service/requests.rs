@@ -50,6 +50,7 @@ impl Service {
             Box::pin(self.answer(caller, request)).await
         }
         .await;
+        let answer = self.or_slow_command(Some(caller), answer);
         let is_noted = match &answer {
             // The request comes again, and its outcome is noted then.
             Err(error) if error.is_still_compiling() => false,

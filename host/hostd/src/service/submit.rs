@@ -54,9 +54,11 @@ impl Service {
         }
         if is_transaction {
             done.results = Box::pin(self.transact(calls, &submission)).await;
-            return done;
         }
-        while done.results.len() < calls.len() && done.reply_bytes < submission.reply_bytes_max {
+        while !is_transaction
+            && done.results.len() < calls.len()
+            && done.reply_bytes < submission.reply_bytes_max
+        {
             let (first, begun) = (done.results.len(), Instant::now());
             let rest = &mut calls[first..];
             let deadline = begun + timeout_of(rest[0].call.timeout_ms);
@@ -82,6 +84,9 @@ impl Service {
                 &done.results[first..],
                 begun,
             );
+        }
+        for error in done.results.iter_mut().filter_map(|it| it.as_mut().err()) {
+            self.name_slow_command(Some(submission.caller), error);
         }
         done
     }

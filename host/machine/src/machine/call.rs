@@ -340,7 +340,7 @@ impl Machine {
             nesting: makes_calls.then(|| self.begin_nesting() as _),
             pending: None,
         });
-        let mut finished = call(&mut instance, task);
+        let mut finished = origin.counters.while_running(|| call(&mut instance, task));
         let callees = finished
             .nesting
             .take()

@@ -4,8 +4,8 @@
 //! Counting a run takes no lock, and only a sample of the runs is timed.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -56,6 +56,8 @@ struct Handler {
 pub(crate) struct Counters {
     /// Whether several threads count here at once.
     is_shared: bool,
+    /// Whether the code runs for a log entry at this moment.
+    is_running: AtomicBool,
     calls: AtomicU64,
     failures: AtomicU64,
     runs: AtomicU64,
@@ -85,6 +87,15 @@ impl Counters {
             stopwatch,
             began: stopwatch(),
         })
+    }
+
+    /// Runs the plugin's code for a log entry. Meanwhile [`UsageMetrics::running`] names it.
+    #[inline]
+    pub(crate) fn while_running<T>(&self, run: impl FnOnce() -> T) -> T {
+        self.is_running.store(true, Relaxed);
+        let result = run();
+        self.is_running.store(false, Relaxed);
+        result
     }
 
     /// Counts a run of the plugin's code.
@@ -236,6 +247,17 @@ impl UsageMetrics {
             }
         });
         profile
+    }
+
+    /// The command or handler that the log runs at this moment, by its name in the profile, with the number of its earlier runs.
+    pub fn running(&self) -> Option<(String, u64)> {
+        let mut running = None;
+        self.visit(|name, counters| {
+            if counters.is_running.load(Relaxed) {
+                running = Some((name.to_owned(), counters.runs.load(Relaxed)));
+            }
+        });
+        running
     }
 
     /// Runs of commands, also as nested calls, of timers' handlers and queries.

@@ -180,7 +180,7 @@ impl StorageBackend for FileBackend {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.file.read_exact_at(out, offset)
+        super::reading::read(|| self.file.read_exact_at(out, offset))
     }
 
     /// A file that is larger than redb has asked for does no harm. When redb opens it again, it uses the rest as free

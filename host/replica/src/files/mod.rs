@@ -8,6 +8,7 @@ pub(crate) mod compression;
 pub(crate) mod disk_full;
 mod mark;
 pub(crate) mod partial;
+pub(crate) mod reading;
 pub(crate) mod spool;
 mod untouched;
 

@@ -204,9 +204,15 @@ impl WritePath {
                     }));
                 }
             } else if late {
+                let is_applying = self.cluster.committed_index() > self.state.applied_index();
+                let message = if is_applying && self.cluster.has_quorum() {
+                    "the leader has not applied the command in time; its outcome is unknown"
+                } else {
+                    "no majority has confirmed the command in time; its outcome is unknown"
+                };
                 return Err(Refusal::unknown(Failure::new(
                     FailureCode::Timeout,
-                    "no majority has confirmed the command in time; its outcome is unknown",
+                    message,
                 )));
             }
         }

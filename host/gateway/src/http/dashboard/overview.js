@@ -9,7 +9,10 @@ import { cluster, GAP_MS, isRemoved, onReading, retryMonitor } from "./monitor.j
 import { notice } from "./panel.js";
 import { link } from "./route.js";
 
-const HEALTH = { ok: "good", lagging: "warn", no_keys: "warn", no_space: "warn", jwt_conflict: "bad", quarantined: "bad", unreachable: "bad" };
+const HEALTH = {
+  ok: "good", lagging: "warn", no_keys: "warn", no_space: "warn", slow_command: "warn",
+  jwt_conflict: "bad", quarantined: "bad", unreachable: "bad",
+};
 
 const CHARTS = [
   { title: "Calls per second", series: [["calls", "all", "first"], ["errors", "errors", "alarm"]], format: rounded, least: 1 },
@@ -50,6 +53,13 @@ function membersTable(members) {
       known(member.version),
     ];
   }));
+}
+
+/** A line for each member whose writes a command holds up. @param {any[]} members */
+function slowCommands(members) {
+  return members.filter((member) => member.slow_command).map(({ id, slow_command: slow }) =>
+    make("p.notice.bad", {}, make("span", {}, `On node ${id}, `, code(slow.command),
+      ` of the plugin ${slow.plugin} has held up all writes for ${Math.round(slow.seconds)} s.`)));
 }
 
 /** What the answering node's last regular audit has found, if it has made one. @param {string} plugin */
@@ -121,7 +131,7 @@ export async function overviewPage(_route, signal) {
     }
     update(numbers, figures(cluster.members.filter((member) => !isRemoved(member))));
     charts.show();
-    update(members, [membersTable(cluster.members)]);
+    update(members, [membersTable(cluster.members), ...slowCommands(cluster.members)]);
     const source = cluster.members.find((member) => member.leader) ?? cluster.members.find((member) => member.reachable);
     showPlugins(source?.plugins ?? []);
   }, signal);

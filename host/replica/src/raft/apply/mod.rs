@@ -34,7 +34,7 @@ use self::{
     flusher::{Chore, Flusher},
 };
 use crate::{
-    files::disk_full,
+    files::{disk_full, reading},
     measure::Measures,
     pace::{Pace, Work, WriterMode},
     raft::mid_batch::MidBatchSnapshots,
@@ -178,6 +178,7 @@ impl ApplyHandle {
         measures: &Arc<Measures>,
         maintenance: Maintenance,
     ) -> io::Result<Arc<Self>> {
+        let is_reading = Arc::clone(&measures.apply_reads_disk);
         let measures = Arc::clone(measures);
         let (jobs, queue) = mpsc::channel::<Job>();
         let (flush_sender, flush_queue) = mpsc::channel::<Chore>();
@@ -208,6 +209,7 @@ impl ApplyHandle {
             .name("apply".into())
             .stack_size(STACK_BYTES)
             .spawn(move || {
+                reading::show_in_this_thread(is_reading);
                 while let Ok(job) = queue.recv() {
                     job(&mut applier);
                     if applier.stopped {
