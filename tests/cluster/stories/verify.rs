@@ -56,8 +56,9 @@ fn a_wrong_node_and_the_first_differing_key_are_named() {
         cluster.compare_digests()?;
         let wrong = cluster.follower()?;
         make_wrong(cluster, wrong, set("shared key", "wrong"))?;
-        for id in cluster.ids() {
-            // The node with the wrong state gives the same result, quarantined or not.
+        // The wrong node gives the same result. It comes first, because the checkpoint of a verification quarantines it.
+        let others = cluster.ids().into_iter().filter(|id| *id != wrong);
+        for id in std::iter::once(wrong).chain(others) {
             let hostctl = cluster.hostctl_directly_at(id)?;
             let answer = hostctl.run(["verify", "-o", "json"])?;
             let verified = found(&answer)?;
