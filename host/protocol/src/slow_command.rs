@@ -76,11 +76,13 @@ pub fn delay_by(fuel: u64) -> String {
         tenths @ ..10 => format!("0.{tenths} s"),
         _ => format!("{} s", fuel.div_ceil(FUEL_PER_SECOND)),
     };
-    format!("can hold up all other writes for about {time}, at {RATE}")
+    format!(
+        "can hold up all other writes for about {time} at the slowest measured rate, a billion units of fuel a second"
+    )
 }
 
-/// [`FUEL_PER_SECOND`] in words.
-pub const RATE: &str = "a billion units of fuel a second";
+/// What more fuel costs, for an error that advises it.
+pub const PRICE: &str = "a write holds up all others, for up to about 1 s for each billion units";
 
 #[cfg(test)]
 mod tests {
@@ -108,7 +110,7 @@ mod tests {
             (100_000_000_000, "100"),
         ] {
             assert!(
-                delay_by(fuel).contains(&format!("about {time} s,")),
+                delay_by(fuel).contains(&format!("about {time} s ")),
                 "{fuel}"
             );
         }

@@ -52,7 +52,7 @@ pub(super) async fn run(global: &Global, client: &Client, limits: Limits) -> Res
         let delay = delay_by(fuel);
         output::note(&match &limits.plugin {
             Some(plugin) => format!("a write of {plugin} {delay}"),
-            None => format!("a write {delay}, and a transaction ten times as long"),
+            None => format!("a write {delay}; a transaction ten times as long"),
         });
     }
     print(global.output, &cluster, own.as_deref())

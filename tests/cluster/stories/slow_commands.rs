@@ -3,7 +3,7 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, Hostctl, WAIT_TIMEOUT, wait_for, wait_for_value};
+use cluster_tests::{Cluster, Hostctl, WAIT_TIMEOUT, target_directory, wait_for, wait_for_value};
 use serde_json::Value;
 
 use crate::support::http::{dial, get};
@@ -67,8 +67,10 @@ fn a_slow_write_is_named_on_every_node_and_causes_no_election() {
             let status = hostctl.ok(["status"])?;
             ensure!(status.matches(NAMED).count() == 3, "{status}");
 
-            let told = waits(&hostctl, "call ticket")?;
-            ensure!(told.contains(NAMED) && !told.contains("majority"), "{told}");
+            for words in ["call ticket", "call due x"] {
+                let told = waits(&hostctl, words)?;
+                ensure!(told.contains(NAMED) && !told.contains("majority"), "{told}");
+            }
             let told = waits(&hostctl, "--identity alice call ticket")?;
             ensure!(
                 told.contains("a slow command holds up all writes"),
@@ -141,6 +143,23 @@ fn many_moderately_slow_commands_are_named_and_the_log_says_when_they_end() {
         })?;
         ensure!(end.contains(" runs"), "{end}");
         cluster.wait_voters(1)?;
+        Ok(())
+    });
+}
+
+#[test]
+fn an_installation_says_how_long_declared_fuel_can_hold_up_writes() {
+    story_with(&["ticket"], 1, |cluster| {
+        let file = target_directory()
+            .join("plugins/kv.wasm")
+            .display()
+            .to_string();
+        let told = cluster
+            .hostctl()
+            .timeout("2m")
+            .run(["plugin", "install", &file])?;
+        let price = "kv declares fuel_per_command=4000000000, so a write can hold up all other writes for about 4 s";
+        ensure!(told.stderr.contains(price), "{told:?}");
         Ok(())
     });
 }

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use hostd_gateway::Caller;
 use hostd_protocol::cause::{FailureCause, OverLimit};
 use hostd_protocol::operation::Right;
-use hostd_protocol::slow_command::RATE;
+use hostd_protocol::slow_command::PRICE;
 use hostd_protocol::{CallError, FailureCode, Limits, Rejection, RejectionCode};
 use hostd_schema::{ResolvedCall, arguments_bytes};
 
@@ -144,10 +144,7 @@ fn with_limit(
         message.push_str("; the plugin's author can declare more in its `limits`");
     }
     if rejection.code == RejectionCode::FuelExhausted {
-        let _ = write!(
-            message,
-            "; all other writes wait while a write runs, at about {RATE}"
-        );
+        let _ = write!(message, "; {PRICE}");
     }
     rejection
 }
@@ -203,7 +200,7 @@ mod tests {
                 told(FuelExhausted, "all fuel was used", kv, None),
                 "all fuel was used; ask for less at once; fuel_per_command is 100000000, and `hostctl plugin limits -p kv \
                  fuel_per_command=VALUE` changes it, up to 1000000000000; the plugin's author can declare more in its `limits`; \
-                 all other writes wait while a write runs, at about a billion units of fuel a second",
+                 a write holds up all others, for up to about 1 s for each billion units",
             ),
             (
                 told(MemoryExceeded, "it needs more memory", None, None),
