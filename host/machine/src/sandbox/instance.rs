@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::{
-    VERSION_PACKED_CALLS, VERSION_RESET, VERSION_SHARED_BUFFER, VERSION_TRAP_FUEL,
+    VERSION_OWN_METER, VERSION_PACKED_CALLS, VERSION_RESET, VERSION_SHARED_BUFFER,
+    VERSION_TRAP_FUEL,
 };
 use hostd_protocol::outbox::{self, HttpResponse};
 use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply};
@@ -169,6 +170,7 @@ impl Instance {
         let make = || -> wasmtime::Result<Self> {
             // Not `Probe::new`: this error can be a replicated outcome, whose text is fixed.
             let mut store = new_store(code, memory_bytes, fuel);
+            store.data_mut().counters.shows_frames = (cluster_version >= VERSION_OWN_METER).into();
             store.data_mut().layouts = Arc::clone(&plugin.layouts);
             store.data_mut().has_host_tables =
                 plugin.has_host_tables || plugin.layouts.has_relations();

@@ -19,7 +19,7 @@ pub(in crate::sandbox) const NATIVE_STACK_BYTES: usize =
 /// The stack that the host's functions have below that.
 const HOST_STACK_BYTES: usize = 2 << 20;
 
-/// The counters of an instance. The plugin's rewritten code reads and writes the first three fields by their offsets.
+/// The counters of an instance. The plugin's rewritten code uses the first four fields by their offsets.
 #[repr(C)]
 pub(in crate::sandbox) struct Counters {
     /// Below zero if the plugin has overdrawn it since the last check.
@@ -28,6 +28,8 @@ pub(in crate::sandbox) struct Counters {
     pub(super) frames: i64,
     /// Not zero if the plugin has reached an `unreachable` of its own. The checks stop it with the same instruction.
     pub(super) has_panicked: i64,
+    /// Not zero if the plugin may read `frames`. It may not in an older cluster version, where other nodes do not count them.
+    pub(in crate::sandbox) shows_frames: i64,
     /// The fuel that does not fit into `fuel`. No call lives long enough to need it.
     reserve: u64,
 }
@@ -38,6 +40,7 @@ impl Counters {
             fuel: 0,
             frames: FRAMES_MAX,
             has_panicked: 0,
+            shows_frames: 0,
             reserve: 0,
         }
     }

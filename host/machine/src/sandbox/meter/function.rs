@@ -26,6 +26,7 @@ const FIXED_VALUES: u64 = 16;
 const FUEL: usize = offset_of!(Counters, fuel);
 const FRAMES: usize = offset_of!(Counters, frames);
 const HAS_PANICKED: usize = offset_of!(Counters, has_panicked);
+const SHOWS_FRAMES: usize = offset_of!(Counters, shows_frames);
 
 /// The functions of a module, before it is rewritten.
 #[derive(Default)]
@@ -34,6 +35,8 @@ pub(super) struct Functions {
     /// The type of each function, beginning with the imported ones.
     pub(super) type_indexes: Vec<u32>,
     pub(super) imported: u32,
+    /// The global in which they read how many frames are left.
+    pub(super) frames_left: Option<u32>,
 }
 
 impl Functions {
@@ -268,6 +271,9 @@ impl Writer<'_> {
                 _ = self.sink().ref_func(functions.moved(function_index))
             }
             Op::Return => _ = self.sink().br(depth),
+            Op::GlobalGet { global_index } if functions.frames_left == Some(global_index) => {
+                self.frames_left(global_index);
+            }
             _ => _ = self.code.raw(bytes.iter().copied()),
         }
         match operator {
@@ -316,6 +322,17 @@ impl Writer<'_> {
             .i64_const(frames)
             .i64_add()
             .call(store);
+    }
+
+    /// Pushes the frames that are left, or the value of `global` if the counters do not show them.
+    fn frames_left(&mut self, global: u32) {
+        let load = self.load();
+        self.address(FRAMES).call(load).i32_wrap_i64();
+        self.sink().global_get(global);
+        self.address(SHOWS_FRAMES)
+            .call(load)
+            .i32_wrap_i64()
+            .select();
     }
 
     /// Charges 1 for each byte or element, before the instruction does its work. The size is the last operand.

@@ -7,8 +7,9 @@ use wasm_encoder::{
     BlockType, CodeSection, EntityType, ImportSection, Module, SectionId, TypeSection, ValType,
 };
 use wasmparser::{
-    ConstExpr, CustomSectionReader, DataKind, ElementItems, ElementKind, FunctionBody,
-    ImportSectionReader, KnownCustom, Operator, Parser, Payload, TypeRef, TypeSectionReader,
+    ConstExpr, CustomSectionReader, DataKind, ElementItems, ElementKind, ExternalKind,
+    FunctionBody, ImportSectionReader, KnownCustom, Operator, Parser, Payload, TypeRef,
+    TypeSectionReader,
 };
 
 use super::function::Functions;
@@ -18,9 +19,14 @@ use crate::sandbox::source_lines::SourceLines;
 /// Data that is spread over more than this, and fills less than half of it, is paid for by the byte.
 const SPARSE_BYTES_MIN: u64 = 16 << 20;
 
+/// A module that exports an `i32` global under this name reads the frames that it has left, instead of the global's value. It is
+/// no import, because older cluster versions would refuse that.
+const FRAMES_LEFT: &str = "hostd-frames-left";
+
 /// Returns the rewritten module. If it is the main one, its `lines` are moved along.
 pub(super) fn instrument(module: &[u8], lines: &mut SourceLines) -> Result<Module, Error> {
     let (mut functions, mut is_main) = (Functions::default(), false);
+    let mut globals = Vec::new();
     for payload in Parser::new(0).parse_all(module) {
         match payload? {
             Payload::TypeSection(types) => {
@@ -30,9 +36,13 @@ pub(super) fn instrument(module: &[u8], lines: &mut SourceLines) -> Result<Modul
             }
             Payload::ImportSection(imports) => {
                 for import in imports.into_imports() {
-                    if let TypeRef::Func(ty) | TypeRef::FuncExact(ty) = import?.ty {
-                        functions.type_indexes.push(ty);
-                        functions.imported += 1;
+                    match import?.ty {
+                        TypeRef::Func(ty) | TypeRef::FuncExact(ty) => {
+                            functions.type_indexes.push(ty);
+                            functions.imported += 1;
+                        }
+                        TypeRef::Global(ty) => globals.push(ty.content_type),
+                        _ => {}
                     }
                 }
             }
@@ -41,8 +51,22 @@ pub(super) fn instrument(module: &[u8], lines: &mut SourceLines) -> Result<Modul
                     functions.type_indexes.push(ty?);
                 }
             }
+            Payload::GlobalSection(section) => {
+                globals.extend(section.into_iter().flatten().map(|it| it.ty.content_type));
+            }
             Payload::ExportSection(exports) => {
-                is_main = exports.into_iter().flatten().any(|it| it.name == "memory");
+                let find = |name| {
+                    exports
+                        .clone()
+                        .into_iter()
+                        .flatten()
+                        .find(|it| it.name == name)
+                };
+                is_main = find("memory").is_some();
+                functions.frames_left = find(FRAMES_LEFT)
+                    .filter(|it| it.kind == ExternalKind::Global)
+                    .map(|it| it.index)
+                    .filter(|it| globals[*it as usize] == wasmparser::ValType::I32);
             }
             _ => {}
         }
