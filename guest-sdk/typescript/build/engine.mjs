@@ -13,9 +13,6 @@ const ARENA_BYTES = 16 << 10;
 const FIRST_OUTPUT_BYTES = 1 << 10;
 const SHARED_BUFFER_BYTES = 8 << 10;
 
-/** Stack for JavaScript. The engine throws a RangeError beyond it, before hostd's own limit ends the command with a trap. */
-const STACK_BYTES = 160 << 10;
-
 /** The engine asks whether to go on after every 10 000 jumps and calls. A module that needs more is taken to be in an endless loop. */
 const POLLS_MAX = 20_000;
 
@@ -33,7 +30,7 @@ const EXCEPTION = 6n << 32n;
  *
  * @typedef {{ memory: WebAssembly.Memory, __indirect_function_table: WebAssembly.Table, __stack_pointer: WebAssembly.Global }
  *   & Record<"_initialize" | "qjs_init" | "qjs_get_context_ptr" | "qjs_get_runtime_ptr" | "calloc" | "free" | "js_malloc_rt"
- *     | "JS_SetMaxStackSize" | "JS_SetHostPromiseRejectionTracker" | "JS_SetPropertyStr" | "JS_ToCStringLen2" | "JS_FreeCString"
+ *     | "JS_SetHostPromiseRejectionTracker" | "JS_SetPropertyStr" | "JS_ToCStringLen2" | "JS_FreeCString"
  *     | "JS_FreeValue" | "JS_ComputeMemoryUsage" | "qjs_set_interrupt_handler", (...values: (number | bigint)[]) => number>
  *   & Record<"JS_Eval" | "JS_GetException" | "JS_NewCFunction2" | "JS_NewObject" | "JS_NewStringLen",
  *     (...values: (number | bigint)[]) => bigint>} Exports
@@ -81,7 +78,6 @@ export class Engine {
     engine.qjs_set_interrupt_handler(1);
     this.#context = engine.qjs_get_context_ptr();
     this.#runtime = engine.qjs_get_runtime_ptr();
-    engine.JS_SetMaxStackSize(this.#runtime, STACK_BYTES);
     // A small call uses the end of the arena, and the beginnings of the output and of the buffer's two areas: two pages in all.
     const arena = this.#allocatePages(ARENA_BYTES + SHARED_BUFFER_BYTES + PAGE_BYTES) + PAGE_BYTES / 4;
     const returned = arena + ARENA_BYTES;

@@ -128,11 +128,25 @@ export function callBoundNatives(engine) {
 }
 
 /**
+ * The interpreter makes a stack trace for each exception, also for one that has its own or cannot have one. Only the engine's
+ * command line reads that. An error that passes 2 000 `finally` blocks would take 500 million units of fuel.
+ *
+ * @param {Module} engine
+ */
+export function rethrowWithoutTrace(engine) {
+  const lastTrace = "(i64.shl (i64.load32_u offset=$tagOfLastTrace $context) (i64.const 32))";
+  const isNot = (/** @type {number} */ other) =>
+    `(br_if $make (call $can_add_backtrace $error)) (i64.ne ${lastTrace} (i64.const ${other * 2 ** 32}))`;
+  // No trace has this tag. Without the branch, the compiler would give the function a larger native frame.
+  replace([findOne([interpreter(engine)], isNot(tag.undefined))], isNot(tag.shortBigInt));
+}
+
+/**
  * `JS_CallInternal`, which is all that `JS_Call` calls.
  *
  * @param {Module} engine
  */
-function interpreter(engine) {
+export function interpreter(engine) {
   return engine.at(findOne([engine.exported("JS_Call")], "(call $JS_CallInternal)").names.JS_CallInternal);
 }
 

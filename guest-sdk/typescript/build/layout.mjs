@@ -120,6 +120,9 @@ function checkAllocator(engine) {
   const first = Array.from({ length: 1000 }, allocate).findLast((it) => half(it - header.bytes) === 0) ?? 0;
   check("runtime.arenas", field(runtime.arenas + 8 * SIZE_INDEX + 4), first - header.bytes - arena.blocks + arena.link);
   check("runtime.collectionThreshold", field(runtime.collectionThreshold), engine.call("JS_GetGCThreshold", engine.runtime));
+  const limits = [4096, 8192].map((bytes) => (engine.call("JS_SetMaxStackSize", engine.runtime, bytes), field(runtime.stackLimit)));
+  check("runtime.stackLimit", Number(limits[0]) - Number(limits[1]), 4096);
+  engine.call("JS_SetMaxStackSize", engine.runtime, 0);
 }
 
 /** @param {BareEngine} engine */

@@ -8,6 +8,7 @@ import process from "node:process";
 import * as corrections from "./corrections.mjs";
 import * as fast from "./fast-paths.mjs";
 import { checkLayout } from "./layout.mjs";
+import { limitRecursion } from "./stack.mjs";
 import { BuildError, SDK, tool } from "./tools.mjs";
 import { Module } from "./wasm.mjs";
 
@@ -31,10 +32,12 @@ const PASSES = [
   fast.releaseValues,
   fast.allocateSmallBlocks,
   fast.callBoundNatives,
+  fast.rethrowWithoutTrace,
+  limitRecursion,
 ];
 
 /** The files that decide the result. */
-const SOURCES = ["assemble", "corrections", "fast-paths", "heap", "layout", "patches", "wasm"]
+const SOURCES = ["assemble", "corrections", "fast-paths", "heap", "layout", "patches", "stack", "wasm"]
   .map((name) => `build/${name}.mjs`)
   .concat("glue/layout.json");
 

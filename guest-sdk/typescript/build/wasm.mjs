@@ -17,16 +17,18 @@ import { Buffer } from "node:buffer";
 
 /** Runs of instructions, by the opcode of the first. */
 const NAMES = {
+  0x00: "unreachable",
   0x02: "block loop if else",
   0x0b: "end br br_if br_table return call call_indirect",
   0x1a: "drop select",
   0x20: "local.get local.set local.tee global.get global.set",
   0x28: "i32.load i64.load f32.load f64.load i32.load8_s i32.load8_u i32.load16_s i32.load16_u",
+  0x35: "i64.load32_u",
   0x36: "i32.store i64.store f32.store f64.store i32.store8 i32.store16",
   0x41: "i32.const i64.const f32.const f64.const i32.eqz i32.eq i32.ne i32.lt_s i32.lt_u i32.gt_s i32.gt_u i32.le_s i32.le_u",
   0x4e: "i32.ge_s i32.ge_u i64.eqz i64.eq i64.ne i64.lt_s i64.lt_u i64.gt_s",
   0x6a: "i32.add i32.sub i32.mul i32.div_s i32.div_u i32.rem_s i32.rem_u i32.and i32.or i32.xor i32.shl i32.shr_s i32.shr_u",
-  0x88: "i64.shr_u",
+  0x86: "i64.shl i64.shr_s i64.shr_u",
   0xa7: "i32.wrap_i64",
 };
 
@@ -37,7 +39,10 @@ const opcodeOf = new Map(nameOf.map((name, opcode) => [name, opcode]));
 /** @type {Record<string, number>} */
 export const TYPES = { i32: 0x7f, i64: 0x7e, f32: 0x7d, f64: 0x7c, none: 0x40 };
 
-const SECTIONS = { types: 1, imports: 2, functions: 3, tables: 4, exports: 7, code: 10 };
+const SECTIONS = { types: 1, imports: 2, functions: 3, tables: 4, globals: 6, exports: 7, code: 10 };
+
+/** Marks an export as a global. */
+const GLOBAL_KIND = 3;
 
 /** The prefix of saturating conversions (0 to 7), `memory.copy` (10) and `memory.fill` (11). */
 const PREFIX = 0xfc;
@@ -131,6 +136,55 @@ export class Module {
   callees(caller) {
     const indexes = new Set(caller.code.filter(({ name }) => name === "call").map(({ operands }) => Number(operands[0])));
     return [...indexes].filter((index) => index >= this.#imported).map((index) => this.at(index));
+  }
+
+  /**
+   * Adds a global of the type `i32`, and returns its index.
+   *
+   * @param {number} value
+   * @param {string} [exportedAs] A global with this name is constant.
+   */
+  addGlobal(value, exportedAs) {
+    const index = this.#add(SECTIONS.globals, (global) => {
+      global.append([Number(TYPES.i32), exportedAs ? 0 : 1]);
+      global.instruction({ name: "i32.const", operands: [value] });
+      global.instruction({ name: "end", operands: [] });
+    });
+    if (!exportedAs) return index;
+    this.#add(SECTIONS.exports, (entry) => {
+      entry.sized(Buffer.from(exportedAs));
+      entry.append([GLOBAL_KIND]);
+      entry.unsigned(index);
+    });
+    return index;
+  }
+
+  /**
+   * Adds a function without code, with the type of another one.
+   *
+   * @param {Func} model
+   */
+  addFunction({ signature, locals }) {
+    const position = this.#add(SECTIONS.functions, (entry) => entry.unsigned(this.types.indexOf(signature)));
+    const parameters = locals.slice(0, signature.split(" ").indexOf("->"));
+    this.functions.push({ index: this.#imported + position, signature, locals: parameters, code: [] });
+    return this.at(this.#imported + position);
+  }
+
+  /**
+   * Appends an item to a section, and returns its position.
+   *
+   * @param {number} wanted
+   * @param {(item: Writer) => void} write
+   */
+  #add(wanted, write) {
+    const [old, content] = [this.#section(wanted), new Writer()];
+    const count = old.unsigned();
+    content.unsigned(count + 1);
+    content.append(old.bytes.subarray(old.at));
+    write(content);
+    this.#sections = this.#sections.map((section) => (section[0] === wanted ? [wanted, content.finish()] : section));
+    return count;
   }
 
   encode() {

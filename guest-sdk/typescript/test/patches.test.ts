@@ -12,7 +12,7 @@ const stock = readFileSync("node_modules/quickjs-wasi/quickjs.wasm");
 
 test("a pass fails if the code that it changes is missing", async () => {
   const { Module } = await load("wasm");
-  const passes = { ...(await load("corrections")), ...(await load("fast-paths")) };
+  const passes = { ...(await load("corrections")), ...(await load("fast-paths")), ...(await load("stack")) };
   const engine = new Module(stock);
   for (const func of engine.functions) Object.assign(func, { code: [], signature: "->" });
   for (const [name, pass] of Object.entries<(engine: unknown) => void>(passes)) {

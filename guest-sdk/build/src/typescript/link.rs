@@ -8,6 +8,8 @@
 //! | `native:NAME` | a function that the engine calls by pointer. These follow the engine's own in the table, in their order |
 //! | a global | gets its value from the snapshot |
 //! | any other function | an export of the plugin |
+//!
+//! Of the engine's exports, only the memory and [`FRAMES_LEFT`] stay.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -26,6 +28,9 @@ const PAGE_BYTES: usize = 64 << 10;
 
 /// The memory is stored in blocks of this size, without those that are all zero.
 const BLOCK_BYTES: usize = 256;
+
+/// The global in which hostd shows how much of its stack is left. The engine of an older SDK lacks it.
+const FRAMES_LEFT: &str = "hostd-frames-left";
 
 /// The state of the engine after the author's module has loaded.
 pub(super) struct Snapshot {
@@ -159,6 +164,11 @@ pub(super) fn link(
         first_global: 0,
     };
     sections.append(engine_module, &mut renumbering, &BTreeMap::new())?;
+    if let Some(global) = engine.exports.iter().find(|it| it.name == FRAMES_LEFT) {
+        sections
+            .exports
+            .export(FRAMES_LEFT, ExportKind::Global, global.index);
+    }
 
     let mut functions = Vec::new();
     for &(module, name, ty) in &glue.imports {

@@ -42,18 +42,20 @@ writeFileSync(
 
 // Node.js gets the modules one by one, so no bundler has a part in its answers.
 const compile = "--ignoreConfig --noCheck --isolatedModules --target es2023 --module preserve --rootDir src --outDir target/node";
-execFileSync("../node_modules/.bin/tsc", [...compile.split(" "), "src/flow.ts", "src/observe.ts", "src/modules/index.ts"]);
+const sources = ["src/flow.ts", "src/observe.ts", "src/recursion.ts", "src/modules/index.ts"];
+execFileSync("../node_modules/.bin/tsc", [...compile.split(" "), ...sources]);
 cpSync("src/modules/package", "target/node/modules/package", { recursive: true });
 copyFileSync("src/modules/own.cjs", "target/node/modules/own.cjs");
 const load = (/** @type {string} */ file) => import(new URL(`language/target/${file}`, import.meta.url).href);
-const files = ["generated.js", "node/flow.js", "node/observe.js", "node/modules/index.js"];
-const [generated, { runFlow }, { run, attempt }, modules] = await Promise.all(files.map(load));
+const files = ["generated.js", "node/flow.js", "node/observe.js", "node/recursion.js", "node/modules/index.js"];
+const [generated, { runFlow }, { run, attempt }, { recursions }, modules] = await Promise.all(files.map(load));
 
 const quoted = (/** @type {Uint8Array | string} */ value) => `"${Buffer.from(value).toString("hex").replace(/../g, "\\x$&")}"`;
 const calls = [
   "declared",
   ...Object.keys({ ...modules.asInNode, ...modules.stacks }).map((name) => `modules ${name}`),
   ...Object.keys(modules.refused).map((name) => `refused '${name}'`),
+  ...Object.keys(recursions).map((name) => `recursion '${name}'`),
   ...flows.map((_, at) => `flow ${at}`),
   ...programs.map(({ input: { text, bytes, big, real } }, at) =>
     `${real ? "mixed" : "simple"} ${at} ${quoted(text)} ${quoted(bytes)} ${big} ${real ? `'${real}'` : ""}`.trim(),
@@ -106,6 +108,13 @@ test("each value that the types declare exists, or its use fails by name", () =>
 for (const [name, inNode] of Object.entries(modules.asInNode)) {
   test(`${name}: the bundle behaves as its modules do in Node.js`, async () => {
     assert.deepEqual(replyTo(`modules ${name}`), [JSON.stringify(await inNode())]);
+  });
+}
+
+for (const [name, inNode] of Object.entries(recursions)) {
+  test(`${name}: deep recursion ends as it does in Node.js`, async () => {
+    // The plugin has 2 000 levels, which Node.js does not reach through `sort`.
+    assert.deepEqual(replyTo(`recursion '${name}'`), [await inNode(500)]);
   });
 }
 

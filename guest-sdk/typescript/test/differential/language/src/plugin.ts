@@ -3,6 +3,7 @@ import { type Context, plugin, read, t, table, write } from "@hostd/sdk";
 import { declared, flows, programs } from "../target/generated.js";
 import { runFlow } from "./flow.js";
 import { asInNode, refused, stacks } from "./modules/index.js";
+import { recursions } from "./recursion.js";
 import { type Storage, attempt, run } from "./observe.js";
 
 const fields = { id: t.u32, text: t.text, bytes: t.bytes, big: t.i64, real: t.f64, list: t.list(t.i32), note: t.text.optional() };
@@ -40,6 +41,7 @@ export default plugin({
       reply: t.text,
       run: async (_, { name }) => JSON.stringify(await { ...asInNode, ...stacks }[name]()),
     }),
+    recursion: read({ args: { name: t.text }, reply: t.text, run: (_, { name }) => recursions[name](2000) }),
     refused: read({ args: { name: t.text }, reply: t.text, run: (_, { name }) => String(refused[name]()) }),
   },
 });
