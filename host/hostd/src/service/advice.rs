@@ -23,7 +23,7 @@ impl Service {
             return error;
         };
         let Some(limit) = limit_of(&rejection) else {
-            return rejection.into();
+            return with_likely_cause(rejection).into();
         };
         let view = self.views.latest();
         let plugin = call.spec().map(|spec| spec.plugin());
@@ -85,6 +85,18 @@ impl Service {
             None => rejection,
         }
     }
+}
+
+/// A plugin's own stack is at the start of its memory, so the host sees its overflow only as a wrong address. The cluster
+/// versions fix the text of that trap.
+fn with_likely_cause(mut rejection: Rejection) -> Rejection {
+    if rejection.code == RejectionCode::Trapped
+        && rejection.message == "memory access out of bounds"
+    {
+        let cause = "; in safe Rust, this means that recursion or large local variables have overflowed the plugin's stack";
+        rejection.message.push_str(cause);
+    }
+    rejection
 }
 
 /// The name of the limit that a refusal is about.
@@ -162,8 +174,15 @@ mod tests {
         let rejection = Rejection::new(code, message);
         match limit_of(&rejection) {
             Some(limit) => with_limit(rejection, limit, &Limits::default(), plugin, bytes).message,
-            None => rejection.message,
+            None => with_likely_cause(rejection).message,
         }
+    }
+
+    #[test]
+    fn a_wrong_address_names_the_stack_as_its_likely_cause() {
+        let trapped = |message| told(RejectionCode::Trapped, message, None, None);
+        assert!(trapped("memory access out of bounds").ends_with("overflowed the plugin's stack"));
+        assert_eq!(trapped("division by zero"), "division by zero");
     }
 
     #[test]
