@@ -49,6 +49,7 @@ tools! {
     OPENSSL: "openssl", "command -v openssl", "apt-get install openssl";
     PGBOUNCER: "PgBouncer", "PATH=$PATH:/usr/sbin; command -v pgbouncer", "apt-get install pgbouncer";
     POSTGRESQL: "PostgreSQL", "command -v initdb || ls /usr/lib/postgresql/*/bin/initdb", "apt-get install postgresql";
+    PRLIMIT: "prlimit", "command -v prlimit", "apt-get install util-linux";
     PYTHON: "Python 3 with venv", "python3 -c 'import ensurepip'", "apt-get install python3-venv";
     REDIS_CLI: "redis-cli", "command -v redis-cli && command -v redis-benchmark", "apt-get install redis-tools";
     REDIS_SERVER: "redis-server", "command -v redis-server", "apt-get install redis-server";

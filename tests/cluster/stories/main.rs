@@ -55,6 +55,7 @@ mod membership;
 mod mirror;
 mod monitoring;
 mod moving_in;
+mod no_descriptors;
 mod no_sync;
 mod old_data;
 mod open_reads;

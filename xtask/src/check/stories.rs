@@ -54,7 +54,8 @@ const MODULES: [(&Step, &str); 11] = [
     ),
     (
         &NODE,
-        "address_space bad_files bad_starts cli_replies clock_and_chance disk_full idle monitoring other_systems signals time",
+        "address_space bad_files bad_starts cli_replies clock_and_chance disk_full idle monitoring no_descriptors \
+         other_systems signals time",
     ),
     (&ACCESS, "access_rules certificates end_users tokens"),
     (

@@ -208,10 +208,11 @@ fn run_query(
 
 pub(super) fn query_fault(fault: Fault) -> CallError {
     match fault {
-        Fault::Instances(_) => failure(
-            FailureCode::Overloaded,
-            "this node has no memory for the query; try again in a moment",
-        ),
+        Fault::Instances(_) => {
+            tracing::warn!(%fault, "a query failed");
+            let message = "this node lacks the resources for the query, and its log says which; try again in a moment";
+            failure(FailureCode::Overloaded, message)
+        }
         fault => unreadable(fault, "a query failed"),
     }
 }

@@ -8,10 +8,11 @@ use wasmtime::component::{Component, InstancePre, Linker};
 
 use super::code_cache::{CodeCache, Source};
 use super::engine::FEATURES;
+use super::errors::own_fault;
 use super::host::HostState;
 use super::legacy::Legacy;
 use super::source_lines::SourceLines;
-use super::{Engine, meter, wasi};
+use super::{CompileError, Engine, meter, wasi};
 use crate::Fault;
 
 /// Code from which instances are made.
@@ -36,8 +37,9 @@ impl Unlinked {
         engine: &Engine,
         binary: &[u8],
         lines: SourceLines,
-    ) -> wasmtime::Result<Self> {
-        let metered = meter::instrument(binary, FEATURES, lines)?;
+    ) -> Result<Self, CompileError> {
+        let metered =
+            meter::instrument(binary, FEATURES, lines).map_err(CompileError::of_compiler)?;
         Ok(Self {
             component: Source::Metered(&metered)
                 .compile(&engine.wasmtime, engine.code_cache.as_deref())?,
@@ -105,12 +107,14 @@ impl LegacyCode {
             return Ok(runnable);
         }
         let host = self.engine.linker()?;
-        let link = || {
-            let component = Source::Plain(&binary).compile(host.engine(), self.cache.as_deref())?;
-            wasi::linker(host, &component)?.instantiate_pre(&component)
-        };
         // The metered code has compiled, so the plugin is not to blame.
-        let linked = link().map_err(|error| Fault::Instances(format!("{error:#}")))?;
+        let component = match Source::Plain(&binary).compile(host.engine(), self.cache.as_deref()) {
+            Ok(component) => component,
+            Err(CompileError::Fault(fault)) => return Err(fault),
+            Err(CompileError::Plugin(problem)) => return Err(Fault::Engine(problem.to_string())),
+        };
+        let linked = wasi::linker(host, &component).and_then(|it| it.instantiate_pre(&component));
+        let linked = linked.map_err(|error| own_fault(&error))?;
         Ok(self.runnable.get_or_init(|| Runnable {
             linked,
             lines: Arc::clone(&self.lines),

@@ -13,8 +13,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use wasmtime::Config;
 use wasmtime::component::Component;
 
+use super::errors::own_fault;
 use super::incremental::{self, FunctionCache};
 use super::meter::Metered;
+use super::{CompileError, PluginError};
 
 /// How many files are kept, and their total size. The least recently used are removed. There is room for all plugins
 /// that a cluster can have, and for the versions that their state is being migrated to.
@@ -44,10 +46,10 @@ impl<'a> Source<'a> {
         self,
         engine: &wasmtime::Engine,
         cache: Option<&CodeCache>,
-    ) -> wasmtime::Result<Component> {
+    ) -> Result<Component, CompileError> {
         match cache {
             Some(cache) => cache.component(engine, self),
-            None => load(engine, &self.precompile(engine)?),
+            None => load_new(engine, &self.precompile(engine)?),
         }
     }
 
@@ -58,11 +60,12 @@ impl<'a> Source<'a> {
         }
     }
 
-    fn precompile(self, engine: &wasmtime::Engine) -> wasmtime::Result<Vec<u8>> {
-        match self {
+    fn precompile(self, engine: &wasmtime::Engine) -> Result<Vec<u8>, CompileError> {
+        let code = match self {
             Self::Metered(metered) => metered.precompile(engine),
             Self::Plain(binary) => engine.precompile_component(binary),
-        }
+        };
+        code.map_err(CompileError::of_compiler)
     }
 }
 
@@ -94,7 +97,7 @@ impl CodeCache {
         &self,
         engine: &wasmtime::Engine,
         source: Source<'_>,
-    ) -> wasmtime::Result<Component> {
+    ) -> Result<Component, CompileError> {
         let binary = source.binary();
         let file = self.directory.join(name(engine, binary));
         if let Some(component) = self.read(engine, &file) {
@@ -110,7 +113,7 @@ impl CodeCache {
             }
             _ => source.precompile(engine)?,
         };
-        let component = load(engine, &code)?;
+        let component = load_new(engine, &code)?;
         if let Err(error) = self.write(&file, &code) {
             let directory = self.directory.display();
             tracing::warn!(%directory, %error, "compiled code is not kept: the next start takes longer");
@@ -123,11 +126,13 @@ impl CodeCache {
         engine: &wasmtime::Engine,
         config: &Config,
         metered: &Metered,
-    ) -> wasmtime::Result<Vec<u8>> {
+    ) -> Result<Vec<u8>, CompileError> {
         let name = name(engine, incremental::imports(metered.binary()));
         let file = self.directory.join(format!("functions-{name}"));
         let functions = FunctionCache::decode(&self.read_verified(&file).unwrap_or_default());
-        let code = functions.compile(config.clone(), metered)?;
+        let compiler = functions.engine(config.clone());
+        let code =
+            Source::Metered(metered).precompile(&compiler.map_err(|error| own_fault(&error))?)?;
         if let Some(encoded) = functions.encode() {
             // The component is written next, and that reports a problem of the directory.
             let _ = self.write(&file, &encoded);
@@ -213,6 +218,18 @@ impl CodeCache {
         }
         Ok(())
     }
+}
+
+/// Loads code that was just compiled. wasmtime maps it, and checks the component against the limits of its pool.
+fn load_new(engine: &wasmtime::Engine, code: &[u8]) -> Result<Component, CompileError> {
+    load(engine, code).map_err(|error| {
+        // It also checks that its settings fit this machine. If they do not, it refuses even an empty component.
+        let empty = engine.precompile_component(&wasm_encoder::Component::new().finish());
+        match empty.and_then(|empty| load(engine, &empty)) {
+            Ok(_) => CompileError::of_check(&error, PluginError::Resources),
+            Err(error) => own_fault(&error).into(),
+        }
+    })
 }
 
 /// `code` must come from wasmtime, directly or through [`CodeCache::read_verified`].

@@ -15,7 +15,7 @@ use wit_component::ComponentEncoder;
 
 use super::code::{Code, Runnable, Unlinked};
 use super::engine::{KNOWN_FEATURES, PARTS_MAX};
-use super::errors::{own_failure, sorted};
+use super::errors::sorted;
 use super::probe::{ask, describe};
 use super::source_lines::{self, SourceLines};
 use super::types::WatchedPart;
@@ -116,13 +116,12 @@ impl Engine {
             .then(|| reset::instrument(&component, PARTS_MAX))
             .flatten();
         let (resets, binary) = (instrumented.is_some(), instrumented.unwrap_or(component));
-        let unlinked = Unlinked::new(self, &binary, source_lines.clone())
-            .map_err(|error| blamed(&error, PluginError::Resources))?;
+        let unlinked = Unlinked::new(self, &binary, source_lines.clone())?;
         let component = unlinked.component.clone();
         first(name_problems(self, &component))?;
         let code = wasi::linker(&self.linker, &component)
             .and_then(|linker| unlinked.link(&linker))
-            .map_err(|error| blamed(&error, PluginError::WrongTypes))?;
+            .map_err(|error| CompileError::of_check(&error, PluginError::WrongTypes))?;
         let described = describe(self, &code);
         let (mut description, start_warnings) = sorted(described)?.map_err(|rejection| {
             PluginError::Description(DescriptionProblem::DoesNotRun(rejection))
@@ -410,14 +409,6 @@ fn mark_secrets(description: &mut PluginDescription, schema: &Schema) {
         for (argument, typed) in command.arguments.iter_mut().zip(typed) {
             argument.secret |= typed.secret;
         }
-    }
-}
-
-/// Blames this node where wasmtime's error is its own, else the component.
-fn blamed(error: &wasmtime::Error, blame: fn(String) -> PluginError) -> CompileError {
-    match own_failure(error) {
-        Some(fault) => fault.into(),
-        None => blame(format!("{error:#}")).into(),
     }
 }
 

@@ -13,7 +13,6 @@ use wasmtime::{Config, InstanceAllocationStrategy, PoolingAllocationConfig, Prof
 
 use super::code_cache::CodeCache;
 use super::compiled::Compiled;
-use super::errors::own_failure;
 use super::host::{HostState, TYPED_TABLE_ELEMENTS_MAX};
 use super::legacy::Legacy;
 use super::meter::NATIVE_STACK_BYTES;
@@ -341,7 +340,7 @@ fn with_largest_pool(mut config: Config) -> Result<(wasmtime::Engine, u32), Faul
         match wasmtime::Engine::new(&config) {
             Ok(wasmtime) => return Ok((wasmtime, instances)),
             // Only trying tells how many addresses the kernel has in one piece.
-            Err(error) if own_failure(&error).is_some() => instances -= instances.div_ceil(16),
+            Err(error) if error.is::<rustix::io::Errno>() => instances -= instances.div_ceil(16),
             Err(error) => return Err(broken(&error)),
         }
     }

@@ -2,24 +2,34 @@
 //!
 //! Between a host function and the call of a plugin, both travel in wasmtime's error. Outside of the sandbox they are
 //! separate types.
+//!
+//! An error is the plugin's only if this file knows it. The list must be complete all the same: an error of a plugin that is
+//! taken for a fault stops every node. `tests/machine/broken_rules.rs` causes each kind.
+
+use std::char::{CharTryFromError, DecodeUtf16Error};
+use std::num::TryFromIntError;
+use std::str::Utf8Error;
 
 use hostd_protocol::{Rejection, RejectionCode};
-use wasmtime::{OutOfMemory, PoolConcurrencyLimitError, Trap};
+use thiserror::Error;
+use wasmtime::Trap;
 
 use crate::Fault;
 
-/// Every error that is not known to be this node's is a rejection: a plugin must never be able to cause a fault.
+/// The context that [`blame_plugin`] adds.
+#[derive(Debug, Error)]
+#[error("the plugin broke a rule of the component model")]
+struct BrokenRule;
+
+/// A rejection is a trap, a refusal by a host function, or an error that [`blame_plugin`] has marked. Any other error is a fault.
 pub(super) fn sort(error: wasmtime::Error) -> Result<Rejection, Fault> {
-    if let Some(fault) = own_failure(&error) {
-        return Err(fault);
+    if let Some(fault) = error.downcast_ref::<Fault>() {
+        return Err(fault.clone());
     }
-    let error = match error.downcast::<Fault>() {
-        Ok(fault) => return Err(fault),
-        Err(error) => error,
-    };
-    let rejection = match error.downcast_ref::<Rejection>() {
-        Some(rejection) => rejection.clone(),
-        None => of_trap(error.downcast_ref()),
+    let rejection = match (error.downcast_ref::<Rejection>(), error.downcast_ref()) {
+        (Some(rejection), _) => rejection.clone(),
+        (None, None) if !error.is::<BrokenRule>() => return Err(own_fault(&error)),
+        (None, trap) => of_trap(trap),
     };
     tracing::debug!(
         code = rejection.code.as_str(),
@@ -37,14 +47,36 @@ pub(super) fn sorted<T>(result: wasmtime::Result<T>) -> Result<Result<T, Rejecti
     }
 }
 
-/// The fault in an error from wasmtime, if this node is the cause: the pool is full, memory is short, or a system
-/// call failed.
-pub(super) fn own_failure(error: &wasmtime::Error) -> Option<Fault> {
-    let own = error.is::<PoolConcurrencyLimitError>()
-        || error.is::<OutOfMemory>()
-        || error.is::<std::io::Error>()
-        || error.is::<rustix::io::Errno>();
-    own.then(|| Fault::Instances(format!("{error:#}")))
+/// Marks a failed check as the plugin's error. Only for steps in which wasmtime checks nothing but the plugin's types and values.
+pub(super) fn blame_plugin(error: wasmtime::Error) -> wasmtime::Error {
+    if is_failed_check(&error) {
+        error.context(BrokenRule)
+    } else {
+        error
+    }
+}
+
+/// Whether wasmtime has found its input wrong: a pointer, a discriminant, a text, a handle, a type or a size.
+///
+/// Most of its checks fail with a bare message. A failed system call or allocation never does: it keeps its type.
+pub(super) fn is_failed_check(error: &wasmtime::Error) -> bool {
+    let cause = error.root_cause();
+    // wasmtime exports neither the type of a bare message nor these two, so only their `Debug` output shows them.
+    let (debug, message) = (format!("{cause:?}"), cause.to_string());
+    debug == format!("{message:?}")
+        || debug.starts_with("HostcallFuelExhausted")
+        || debug.starts_with("ResourceTypeMismatch")
+        || error.is::<Utf8Error>()
+        || error.is::<DecodeUtf16Error>()
+        || error.is::<CharTryFromError>()
+        || error.is::<TryFromIntError>()
+}
+
+/// The fault for an error of the engine that is not known to be the plugin's.
+pub(super) fn own_fault(error: &wasmtime::Error) -> Fault {
+    Fault::Instances(format!(
+        "{error:#}. Check this node's limits on open files, memory and system calls"
+    ))
 }
 
 /// Whether the engine does not know how much fuel a call has used. Compiled code counts fuel in a register, and hands it over
@@ -116,18 +148,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failures_of_this_node_are_faults_however_deep_they_lie() {
+    fn an_error_of_an_unknown_type_is_a_fault_even_in_a_call() {
+        #[derive(Debug, Error)]
+        #[error("pointer out of bounds")]
+        struct Unknown;
+
         let failures = [
+            wasmtime::Error::from(Unknown),
             wasmtime::Error::from(std::io::Error::other("disk")),
             wasmtime::Error::from(rustix::io::Errno::NOMEM),
-            wasmtime::Error::from(OutOfMemory::new(1)),
+            wasmtime::Error::from(wasmtime::OutOfMemory::new(1)),
             wasmtime::Error::from(Fault::Storage("disk".into())),
         ];
         for failure in failures {
             let error = failure.context("making a memory").context("instantiating");
             let text = format!("{error:#}");
-            assert!(sort(error).is_err(), "{text}");
+            assert!(sort(blame_plugin(error)).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn a_bare_message_is_a_rejection_only_where_the_plugin_is_checked() {
+        let error = || wasmtime::format_err!("a \"rule\"\n{}", 7).context("somewhere");
+        assert!(sort(error()).is_err());
+        assert!(sort(blame_plugin(error())).is_ok());
+    }
+
+    #[test]
+    fn a_trap_is_a_rejection_everywhere() {
         for trap in [
             Trap::StackOverflow,
             Trap::OutOfFuel,

@@ -18,8 +18,6 @@ use serde_bytes::{ByteBuf, Bytes};
 use wasmparser::{Parser, Payload};
 use wasmtime::{CacheStore, Config};
 
-use super::meter::Metered;
-
 /// Functions that the last compilation has not used are kept up to this total size. They may belong to another plugin.
 const UNUSED_BYTES_MAX: usize = 16 << 20;
 
@@ -50,14 +48,13 @@ impl FunctionCache {
         })
     }
 
-    /// Returns the serialized component. A cache belongs to an engine, so each compilation has an engine of its own.
-    pub(super) fn compile(
+    /// An engine that compiles with this cache. A cache belongs to an engine, so each compilation has an engine of its own.
+    pub(super) fn engine(
         self: &Arc<Self>,
         mut config: Config,
-        component: &Metered,
-    ) -> wasmtime::Result<Vec<u8>> {
+    ) -> wasmtime::Result<wasmtime::Engine> {
         config.enable_incremental_compilation(Arc::<Self>::clone(self))?;
-        component.precompile(&wasmtime::Engine::new(&config)?)
+        wasmtime::Engine::new(&config)
     }
 
     /// The most recently used functions. `None` if none is new.

@@ -9,7 +9,7 @@ use wasmtime::component::Linker;
 
 use super::code::{Runnable, Unlinked};
 use super::compile::{description_problems, name_problems};
-use super::errors::{own_failure, sorted};
+use super::errors::sorted;
 use super::host::HostState;
 use super::probe::Probe;
 use super::source_lines::SourceLines;
@@ -75,8 +75,10 @@ impl Engine {
         if compile_cost::check(&bytes).is_err() {
             return Ok(found);
         }
-        let Ok(code) = Unlinked::new(self, &bytes, SourceLines::default()) else {
-            return Ok(found);
+        let code = match Unlinked::new(self, &bytes, SourceLines::default()) {
+            Ok(code) => code,
+            Err(CompileError::Plugin(_)) => return Ok(found),
+            Err(CompileError::Fault(fault)) => return Err(fault),
         };
         found.problems = name_problems(self, &code.component);
         // Imports that cannot be linked are replaced by traps, so that the rest can be checked.
@@ -84,14 +86,11 @@ impl Engine {
         let linked = match linker.and_then(|linker| link(linker, &code)) {
             Ok(linked) => Some(linked),
             Err(error) => {
-                if let Some(fault) = own_failure(&error) {
-                    return Err(fault);
+                match CompileError::of_check(&error, PluginError::WrongTypes) {
+                    CompileError::Plugin(problem) => found.problems.push(problem),
+                    CompileError::Fault(fault) => return Err(fault),
                 }
-                let nothing = Linker::new(&self.wasmtime);
-                found
-                    .problems
-                    .push(PluginError::WrongTypes(format!("{error:#}")));
-                link(nothing, &code).ok()
+                link(Linker::new(&self.wasmtime), &code).ok()
             }
         };
         if let Some(linked) = linked {
@@ -102,12 +101,15 @@ impl Engine {
 
     /// Finds problems that only a running instance shows: exports of wrong types, and the description.
     fn run(&self, linked: &Runnable, found: &mut Inspection) -> Result<(), Fault> {
-        let mut probe = match sorted(Probe::new(self, linked))? {
-            Ok(probe) => probe,
-            Err(rejection) => {
+        let mut probe = match sorted(Probe::new(self, linked)) {
+            Ok(Ok(probe)) => probe,
+            Ok(Err(rejection)) => {
                 found.does_not_run(&rejection);
                 return Ok(());
             }
+            // A replaced import can be the start function, and then fails before any code of the plugin has run.
+            Err(_) if !found.problems.is_empty() => return Ok(()),
+            Err(fault) => return Err(fault),
         };
         let mut can_describe = probe.has("describe");
         for (name, error) in probe.mistyped_exports() {

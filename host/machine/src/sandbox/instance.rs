@@ -14,7 +14,7 @@ use wasmtime::component::{self, TypedFunc, WasmList};
 use wasmtime::{AsContextMut as _, Store, Trap};
 
 use super::code::Runnable;
-use super::errors::{is_recoverable, loses_fuel, sort, sorted};
+use super::errors::{blame_plugin, is_recoverable, loses_fuel, sort, sorted};
 use super::host::{
     Event, Fuel as _, HostState, MemoryLimiter, Nest, Published, Scope, TABLE_ELEMENTS_MAX,
     TYPED_TABLE_ELEMENTS_MAX, Task, TimeUse,
@@ -456,7 +456,7 @@ impl Instance {
             self.image = Some(image);
             result
         });
-        result = result.map_err(|error| self.store.data_mut().explain(error));
+        result = result.map_err(|error| blame_plugin(self.store.data_mut().explain(error)));
         if !self.store.data().layouts.links().is_empty() && matches!(result, Ok(Ok(_))) {
             result = match follow_references(self.store.as_context_mut()) {
                 Ok(Ok(())) => result,
@@ -539,7 +539,12 @@ pub(super) fn instantiate(
     }
     store.set_fuel_left(left);
     let instance = code.linked.instantiate(&mut *store);
-    instance.map_err(|error| store.data_mut().explain(error))
+    instance.map_err(|error| {
+        // Until a start function runs, wasmtime only allocates what it has accepted when it loaded the code.
+        let has_run = store.fuel_left() < left;
+        let error = store.data_mut().explain(error);
+        if has_run { blame_plugin(error) } else { error }
+    })
 }
 
 pub(super) fn new_store(code: &Runnable, memory_bytes: u64, fuel: u64) -> Store<HostState> {

@@ -25,8 +25,8 @@ impl Legacy {
     pub(super) fn new(mut config: Config) -> Option<Self> {
         // Without such a file, wasmtime copies the memory of a new instance, and charges fuel for that.
         #[cfg(target_os = "linux")]
-        if let Err(rustix::io::Errno::NOSYS) =
-            rustix::fs::memfd_create("hostd", rustix::fs::MemfdFlags::CLOEXEC)
+        if let Err(error) = rustix::fs::memfd_create("hostd", rustix::fs::MemfdFlags::CLOEXEC)
+            && error.kind() == std::io::ErrorKind::Unsupported
         {
             return None;
         }

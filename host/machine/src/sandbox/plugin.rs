@@ -8,6 +8,7 @@ use hostd_schema::{CommandSpec, Invariant, Language, Layouts, Schema, Secrets, S
 use thiserror::Error;
 
 use super::code::Code;
+use super::errors::{is_failed_check, own_fault};
 use super::{Parts, Shape, reset, unsupported};
 use crate::Fault;
 
@@ -136,6 +137,27 @@ pub enum CompileError {
     /// This node could not compile it.
     #[error(transparent)]
     Fault(#[from] Fault),
+}
+
+impl CompileError {
+    /// The error of a step in which wasmtime checks a component. Only a failed check is the component's `problem`.
+    pub(super) fn of_check(error: &wasmtime::Error, problem: fn(String) -> PluginError) -> Self {
+        if is_failed_check(error) {
+            problem(format!("{error:#}")).into()
+        } else {
+            own_fault(error).into()
+        }
+    }
+
+    /// The error of the compiler. It reads only the component and makes no system call, so this node can only lack memory.
+    pub(super) fn of_compiler(error: impl Into<wasmtime::Error>) -> Self {
+        let error = error.into();
+        if error.is::<wasmtime::OutOfMemory>() {
+            own_fault(&error).into()
+        } else {
+            PluginError::Resources(format!("{error:#}")).into()
+        }
+    }
 }
 
 impl PluginError {

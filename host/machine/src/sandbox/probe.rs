@@ -7,7 +7,7 @@ use wasmtime::component::{ComponentNamedList, Instance, Lift, Lower};
 
 use super::Engine;
 use super::code::Runnable;
-use super::errors::sort;
+use super::errors::{blame_plugin, sort};
 use super::host::HostState;
 use super::instance::{
     CallParameters, CallResults, PairParameters, PairResults, RespondParameters, StepResults,
@@ -37,7 +37,7 @@ pub(super) fn describe(
 ) -> wasmtime::Result<(PluginDescription, Vec<String>)> {
     let mut probe = Probe::new(engine, code)?;
     if let Some((_, error)) = probe.mistyped_exports().into_iter().next() {
-        return Err(error);
+        return Err(blame_plugin(error));
     }
     let description = probe.description()?;
     let output = &mut probe.store.data_mut().scope.output;
@@ -107,9 +107,10 @@ impl Probe {
         let store = &mut self.store;
         let function = self
             .instance
-            .get_typed_func::<(), (T,)>(&mut *store, export)?;
+            .get_typed_func::<(), (T,)>(&mut *store, export);
+        let function = function.map_err(blame_plugin)?;
         let answer = self.stack.run(|| function.call(&mut *store, ()));
-        let answer = answer.map_err(|error| store.data_mut().explain(error));
+        let answer = answer.map_err(|error| blame_plugin(store.data_mut().explain(error)));
         Ok(with_standard_error(store, answer)?.0)
     }
 }

@@ -3,6 +3,7 @@
 
 #![allow(missing_docs)]
 
+mod broken_rules;
 mod common;
 mod compile_cost;
 mod determinism;
@@ -17,6 +18,8 @@ mod recorded;
 mod replay;
 mod replicas;
 mod revoked;
+#[cfg(target_os = "linux")]
+mod system_calls;
 mod tokens;
 mod transactions;
 mod watched;

@@ -66,13 +66,17 @@ pub(crate) fn running(name: &str, body: &str, items: &str) -> Vec<u8> {
 
 /// That plugin before it is wrapped in a component.
 pub(crate) fn core_module(name: &str, body: &str, items: &str) -> Vec<u8> {
-    let text = include_str!("instructions.wat")
-        .replace("@NAME@", name)
-        .replace("@NAME_BYTES@", &format!("\\{:02x}", name.len()))
-        .replace("@CASES@", body)
-        .replace("@ITEMS@", items);
-    let mut module = wat::parse_str(text).unwrap();
+    let mut module = wat::parse_str(module_text(name, body, items)).unwrap();
     let (resolve, world) = hostd_plugin_build::wit::parsed("plugin");
     embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
     module
+}
+
+/// The text of [`core_module`].
+pub(crate) fn module_text(name: &str, body: &str, items: &str) -> String {
+    include_str!("instructions.wat")
+        .replace("@NAME@", name)
+        .replace("@NAME_BYTES@", &format!("\\{:02x}", name.len()))
+        .replace("@CASES@", body)
+        .replace("@ITEMS@", items)
 }
