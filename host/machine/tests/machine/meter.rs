@@ -10,7 +10,8 @@ use wasm_encoder::{
     ComponentType, ComponentTypeRef, InstanceType, ModuleArg, ModuleType, RawSection,
 };
 
-use crate::common::{Disk, Rig, compilers, engine};
+use crate::broken_rules::plugin;
+use crate::common::{Disk, Log, Rig, compilers, engine};
 use crate::recorded::instructions::running;
 
 /// A machine with a plugin whose command calls `$walk` with its argument.
@@ -302,5 +303,44 @@ fn a_plugin_cannot_reach_the_counters() {
             matches!(refusal, Some(CompileError::Plugin(_))),
             "{refusal:?}"
         );
+    }
+}
+
+/// A node without `memfd_create` runs metered code in an older cluster too, so making an instance must cost the same there.
+#[test]
+fn a_restart_costs_the_same_in_both_ways_of_counting() {
+    let computed = "(global i32 (i32.add (i32.const 1) (i32.const 2)))";
+    let segment = |length| {
+        format!(
+            "(elem (offset (i32.add (i32.const 1) (i32.const 2))) func {})",
+            "$one ".repeat(length)
+        )
+    };
+    let (start, copied) = (
+        "(func $start) (start $start)",
+        r#"(data (offset (i32.add (i32.const 700) (i32.const 2))) "x")"#,
+    );
+    let (small, large, passive) = (segment(128), segment(129), "(elem funcref (ref.func $one))");
+    for items in [
+        String::new(),
+        format!("{computed} {small}"),
+        format!("{computed} {small} {large} {passive} {small}"),
+        format!("{computed} {small} {start}"),
+        format!("{computed} {small} {copied}"),
+    ] {
+        let items = format!(r#"{items} (func (export "resets-memory") (result i32) #1)"#);
+        let component = plugin(
+            "(drop (memory.grow #1))",
+            &items,
+            "export resets-memory: func() -> bool;",
+        );
+        let [legacy, metered] = [VERSION_OWN_METER - 1, VERSION_OWN_METER].map(|version| {
+            let mut log = Log::bootstrapped(vec![component.clone()]).with_cluster_version(version);
+            Rig::new()
+                .follow(log.calls(2_000_000, &["execute none"]))
+                .pop()
+        });
+        assert_eq!(legacy.as_ref().unwrap().0, [Ok(Reply::Integer(0))]);
+        assert_eq!(legacy, metered, "{items}");
     }
 }

@@ -23,6 +23,9 @@ const SPARSE_BYTES_MIN: u64 = 16 << 20;
 /// no import, because older cluster versions would refuse that.
 const FRAMES_LEFT: &str = "hostd-frames-left";
 
+/// A table segment with more elements counts as large.
+const SMALL_ELEMENTS_MAX: u32 = 128;
+
 /// Returns the rewritten module. If it is the main one, its `lines` are moved along.
 pub(super) fn instrument(module: &[u8], lines: &mut SourceLines) -> Result<Module, Error> {
     let (mut functions, mut is_main) = (Functions::default(), false);
@@ -214,10 +217,13 @@ impl Reencode for Rewriter<'_> {
 /// The fuel for instantiating a module, without that of its start function. Fixed by the cluster version.
 ///
 /// What is constant and in the module's own memory or table is free, because an engine can prepare it once. The rest costs 1 for
-/// each instruction, byte and element.
+/// each instruction, byte and element. As in wasmtime 48, small globals and table segments are paid only with a later large segment,
+/// with data that is copied, or with the start function of a module without data.
 pub(super) fn instantiation_fuel(module: &[u8]) -> Result<u64, Error> {
     // The fuel of each thing that needs code to run.
     let mut work = Vec::new();
+    // What is not paid yet: globals and passive segments, which come first, and the active segments after the last large one.
+    let (mut early, mut late, mut has_large, mut pays_all) = (0, 0, false, false);
     // The initial sizes, which are unknown for imports.
     let (mut tables, mut memories) = (Vec::new(), Vec::new());
     let fits = |sizes: &[Option<u64>], index: u32, offset: &ConstExpr<'_>, length: u64| {
@@ -259,11 +265,17 @@ pub(super) fn instantiation_fuel(module: &[u8]) -> Result<u64, Error> {
                             | F64Const { .. }
                             | V128Const { .. },
                         ] => {}
-                        ref others => work.push(others.len() as u64),
+                        ref others => {
+                            work.push(others.len() as u64);
+                            early += others.len() as u64;
+                        }
                     }
                 }
             }
-            Payload::StartSection { .. } => work.push(1),
+            Payload::StartSection { .. } => {
+                work.push(1);
+                pays_all = true;
+            }
             Payload::ElementSection(segments) => {
                 // Segments are written in their order, so none after a computed one is prepared.
                 let mut is_prepared = true;
@@ -289,11 +301,22 @@ pub(super) fn instantiation_fuel(module: &[u8]) -> Result<u64, Error> {
                                     length.into(),
                                 )
                                 .is_some();
-                            work.extend((!is_prepared).then(|| {
-                                price(&offset_expr) + u64::from(length) + items.unwrap_or(0)
-                            }));
+                            if !is_prepared {
+                                let (own, items) =
+                                    (price(&offset_expr) + u64::from(length), items.unwrap_or(0));
+                                work.push(own + items);
+                                has_large |= length > SMALL_ELEMENTS_MAX;
+                                late = if length > SMALL_ELEMENTS_MAX {
+                                    items
+                                } else {
+                                    late + own + items
+                                };
+                            }
                         }
-                        ElementKind::Passive => work.push(items.unwrap_or(0)),
+                        ElementKind::Passive => {
+                            work.push(items.unwrap_or(0));
+                            early += items.unwrap_or(0);
+                        }
                         ElementKind::Declared => {}
                     }
                 }
@@ -320,11 +343,17 @@ pub(super) fn instantiation_fuel(module: &[u8]) -> Result<u64, Error> {
                 }
                 let is_sparse = end.saturating_sub(first) >= SPARSE_BYTES_MIN.max(2 * bytes);
                 work.extend((is_sparse || !is_prepared).then_some(fuel));
+                pays_all = is_sparse || !is_prepared || (pays_all && bytes == 0);
             }
             _ => {}
         }
     }
-    Ok(u64::from(!work.is_empty()) + work.iter().sum::<u64>())
+    let unpaid = if pays_all {
+        0
+    } else {
+        late + if has_large { 0 } else { early }
+    };
+    Ok(u64::from(!work.is_empty()) + work.iter().sum::<u64>() - unpaid)
 }
 
 /// Those of a valid expression, without its `end`.
