@@ -10,8 +10,8 @@
 //! kept in files of its own ([`Engine::keep_compiled`]): nothing depends on whether they are there.
 //!
 //! The rows are kept by [`hostd_store`]. A feature's folder has its rows, and up to three modules with fixed names: `commands`
-//! has the methods of [`Machine`] that change them, `reads` has those of [`View`], and `imports` has the functions that plugins
-//! call. These count as parts of `machine`, `view` and `sandbox`.
+//! changes them for the [`Machine`], `reads` has methods of [`View`], and `imports` has the functions that plugins call.
+//! These count as parts of `machine`, `view` and `sandbox`.
 //!
 //! With that, each module uses only modules of the lines above it, or of its own line, never in a circle:
 //!

@@ -14,19 +14,14 @@ use hostd_protocol::{
     RejectionCode, Reply, Revision,
 };
 
-use super::call::Call;
+use super::call::{BATCH_REPLY_BYTES_MAX, Call};
 use super::{Applied, Input, Machine, transaction};
 use crate::access::policy::{self, Action};
 use crate::access::tokens;
-use crate::sandbox::{Engine, Event, ReplyBudget};
+use crate::sandbox::{Engine, Event};
 use crate::state::system::{Bootstrap, System};
 use crate::time::Moment;
 use crate::{Fault, Position};
-
-/// Limit for all replies of one batch together, and the size up to which a reply is always accepted. Fixed by the
-/// cluster version.
-const BATCH_REPLY_BYTES_MAX: usize = 64 << 20;
-const SMALL_REPLY_BYTES: usize = 4 << 10;
 
 /// Limit for replaced values that views keep. Over it, no mid-batch snapshot is taken: each append to a
 /// large value writes the whole value again.
@@ -147,7 +142,7 @@ impl Machine {
             };
             if !Arc::ptr_eq(&plugins, &self.state.catalogue) {
                 let before = std::mem::replace(&mut plugins, Arc::clone(&self.state.catalogue));
-                self.review_kept(&moment, &before)?;
+                self.bulk(&moment).review_kept(&before)?;
                 if self.collector.note_plugins(&before, &plugins) {
                     self.state.system.removals.note_all(position.index);
                 }
@@ -242,11 +237,13 @@ impl Machine {
             }
             Command::Rows { principal, write } => self.write_rows(moment, principal, write),
             Command::Bulk { principal, change } => self.change_bulk(moment, principal, change),
-            Command::Zones { principal, data } => self.set_zones(moment, data, principal.is_some()),
-            Command::Settings { principal, change } => {
-                self.change_settings(moment, principal, change)
+            Command::Zones { principal, data } => {
+                self.schedules(moment).set_zones(data, principal.is_some())
             }
-            Command::MigrationVerdict(verdict) => self.apply_verdict(moment, verdict),
+            Command::Settings { principal, change } => {
+                self.settings(moment).change_settings(principal, change)
+            }
+            Command::MigrationVerdict(verdict) => self.migrator(moment).apply_verdict(verdict),
             Command::Work => self.work(moment),
             Command::Policy { principal, change } => {
                 Ok(self.change_policy(moment, principal, change.clone()))
@@ -256,7 +253,12 @@ impl Machine {
                 let (layers, policy) = (&mut self.state.layers, &self.state.policy);
                 tokens::change(layers, policy, version, moment, principal, change.clone())
             }
-            Command::Timers { principal, change } => self.change_timers(moment, principal, change),
+            Command::Timers { principal, change } => {
+                match self.judge(principal, Action::Administer) {
+                    Ok(()) => self.failed_timers(moment).change_timers(change),
+                    Err(rejection) => Ok(Err(rejection)),
+                }
+            }
             Command::CancelJobs { jobs, .. } => self.cancel_jobs(moment, jobs),
             Command::Outbox { change, .. } => self.change_outbox(moment, change, events),
             Command::Respond(delivery) => self.respond(moment, (**delivery).clone(), events),
@@ -371,7 +373,7 @@ impl Machine {
                 .system
                 .set_engine(engine, layers, moment.revision);
             self.state.follow_cluster_version();
-            self.add_all_databases(moment);
+            self.plugins(moment).add_all_databases();
         }
         Ok(Ok(Reply::Ok))
     }
@@ -412,7 +414,7 @@ impl Machine {
             dates.correct(correction, moment.now);
             let (layers, revision) = (&mut self.state.layers, moment.revision);
             self.state.system.set_dates(dates, layers, revision);
-            self.follow_dates(moment, by)?;
+            self.schedules(moment).follow_dates(by)?;
         }
         Ok(())
     }
@@ -443,20 +445,6 @@ impl Machine {
         self.state
             .layers
             .prefetch(self.state.catalogue.likely_rows(calls));
-    }
-
-    /// The size that the next reply may have. All replies of a batch are in memory at the same
-    /// time, so once they are large, only small ones are taken.
-    pub(super) fn reply_budget(&self, limits: &Limits) -> ReplyBudget {
-        let left = BATCH_REPLY_BYTES_MAX.saturating_sub(self.batch_reply_bytes);
-        let alone = limits.reply_bytes_max as usize;
-        let bytes_max = alone.min(left.max(SMALL_REPLY_BYTES));
-        // A call of a transaction cannot be retried alone.
-        let may_come_again = self.transaction_fuel.is_none();
-        ReplyBudget {
-            bytes_max,
-            grows: may_come_again && bytes_max < alone,
-        }
     }
 
     /// Whether the replies of the running batch leave a transaction less than half of what they may have.

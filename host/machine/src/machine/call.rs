@@ -1,19 +1,20 @@
 //! Executes one call of a plugin's command: checks it, and runs the plugin's code.
 //!
-//! `call` (deduplication) → `call_plugin` (arguments, access rules) → `run` → `run_guest`, and then `commit` in the file
-//! of that name. Timers and responses enter at `run`, and migrations at `run_guest`.
+//! `call` (deduplication) → `call_plugin` (arguments, access rules) → `run` → `Runner::run_guest`, and then `commit` in the
+//! file of that name. Timers and responses enter at `run`, and migrations at `run_guest`.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::{VERSION_REQUEST_SCOPE, VERSION_SCHEMA};
 use hostd_protocol::timers::job_of;
-use hostd_protocol::{Access, Once, Outcome, Rejection, RejectionCode, Reply};
+use hostd_protocol::{Access, Limits, Once, Outcome, Rejection, RejectionCode, Reply};
 use hostd_schema::CommandSpec;
 use serde_bytes::ByteBuf;
 
 use super::commit::Ran;
-use super::logs::Cause;
+use super::logs::{self, Cause, Whose};
+use super::record::Recorder;
 use super::{Called, Machine};
 use crate::Fault;
 use crate::access::callees::Callees;
@@ -21,13 +22,21 @@ use crate::access::policy;
 use crate::data::keyspace::databases::{Database, Selection};
 use crate::outbox::Source;
 use crate::plugins::catalogue::{Catalogue, Installed, Target};
+use crate::plugins::logs::PluginLogs;
 use crate::sandbox::{
-    Blueprint, CommandTime, Counters, Event, Finished, Generator, Instance, Instances, Messages,
-    Nesting, Plugin, Published, Purpose, Task, Writer, out_of_fuel,
+    Blueprint, CommandTime, Counters, Engine, Event, Finished, Generator, Instance, Instances,
+    LogInstances, Message, Messages, Nesting, Plugin, Published, Purpose, ReplyBudget, Task,
+    Writer, out_of_fuel,
 };
 use crate::sessions::{Admission, CallIdentity};
 use crate::state::State;
+use crate::state::context::Context;
 use crate::time::Moment;
+
+/// Limit for all replies of one batch together, and the size up to which a reply is always accepted. Fixed by the
+/// cluster version.
+pub(super) const BATCH_REPLY_BYTES_MAX: usize = 64 << 20;
+const SMALL_REPLY_BYTES: usize = 4 << 10;
 
 /// A call, as it is in the log.
 pub(crate) struct Call<'a> {
@@ -47,6 +56,8 @@ pub(crate) struct Code<'a> {
     pub(crate) plugin: &'a Plugin,
     /// Whether it migrates a state of an older schema version.
     pub(crate) migrating: bool,
+    /// `None` if it cannot call other plugins.
+    pub(crate) callees: Option<Arc<Callees>>,
 }
 
 /// Where a command comes from.
@@ -259,14 +270,18 @@ impl Machine {
         events: &mut Vec<Event>,
         call: impl FnOnce(&mut Instance, Box<Task>) -> Finished,
     ) -> Result<Outcome, Fault> {
+        let makes_calls = !installed.plugin.schema().calls.is_empty();
         let code = Code {
             databases: Arc::clone(&installed.databases),
             origin,
             plugin: &installed.plugin,
             migrating: false,
+            callees: makes_calls.then(|| Arc::new(self.callees())),
         };
         let sample = origin.counters.begin_sample(self.engine.stopwatch);
-        let (is_logged, outcome) = match self.run_guest(moment, installed, code, access, call)? {
+        let (mut runner, mut cx, parts) = self.split(moment);
+        let ran = runner.run_guest(&mut cx, parts.catalogue, installed, code, access, call)?;
+        let (is_logged, outcome) = match ran {
             Ok(ran) => (
                 ran.outcome.is_err(),
                 self.commit(moment, origin.cause, installed, ran, events),
@@ -282,25 +297,48 @@ impl Machine {
         outcome
     }
 
+    fn callees(&self) -> Callees {
+        Callees {
+            cluster_version: self.cluster_version(),
+            catalogue: Arc::clone(&self.state.catalogue),
+            policy: Arc::clone(&self.state.policy),
+            migrations: Arc::clone(&self.state.migrations),
+        }
+    }
+}
+
+/// Runs the code of plugins for the log. It commits nothing.
+pub(crate) struct Runner<'a> {
+    pub(crate) engine: &'a Arc<Engine>,
+    pub(crate) instances: &'a mut LogInstances,
+    pub(super) purpose: Purpose,
+    pub(super) transaction_fuel: &'a mut Option<u64>,
+    pub(super) batch_reply_bytes: usize,
+    pub(super) recorder: &'a mut Option<Recorder>,
+    pub(super) logs: Option<&'a PluginLogs>,
+}
+
+impl Runner<'_> {
     /// Runs guest code. What it wrote is not part of the state yet.
     pub(crate) fn run_guest(
         &mut self,
-        moment: &Moment<'_>,
+        cx: &mut Context<'_>,
+        catalogue: &Catalogue,
         installed: &Installed,
         code: Code<'_>,
         access: Access,
         call: impl FnOnce(&mut Instance, Box<Task>) -> Finished,
     ) -> Result<Result<Ran, Rejection>, Fault> {
-        let limits = &installed.limits;
+        let (moment, limits) = (cx.moment, &installed.limits);
         // The migration of a command's writes must not depend on earlier commands.
-        let fuel_max = match self.transaction_fuel {
+        let fuel_max = match *self.transaction_fuel {
             Some(fuel) if !code.migrating => fuel.min(limits.fuel_per_command),
             _ => limits.fuel_per_command,
         };
         if fuel_max == 0 {
             return Ok(Err(out_of_fuel()));
         }
-        let cluster_version = self.cluster_version();
+        let cluster_version = cx.cluster_version;
         let reply_budget = self.reply_budget(limits);
         let origin = code.origin;
         let blueprint = Blueprint {
@@ -308,36 +346,34 @@ impl Machine {
             space: code.databases[0].space,
             ..installed.blueprint(cluster_version)
         };
-        let mut instance =
-            match blueprint.for_log(&self.engine, self.purpose(), &mut self.instances)? {
-                Ok(instance) => instance,
-                Err(rejection) => return Ok(Err(rejection)),
-            };
-        let makes_calls = !code.migrating && !code.plugin.schema().calls.is_empty();
-        let next_number = self.state.system.running.next_plugin;
+        let mut instance = match blueprint.for_log(self.engine, self.purpose, self.instances)? {
+            Ok(instance) => instance,
+            Err(rejection) => return Ok(Err(rejection)),
+        };
+
         let task = Box::new(Task {
-            databases: Selection::new(code.databases, origin.database, next_number),
+            databases: Selection::new(code.databases, origin.database, cx.unused_number()),
             caller: code.plugin.caller(origin.principal),
             claims: code.plugin.claims(origin.claims),
             plugin_name: Arc::clone(&installed.name),
-            source: self.source(moment, &installed.name, &origin),
+            source: source(cx, &installed.name, &origin),
             access,
             migrating: code.migrating,
             revision: moment.revision,
-            time: CommandTime::new(moment.now, moment.now, self.state.system.dates),
+            time: CommandTime::new(moment.now, moment.now, cx.dates()),
             generator: Generator::new(moment.seed, moment.revision.position, origin.step),
-            layers: self.state.layers.lend(),
+            layers: cx.layers.lend(),
             limits: Arc::clone(limits),
             fuel_max,
             cluster_version,
             reply_budget,
-            messages: if self.is_replay {
+            messages: if cx.is_replay {
                 Messages::Dropped
             } else {
                 Messages::Logged
             },
             published: Published::default(),
-            nesting: makes_calls.then(|| self.begin_nesting() as _),
+            nesting: code.callees.map(|it| self.begin_nesting(it) as _),
             pending: None,
         });
         let mut finished = origin.counters.while_running(|| call(&mut instance, task));
@@ -345,17 +381,23 @@ impl Machine {
             .nesting
             .take()
             .map(|nest| self.end_nesting(*Nesting::of(nest)));
-        blueprint.keep(instance, &mut self.instances);
-        self.state.system.running.fuel += finished.fuel;
-        if let Some(fuel) = &mut self.transaction_fuel {
+        blueprint.keep(instance, self.instances);
+        cx.charge(finished.fuel);
+        if let Some(fuel) = self.transaction_fuel {
             *fuel = fuel.saturating_sub(finished.fuel);
         }
         origin.counters.add_run(&finished);
-        self.state.layers.take_back(finished.layers);
+        cx.layers.take_back(finished.layers);
         let outcome = finished.outcome?;
         if outcome.is_err() || !finished.messages.is_empty() {
             let whose = (&installed.name, origin.cause, origin.principal);
-            self.log_run(moment, whose, finished.messages, outcome.as_ref().err());
+            self.log_run(
+                cx,
+                catalogue,
+                whose,
+                finished.messages,
+                outcome.as_ref().err(),
+            );
         }
         Ok(Ok(Ran {
             databases: Some(finished.databases).filter(|all| all.is_changed && outcome.is_ok()),
@@ -366,59 +408,14 @@ impl Machine {
         }))
     }
 
-    /// The source of the requests that a command makes to endpoints.
-    fn source(&self, moment: &Moment<'_>, plugin: &str, origin: &Origin<'_>) -> Source {
-        // A cluster that has never had an endpoint saves the hashing.
-        if self.state.outbox.settings == 0 {
-            return Source::default();
-        }
-        let plugin = plugin.as_bytes();
-        let name = match origin.cause {
-            Cause::Response(_, Some(inherited)) => return inherited,
-            Cause::Timer(id) => {
-                if let Some((job, key)) = job_of(id) {
-                    let database = origin.database.to_le_bytes();
-                    return Source::new(&[plugin, b"job", job], &[&database, key]);
-                }
-                // The ids of other timers are data, so there can be any number of them.
-                ""
-            }
-            Cause::Migration => "",
-            Cause::Command(name)
-            | Cause::Delivery(name)
-            | Cause::Schedule(name)
-            | Cause::Response(name, None) => name,
-        };
-        let run: [&[u8]; 3] = [
-            &moment.revision.index.to_le_bytes(),
-            &moment.revision.position.to_le_bytes(),
-            &origin.step.to_le_bytes(),
-        ];
-        Source::new(&[plugin, name.as_bytes()], &run)
-    }
-
-    fn purpose(&self) -> Purpose {
-        if self.is_replay {
-            Purpose::Replay
-        } else {
-            Purpose::Log
-        }
-    }
-
     /// Lends a command what it needs to call other plugins.
-    fn begin_nesting(&mut self) -> Box<Nesting> {
-        let callees = Callees {
-            cluster_version: self.cluster_version(),
-            catalogue: Arc::clone(&self.state.catalogue),
-            policy: Arc::clone(&self.state.policy),
-            migrations: Arc::clone(&self.state.migrations),
-        };
+    fn begin_nesting(&mut self, callees: Arc<Callees>) -> Box<Nesting> {
         let instances = Instances::Log {
-            engine: Arc::clone(&self.engine),
-            purpose: self.purpose(),
-            instances: std::mem::take(&mut self.instances),
+            engine: Arc::clone(self.engine),
+            purpose: self.purpose,
+            instances: std::mem::take(self.instances),
         };
-        let mut nesting = Nesting::new(Arc::new(callees), instances, 1);
+        let mut nesting = Nesting::new(callees, instances, 1);
         nesting.trace = self.recorder.as_ref().map(|_| Vec::new());
         Box::new(nesting)
     }
@@ -426,13 +423,72 @@ impl Machine {
     /// Takes back what [`Self::begin_nesting`] has lent. Returns the callees that have written.
     fn end_nesting(&mut self, nesting: Nesting) -> Vec<Writer> {
         if let Instances::Log { instances, .. } = nesting.instances {
-            self.instances = instances;
+            *self.instances = instances;
         }
         if let (Some(recorder), Some(trace)) = (&mut self.recorder, nesting.trace) {
             recorder.trace = trace;
         }
         nesting.writers
     }
+
+    /// The size that the next reply may have. All replies of a batch are in memory at the same
+    /// time, so once they are large, only small ones are taken.
+    fn reply_budget(&self, limits: &Limits) -> ReplyBudget {
+        let left = BATCH_REPLY_BYTES_MAX.saturating_sub(self.batch_reply_bytes);
+        let alone = limits.reply_bytes_max as usize;
+        let bytes_max = alone.min(left.max(SMALL_REPLY_BYTES));
+        // A call of a transaction cannot be retried alone.
+        let may_come_again = self.transaction_fuel.is_none();
+        ReplyBudget {
+            bytes_max,
+            grows: may_come_again && bytes_max < alone,
+        }
+    }
+
+    /// As [`Machine::log_run`].
+    #[cold]
+    pub(crate) fn log_run(
+        &self,
+        cx: &Context<'_>,
+        catalogue: &Catalogue,
+        whose: Whose<'_>,
+        messages: Vec<Message>,
+        rejection: Option<&Rejection>,
+    ) {
+        let state = (catalogue, cx.dates());
+        logs::add_run(self.logs, state, &cx.moment, whose, messages, rejection);
+    }
+}
+
+/// The source of the requests that a command makes to endpoints.
+fn source(cx: &Context<'_>, plugin: &str, origin: &Origin<'_>) -> Source {
+    // A cluster that has never had an endpoint saves the hashing.
+    if !cx.has_had_endpoints() {
+        return Source::default();
+    }
+    let plugin = plugin.as_bytes();
+    let name = match origin.cause {
+        Cause::Response(_, Some(inherited)) => return inherited,
+        Cause::Timer(id) => {
+            if let Some((job, key)) = job_of(id) {
+                let database = origin.database.to_le_bytes();
+                return Source::new(&[plugin, b"job", job], &[&database, key]);
+            }
+            // The ids of other timers are data, so there can be any number of them.
+            ""
+        }
+        Cause::Migration => "",
+        Cause::Command(name)
+        | Cause::Delivery(name)
+        | Cause::Schedule(name)
+        | Cause::Response(name, None) => name,
+    };
+    let run: [&[u8]; 3] = [
+        &cx.moment.revision.index.to_le_bytes(),
+        &cx.moment.revision.position.to_le_bytes(),
+        &origin.step.to_le_bytes(),
+    ];
+    Source::new(&[plugin, name.as_bytes()], &run)
 }
 
 /// Undoes the call of a route whose answer cannot be sent, or declines a delivery. Returns a reply that declines, which the

@@ -16,6 +16,7 @@ use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::plugins::writers;
 use crate::sandbox::{Event, Writer};
 use crate::state::Counted;
+use crate::state::context::Parts;
 use crate::state::system::Dropping;
 use crate::time::Moment;
 
@@ -125,7 +126,8 @@ impl Machine {
         }
         for part in &*parts {
             if let Some(new) = &part.databases
-                && let Err(rejection) = self.check_clearing(part.installed, &new.all)?
+                && let Err(rejection) =
+                    self.bulk(moment).check_clearing(part.installed, &new.all)?
             {
                 return Ok(Err(rejection));
             }
@@ -139,9 +141,9 @@ impl Machine {
         if !is_woken && overlay_bytes > self.state.limits.overlay_bytes_max {
             return Ok(Err(overlay_is_full()));
         }
-        let counted = self.state.count(&writes)?;
+        let counted = self.split(moment).1.count(&writes)?;
         if !counted.keeps_sizes
-            && let Some(reason) = self.over_any_quota(parts, &counted)
+            && let Some(reason) = self.over_any_quota(moment, parts, &counted)
         {
             return Ok(Err(Rejection::new(RejectionCode::NoSpace, reason)));
         }
@@ -153,20 +155,21 @@ impl Machine {
             let has_expired = matches!(cause, Cause::Timer(_)) && number == 0;
             self.note_changes(moment, part.installed(), &writes, has_expired)?;
             if self.state.kept.watches_writes() {
-                self.watch_for_kept(moment, part.installed, &writes)?;
+                self.bulk(moment).watch_for_kept(part.installed, &writes)?;
             }
         }
         if let Some(recorder) = &mut self.recorder {
             recorder.note(parts[0].installed(), &writes);
         }
-        self.state.merge(writes, counted, moment.revision)?;
+        self.split(moment).1.merge(writes, counted)?;
         for part in parts {
             if let Some(replaced) = &part.replaced {
-                self.restart_migration(moment, replaced)?;
-                self.follow_databases(moment, replaced);
+                self.migrator(moment).restart_migration(replaced)?;
+                self.bulk(moment).follow_databases(replaced);
             }
             if let Some(reason) = part.halted.take() {
-                self.fail_migration(moment, part.installed.id, reason)?;
+                self.migrator(moment)
+                    .fail_migration(part.installed.id, reason)?;
             }
         }
         Ok(Ok(()))
@@ -188,10 +191,11 @@ impl Machine {
         }
         // A command that replaces a database restarts the migration instead.
         if part.databases.is_none() && !self.state.migrations.is_empty() {
-            match self.mirrored(moment, installed, writes)? {
+            let mut migrator = self.migrator(moment);
+            match migrator.mirrored(installed, writes)? {
                 Ok(mirrored) => {
                     writes.extend(mirrored);
-                    part.halted = self.breaks_references(installed, writes)?;
+                    part.halted = migrator.breaks_references(installed, writes)?;
                 }
                 Err(reason) => part.halted = Some(reason),
             }
@@ -200,18 +204,23 @@ impl Machine {
     }
 
     /// Why the writes exceed the quota of one of the plugins, if they do.
-    fn over_any_quota(&self, parts: &[Part<'_>], counted: &Counted) -> Option<String> {
+    fn over_any_quota(
+        &mut self,
+        moment: &Moment<'_>,
+        parts: &[Part<'_>],
+        counted: &Counted,
+    ) -> Option<String> {
+        let (_, cx, Parts { migrations, .. }) = self.split(moment);
         let over = |part: &Part<'_>, counted: &Counted| {
             let databases = [&part.installed.databases, part.databases()];
-            self.state
-                .over_quota(counted, databases, &part.installed.limits)
+            cx.over_quota(counted, databases, &part.installed.limits)
         };
         if let [only] = parts {
             return over(only, counted);
         }
         parts.iter().find_map(|part| {
             let databases = part.installed.databases.iter().chain(part.databases());
-            let moving = self.state.migrations.get(&part.installed.id);
+            let moving = migrations.get(&part.installed.id);
             let counted = counted.usage_of(|number| {
                 (databases.clone()).any(|one| one.has_space(number) || one.timers == number)
                     || moving.is_some_and(|moving| moving.row.spaces().any(|one| one == number))
@@ -271,10 +280,9 @@ impl Machine {
                 running.dropping.extend(old.spaces().map(Dropping::new));
             }
         }
-        let mut record = installed.record.clone();
-        self.instances.remove(&record.space);
-        record.set_databases(databases);
-        self.put_record(moment, record, Arc::clone(&installed.plugin));
+        self.instances.remove(&installed.record.space);
+        let (_, mut cx, Parts { catalogue, .. }) = self.split(moment);
+        catalogue.set_databases(&mut cx, installed, databases);
         let replaced = self.state.catalogue.get(&installed.name);
         Arc::clone(replaced.expect("the record was just set"))
     }

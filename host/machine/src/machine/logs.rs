@@ -9,13 +9,17 @@ use hostd_schema::{Dates, Schema};
 
 use super::Machine;
 use crate::outbox::Source;
+use crate::plugins::catalogue::Catalogue;
 use crate::plugins::logs::PluginLogs;
 use crate::sandbox::{Message, end_run, is_failure};
-use crate::time::Moment;
 use crate::time::timers::jobs::name_and_key;
+use crate::time::{Moment, dates};
 
 /// Characters of a timer's name that are kept with each line.
 const NAME_CHARS_MAX: usize = 200;
+
+/// The plugin of a run, its cause, and its caller.
+pub(crate) type Whose<'a> = (&'a Arc<str>, Cause<'a>, &'a str);
 
 /// Why a plugin's code runs.
 #[derive(Clone, Copy)]
@@ -65,7 +69,10 @@ impl Machine {
     /// Notes that the state is not the result of the entries that were applied here.
     pub(super) fn skip_logs(&self) {
         if let (Some(logs), Some(position)) = (&self.logs, self.position()) {
-            logs.skip_to(position.index + 1, self.date_of(self.time()));
+            logs.skip_to(
+                position.index + 1,
+                date_of(self.state.system.dates, self.time()),
+            );
         }
     }
 
@@ -74,27 +81,42 @@ impl Machine {
     pub(crate) fn log_run(
         &self,
         moment: &Moment<'_>,
-        (plugin, cause, caller): (&Arc<str>, Cause<'_>, &str),
-        mut messages: Vec<Message>,
+        whose: Whose<'_>,
+        messages: Vec<Message>,
         rejection: Option<&Rejection>,
     ) {
-        let failure = rejection.filter(|rejection| cause.fails_with(rejection));
-        if let Some(logs) = &self.logs
-            && (failure.is_some() || !messages.is_empty())
-        {
-            let schema = self
-                .state
-                .catalogue
-                .get(plugin)
-                .map(|it| &**it.plugin.schema());
-            let name = cause.name(schema, self.schema_dates(moment));
-            end_run(&mut messages, (plugin, &name, caller), failure);
-            let at = (Place::Write(moment.revision), self.date_of(moment.now));
-            logs.add(&self.state.catalogue, at, messages);
-        }
+        let state = (&*self.state.catalogue, self.state.system.dates);
+        add_run(
+            self.logs.as_deref(),
+            state,
+            moment,
+            whose,
+            messages,
+            rejection,
+        );
     }
+}
 
-    fn date_of(&self, time: TimeNs) -> TimeNs {
-        time.saturating_add_signed(self.state.system.dates.correction_at(time))
+pub(super) fn add_run(
+    logs: Option<&PluginLogs>,
+    (catalogue, dates): (&Catalogue, dates::Dates),
+    moment: &Moment<'_>,
+    (plugin, cause, caller): Whose<'_>,
+    mut messages: Vec<Message>,
+    rejection: Option<&Rejection>,
+) {
+    let failure = rejection.filter(|rejection| cause.fails_with(rejection));
+    if let Some(logs) = logs
+        && (failure.is_some() || !messages.is_empty())
+    {
+        let schema = catalogue.get(plugin).map(|it| &**it.plugin.schema());
+        let name = cause.name(schema, Dates(dates.correction_at(moment.now)));
+        end_run(&mut messages, (plugin, &name, caller), failure);
+        let at = (Place::Write(moment.revision), date_of(dates, moment.now));
+        logs.add(catalogue, at, messages);
     }
+}
+
+fn date_of(dates: dates::Dates, time: TimeNs) -> TimeNs {
+    time.saturating_add_signed(dates.correction_at(time))
 }

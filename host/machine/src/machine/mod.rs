@@ -10,7 +10,8 @@
 //!
 //! `transaction` decides whether a group of calls runs, and `turns` bounds what timers, handlers and migrations take of one
 //! entry. `checkpoint` hands the state to the disk and takes it from there. `logs` and `record` keep what calls did.
-//! The commands of a feature are in its folder, such as `outbox::commands`.
+//! The commands of a feature are in its folder, such as `outbox::commands`. `features` lends most of them only the
+//! parts of the machine that they need.
 //!
 //! `replay`, `stepwise`, `rebuild` and `restore` use a machine that is not the node's own.
 //!
@@ -20,6 +21,7 @@ mod apply;
 pub(crate) mod call;
 mod checkpoint;
 pub(crate) mod commit;
+mod features;
 pub(crate) mod logs;
 mod rebuild;
 pub(crate) mod record;

@@ -206,17 +206,13 @@ impl Replay {
         };
         if plugin.needs_zones {
             let zones = hostd_schema::bundled_zones();
-            if let Err(rejection) = self.machine.set_zones(&moment, &zones, false)? {
+            if let Err(rejection) = self.machine.schedules(&moment).set_zones(&zones, false)? {
                 return Ok(Err(rejection));
             }
         }
-        let outcome = self.machine.activate_plugin(
-            &moment,
-            "rehearsal".into(),
-            Arc::clone(&plugin),
-            true,
-            options,
-        )?;
+        let outcome =
+            self.machine
+                .activate_plugin(&moment, "rehearsal".into(), &plugin, true, options)?;
         if let Err(rejection) = outcome {
             return Ok(Err(rejection));
         }
@@ -224,10 +220,8 @@ impl Replay {
         let state = &mut self.machine.state;
         let id = state.catalogue.record(&name).map(|record| record.id);
         self.conversion = id.and_then(|id| Conversion::of(state, id));
-        let migrations = Arc::make_mut(&mut state.migrations);
-        if let Some(accounting) = id.and_then(|id| migrations.get_mut(&id)?.row.accounting.as_mut())
-        {
-            accounting.takes_samples = true;
+        if let Some(id) = id {
+            self.machine.migrator(&moment).take_samples(id);
         }
         // Each step stands for a log entry, and so has a turn of its own.
         let turns = std::mem::take(&mut self.machine.turns);
@@ -251,11 +245,14 @@ impl Replay {
             while (self.machine.state.migrations.values()).any(|it| it.row.awaits_verdict())
                 && let Some(check) = self.view().check_migration()
             {
-                drop(self.machine.apply_verdict(&moment, &check.finish()?)?);
+                let verdict = check.finish()?;
+                drop(self.machine.migrator(&moment).apply_verdict(&verdict)?);
             }
         }
         self.machine.turns = turns;
-        self.machine.review_kept(&moment, &Catalogue::default())?;
+        self.machine
+            .bulk(&moment)
+            .review_kept(&Catalogue::default())?;
         if steps > 0 {
             self.has_migrated = true;
             self.report = self.view().migration_report(&name)?;

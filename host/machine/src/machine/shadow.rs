@@ -12,7 +12,7 @@ use super::Machine;
 use crate::Fault;
 use crate::data::tables::indexes::{self, Indexes};
 use crate::plugins::catalogue::Installed;
-use crate::plugins::commands::convert::{Converter, Halt};
+use crate::plugins::migrations::commands::convert::{Converter, Halt};
 use crate::plugins::migrations::{self, Gate, Moving, Phase};
 use crate::state::State;
 use crate::time::Moment;
@@ -92,13 +92,18 @@ impl Conversion {
             now,
             seed: &[0; 16],
         };
-        let mut converter = Converter::new(machine, &moment, old, moving)?;
+        let mut migrator = machine.migrator(&moment);
+        let mut converter = Converter::new(&mut migrator, old, moving)?;
         converter.is_shadow = true;
         let converted = converter.mirror(&writes(&real))?;
         machine.state.write(converted, revision)?;
         put(&mut machine.state, real)?;
         match migrations::report(&machine.state.layers, old.id)? {
-            Some(ledger) => machine.convert_sequences(&moment, old, moving, &ledger.report),
+            Some(ledger) => {
+                machine
+                    .migrator(&moment)
+                    .convert_sequences(old, moving, &ledger.report)
+            }
             None => Ok(()),
         }
     }

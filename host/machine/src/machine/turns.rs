@@ -1,13 +1,18 @@
-//! Bounds the background work of one log entry, and counts the failures from which the machine backs off.
+//! Does and bounds the background work of one log entry, and counts the failures from which the machine backs off.
 
 use std::collections::BTreeMap;
 
 use hostd_protocol::cluster_version::VERSION_TURNS;
-use hostd_protocol::{Outcome, Rejection, RejectionCode};
+use hostd_protocol::{Outcome, Rejection, RejectionCode, Reply};
 
 use super::Machine;
+use crate::Fault;
 use crate::state::backoffs::{Kind, TURN_FUEL};
 use crate::time::Moment;
+
+/// What a migration's step takes of its turn beside the plugin's fuel: hostd copies rows and fills indexes without any.
+/// Fixed by the cluster version.
+const STEP_FUEL: u64 = TURN_FUEL / 10;
 
 /// Background work that shares the fuel of a turn. Work that comes first in each entry cannot starve another sort.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,6 +52,36 @@ pub fn turn_is_over() -> Rejection {
 }
 
 impl Machine {
+    /// Does a bounded piece of the background work.
+    pub(crate) fn work(&mut self, moment: &Moment<'_>) -> Result<Outcome, Fault> {
+        let mut ids: Vec<u32> = self.state.migrations.keys().copied().collect();
+        ids.retain(|id| !self.state.migrations[id].row.awaits_verdict());
+        if self.cluster_version() >= VERSION_TURNS {
+            // The first may use the whole turn, so it must not always be the same.
+            let first = usize::from(moment.seed[0]).checked_rem(ids.len());
+            ids.rotate_left(first.unwrap_or(0));
+        }
+        for id in ids {
+            // What a step writes is in memory until the next checkpoint.
+            if self.state.layers.overlay_bytes() <= self.state.limits.overlay_bytes_max / 2
+                && self.has_turn(Work::Migrations)
+            {
+                let fuel_before = self.state.system.running.fuel;
+                self.migrator(moment).migrate_some(id)?;
+                let fuel = self.state.system.running.fuel - fuel_before;
+                self.charge_turn(Work::Migrations, fuel + STEP_FUEL);
+            }
+        }
+        if self.state.layers.overlay_bytes() <= self.state.limits.overlay_bytes_max / 2 {
+            let (_, mut cx, _) = self.split(moment);
+            cx.sweep_indexes()?;
+            cx.drop_some()?;
+        }
+        self.bulk(moment).expire_kept()?;
+        self.failed_timers(moment).sweep_timers()?;
+        Ok(Ok(Reply::Ok))
+    }
+
     /// Whether another step of this work may begin in this entry.
     #[hostd_planted::site("endless-turn")]
     pub(crate) fn has_turn(&self, work: Work) -> bool {
@@ -87,14 +122,6 @@ impl Machine {
         };
         if is_changed {
             backoffs.save(&mut self.state.layers, moment.revision);
-        }
-    }
-
-    /// Lets all steps of a plugin run again, because it may have been fixed.
-    pub(crate) fn end_backoffs(&mut self, moment: &Moment<'_>, plugin: u32) {
-        if self.state.backoffs.forget(plugin) {
-            let state = &mut self.state;
-            state.backoffs.save(&mut state.layers, moment.revision);
         }
     }
 }

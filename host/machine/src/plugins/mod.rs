@@ -3,7 +3,7 @@
 //! Except for `commands` and `reads`, it must not know: the log, and who may change what.
 
 pub(crate) mod catalogue;
-pub(crate) mod commands;
+mod commands;
 pub(crate) mod gate;
 pub(crate) mod invariants;
 pub(crate) mod logs;

@@ -3,6 +3,7 @@
 //! It must not know: how a plugin runs, where the disk is, who reads.
 
 pub(crate) mod backoffs;
+pub(crate) mod context;
 mod removals;
 pub(crate) mod system;
 pub(crate) mod verification;
@@ -12,13 +13,10 @@ use std::sync::{Arc, Weak};
 
 use hostd_protocol::cluster_version::{VERSION_END_USERS, VERSION_SCHEMA};
 use hostd_protocol::{Limits, Policy, TimeNs};
-use hostd_store::{
-    Base, Checkpoint, Layers, Old, REUSED_WRITES_MAX, Revision, Sizes, Table, Writes,
-};
+use hostd_store::{Base, Checkpoint, Layers, Old, Sizes, Table};
 
 use crate::data::bulk::KeptRows;
-use crate::data::keyspace::databases::Database;
-use crate::data::keyspace::usage::{self, Usage};
+use crate::data::keyspace::usage::Usage;
 use crate::data::tables::indexes;
 use crate::outbox::OutboxVersion;
 use crate::plugins::catalogue::Catalogue;
@@ -235,99 +233,9 @@ impl State {
         now
     }
 
-    /// The next number of a plugin or a key space.
-    pub(crate) fn next_number(&mut self) -> u32 {
-        let number = self.system.running.next_plugin;
-        self.system.running.next_plugin += 1;
-        number
-    }
-
     /// Whether calls that write to this plugin wait for a migration.
     pub(crate) fn writes_wait(&self, plugin: u32) -> bool {
         migrations::writes_wait(&self.migrations, plugin)
-    }
-
-    /// Finds out what writes change.
-    #[inline]
-    pub(crate) fn count(&mut self, writes: &Writes) -> Result<Box<Counted>, Fault> {
-        let mut counted = self.spare.take().unwrap_or_default();
-        let usages = &self.system.running.usage;
-        self.layers.before(writes, &mut counted.old)?;
-        counted.keeps_sizes = usage::keeps_sizes(usages, &counted.old, writes);
-        if counted.keeps_sizes {
-            counted.usage.clear();
-        } else {
-            usage::after(usages, &counted.old, writes, &mut counted.usage)?;
-        }
-        Ok(counted)
-    }
-
-    /// Why writes exceed the quota of a plugin, if they do. `databases` has its databases before and after them.
-    pub(crate) fn over_quota(
-        &self,
-        counted: &Counted,
-        databases: [&[Database]; 2],
-        limits: &Limits,
-    ) -> Option<String> {
-        // Rows that a table has left behind would count twice. Until they are gone, moved tables have their own quota.
-        let counts_moved = !self.has_sweeps;
-        let shared = databases.map(|all| {
-            move |number, usage| {
-                all.iter().find_map(|one: &Database| {
-                    let moved = || (counts_moved && one.has_space(number)).then_some(usage);
-                    one.share(number, usage).or_else(moved)
-                })
-            }
-        });
-        // A single database has a quota for each of its numbers.
-        let is_shared = databases[0].len() > 1
-            || !databases[0][0].moved.is_empty()
-            || databases[0] != databases[1];
-        let shared = is_shared.then_some(shared);
-        usage::over_quota(&self.system.running.usage, &counted.usage, shared, limits)
-    }
-
-    /// Makes writes part of the state.
-    #[inline]
-    pub(crate) fn merge(
-        &mut self,
-        writes: Writes,
-        counted: Box<Counted>,
-        revision: Revision,
-    ) -> Result<(), Fault> {
-        if !counted.keeps_sizes {
-            self.note(&writes, &counted, revision)?;
-        }
-        self.layers.merge_over(&counted.old, writes, revision);
-        if counted.old.capacity() <= REUSED_WRITES_MAX {
-            self.spare = Some(counted);
-        }
-        Ok(())
-    }
-
-    /// Updates what follows from the sizes of rows, and from the machine's own rows.
-    fn note(
-        &mut self,
-        writes: &Writes,
-        counted: &Counted,
-        revision: Revision,
-    ) -> Result<(), Fault> {
-        let usages = &mut self.system.running.usage;
-        usages.extend(counted.usage.iter().copied());
-        self.sizes.note(writes, &counted.old);
-        self.timers.note(writes);
-        self.undelayed.front.note(writes);
-        self.outbox.note(writes)?;
-        if self.failed.note(writes, &counted.old) {
-            self.failed.save(&mut self.layers, revision);
-        }
-        Ok(())
-    }
-
-    /// Makes writes of the machine itself part of the state. No quota applies to them.
-    pub(crate) fn write(&mut self, writes: Writes, revision: Revision) -> Result<(), Fault> {
-        let counted = self.count(&writes)?;
-        self.merge(writes, counted, revision)
     }
 
     /// Tracks the sizes of other tables and indexes, if an entry has changed the catalogue.

@@ -4,7 +4,7 @@
 //!
 //! Except for `commands` and `reads`, it must not know: which plugins there are, and who asks.
 
-mod commands;
+pub(crate) mod commands;
 mod reads;
 
 use std::collections::{BTreeMap, BTreeSet};

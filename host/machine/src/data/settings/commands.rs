@@ -10,33 +10,51 @@ use hostd_store::{Writes, encode};
 use super::Stored;
 use crate::Fault;
 use crate::data::settings;
-use crate::machine::Machine;
-use crate::time::Moment;
+use crate::plugins::catalogue::Catalogue;
+use crate::plugins::migrations::Migrations;
+use crate::state::context::Context;
 
-impl Machine {
+/// Changes the rows of settings.
+pub(crate) struct Settings<'a> {
+    cx: Context<'a>,
+    catalogue: &'a Catalogue,
+    migrations: &'a Migrations,
+}
+
+impl<'a> Settings<'a> {
+    pub(crate) fn new(
+        cx: Context<'a>,
+        catalogue: &'a Catalogue,
+        migrations: &'a Migrations,
+    ) -> Self {
+        Self {
+            cx,
+            catalogue,
+            migrations,
+        }
+    }
+
     /// Applies all values of a change, or none if one is refused.
     #[hostd_planted::site("half-settings")]
     pub(crate) fn change_settings(
         &mut self,
-        moment: &Moment<'_>,
         principal: &str,
         SettingsChange { plugin, values }: &SettingsChange,
     ) -> Result<Outcome, Fault> {
-        if let Err(rejection) = self.state.catalogue.require(plugin) {
+        if let Err(rejection) = self.catalogue.require(plugin) {
             return Ok(Err(rejection));
         }
         let (mut writes, mut named) = (Writes::new(), BTreeSet::new());
         for (name, value) in values {
             let key = settings::key(plugin, name);
             // Also a value that the running version does not declare can be removed.
-            let is_removal =
-                *value == SettingValue::Default && self.state.layers.get(&key)?.is_some();
+            let is_removal = *value == SettingValue::Default && self.cx.layers.get(&key)?.is_some();
             let row = if !named.insert(name) {
                 Err(format!("`{name}` is named twice"))
             } else if is_removal {
                 Ok(None)
             } else {
-                self.setting_row(moment, (principal, plugin), name, value)
+                self.setting_row((principal, plugin), name, value)
             };
             match row {
                 Ok(row) => {
@@ -45,19 +63,18 @@ impl Machine {
                 Err(problem) => return Ok(Err(refusal(plugin, &problem))),
             }
         }
-        self.state.layers.merge(writes, moment.revision)?;
+        self.cx.layers.merge(writes, self.cx.moment.revision)?;
         Ok(Ok(Reply::Ok))
     }
 
     /// The row for a value, which is none for the default. The error never quotes the value.
     fn setting_row(
         &self,
-        moment: &Moment<'_>,
         (principal, plugin): (&str, &str),
         name: &str,
         value: &SettingValue,
     ) -> Result<Option<Stored>, String> {
-        let Some(installed) = self.state.catalogue.get(plugin) else {
+        let Some(installed) = self.catalogue.get(plugin) else {
             return Err(format!(
                 "'{plugin}' is removed, so its values can only be reset"
             ));
@@ -69,12 +86,12 @@ impl Machine {
                 name.escape_default()
             ));
         };
-        let encoded = setting.encode(value, self.cluster_version());
+        let encoded = setting.encode(value, self.cx.cluster_version);
         let Some(bytes) = encoded.map_err(|it| it.to_string())? else {
             return Ok(None);
         };
         // The next version can read settings while it migrates.
-        if let Some(moving) = self.state.migrations.get(&installed.id)
+        if let Some(moving) = self.migrations.get(&installed.id)
             && let Some(next) = moving.plugin.settings.get(name)
             && !next.ty.reads(&bytes, &setting.ty)
         {
@@ -84,7 +101,12 @@ impl Machine {
                 next.ty.name()
             ));
         }
-        Ok(Some(Stored::new(setting, bytes, principal, moment.now)))
+        Ok(Some(Stored::new(
+            setting,
+            bytes,
+            principal,
+            self.cx.moment.now,
+        )))
     }
 }
 

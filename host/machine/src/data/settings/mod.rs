@@ -6,7 +6,7 @@
 //!
 //! Except for `commands`, `reads` and `imports`, it must not know: how plugins run, and who may change what.
 
-mod commands;
+pub(crate) mod commands;
 pub(crate) mod imports;
 mod reads;
 

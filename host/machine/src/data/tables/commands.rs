@@ -1,17 +1,19 @@
 //! Applies an admin's write of rows, once: `write_rows` (idempotency key) or `import_rows` (mark) → `edit_rows` → `commit`.
+//! The steps of a bulk change take the same way if they write to a table that is in use.
 
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::VERSION_TABLE_SPACES;
-use hostd_protocol::rows::bulk::STAGED;
+use hostd_protocol::rows::bulk::{BulkChange, Phase, STAGED, Stepped};
 use hostd_protocol::rows::write::{
     Mark, OUT_OF_ORDER, Purpose, Step, Write, Written, at_row, rejection,
 };
-use hostd_protocol::{Once, Outcome, Rejection, database};
+use hostd_protocol::{Once, Outcome, Rejection, Reply, database};
 use hostd_store::encode;
 
 use super::reads::edits::{Edited, Marks, Place};
 use crate::Fault;
+use crate::data::bulk::commands::Next;
 use crate::machine::record::changes;
 use crate::machine::{Called, Machine};
 use crate::sessions::{Admission, CallIdentity};
@@ -30,37 +32,70 @@ impl Machine {
                 .import_rows(moment, principal, write, step)?
                 .map(Written::to_reply));
         }
-        let Some(once) = write.once.clone().map(Once::Key) else {
-            return Ok(self
-                .edit_rows(moment, principal, write)?
-                .map(Written::to_reply));
+        let edit = |machine: &mut Self| {
+            let written = machine.edit_rows(moment, principal, write)?;
+            Ok(written.map(Written::to_reply))
         };
+        match write.once.clone().map(Once::Key) {
+            Some(once) => self.run_once((&once, encode(write)), principal, edit, |_| true),
+            None => edit(self),
+        }
+    }
+
+    /// Only the end of an action is recorded under its key, so each attempt before that is a further step.
+    pub(crate) fn change_bulk(
+        &mut self,
+        moment: &Moment<'_>,
+        principal: &str,
+        change: &BulkChange,
+    ) -> Result<Outcome, Fault> {
+        let step = |machine: &mut Self| {
+            let stepped = match machine.bulk(moment).step(change)? {
+                Ok(Next::Reply(stepped)) => Ok(stepped),
+                Ok(Next::Write(write, pending)) => {
+                    let written = machine.edit_rows(moment, principal, &write)?;
+                    machine.bulk(moment).resume(pending, written.map(drop))?
+                }
+                Err(rejection) => Err(rejection),
+            };
+            Ok(stepped.map(Stepped::to_reply))
+        };
+        let is_last =
+            |it: &Reply| Stepped::from_reply(it).is_some_and(|it| it.phase == Phase::Done);
+        let once = Once::Key(change.once.clone());
+        self.run_once((&once, encode(change)), principal, step, is_last)
+    }
+
+    /// Runs a command unless its idempotency key has an outcome. The key keeps a lasting rejection, or a reply that `is_last`.
+    fn run_once(
+        &mut self,
+        (once, content): (&Once, Vec<u8>),
+        principal: &str,
+        run: impl FnOnce(&mut Self) -> Result<Outcome, Fault>,
+        is_last: impl FnOnce(&Reply) -> bool,
+    ) -> Result<Outcome, Fault> {
+        let version = self.cluster_version();
         let identity = Some(CallIdentity::new(
             (None, ""),
             None,
-            &[encode(write).into()],
-            self.cluster_version(),
+            &[content.into()],
+            version,
         ));
-        let (steady, limits) = (
-            self.state.system.running.steady,
-            Arc::clone(&self.state.limits),
-        );
-        match self
-            .state
-            .sessions
-            .admit(&once, identity, principal, steady, &limits)
-        {
+        let steady = self.state.system.running.steady;
+        let (sessions, limits) = (&mut self.state.sessions, &self.state.limits);
+        match sessions.admit(once, identity, principal, steady, limits) {
             Ok(Admission::Run) => {}
             Ok(Admission::Replay(outcome)) => return Ok(outcome),
             Err(rejection) => return Ok(Err(rejection)),
         }
-        let outcome = self
-            .edit_rows(moment, principal, write)?
-            .map(Written::to_reply);
-        if !outcome.as_ref().is_err_and(|it| it.code.is_for_now()) {
-            self.state
-                .sessions
-                .record(&once, identity, principal, &outcome, steady, &limits);
+        let outcome = run(self)?;
+        let has_ended = match &outcome {
+            Ok(reply) => is_last(reply),
+            Err(rejection) => !rejection.code.is_for_now(),
+        };
+        if has_ended {
+            let (sessions, limits) = (&mut self.state.sessions, &self.state.limits);
+            sessions.record(once, identity, principal, &outcome, steady, limits);
         }
         Ok(outcome)
     }
@@ -102,7 +137,7 @@ impl Machine {
             return Ok(Err(rejection(OUT_OF_ORDER, message)));
         }
         let written = if step.run == STAGED && self.cluster_version() >= VERSION_TABLE_SPACES {
-            self.stage_rows(moment, write, step)?
+            self.bulk(moment).stage_rows(write, step)?
         } else {
             self.edit_rows(moment, principal, write)?
         };
@@ -140,9 +175,14 @@ impl Machine {
         self.state.system.running.fuel += fuel;
         let recorded = plugins.iter().filter(|_| self.recorder.is_some());
         let recorded: Vec<_> = recorded.map(|it| (*it, changes(it, &writes))).collect();
-        let overwritten = self.overwritten((write, &places), &writes, checked.counts)?;
+        let overwritten =
+            self.bulk(moment)
+                .overwritten((write, &places), &writes, checked.counts)?;
         let committed = match (checked.refused.pop(), write.purpose) {
-            (None, _) => match self.check_journal(write, overwritten.as_deref()) {
+            (None, _) => match self
+                .bulk(moment)
+                .check_journal(write, overwritten.as_deref())
+            {
                 Ok(()) => self.commit_rows(moment, &plugins, writes)?,
                 refused => refused,
             },
@@ -154,7 +194,8 @@ impl Machine {
         };
         self.state.layers.forget_reads();
         if let (Ok(()), Purpose::Import(step)) = (&committed, write.purpose) {
-            self.keep_overwritten(moment, (write, places[0]), step, overwritten)?;
+            self.bulk(moment)
+                .keep_overwritten((write, places[0]), step, overwritten)?;
         }
         Ok(committed.map(|()| {
             let written = Written {

@@ -7,15 +7,13 @@ use hostd_protocol::cluster_version::VERSION_PROTECTED_ROWS;
 use hostd_protocol::rows::bulk::{KEPT_HOURS, Kind};
 use hostd_protocol::rows::write::rejection;
 
-use super::origin;
+use super::{Bulk, origin};
 use crate::Fault;
 use crate::data::bulk::Entry;
 use crate::data::keyspace::databases::Database;
-use crate::machine::Machine;
 use crate::plugins::catalogue::Installed;
-use crate::time::Moment;
 
-impl Machine {
+impl Bulk<'_> {
     /// Refuses a command that has cleared a database with replaced tables. These share key spaces with the cleared rows, which
     /// are deleted as a whole.
     pub(crate) fn check_clearing(
@@ -23,16 +21,16 @@ impl Machine {
         installed: &Installed,
         after: &[Database],
     ) -> Result<Result<(), Rejection>, Fault> {
-        if self.cluster_version() < VERSION_PROTECTED_ROWS {
+        if self.cx.cluster_version < VERSION_PROTECTED_ROWS {
             return Ok(Ok(()));
         }
-        let endangered = self.state.kept.entries.values().filter(|entry| {
+        let endangered = self.kept.entries.values().filter(|entry| {
             (entry.plugin, entry.kind) == (installed.id, Kind::Replaced)
                 && entry.position_in(after).is_none()
         });
         for entry in endangered {
             for table in &entry.tables {
-                if table.has_rows(&self.state.layers)? {
+                if table.has_rows(self.cx.layers)? {
                     let (plugin, id, table) = (&installed.name, entry.id, &table.name);
                     let message = format!(
                         "clearing the database would delete the rows of the table '{table}' that are kept for {KEPT_HOURS} \
@@ -47,11 +45,11 @@ impl Machine {
 
     /// Lets kept rows follow their database to its new number, and lets the journals of imports outlast a clearing. A staging
     /// is meant for the database that its import has named, so it is discarded, and that import fails.
-    pub(crate) fn follow_databases(&mut self, moment: &Moment<'_>, installed: &Installed) {
-        if self.cluster_version() < VERSION_PROTECTED_ROWS {
+    pub(crate) fn follow_databases(&mut self, installed: &Installed) {
+        if self.cx.cluster_version < VERSION_PROTECTED_ROWS {
             return;
         }
-        let kept = Arc::clone(&self.state.kept);
+        let kept = Arc::clone(self.kept);
         for entry in kept.entries.values().filter(|it| it.plugin == installed.id) {
             let database = match (entry.kind, entry.position_in(&installed.databases)) {
                 (Kind::Staged, _) | (Kind::Replaced, None) => continue,
@@ -64,7 +62,7 @@ impl Machine {
                     origin,
                     ..Entry::clone(entry)
                 };
-                self.put_entry(moment, moved);
+                self.put_entry(moved);
             }
         }
     }

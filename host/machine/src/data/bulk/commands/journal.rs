@@ -3,6 +3,7 @@
 //! A revert goes from the last batch to the first, so unique values and references hold after each step as they did then.
 //! It compares rows by value, so it can be repeated, and works again once a later write is undone.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::VERSION_TABLE_SPACES;
@@ -17,14 +18,12 @@ use hostd_store::{Key, Table, Writes, encode};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-use super::{Halt, KEPT_NS, invalid, stepped};
+use super::{Bulk, Halt, KEPT_NS, Next, Pending, Waiting, invalid};
 use crate::Fault;
 use crate::data::bulk::{Entry, Journal, KeptTable};
 use crate::data::tables::reads::edits::{Edited, Marks, Place};
 use crate::data::tables::references::Check;
-use crate::machine::Machine;
 use crate::plugins::catalogue::Installed;
-use crate::time::Moment;
 
 /// An import with a batch that overwrites more is not kept. Fixed by the cluster version.
 const BATCH_BYTES_MAX: usize = 32 << 20;
@@ -51,7 +50,7 @@ fn row_key(place: Place<'_>, primary_key: &[u8]) -> Key {
     [&place.space, place.layout.prefix(), primary_key].concat()[..].into()
 }
 
-impl Machine {
+impl Bulk<'_> {
     /// What uncommitted writes overwrite; `None` unless they are a batch of an import that can be kept.
     pub(crate) fn overwritten(
         &self,
@@ -61,7 +60,7 @@ impl Machine {
     ) -> Result<Option<Vec<Overwritten>>, Fault> {
         let prefix = row_key(places[0], &[]);
         if !matches!(write.purpose, Purpose::Import(_))
-            || self.cluster_version() < VERSION_TABLE_SPACES
+            || self.cx.cluster_version < VERSION_TABLE_SPACES
             || places.iter().any(|it| row_key(*it, &[]) != prefix)
         {
             return Ok(None);
@@ -70,7 +69,7 @@ impl Machine {
         for (key, new) in writes.iter().filter(|it| it.0.starts_with(&prefix)) {
             let old = match counts.updated + counts.deleted {
                 0 => None,
-                _ => self.state.layers.get(key)?,
+                _ => self.cx.layers.get(key)?,
             };
             bytes += key.len() + old.as_ref().map_or(0, |row| row.value.len());
             if bytes > BATCH_BYTES_MAX {
@@ -101,20 +100,19 @@ impl Machine {
     #[hostd_planted::site("journal-misses-batch")]
     pub(crate) fn keep_overwritten(
         &mut self,
-        moment: &Moment<'_>,
         (write, place): (&Write, Place<'_>),
         step: Step,
         rows: Option<Vec<Overwritten>>,
     ) -> Result<(), Fault> {
         let (installed, part) = (place.installed, &write.parts[0]);
         let own = (Kind::Imported, installed.id, step);
-        let mut entry = match (self.state.kept).find(|it| (it.kind, it.plugin, it.import) == own) {
+        let mut entry = match self.kept.find(|it| (it.kind, it.plugin, it.import) == own) {
             Some(entry) => entry,
             None if step.from == 0 && rows.is_some() => {
-                let table = KeptTable::new(installed, place.layout, self.state.next_number());
+                let table = KeptTable::new(installed, place.layout, self.cx.next_number());
                 Entry {
                     tables: vec![table],
-                    ..self.new_entry(moment, (installed, &part.plugin), Kind::Imported, step)?
+                    ..self.new_entry((installed, &part.plugin), Kind::Imported, step)?
                 }
             }
             None => return Ok(()),
@@ -122,21 +120,21 @@ impl Machine {
         let is_same_table = entry.table(&part.table).is_some()
             && installed.databases[entry.database].table_space(place.layout) == place.space;
         let Some(rows) = rows.filter(|_| is_same_table) else {
-            return self.discard_entry(moment, &entry);
+            return self.discard_entry(&entry);
         };
         if !rows.is_empty() {
             let key = batch_key(&entry, entry.journal.batches);
             let writes = Writes::from([(key, Some(encode(&rows).into()))]);
-            self.state.write(writes, moment.revision)?;
+            self.cx.write(writes)?;
             entry.journal.batches += 1;
             entry.journal.rewind();
         }
         entry.import.from += write.count();
-        entry.expires = moment.now + KEPT_NS;
+        entry.expires = self.cx.moment.now + KEPT_NS;
         if entry.import.from >= step.total && entry.journal.batches == 0 {
-            self.remove_entry(moment, &entry);
+            self.remove_entry(&entry);
         } else {
-            self.put_entry(moment, entry);
+            self.put_entry(entry);
         }
         Ok(())
     }
@@ -144,12 +142,10 @@ impl Machine {
     /// Checks or reverts one batch. All are checked before the first is reverted.
     pub(super) fn revert_import(
         &mut self,
-        moment: &Moment<'_>,
-        principal: &str,
         installed: &Installed,
         mut entry: Entry,
         later: LaterWrites,
-    ) -> Result<Stepped, Halt> {
+    ) -> Result<Next, Halt> {
         if later == LaterWrites::Displace {
             return Err(invalid(
                 "--force is for replaced tables; --partial takes back the rows that have not changed since",
@@ -161,32 +157,49 @@ impl Machine {
             journal.is_checked = true;
         }
         if journal.is_checked {
-            entry.expires = moment.now + KEPT_NS;
+            entry.expires = self.cx.moment.now + KEPT_NS;
         }
+        let mut passed = Ok(());
         if journal.passed < journal.batches {
-            match self.pass_batch(moment, principal, installed, &mut entry, leaves) {
-                Err(Halt::Refused(Rejection {
-                    code: code @ RejectionCode::Rejected(_),
-                    message,
-                })) => {
-                    let done = match entry.journal {
-                        Journal {
-                            is_checked: true,
-                            rows: rows @ 1..,
-                            ..
-                        } => format!("{rows} of the rows are taken back already"),
-                        _ => "nothing was changed".into(),
-                    };
-                    entry.journal.rewind();
-                    self.put_entry(moment, entry);
-                    let cause = refused_row(&message).map_or(&*message, |it| it.1);
-                    let message = format!(
-                        "{cause}; {done}. Repair that row and repeat the command, or leave it with --partial"
-                    );
-                    return Err(Rejection::new(code, message).into());
+            match self.pass_batch(installed, &mut entry, leaves) {
+                Ok(Some((write, journal))) => {
+                    let waiting = Waiting::Revert(Box::new(entry), journal);
+                    return Ok(Next::Write(write, Pending(waiting)));
                 }
-                passed => passed?,
+                other => passed = other.map(drop),
             }
+        }
+        self.end_revert_step(entry, passed).map(Next::Reply)
+    }
+
+    /// Saves how far a revert is, after its batch has `passed` or was refused.
+    pub(super) fn end_revert_step(
+        &mut self,
+        mut entry: Entry,
+        passed: Result<(), Halt>,
+    ) -> Result<Stepped, Halt> {
+        match passed {
+            Err(Halt::Refused(Rejection {
+                code: code @ RejectionCode::Rejected(_),
+                message,
+            })) => {
+                let done = match entry.journal {
+                    Journal {
+                        is_checked: true,
+                        rows: rows @ 1..,
+                        ..
+                    } => format!("{rows} of the rows are taken back already"),
+                    _ => "nothing was changed".into(),
+                };
+                entry.journal.rewind();
+                self.put_entry(entry);
+                let cause = refused_row(&message).map_or(&*message, |it| it.1);
+                let message = format!(
+                    "{cause}; {done}. Repair that row and repeat the command, or leave it with --partial"
+                );
+                return Err(Rejection::new(code, message).into());
+            }
+            passed => passed?,
         }
         let journal = &mut entry.journal;
         let phase = match (journal.is_checked, journal.passed < journal.batches) {
@@ -196,31 +209,30 @@ impl Machine {
         };
         let stepped = Stepped {
             left: journal.left,
-            ..stepped(moment, phase, journal.rows)
+            ..self.stepped(phase, journal.rows)
         };
         if phase == Phase::Done {
             journal.rewind();
         }
         if phase != Phase::Checking {
-            self.end_import(moment, &entry)?;
+            self.end_import(&entry)?;
         }
         if phase == Phase::Done && stepped.left == 0 {
-            self.discard_entry(moment, &entry)?;
+            self.discard_entry(&entry)?;
         } else {
-            self.put_entry(moment, entry);
+            self.put_entry(entry);
         }
         Ok(stepped)
     }
 
+    /// Checks the next batch. Once all are checked, returns the write that reverts it, and the journal after that write.
     fn pass_batch(
         &mut self,
-        moment: &Moment<'_>,
-        principal: &str,
         installed: &Installed,
         entry: &mut Entry,
         leaves: bool,
-    ) -> Result<(), Halt> {
-        let catalogue = Arc::clone(&self.state.catalogue);
+    ) -> Result<Option<(Write, Journal)>, Halt> {
+        let catalogue = Arc::clone(self.catalogue);
         let (plugin, table) = (&installed.names[entry.database], &entry.tables[0].name);
         let place = Place::find(&catalogue, plugin, table)?;
         let (rows, left) = self.revertible(place, entry, leaves)?;
@@ -243,25 +255,30 @@ impl Machine {
         };
         if entry.journal.is_checked {
             if leaves {
-                let tried = Edited::new(&mut self.state.layers, &write, &[place], usize::MAX)?;
+                let tried = Edited::new(self.cx.layers, &write, &[place], usize::MAX)?;
                 let refused = tried.checked.refused.iter();
                 let refused: Vec<_> = refused.filter_map(|it| rows.get(it.0 as usize)).collect();
                 if !refused.is_empty() {
                     // Rows that stay can hold others back, so the next step tries the rest again.
                     entry.journal.refused.extend(refused.iter().map(|it| it.0));
-                    return Ok(());
+                    return Ok(None);
                 }
             }
-            self.edit_rows(moment, principal, &write)??;
         } else if !installed.plugin.layouts().links().is_empty() {
             self.check_other_tables(place, entry.database, &write)?;
         }
-        let journal = &mut entry.journal;
-        journal.refused.clear();
-        journal.passed += 1;
-        journal.rows += rows.len() as u64;
-        journal.left += left;
-        Ok(())
+        let journal = Journal {
+            passed: entry.journal.passed + 1,
+            rows: entry.journal.rows + rows.len() as u64,
+            left: entry.journal.left + left,
+            refused: BTreeSet::new(),
+            ..entry.journal
+        };
+        if journal.is_checked {
+            return Ok(Some((write, journal)));
+        }
+        entry.journal = journal;
+        Ok(None)
     }
 
     /// The rows of the next batch that are as the import has written them, with their positions, and how many must stay.
@@ -271,7 +288,7 @@ impl Machine {
         entry: &Entry,
         leaves: bool,
     ) -> Result<(Vec<(usize, Overwritten)>, u64), Halt> {
-        let (layers, journal) = (&self.state.layers, &entry.journal);
+        let (layers, journal) = (&self.cx.layers, &entry.journal);
         let batch: Vec<Overwritten> = layers
             .value(&batch_key(entry, journal.batches - journal.passed - 1))?
             .ok_or_else(|| Fault::Corrupt("the journal of an import lacks a batch".into()))?;
@@ -307,8 +324,8 @@ impl Machine {
         database: usize,
         write: &Write,
     ) -> Result<(), Halt> {
-        let tried = Edited::new(&mut self.state.layers, write, &[place], usize::MAX)?;
-        self.state.layers.forget_reads();
+        let tried = Edited::new(self.cx.layers, write, &[place], usize::MAX)?;
+        self.cx.layers.forget_reads();
         // A row whose unique value a later batch has taken would seem to be deleted.
         if tried
             .checked
@@ -319,7 +336,7 @@ impl Machine {
             return Ok(());
         }
         let check = Check {
-            layers: &self.state.layers,
+            layers: self.cx.layers,
             layouts: place.installed.plugin.layouts(),
             space_of: &|layout| place.installed.databases[database].table_space(layout),
             is_wanted: &|link| link.child_name() != link.declared.table,
@@ -329,8 +346,8 @@ impl Machine {
     }
 
     /// Refuses further batches of an import that is being reverted. If it is resumed, it begins again.
-    fn end_import(&mut self, moment: &Moment<'_>, entry: &Entry) -> Result<(), Fault> {
-        let (mut marks, import) = (Marks::load(&self.state.layers)?, entry.import);
+    fn end_import(&mut self, entry: &Entry) -> Result<(), Fault> {
+        let (mut marks, import) = (Marks::load(self.cx.layers)?, entry.import);
         if marks.take(entry.plugin, import.id).map(|it| it.next) == Some(import) {
             let next = Step {
                 run: import.run + 1,
@@ -341,7 +358,7 @@ impl Machine {
                 next,
                 ..Mark::default()
             };
-            marks.save_with(entry.plugin, mark, &mut self.state.layers, moment.revision);
+            marks.save_with(entry.plugin, mark, self.cx.layers, self.cx.moment.revision);
         }
         Ok(())
     }

@@ -9,21 +9,17 @@ use std::sync::Arc;
 
 use hostd_protocol::cluster_version::VERSION_PROTECTED_ROWS;
 use hostd_protocol::rows::bulk::{Action, BulkChange, KEPT_HOURS, Kind, Phase, Stepped};
-use hostd_protocol::rows::write::{Step, rejection};
+use hostd_protocol::rows::write::{Step, Write, rejection};
 use hostd_protocol::text::shortened;
-use hostd_protocol::{Once, Outcome, Rejection, RejectionCode, Revision, TimeNs, database};
+use hostd_protocol::{Rejection, RejectionCode, Revision, TimeNs, database};
 use hostd_schema::Layout;
-use hostd_store::encode;
 
 use super::reads::form_of;
-use super::{Entry, Journal, KeptTable};
+use super::{Entry, Journal, KeptRows, KeptTable};
 use crate::Fault;
-use crate::machine::Machine;
 use crate::plugins::catalogue::{Catalogue, Installed};
-use crate::plugins::migrations::Moving;
-use crate::sessions::{Admission, CallIdentity};
-use crate::state::system::Dropping;
-use crate::time::Moment;
+use crate::plugins::migrations::{Migrations, Moving};
+use crate::state::context::Context;
 
 /// The entries of a cluster. Fixed by the cluster version.
 const ENTRIES_MAX: usize = 256;
@@ -60,51 +56,78 @@ fn invalid(message: impl Into<String>) -> Halt {
     Rejection::new(RejectionCode::InvalidArgument, message).into()
 }
 
-fn stepped(moment: &Moment<'_>, phase: Phase, rows: u64) -> Stepped {
-    Stepped {
-        phase,
-        revision: moment.revision,
-        rows,
-        left: 0,
-    }
+/// What a step of a [`BulkChange`] comes to.
+pub(crate) enum Next {
+    Reply(Stepped),
+    /// The machine commits this write like that of an admin, and then calls [`Bulk::resume`].
+    Write(Write, Pending),
 }
 
-impl Machine {
-    /// Only the end of an action is recorded under its key, so each attempt before that is a further step.
-    pub(crate) fn change_bulk(
-        &mut self,
-        moment: &Moment<'_>,
-        principal: &str,
-        change: &BulkChange,
-    ) -> Result<Outcome, Fault> {
-        let (once, content) = (Once::Key(change.once.clone()), [encode(change).into()]);
-        let identity = CallIdentity::new((None, ""), None, &content, self.cluster_version());
-        let steady = self.state.system.running.steady;
-        let (sessions, limits) = (&mut self.state.sessions, &self.state.limits);
-        match sessions.admit(&once, Some(identity), principal, steady, limits) {
-            Ok(Admission::Run) => {}
-            Ok(Admission::Replay(outcome)) => return Ok(outcome),
-            Err(rejection) => return Ok(Err(rejection)),
+/// A step that waits for its write.
+pub(crate) struct Pending(Waiting);
+
+enum Waiting {
+    /// With the last of the ids.
+    Reservation(u64),
+    /// With the entry as it is if the write fails, and its journal otherwise.
+    Revert(Box<Entry>, Journal),
+}
+
+/// Changes the kept rows, and the key spaces of tables. It runs no plugin, and does not write to a table that is in use.
+pub(crate) struct Bulk<'a> {
+    cx: Context<'a>,
+    kept: &'a mut Arc<KeptRows>,
+    catalogue: &'a mut Arc<Catalogue>,
+    migrations: &'a Migrations,
+}
+
+impl<'a> Bulk<'a> {
+    pub(crate) fn new(
+        cx: Context<'a>,
+        kept: &'a mut Arc<KeptRows>,
+        catalogue: &'a mut Arc<Catalogue>,
+        migrations: &'a Migrations,
+    ) -> Self {
+        Self {
+            cx,
+            kept,
+            catalogue,
+            migrations,
         }
-        let stepped = outcome_of(self.step_bulk(moment, principal, change))?;
-        let has_ended = match &stepped {
-            Ok(stepped) => stepped.phase == Phase::Done,
-            Err(rejection) => !rejection.code.is_for_now(),
-        };
-        let outcome = stepped.map(Stepped::to_reply);
-        if has_ended {
-            let (sessions, limits) = (&mut self.state.sessions, &self.state.limits);
-            sessions.record(&once, Some(identity), principal, &outcome, steady, limits);
-        }
-        Ok(outcome)
     }
 
-    fn step_bulk(
+    /// Does the next step of a change.
+    pub(crate) fn step(&mut self, change: &BulkChange) -> Result<Result<Next, Rejection>, Fault> {
+        outcome_of(self.step_bulk(change))
+    }
+
+    /// Ends a step whose write was committed or refused.
+    pub(crate) fn resume(
         &mut self,
-        moment: &Moment<'_>,
-        principal: &str,
-        BulkChange { action, plugin, .. }: &BulkChange,
-    ) -> Result<Stepped, Halt> {
+        pending: Pending,
+        written: Result<(), Rejection>,
+    ) -> Result<Result<Stepped, Rejection>, Fault> {
+        match pending.0 {
+            Waiting::Reservation(last) => Ok(written.map(|()| self.stepped(Phase::Done, last))),
+            Waiting::Revert(mut entry, journal) => {
+                if written.is_ok() {
+                    entry.journal = journal;
+                }
+                outcome_of(self.end_revert_step(*entry, written.map_err(Halt::from)))
+            }
+        }
+    }
+
+    fn stepped(&self, phase: Phase, rows: u64) -> Stepped {
+        Stepped {
+            phase,
+            revision: self.cx.moment.revision,
+            rows,
+            left: 0,
+        }
+    }
+
+    fn step_bulk(&mut self, BulkChange { action, plugin, .. }: &BulkChange) -> Result<Next, Halt> {
         match *action {
             Action::Begin {
                 ref tables,
@@ -116,19 +139,18 @@ impl Machine {
                     total,
                     ..Step::default()
                 };
-                self.begin_staging(moment, plugin, tables, import)
+                self.begin_staging(plugin, tables, import).map(Next::Reply)
             }
             Action::Swap { id, only_if_empty } => {
                 let (installed, entry) = self.entry_of_running(plugin, id)?;
-                self.swap_staged(moment, &installed, entry, only_if_empty)
+                self.swap_staged(&installed, entry, only_if_empty)
+                    .map(Next::Reply)
             }
             Action::Revert { id, later } => {
                 let (installed, entry) = self.entry_of_running(plugin, id)?;
                 match entry.kind {
-                    Kind::Replaced => self.revert_swap(moment, &installed, entry, later),
-                    Kind::Imported => {
-                        self.revert_import(moment, principal, &installed, entry, later)
-                    }
+                    Kind::Replaced => self.revert_swap(&installed, entry, later).map(Next::Reply),
+                    Kind::Imported => self.revert_import(&installed, entry, later),
                     Kind::Staged => Err(invalid(format!(
                         "{id} has only staged rows; `hostctl table discard {plugin} {id}` deletes them"
                     ))),
@@ -138,11 +160,11 @@ impl Machine {
                 ref table,
                 above,
                 count,
-            } => self.reserve_ids(moment, principal, (plugin, table), above, count),
+            } => self.reserve_ids((plugin, table), above, count),
             Action::Discard(id) => {
                 let entry = self.entry(plugin, id)?;
-                self.discard_entry(moment, &entry)?;
-                Ok(stepped(moment, Phase::Done, 0))
+                self.discard_entry(&entry)?;
+                Ok(Next::Reply(self.stepped(Phase::Done, 0)))
             }
         }
     }
@@ -153,7 +175,7 @@ impl Machine {
         id: Revision,
     ) -> Result<(Arc<Installed>, Entry), Rejection> {
         let entry = self.entry(plugin, id)?;
-        let installed = self.state.catalogue.by_id(entry.plugin).ok_or_else(|| {
+        let installed = self.catalogue.by_id(entry.plugin).ok_or_else(|| {
             let message = format!(
                 "{} was removed; install it again first",
                 shortened(plugin, 64)
@@ -165,8 +187,8 @@ impl Machine {
 
     fn entry(&self, plugin: &str, id: Revision) -> Result<Entry, Rejection> {
         let name = database::split(plugin).0.to_ascii_lowercase();
-        let owner = self.state.catalogue.record(&name).map(|it| it.id);
-        let found = self.state.kept.find(|it| it.id == id);
+        let owner = self.catalogue.record(&name).map(|it| it.id);
+        let found = self.kept.find(|it| it.id == id);
         found.filter(|it| owner == Some(it.plugin)).ok_or_else(|| {
             let message = format!(
                 "{} keeps no rows for {id}; `hostctl table kept` lists what is kept. That ends with a revert, after \
@@ -177,16 +199,16 @@ impl Machine {
         })
     }
 
-    fn put_entry(&mut self, moment: &Moment<'_>, entry: Entry) {
-        let layers = &mut self.state.layers;
-        layers.set_value(entry.key(), &entry, moment.revision);
-        Arc::make_mut(&mut self.state.kept).insert(entry);
+    fn put_entry(&mut self, entry: Entry) {
+        let layers = &mut self.cx.layers;
+        layers.set_value(entry.key(), &entry, self.cx.moment.revision);
+        Arc::make_mut(self.kept).insert(entry);
     }
 
     /// Refuses a new entry if there are too many besides those that it `replaces`. Each is promised for [`KEPT_HOURS`].
     fn check_entry_count(&self, replaces: impl Fn(&Entry) -> bool) -> Result<(), Rejection> {
-        let others = self.state.kept.entries.values().filter(|it| !replaces(it));
-        if self.cluster_version() < VERSION_PROTECTED_ROWS || others.count() < ENTRIES_MAX {
+        let others = self.kept.entries.values().filter(|it| !replaces(it));
+        if self.cx.cluster_version < VERSION_PROTECTED_ROWS || others.count() < ENTRIES_MAX {
             return Ok(());
         }
         let message = format!(
@@ -200,81 +222,72 @@ impl Machine {
     /// those being reverted last.
     fn new_entry(
         &mut self,
-        moment: &Moment<'_>,
         (installed, plugin): (&Installed, &str),
         kind: Kind,
         import: Step,
     ) -> Result<Entry, Fault> {
-        let entries = &self.state.kept.entries;
+        let entries = &self.kept.entries;
         let rank =
             |it: &&Arc<Entry>| (it.journal.passed > 0, it.kind != Kind::Imported, it.expires);
         let oldest = entries.values().min_by_key(rank);
         let evicts =
-            entries.len() >= ENTRIES_MAX && self.cluster_version() < VERSION_PROTECTED_ROWS;
+            entries.len() >= ENTRIES_MAX && self.cx.cluster_version < VERSION_PROTECTED_ROWS;
         if let Some(oldest) = oldest.filter(|_| evicts).cloned() {
-            self.discard_entry(moment, &oldest)?;
+            self.discard_entry(&oldest)?;
         }
         let database = database::split(plugin).1.unwrap_or(0) as usize;
         Ok(Entry {
-            id: moment.revision,
+            id: self.cx.moment.revision,
             kind,
             plugin: installed.id,
             database,
             origin: origin(installed, database),
             tables: Vec::new(),
             import,
-            expires: moment.now + KEPT_NS,
+            expires: self.cx.moment.now + KEPT_NS,
             written: None,
             check: None,
             journal: Journal::default(),
         })
     }
 
-    fn remove_entry(&mut self, moment: &Moment<'_>, entry: &Entry) {
-        self.state.layers.set(entry.key(), None, moment.revision);
-        Arc::make_mut(&mut self.state.kept).remove(entry);
+    fn remove_entry(&mut self, entry: &Entry) {
+        self.cx
+            .layers
+            .set(entry.key(), None, self.cx.moment.revision);
+        Arc::make_mut(self.kept).remove(entry);
     }
 
     /// Removes an entry, and its rows in the background.
-    fn discard_entry(&mut self, moment: &Moment<'_>, entry: &Entry) -> Result<(), Fault> {
-        self.remove_entry(moment, entry);
-        let catalogue = Arc::clone(&self.state.catalogue);
+    fn discard_entry(&mut self, entry: &Entry) -> Result<(), Fault> {
+        self.remove_entry(entry);
+        let catalogue = Arc::clone(self.catalogue);
         for &KeptTable {
             space, ref form, ..
         } in &entry.tables
         {
             let mut in_use = catalogue.records().flat_map(|it| it.1.spaces());
-            if in_use.any(|it| it == space) || self.state.kept.tables_in(space) > 0 {
-                self.drop_table_rows(moment, space, &form.1)?;
-            } else if !self.is_dropped(space) {
-                let dropping = &mut self.state.system.running.dropping;
-                dropping.push(Dropping::new(space));
+            if in_use.any(|it| it == space) || self.kept.tables_in(space) > 0 {
+                self.cx.drop_table_rows(space, &form.1)?;
+            } else if !self.cx.is_dropped(space) {
+                self.cx.drop_spaces([space]);
             }
         }
         Ok(())
     }
 
-    fn is_dropped(&self, space: u32) -> bool {
-        let dropping = &self.state.system.running.dropping;
-        dropping.iter().any(|it| it.space == space)
-    }
-
-    pub(crate) fn expire_kept(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
-        while let Some(entry) = self.state.kept.find(|it| it.expires <= moment.now) {
-            self.discard_entry(moment, &entry)?;
+    pub(crate) fn expire_kept(&mut self) -> Result<(), Fault> {
+        while let Some(entry) = self.kept.find(|it| it.expires <= self.cx.moment.now) {
+            self.discard_entry(&entry)?;
         }
         Ok(())
     }
 
     /// Follows a command that has changed the catalogue. A check begins again: references or their tables may be others.
-    pub(crate) fn review_kept(
-        &mut self,
-        moment: &Moment<'_>,
-        before: &Catalogue,
-    ) -> Result<(), Fault> {
-        let catalogue = Arc::clone(&self.state.catalogue);
+    pub(crate) fn review_kept(&mut self, before: &Catalogue) -> Result<(), Fault> {
+        let catalogue = Arc::clone(self.catalogue);
         let basis = |it: &Arc<Installed>| (it.record.active, Arc::clone(&it.databases));
-        for entry in Arc::clone(&self.state.kept).entries.values() {
+        for entry in Arc::clone(self.kept).entries.values() {
             let installed = catalogue.by_id(entry.plugin);
             let stays = match installed {
                 Some(installed) => self.fits(entry, installed),
@@ -282,13 +295,13 @@ impl Machine {
                 None => catalogue.records().any(|it| it.1.id == entry.plugin),
             };
             if !stays {
-                self.discard_entry(moment, entry)?;
+                self.discard_entry(entry)?;
             } else if entry.check.is_some()
                 && installed.map(basis) != before.by_id(entry.plugin).map(basis)
             {
                 let mut entry = Entry::clone(entry);
                 entry.check = None;
-                self.put_entry(moment, entry);
+                self.put_entry(entry);
             }
         }
         Ok(())
@@ -297,19 +310,18 @@ impl Machine {
     /// Lets the kept rows of tables that a migration leaves alone go on in the new version of the state.
     pub(crate) fn migrate_kept(
         &mut self,
-        moment: &Moment<'_>,
         installed: &Installed,
         moving: &Moving,
     ) -> Result<(), Fault> {
         let is_converted = |it: &KeptTable| moving.row.replaces(it.layout(installed).prefix());
-        let kept = Arc::clone(&self.state.kept);
+        let kept = Arc::clone(self.kept);
         for entry in kept.entries.values().filter(|it| it.plugin == installed.id) {
             if entry.tables.iter().any(is_converted) {
-                self.discard_entry(moment, entry)?;
+                self.discard_entry(entry)?;
             } else {
                 let mut entry = Entry::clone(entry);
                 entry.origin.1 = moving.plugin.description().state_version;
-                self.put_entry(moment, entry);
+                self.put_entry(entry);
             }
         }
         Ok(())
@@ -319,7 +331,7 @@ impl Machine {
         let fits = |table: &KeptTable| {
             let layout = installed.plugin.layouts().named(&table.name);
             layout.is_some_and(|it| form_of(&installed.plugin, it) == table.form)
-                && !self.is_dropped(table.space)
+                && !self.cx.is_dropped(table.space)
         };
         origin(installed, entry.database) == entry.origin
             && (installed.plugin.has_host_tables || entry.kind == Kind::Imported)

@@ -1,26 +1,21 @@
 //! Takes many ids from a table's sequence at once, for imported rows that have none.
 
-use hostd_protocol::rows::bulk::{Phase, Stepped};
 use hostd_protocol::rows::write::{Part, Purpose, Write};
 
-use super::{Halt, invalid, stepped};
+use super::{Bulk, Halt, Next, Pending, Waiting, invalid};
 use crate::data::tables::reads::edits::Place;
-use crate::machine::Machine;
-use crate::time::Moment;
 
-impl Machine {
+impl Bulk<'_> {
     pub(super) fn reserve_ids(
-        &mut self,
-        moment: &Moment<'_>,
-        principal: &str,
+        &self,
         (plugin, table): (&str, &str),
         above: i64,
         count: u64,
-    ) -> Result<Stepped, Halt> {
-        let place = Place::find(&self.state.catalogue, plugin, table)?;
+    ) -> Result<Next, Halt> {
+        let place = Place::find(self.catalogue, plugin, table)?;
         let key = [&place.space[..], &place.layout.table().sequence_key()].concat();
         let stored = self
-            .state
+            .cx
             .layers
             .get(&key)?
             .and_then(|row| row.value.first_chunk().copied());
@@ -46,7 +41,9 @@ impl Machine {
             once: None,
             parts: vec![part],
         };
-        self.edit_rows(moment, principal, &write)??;
-        Ok(stepped(moment, Phase::Done, last as u64))
+        Ok(Next::Write(
+            write,
+            Pending(Waiting::Reservation(last as u64)),
+        ))
     }
 }

@@ -15,21 +15,20 @@ use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::Layout;
 use hostd_store::{Key, Span, Table, Writes, prefix_end, space_prefix, writes_bytes};
 
-use super::{Halt, KEPT_NS, invalid, outcome_of, stepped};
+use super::{Bulk, Halt, KEPT_NS, invalid, outcome_of};
 use crate::Fault;
 use crate::data::bulk::{Entry, KeptTable};
+use crate::data::keyspace::databases::Moved;
 use crate::data::keyspace::usage::{self, Usage};
 use crate::data::tables::reads::edits::{Edited, Place};
 use crate::data::tables::references::{Check, Progress};
-use crate::machine::Machine;
 use crate::machine::commit::overlay_is_full;
 use crate::plugins::catalogue::Installed;
-use crate::time::Moment;
+use crate::plugins::writers;
 
-impl Machine {
+impl Bulk<'_> {
     pub(super) fn begin_staging(
         &mut self,
-        moment: &Moment<'_>,
         plugin: &str,
         tables: &[Staged],
         import: Step,
@@ -38,7 +37,7 @@ impl Machine {
         if names.is_empty() || names.len() < tables.len() {
             return Err(invalid("name at least one table, and each only once"));
         }
-        let catalogue = Arc::clone(&self.state.catalogue);
+        let catalogue = Arc::clone(self.catalogue);
         let place = |it: &Staged| Place::find(&catalogue, plugin, &it.table);
         let places: Vec<_> = tables.iter().map(place).collect::<Result<_, _>>()?;
         let installed = places[0].installed;
@@ -48,40 +47,39 @@ impl Machine {
             )));
         }
         self.refuse_during_upgrade(installed)?;
-        let mut entry = self.new_entry(moment, (installed, plugin), Kind::Staged, import)?;
+        let mut entry = self.new_entry((installed, plugin), Kind::Staged, import)?;
         let is_earlier = |it: &Entry| {
             (it.kind, it.origin) == (Kind::Staged, entry.origin)
                 && it.tables.iter().any(|table| names.contains(&table.name))
         };
         self.check_entry_count(is_earlier)?;
-        while let Some(earlier) = self.state.kept.find(is_earlier) {
-            self.discard_entry(moment, &earlier)?;
+        while let Some(earlier) = self.kept.find(is_earlier) {
+            self.discard_entry(&earlier)?;
         }
         for (staged, place) in tables.iter().zip(places) {
             entry.tables.push(KeptTable {
                 sequence: staged.sequence,
-                ..KeptTable::new(installed, place.layout, self.state.next_number())
+                ..KeptTable::new(installed, place.layout, self.cx.next_number())
             });
         }
-        self.put_entry(moment, entry);
-        Ok(stepped(moment, Phase::Done, 0))
+        self.put_entry(entry);
+        Ok(self.stepped(Phase::Done, 0))
     }
 
     /// Writes the next batch of a staging.
     pub(crate) fn stage_rows(
         &mut self,
-        moment: &Moment<'_>,
         write: &Write,
         step: Step,
     ) -> Result<Result<Written, Rejection>, Fault> {
-        outcome_of(self.stage(moment, write, step))
+        outcome_of(self.stage(write, step))
     }
 
-    fn stage(&mut self, moment: &Moment<'_>, write: &Write, step: Step) -> Result<Written, Halt> {
-        let catalogue = Arc::clone(&self.state.catalogue);
+    fn stage(&mut self, write: &Write, step: Step) -> Result<Written, Halt> {
+        let catalogue = Arc::clone(self.catalogue);
         let mut places = Place::all(&catalogue, write)?;
         let is_own = |it: &Entry| it.kind == Kind::Staged && first_step(it.id, 0).id == step.id;
-        let mut entry = self.state.kept.find(is_own).ok_or_else(|| {
+        let mut entry = self.kept.find(is_own).ok_or_else(|| {
             let message = "the staged rows were discarded, by an admin, an upgrade or another replacement; run the command again";
             Rejection::new(RejectionCode::NotFound, message)
         })?;
@@ -93,31 +91,30 @@ impl Machine {
             let table = table.ok_or_else(|| invalid("this batch does not fit its staging"))?;
             place.space = space_prefix(table.space);
         }
-        let mut edited = Edited::new(&mut self.state.layers, write, &places, 1)?;
-        self.state.system.running.fuel += edited.fuel;
+        let mut edited = Edited::new(self.cx.layers, write, &places, 1)?;
+        self.cx.charge(edited.fuel);
         if let Some((number, refusal)) = edited.checked.refused.pop() {
             return Err(at_row(step.from + number, refusal).into());
         }
-        let overlay_bytes = self.state.layers.overlay_bytes() + writes_bytes(&edited.writes);
-        if overlay_bytes > self.state.limits.overlay_bytes_max {
+        let overlay_bytes = self.cx.layers.overlay_bytes() + writes_bytes(&edited.writes);
+        if overlay_bytes > self.cx.limits.overlay_bytes_max {
             return Err(overlay_is_full().into());
         }
         // This lets one batch too many through, which the swap then refuses.
         self.check_quota(places[0].installed, &entry)?;
-        self.state.write(edited.writes, moment.revision)?;
-        self.state.layers.forget_reads();
+        self.cx.write(edited.writes)?;
+        self.cx.layers.forget_reads();
         entry.import.from += write.count();
-        entry.expires = moment.now + KEPT_NS;
-        self.put_entry(moment, entry);
+        entry.expires = self.cx.moment.now + KEPT_NS;
+        self.put_entry(entry);
         Ok(Written {
-            revision: moment.revision,
+            revision: self.cx.moment.revision,
             counts: edited.checked.counts,
         })
     }
 
     pub(super) fn swap_staged(
         &mut self,
-        moment: &Moment<'_>,
         installed: &Installed,
         entry: Entry,
         only_if_empty: bool,
@@ -127,18 +124,17 @@ impl Machine {
         }
         for table in entry.tables.iter().filter(|_| only_if_empty) {
             let start = present_rows(installed, &entry, table);
-            if self.state.layers.has_rows(&start, &prefix_end(&start))? {
+            if self.cx.layers.has_rows(&start, &prefix_end(&start))? {
                 let name = &table.name;
                 let message = format!("the table '{name}' has rows; --replace replaces them");
                 return Err(rejection(NOT_EMPTY, message).into());
             }
         }
-        self.approach_swap(moment, installed, entry)
+        self.approach_swap(installed, entry)
     }
 
     pub(super) fn revert_swap(
         &mut self,
-        moment: &Moment<'_>,
         installed: &Installed,
         entry: Entry,
         later: LaterWrites,
@@ -156,7 +152,7 @@ impl Machine {
             (LaterWrites::Refuse, None) if entry.tables.iter().any(is_replaced) => {
                 "replaced again since".into()
             }
-            _ => return self.approach_swap(moment, installed, entry),
+            _ => return self.approach_swap(installed, entry),
         };
         let message = format!(
             "the tables of {id} were {obstacle}; --force takes that back too, and can itself be reverted"
@@ -165,12 +161,7 @@ impl Machine {
     }
 
     /// Checks some references, and swaps after the last.
-    fn approach_swap(
-        &mut self,
-        moment: &Moment<'_>,
-        installed: &Installed,
-        mut entry: Entry,
-    ) -> Result<Stepped, Halt> {
+    fn approach_swap(&mut self, installed: &Installed, mut entry: Entry) -> Result<Stepped, Halt> {
         self.refuse_during_upgrade(installed)?;
         self.check_quota(installed, &entry)?;
         let checked = match entry.check.take().unwrap_or(Ok(Progress::default())) {
@@ -181,14 +172,14 @@ impl Machine {
         };
         match checked {
             Ok((true, progress)) => {
-                self.swap(moment, installed, entry)?;
-                Ok(stepped(moment, Phase::Done, progress.rows))
+                self.swap(installed, entry)?;
+                Ok(self.stepped(Phase::Done, progress.rows))
             }
             Ok((false, progress)) => {
                 let rows = progress.rows;
                 entry.check = Some(Ok(progress));
-                self.put_entry(moment, entry);
-                Ok(stepped(moment, Phase::Checking, rows))
+                self.put_entry(entry);
+                Ok(self.stepped(Phase::Checking, rows))
             }
             Err(orphans) => {
                 let advice = if entry.kind == Kind::Replaced {
@@ -196,7 +187,7 @@ impl Machine {
                 } else {
                     "repair or delete these rows first"
                 };
-                self.put_entry(moment, entry);
+                self.put_entry(entry);
                 let message =
                     format!("no table was changed, because afterwards {orphans}; {advice}");
                 Err(rejection(MISSING_REFERENCE, message).into())
@@ -206,13 +197,8 @@ impl Machine {
 
     /// Brings the tables of an entry in, and keeps the present ones in a new entry.
     #[hostd_planted::site("swap-keeps-rows")]
-    fn swap(
-        &mut self,
-        moment: &Moment<'_>,
-        installed: &Installed,
-        mut entry: Entry,
-    ) -> Result<(), Fault> {
-        self.remove_entry(moment, &entry);
+    fn swap(&mut self, installed: &Installed, mut entry: Entry) -> Result<(), Fault> {
+        self.remove_entry(&entry);
         let (mut writes, mut moves) = (Writes::new(), Vec::new());
         for table in &mut entry.tables {
             let layout = table.layout(installed);
@@ -222,26 +208,49 @@ impl Machine {
             writes.extend(writers.map(|(key, row)| (key[..].into(), Some(row.into()))));
             let start = Table::Writer.key(&[&installed.id.to_be_bytes(), layout.prefix()]);
             let end = prefix_end(&start);
-            for item in self.state.layers.rows(Span::new(&start, &end))? {
+            for item in self.cx.layers.rows(Span::new(&start, &end))? {
                 let (key, row) = item?;
                 table.writers.push((key.to_vec(), row.value.to_vec()));
             }
             moves.push((layout, table.space));
             (table.successor, table.space) = (Some(table.space), present);
         }
-        self.state.write(writes, moment.revision)?;
-        self.move_tables(moment, installed, entry.database, &moves)?;
+        self.cx.write(writes)?;
+        self.move_tables(installed, entry.database, &moves)?;
         if entry.kind == Kind::Replaced {
             entry.import = Step::default();
         }
         let replaced = Entry {
-            id: moment.revision,
+            id: self.cx.moment.revision,
             kind: Kind::Replaced,
-            expires: moment.now + KEPT_NS,
+            expires: self.cx.moment.now + KEPT_NS,
             written: None,
             ..entry
         };
-        self.put_entry(moment, replaced);
+        self.put_entry(replaced);
+        Ok(())
+    }
+
+    /// Gives tables the rows that other key spaces have in the running version's shapes.
+    fn move_tables(
+        &mut self,
+        installed: &Installed,
+        database: usize,
+        tables: &[(&Layout, u32)],
+    ) -> Result<(), Fault> {
+        let (mut databases, mut shapes) = (installed.databases.to_vec(), Writes::new());
+        for &(table, space) in tables {
+            let index = self.cx.moment.revision.index;
+            for prefix in [table.prefix().to_vec(), table.table().sequence_key()] {
+                databases[database]
+                    .moved
+                    .insert(prefix, Moved { space, index });
+            }
+            writers::note_table(installed, table.prefix(), &mut shapes);
+        }
+        self.cx.write(shapes)?;
+        self.catalogue
+            .set_databases(&mut self.cx, installed, databases);
         Ok(())
     }
 
@@ -256,7 +265,7 @@ impl Machine {
         let key = |space: u32| Table::Data.key(&[&space.to_be_bytes(), &own]);
         let mut last = table.sequence.filter(|id| *id > 0);
         for space in [present, table.space] {
-            let stored = self.state.layers.get(&key(space))?;
+            let stored = self.cx.layers.get(&key(space))?;
             let bytes = stored.and_then(|row| row.value[..].try_into().ok());
             last = last.max(bytes.map(i64::from_le_bytes));
         }
@@ -268,11 +277,10 @@ impl Machine {
     #[hostd_planted::site("revert-loses-writes")]
     pub(crate) fn watch_for_kept(
         &mut self,
-        moment: &Moment<'_>,
         installed: &Installed,
         writes: &Writes,
     ) -> Result<(), Fault> {
-        let (kept, mut changed) = (&self.state.kept, Vec::new());
+        let (kept, mut changed) = (&self.kept, Vec::new());
         for (_, id) in kept.watching.iter().filter(|it| it.0 == installed.id) {
             let entry = &*kept.entries[id];
             let is_written = |table: &KeptTable| {
@@ -289,14 +297,16 @@ impl Machine {
             };
             if is_first || broken.is_some() {
                 changed.push(Entry {
-                    written: entry.written.or(is_first.then_some(moment.revision)),
+                    written: entry
+                        .written
+                        .or(is_first.then_some(self.cx.moment.revision)),
                     check: broken.map(Err).or_else(|| entry.check.clone()),
                     ..entry.clone()
                 });
             }
         }
         for entry in changed {
-            self.put_entry(moment, entry);
+            self.put_entry(entry);
         }
         Ok(())
     }
@@ -311,7 +321,7 @@ impl Machine {
         let layouts = installed.plugin.layouts();
         let kept = |layout: &Layout| entry.table(&layout.table().name);
         check(&Check {
-            layers: &self.state.layers,
+            layers: self.cx.layers,
             layouts,
             space_of: &|layout| match kept(layout) {
                 Some(table) => space_prefix(table.space),
@@ -337,7 +347,7 @@ impl Machine {
         }
         after.extend(staying);
         let [before, after] = [before, after].map(|spaces| {
-            let (mut sum, usages) = (Usage::default(), &self.state.system.running.usage);
+            let (mut sum, usages) = (Usage::default(), self.cx.usage());
             for usage in spaces.iter().filter_map(|it| usages.get(it)) {
                 sum += *usage;
             }
@@ -353,7 +363,7 @@ impl Machine {
 
     /// The end of the upgrade could discard the replaced rows at once.
     fn refuse_during_upgrade(&self, installed: &Installed) -> Result<(), Rejection> {
-        if !self.state.migrations.contains_key(&installed.id) {
+        if !self.migrations.contains_key(&installed.id) {
             return Ok(());
         }
         let name = &installed.name;

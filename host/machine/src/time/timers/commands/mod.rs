@@ -1,7 +1,6 @@
-//! What the machine does with timers: `wake` runs the handlers of those that are due, `schedules` runs schedules, `retry`
-//! lets failed timers run again, and `cancel` ends jobs.
+//! What the machine does with timers: `wake` runs the handlers of those that are due, `schedules` runs schedules, and `cancel`
+//! ends jobs.
 
 mod cancel;
-mod retry;
 mod schedules;
 mod wake;

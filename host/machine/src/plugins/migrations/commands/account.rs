@@ -1,87 +1,24 @@
-//! A migration accounts for the data: what hostd must rewrite for a version, the count of what a migration as a whole
-//! writes, and at the end the verdict on its report and the sequences of its tables.
+//! A migration accounts for the data: the count of what a migration as a whole writes, and at the end the
+//! verdict on its report and the sequences of its tables.
 
-use hostd_protocol::cluster_version::{VERSION_ACCOUNTING, VERSION_WIPES};
-use hostd_protocol::migration::{MigrationReport, UpgradeOptions};
-use hostd_schema::{Ledger, Leftover, Transition, Wipes, table_prefix};
+use hostd_protocol::cluster_version::VERSION_WIPES;
+use hostd_protocol::migration::MigrationReport;
+use hostd_schema::{Ledger, Wipes, table_prefix};
 use hostd_store::{Key, Span, Value, Writes, prefix_end, space_prefix};
 
+use super::Migrator;
 use super::convert::{Converter, Halt, in_space};
 use crate::Fault;
 use crate::data::keyspace::databases::Database;
 use crate::data::tables::indexes::Indexes;
-use crate::machine::Machine;
-use crate::plugins::catalogue::{Installed, Record};
-use crate::plugins::migrations::{self, Accounting, Moving, Phase};
-use crate::plugins::writers;
-use crate::sandbox::Plugin;
-use crate::time::Moment;
+use crate::plugins::catalogue::Installed;
+use crate::plugins::migrations::{self, Moving, Phase};
 
-impl Machine {
-    /// How a migration to this version would account for the data; `None` in a cluster version that has no accounting. The
-    /// inner error says why the version cannot take over.
-    pub(crate) fn plan_accounting(
-        &self,
-        moment: &Moment<'_>,
-        record: &Record,
-        (next, migrates): (&Plugin, bool),
-        mut options: UpgradeOptions,
-    ) -> Result<Result<Option<Accounting>, String>, Fault> {
-        if self.cluster_version() < VERSION_ACCOUNTING {
-            return Ok(Ok(None));
-        }
-        let layers = &self.state.layers;
-        let old = writers::last_schema(layers, &self.state.catalogue, record)?;
-        let transition = Transition {
-            old: &old,
-            new: next.schema(),
-            from: migrates.then_some(record.state_version),
-        };
-        let writers = writers::in_use(layers, record, None)?;
-        if let Some(place) = transition
-            .unread_leftover(&writers)
-            .filter(|_| !options.allow_data_loss)
-        {
-            return Ok(Err(format!(
-                "{place} may have values from before it was removed, and the conversion's old type lacks it. Add it there and \
-                 take them over with --keep-old-values, or erase them with --allow-data-loss"
-            )));
-        }
-        let leftovers = transition.leftovers(&writers);
-        // A rollback is the way to undo a removal.
-        options.keep_old_values |= record.keeps(&next.digest()) && !options.allow_data_loss;
-        let tables = old.tables.iter().map(|table| table.name.clone());
-        let mut rewritten: Vec<_> = tables
-            .filter(|name| transition.converts_times(name))
-            .collect();
-        if !options.keep_old_values {
-            if let Some(Leftover { place, version, .. }) =
-                leftovers.first().filter(|_| !options.allow_data_loss)
-            {
-                return Ok(Err(format!(
-                    "{place} was removed, and what version {version} has stored in it would come back, even if it was secret. \
-                     Choose another name, or erase the old values with --allow-data-loss, or take them over with --keep-old-values"
-                )));
-            }
-            rewritten.extend(leftovers.into_iter().map(|leftover| leftover.table));
-        }
-        Ok(Ok(Some(Accounting::new(
-            moment,
-            self.state.system.dates,
-            options,
-            rewritten,
-        ))))
-    }
-
+impl Migrator<'_> {
     /// Replaces the report of the plugin's last migration by that of one that begins.
-    pub(crate) fn begin_report(
-        &mut self,
-        moment: &Moment<'_>,
-        id: u32,
-        moving: &Moving,
-    ) -> Result<(), Fault> {
+    pub(super) fn begin_report(&mut self, id: u32, moving: &Moving) -> Result<(), Fault> {
         let (Some(accounting), Some(installed)) =
-            (&moving.row.accounting, self.state.catalogue.by_id(id))
+            (&moving.row.accounting, self.catalogue.by_id(id))
         else {
             return Ok(());
         };
@@ -97,30 +34,24 @@ impl Machine {
         {
             report.time_correction_ns = Some(accounting.correction().0);
         }
-        let can_wipe = self.cluster_version() >= VERSION_WIPES && transition.from.is_some();
+        let can_wipe = self.cx.cluster_version >= VERSION_WIPES && transition.from.is_some();
         let wipes = can_wipe.then(Wipes::default);
         let ledger = Ledger { report, wipes };
         self.put_report(
-            moment,
             id,
             Some(&ledger).filter(|_| moving.row.phase != Phase::Indexes),
         )
     }
 
-    fn put_report(
-        &mut self,
-        moment: &Moment<'_>,
-        id: u32,
-        ledger: Option<&Ledger>,
-    ) -> Result<(), Fault> {
+    fn put_report(&mut self, id: u32, ledger: Option<&Ledger>) -> Result<(), Fault> {
         let mut writes = Writes::new();
-        migrations::set_report(&self.state.layers, id, ledger, &mut writes)?;
-        self.state.write(writes, moment.revision)
+        migrations::set_report(self.cx.layers, id, ledger, &mut writes)?;
+        self.cx.write(writes)
     }
 
     /// Counts what a step of a migration as a whole writes, each row against the old one with its key. Adds the report to
     /// the writes.
-    pub(crate) fn count_step(
+    pub(super) fn count_step(
         &self,
         installed: &Installed,
         moving: &Moving,
@@ -129,7 +60,7 @@ impl Machine {
         let Some(accounting) = &moving.row.accounting else {
             return Ok(());
         };
-        let (layers, transition) = (&self.state.layers, moving.transition(installed));
+        let (layers, transition) = (&self.cx.layers, moving.transition(installed));
         let mut ledger = migrations::report(layers, installed.id)?.unwrap_or_default();
         let dates = accounting.correction();
         let indexes = Indexes::of(transition.new).prefixes();
@@ -165,19 +96,14 @@ impl Machine {
 
     /// Completes the report of a migration that has converted all rows. It fails if it would lose data without consent.
     #[hostd_planted::site("accept-loss")]
-    pub(crate) fn settle(
-        &mut self,
-        moment: &Moment<'_>,
-        installed: &Installed,
-        moving: &Moving,
-    ) -> Result<(), Halt> {
-        let ledger = migrations::report(&self.state.layers, installed.id)?;
+    pub(super) fn settle(&mut self, installed: &Installed, moving: &Moving) -> Result<(), Halt> {
+        let ledger = migrations::report(self.cx.layers, installed.id)?;
         let (Some(accounting), Some(mut ledger)) = (&moving.row.accounting, ledger) else {
             return Ok(());
         };
         let transition = moving.transition(installed);
         transition.complete(&mut ledger, moving.row.phase == Phase::Steps);
-        self.put_report(moment, installed.id, Some(&ledger))?;
+        self.put_report(installed.id, Some(&ledger))?;
         let language = moving.plugin.language();
         let rename = || {
             transition
@@ -189,20 +115,19 @@ impl Machine {
         {
             return Err(reason.into());
         }
-        self.convert_sequences(moment, installed, moving, &ledger.report)
+        self.convert_sequences(installed, moving, &ledger.report)
     }
 
     /// Writes the sequences of all new key spaces.
     pub(crate) fn convert_sequences(
         &mut self,
-        moment: &Moment<'_>,
         installed: &Installed,
         moving: &Moving,
         report: &MigrationReport,
     ) -> Result<(), Halt> {
         for (old, new) in installed.databases.iter().zip(moving.row.spaces()) {
-            let writes = self.sequences(moment, installed, moving, report, (old, new))?;
-            self.write_new(moment, installed, moving, writes)?;
+            let writes = self.sequences(installed, moving, report, (old, new))?;
+            self.write_new(installed, moving, writes)?;
         }
         Ok(())
     }
@@ -210,7 +135,6 @@ impl Machine {
     /// The sequences of a new key space. None gives out an id that a row of its table has, or had in an old table.
     fn sequences(
         &mut self,
-        moment: &Moment<'_>,
         installed: &Installed,
         moving: &Moving,
         report: &MigrationReport,
@@ -225,7 +149,7 @@ impl Machine {
             .filter(|it| moving.row.phase == Phase::Keys && moving.row.replaces(&it.prefix()))
         {
             let key = Key::from(table.sequence_key());
-            let Some(row) = self.state.layers.get(&in_space(old.space_of(&key), &key))? else {
+            let Some(row) = self.cx.layers.get(&in_space(old.space_of(&key), &key))? else {
                 continue;
             };
             let targets = report
@@ -236,11 +160,10 @@ impl Machine {
             let targets = targets.filter_map(|name| transition.new.table(name));
             candidates
                 .extend(targets.map(|target| (target.sequence_key().into(), row.value.clone())));
-            candidates.extend(
-                Converter::new(self, moment, installed, moving)?.translate(0, &(key, row.value))?,
-            );
+            candidates
+                .extend(Converter::new(self, installed, moving)?.translate(0, &(key, row.value))?);
         }
-        let layers = &self.state.layers;
+        let layers = &self.cx.layers;
         for table in &transition.new.tables {
             let start = in_space(space, &table.prefix());
             let end = prefix_end(&start);

@@ -5,33 +5,16 @@
 use hostd_schema::{Link, table_prefix};
 use hostd_store::Writes;
 
+use super::Migrator;
 use crate::Fault;
 use crate::data::keyspace::databases::Database;
 use crate::data::tables::references::{Check, Progress};
-use crate::machine::Machine;
-use crate::plugins::catalogue::{Installed, Record};
+use crate::plugins::catalogue::Installed;
 use crate::plugins::migrations::Moving;
-use crate::plugins::writers;
-use crate::sandbox::Plugin;
 
-impl Machine {
-    /// Whether a version adds a reference to a table with rows.
-    pub(crate) fn adds_references(&self, record: &Record, next: &Plugin) -> Result<bool, Fault> {
-        let layers = &self.state.layers;
-        let old = writers::last_schema(layers, &self.state.catalogue, record)?;
-        for link in next.layouts().links() {
-            let table = link.child_name();
-            if !old.ensures(next.schema(), table, &link.declared)
-                && record.has_rows(layers, &table_prefix(table))?
-            {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
+impl Migrator<'_> {
     /// Checks the next rows, and returns whether those were the last. The inner error says why the upgrade fails.
-    pub(crate) fn check_references(
+    pub(super) fn check_references(
         &self,
         installed: &Installed,
         moving: &mut Moving,
@@ -62,7 +45,7 @@ impl Machine {
         installed: &Installed,
         writes: &Writes,
     ) -> Result<Option<String>, Fault> {
-        let moving = self.state.migrations.get(&installed.id);
+        let moving = self.migrations.get(&installed.id);
         let Some(moving) = moving.filter(|it| it.row.references.is_some()) else {
             return Ok(None);
         };
@@ -96,7 +79,7 @@ impl Machine {
                     .any(|it| moving.row.replaces(&table_prefix(it)))
         };
         run(&Check {
-            layers: &self.state.layers,
+            layers: self.cx.layers,
             layouts: moving.plugin.layouts(),
             space_of: &|table| database.table_space(table),
             is_wanted: &is_wanted,

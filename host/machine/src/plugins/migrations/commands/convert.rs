@@ -9,15 +9,14 @@ use hostd_protocol::cluster_version::VERSION_TURNS;
 use hostd_schema::{Language, Ledger, Table, Transition};
 use hostd_store::{Key, Layers, Value, Writes, data_key, space_prefix};
 
+use super::Migrator;
 use crate::Fault;
 use crate::data::tables::indexes::{self, Indexes};
 use crate::data::tables::refusals;
-use crate::machine::Machine;
 use crate::plugins::catalogue::Installed;
 use crate::plugins::migrations::{self, Accounting, Moving, Phase};
 use crate::sandbox::{CommandTime, Generator, GuestPair};
 use crate::state::backoffs::TURN_FUEL;
-use crate::time::Moment;
 
 /// A key and its value.
 pub(crate) type Pair = (Key, Value);
@@ -42,9 +41,9 @@ impl From<String> for Halt {
 }
 
 /// Converts rows for one step of a migration, or for one command.
-pub(crate) struct Converter<'a> {
-    machine: &'a mut Machine,
-    moment: &'a Moment<'a>,
+pub(crate) struct Converter<'a, 'm> {
+    migrator: &'a mut Migrator<'m>,
+
     installed: &'a Installed,
     moving: &'a Moving,
     transition: Transition<'a>,
@@ -57,18 +56,17 @@ pub(crate) struct Converter<'a> {
     pub(crate) is_shadow: bool,
 }
 
-impl<'a> Converter<'a> {
+impl<'a, 'm> Converter<'a, 'm> {
     pub(crate) fn new(
-        machine: &'a mut Machine,
-        moment: &'a Moment<'a>,
+        migrator: &'a mut Migrator<'m>,
+
         installed: &'a Installed,
         moving: &'a Moving,
     ) -> Result<Self, Fault> {
         Ok(Self {
-            ledger: migrations::report(&machine.state.layers, installed.id)?.unwrap_or_default(),
+            ledger: migrations::report(migrator.cx.layers, installed.id)?.unwrap_or_default(),
             transition: moving.transition(installed),
-            machine,
-            moment,
+            migrator,
             installed,
             moving,
             fuel: 0,
@@ -83,7 +81,7 @@ impl<'a> Converter<'a> {
         let old_space = self.installed.databases[database].space;
         let maintained = Indexes::of(self.transition.old).prefixes();
         let mut fuel_max = self.installed.limits.fuel_per_command;
-        if self.machine.cluster_version() >= VERSION_TURNS {
+        if self.migrator.cx.cluster_version >= VERSION_TURNS {
             fuel_max = fuel_max.min(TURN_FUEL);
         }
         let (mut passed, mut probed) = (0, None);
@@ -165,7 +163,7 @@ impl<'a> Converter<'a> {
         }
         self.add(added)?;
         let entries = self
-            .machine
+            .migrator
             .new_entries(self.installed, self.moving, writes)?;
         let mut all = self.finish()?;
         all.extend(entries);
@@ -193,10 +191,10 @@ impl<'a> Converter<'a> {
     /// The writes, with their index entries and the report.
     fn finish(self) -> Result<Writes, Halt> {
         let mut writes = self
-            .machine
+            .migrator
             .with_entries(self.installed, self.moving, self.writes)?;
         if self.moving.row.accounting.is_some() {
-            let layers = &self.machine.state.layers;
+            let layers = &self.migrator.cx.layers;
             migrations::set_report(layers, self.installed.id, Some(&self.ledger), &mut writes)?;
         }
         Ok(writes)
@@ -311,37 +309,37 @@ impl<'a> Converter<'a> {
     ) -> Result<Vec<Pair>, Halt> {
         let (installed, moving) = (self.installed, self.moving);
         let mut pairs: Vec<GuestPair> = Vec::new();
-        let before = self.machine.state.system.running.fuel;
+        let before = self.migrator.cx.fuel();
         let pair = (key.clone().into(), value.clone().into());
         let mut has_drawn = false;
-        let finished = self.machine.migrating(
-            self.moment,
-            installed,
-            moving,
-            Access::Read,
-            |instance, mut task| {
-                // Each row has random numbers of its own, and gets the same ones and the same time whenever it is converted.
-                if let Some(accounting) = &moving.row.accounting {
-                    task.generator = Generator::new(&accounting.seed_of(database, key), 0, 0);
-                    task.time =
-                        CommandTime::new(accounting.time, accounting.time, accounting.dates);
-                }
-                let finished =
-                    instance.migrate_key(task, installed.record.state_version, pair, &mut pairs);
-                has_drawn = finished.has_drawn;
-                finished
-            },
-        )?;
+        let finished =
+            self.migrator
+                .migrating(installed, moving, Access::Read, |instance, mut task| {
+                    // Each row has random numbers of its own, and gets the same ones and the same time whenever it is converted.
+                    if let Some(accounting) = &moving.row.accounting {
+                        task.generator = Generator::new(&accounting.seed_of(database, key), 0, 0);
+                        task.time =
+                            CommandTime::new(accounting.time, accounting.time, accounting.dates);
+                    }
+                    let finished = instance.migrate_key(
+                        task,
+                        installed.record.state_version,
+                        pair,
+                        &mut pairs,
+                    );
+                    has_drawn = finished.has_drawn;
+                    finished
+                })?;
         // The crate `rand` seeds a generator once for each instance. The other SDKs can seed theirs for each row.
         if has_drawn
             && moving.row.accounting.is_some()
             && moving.plugin.language() == Language::Rust
-            && moving.plugin.keeps_memory(self.machine.cluster_version())
+            && moving.plugin.keeps_memory(self.migrator.cx.cluster_version)
         {
-            self.machine.instances.remove(&moving.row.space);
+            self.migrator.runner.instances.remove(&moving.row.space);
         }
         let ran = finished.map_err(|rejection| rejection.to_string())?;
-        self.fuel += self.machine.state.system.running.fuel - before;
+        self.fuel += self.migrator.cx.fuel() - before;
         ran.outcome
             .map_err(|rejection| format!("{rejection} ({})", self.place(key)))?;
         if pairs.iter().any(|(key, _)| !moving.row.replaces(key)) {
@@ -427,7 +425,7 @@ impl<'a> Converter<'a> {
     }
 
     fn layers(&self) -> &Layers {
-        &self.machine.state.layers
+        self.migrator.cx.layers
     }
 
     fn new_key(&self, database: usize, key: &[u8]) -> Key {
@@ -441,23 +439,22 @@ impl<'a> Converter<'a> {
     }
 }
 
-impl Machine {
+impl Migrator<'_> {
     /// What the writes of a command of the old version mean for its plugin's migration, if it has one.
     ///
     /// The inner error says why the migration has to end. The command takes effect in any case.
     #[hostd_planted::site("forget-mirror")]
     pub(crate) fn mirrored(
         &mut self,
-        moment: &Moment<'_>,
         installed: &Installed,
         writes: &Writes,
     ) -> Result<Result<Writes, String>, Fault> {
-        let Some(moving) = self.state.migrations.get(&installed.id).cloned() else {
+        let Some(moving) = self.migrations.get(&installed.id).cloned() else {
             return Ok(Ok(Writes::new()));
         };
         let mirrored = match moving.row.phase {
             Phase::Indexes => self.new_entries(installed, &moving, writes),
-            _ => Converter::new(self, moment, installed, &moving)?.mirror(writes),
+            _ => Converter::new(self, installed, &moving)?.mirror(writes),
         };
         match mirrored {
             Ok(writes) => Ok(Ok(writes)),

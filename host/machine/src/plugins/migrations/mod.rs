@@ -1,8 +1,11 @@
 //! Migrations of plugins' states that are going on.
 //!
-//! It must not know: how a state is migrated.
+//! Except for `commands`, it must not know: how a state is migrated.
+
+pub(crate) mod commands;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
 use std::sync::Arc;
 
 use hostd_protocol::TimeNs;
@@ -11,7 +14,7 @@ use hostd_schema::{Job, Ledger, Transition, table_prefix};
 use hostd_store::{Key, Layers, Table, Writes, decode_first, decode_with, encode_with};
 use serde::{Deserialize, Serialize};
 
-use super::catalogue::{Installed, compile};
+use super::catalogue::{Installed, Record, compile};
 use crate::Fault;
 use crate::data::keyspace::databases::{Database, Moved};
 use crate::data::keyspace::placement::prefixes_of;
@@ -314,13 +317,32 @@ impl Moving {
     }
 }
 
-/// Migrations by plugin.
-pub(crate) type Migrations = BTreeMap<u32, Moving>;
+/// A migration that is to begin.
+pub(crate) struct Plan {
+    pub(crate) record: Record,
+    pub(crate) plugin: Arc<Plugin>,
+    pub(crate) phase: Phase,
+    pub(crate) accounting: Option<Accounting>,
+    pub(crate) checks_invariants: bool,
+    pub(crate) principal: String,
+}
+
+/// Migrations by plugin. Only `commands` changes them.
+#[derive(Clone, Default)]
+pub(crate) struct Migrations(BTreeMap<u32, Moving>);
+
+impl Deref for Migrations {
+    type Target = BTreeMap<u32, Moving>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
 
 /// Loads what the state has.
 #[hostd_planted::site("migrate-twice")]
 pub(crate) fn load(engine: &Engine, layers: &Layers) -> Result<Migrations, Fault> {
-    let mut migrations = Migrations::new();
+    let mut migrations = BTreeMap::new();
     for item in layers.table(Table::Migration)? {
         let (key, row) = item?;
         let id = key[1..]
@@ -330,10 +352,10 @@ pub(crate) fn load(engine: &Engine, layers: &Layers) -> Result<Migrations, Fault
         let plugin = compile(engine, layers, &row.to)?;
         migrations.insert(u32::from_be_bytes(*id), Moving { row, plugin });
     }
-    Ok(migrations)
+    Ok(Migrations(migrations))
 }
 
-pub(crate) fn row_key(plugin: u32) -> Key {
+fn row_key(plugin: u32) -> Key {
     Table::Migration.key(&[&plugin.to_be_bytes()])
 }
 

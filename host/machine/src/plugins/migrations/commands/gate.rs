@@ -3,60 +3,54 @@
 use hostd_protocol::migration::MigrationVerdict;
 use hostd_protocol::{Outcome, Reply};
 
+use super::Migrator;
+use super::convert::Halt;
 use crate::Fault;
-use crate::machine::Machine;
 use crate::plugins::catalogue::Installed;
-use crate::plugins::commands::convert::Halt;
 use crate::plugins::migrations::{Gate, Moving};
-use crate::time::Moment;
 
-impl Machine {
+impl Migrator<'_> {
     /// All rows are converted: the new version takes over, unless its references or invariants must be checked first.
-    pub(crate) fn reach_gate(
+    pub(super) fn reach_gate(
         &mut self,
-        moment: &Moment<'_>,
         installed: &Installed,
         mut moving: Moving,
     ) -> Result<(), Halt> {
         if !self.check_references(installed, &mut moving)?? {
-            self.put_migration(moment, installed.id, moving);
+            self.put_migration(installed.id, moving);
             return Ok(());
         }
         if moving.row.gate.is_none() {
-            return self.finish_migration(moment, installed, None);
+            return self.finish_migration(installed, None);
         }
         moving.row.gate = Some(Gate::Reached);
-        self.put_migration(moment, installed.id, moving);
+        self.put_migration(installed.id, moving);
         Ok(())
     }
 
     /// Ends the migration that a verdict is about. Replies nil if that one does not wait any more.
     #[hostd_planted::site("ignore-verdict")]
-    pub(crate) fn apply_verdict(
-        &mut self,
-        moment: &Moment<'_>,
-        verdict: &MigrationVerdict,
-    ) -> Result<Outcome, Fault> {
-        let installed = self.state.catalogue.get(&verdict.plugin).filter(|it| {
-            let moving = self.state.migrations.get(&it.id);
+    pub(crate) fn apply_verdict(&mut self, verdict: &MigrationVerdict) -> Result<Outcome, Fault> {
+        let installed = self.catalogue.get(&verdict.plugin).filter(|it| {
+            let moving = self.migrations.get(&it.id);
             moving.is_some_and(|it| it.row.awaits_verdict() && it.row.since == verdict.since)
         });
         let Some(installed) = installed.cloned() else {
             return Ok(Ok(Reply::Nil));
         };
-        let finished = self.finish_migration(moment, &installed, verdict.failure.clone());
-        self.fail_if_halted(moment, installed.id, finished)?;
+        let finished = self.finish_migration(&installed, verdict.failure.clone());
+        self.fail_if_halted(installed.id, finished)?;
         Ok(Ok(Reply::Ok))
     }
 
     /// Lets a migration that has begun take over without a verdict.
-    pub(crate) fn skip_gate(&mut self, moment: &Moment<'_>, id: u32) -> Result<(), Fault> {
+    pub(crate) fn skip_gate(&mut self, id: u32) -> Result<(), Fault> {
         let (mut moving, installed) = self.migration_of(id)?;
         if moving.row.gate.take() == Some(Gate::Reached) {
-            let finished = self.finish_migration(moment, &installed, None);
-            return self.fail_if_halted(moment, id, finished);
+            let finished = self.finish_migration(&installed, None);
+            return self.fail_if_halted(id, finished);
         }
-        self.put_migration(moment, id, moving);
+        self.put_migration(id, moving);
         Ok(())
     }
 }

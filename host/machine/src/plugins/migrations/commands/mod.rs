@@ -4,56 +4,100 @@
 //!
 //! What ends a migration is a text for its record, the same on every replica.
 
+mod account;
+pub(crate) mod convert;
+mod fill;
+mod gate;
+mod references;
+
 use std::sync::Arc;
 
-use hostd_protocol::cluster_version::{VERSION_TABLE_SPACES, VERSION_TURNS};
+use hostd_protocol::cause::MigrationFailure;
+use hostd_protocol::cluster_version::VERSION_TABLE_SPACES;
 use hostd_protocol::{Access, FailedMigration, Outcome, Rejection, RejectionCode, Reply, hex};
 use hostd_store::{Layers, Span, Writes, prefix_end, space_prefix};
 
-use super::convert::{Converter, Halt, Pair};
+use super::{Gate, Migration, Migrations, Moving, Others, Partial, Phase, Plan, row_key};
 use crate::Fault;
+use crate::data::bulk::KeptRows;
+use crate::data::bulk::commands::Bulk;
 use crate::data::keyspace::placement::{StoredRange, stored_range};
-use crate::data::keyspace::usage;
 use crate::data::tables::indexes;
-use crate::machine::Machine;
-use crate::machine::call::{Code, Origin};
+use crate::machine::call::{Code, Origin, Runner};
 use crate::machine::commit::Ran;
 use crate::machine::logs::Cause;
-use crate::machine::turns::Work;
-use crate::plugins::catalogue::{Installed, Record};
-use crate::plugins::migrations::{
-    Accounting, Gate, Migration, Moving, Others, Partial, Phase, row_key,
-};
-use crate::sandbox::{Finished, Instance, Plugin, Task};
-use crate::state::backoffs::TURN_FUEL;
-use crate::state::system::Dropping;
-use crate::time::Moment;
+use crate::plugins::catalogue::commands::{Plugins, refuse};
+use crate::plugins::catalogue::{Catalogue, Installed};
+use crate::sandbox::{Finished, Instance, Task};
+use crate::state::backoffs::Backoffs;
+use crate::state::context::Context;
+use convert::{Converter, Halt, Pair};
 
 /// Rows and bytes of one step. Steps are small, so that other commands are not delayed. Fixed by the cluster version.
 const STEP_ROWS: usize = 1_000;
 const STEP_BYTES: usize = 1 << 20;
 
-/// What a step takes of its turn beside the plugin's fuel: hostd copies rows and fills indexes without any. Fixed by the
-/// cluster version.
-const STEP_FUEL: u64 = TURN_FUEL / 10;
+/// Changes the migrations. It runs the new version's code. It has the catalogue, the backoffs and the kept rows only to lend
+/// them to [`Plugins`] and [`Bulk`] when a migration ends.
+pub(crate) struct Migrator<'a> {
+    cx: Context<'a>,
+    migrations: &'a mut Arc<Migrations>,
+    runner: Runner<'a>,
+    catalogue: &'a mut Arc<Catalogue>,
+    backoffs: &'a mut Backoffs,
+    kept: &'a mut Arc<KeptRows>,
+}
 
-/// Rows that one step deletes of a removed state. Fixed by the cluster version.
-const DROP_ROWS: usize = 2_000;
+impl<'a> Migrator<'a> {
+    pub(crate) fn new(
+        cx: Context<'a>,
+        migrations: &'a mut Arc<Migrations>,
+        runner: Runner<'a>,
+        catalogue: &'a mut Arc<Catalogue>,
+        backoffs: &'a mut Backoffs,
+        kept: &'a mut Arc<KeptRows>,
+    ) -> Self {
+        Self {
+            cx,
+            migrations,
+            runner,
+            catalogue,
+            backoffs,
+            kept,
+        }
+    }
 
-impl Machine {
+    fn plugins(&mut self) -> Plugins<'_> {
+        let (cx, runner) = (self.cx.reborrow(), &mut self.runner);
+        Plugins::new(
+            cx,
+            self.catalogue,
+            self.backoffs,
+            runner.instances,
+            self.migrations,
+            runner.engine,
+        )
+    }
+
+    /// Lets the report of a plugin's migration have sample rows, for a dry run.
+    pub(crate) fn take_samples(&mut self, id: u32) {
+        let moving = Arc::make_mut(self.migrations).0.get_mut(&id);
+        if let Some(accounting) = moving.and_then(|it| it.row.accounting.as_mut()) {
+            accounting.takes_samples = true;
+        }
+    }
+
     /// Begins to migrate a plugin's state to the schema version of `plugin`.
-    pub(crate) fn begin_migration(
-        &mut self,
-        moment: &Moment<'_>,
-        record: &Record,
-        (plugin, phase): (Arc<Plugin>, Phase),
-        accounting: Option<Accounting>,
-        checks_invariants: bool,
-        principal: String,
-    ) -> Result<(), Fault> {
+    pub(crate) fn begin_migration(&mut self, plan: Plan) -> Result<(), Fault> {
+        let Plan {
+            record,
+            plugin,
+            phase,
+            ..
+        } = plan;
         let spaces = record.databases().into_iter().map(|present| match phase {
             Phase::Indexes => present.space,
-            _ => self.state.next_number(),
+            _ => self.cx.next_number(),
         });
         let mut spaces: Vec<u32> = spaces.collect();
         let space = spaces.remove(0);
@@ -68,17 +112,17 @@ impl Machine {
             passed: None,
             cursor: Vec::new(),
             keys: 0,
-            since: moment.now,
-            principal,
+            since: self.cx.moment.now,
+            principal: plan.principal,
             others,
-            accounting,
-            gate: checks_invariants.then_some(Gate::Ahead),
+            accounting: plan.accounting,
+            gate: plan.checks_invariants.then_some(Gate::Ahead),
             partial: None,
             references: None,
         };
         let mut moving = Moving { row, plugin };
-        if self.cluster_version() >= VERSION_TABLE_SPACES
-            && let Some(installed) = self.state.catalogue.by_id(record.id)
+        if self.cx.cluster_version >= VERSION_TABLE_SPACES
+            && let Some(installed) = self.catalogue.by_id(record.id)
         {
             moving.row.partial = Partial::of(installed, &moving);
             let fills = !moving.new_indexes(installed).prefixes().is_empty();
@@ -86,189 +130,165 @@ impl Machine {
                 partial.is_filling = fills;
             }
         }
-        self.begin_report(moment, record.id, &moving)?;
-        self.put_migration(moment, record.id, moving);
+        self.begin_report(record.id, &moving)?;
+        self.put_migration(record.id, moving);
         Ok(())
     }
 
+    /// Ends a migration or an index build, and replies with the version that does not take over.
+    #[hostd_planted::site("ignore-cancel")]
+    pub(crate) fn cancel(&mut self, principal: &str, name: &str) -> Result<Outcome, Fault> {
+        let Some(installed) = self.catalogue.get(name).cloned() else {
+            return refuse(
+                RejectionCode::NotFound,
+                format!("no plugin named '{name}' runs"),
+            );
+        };
+        let version = match (self.migrations.get(&installed.id), &installed.record.failed) {
+            (Some(moving), _) => moving.plugin.description().version.clone(),
+            // A retry gets the same reply.
+            (None, Some(failed))
+                if matches!(
+                    MigrationFailure::of(&failed.reason),
+                    Some(MigrationFailure::Cancelled(_))
+                ) =>
+            {
+                failed.version.clone()
+            }
+            (None, _) => {
+                let running = &installed.plugin.description().version;
+                let message = format!(
+                    "'{name}' has no migration or index build to cancel; version {running} runs"
+                );
+                return refuse(RejectionCode::NotFound, message);
+            }
+        };
+        let reason = MigrationFailure::Cancelled(principal).to_string();
+        self.fail_migration(installed.id, reason)?;
+        Ok(Ok(Reply::Text(version)))
+    }
+
     /// Begins a plugin's migration again, if it has one, because its databases were replaced.
-    pub(crate) fn restart_migration(
-        &mut self,
-        moment: &Moment<'_>,
-        installed: &Installed,
-    ) -> Result<(), Fault> {
-        if let Some(moving) = self.take_migration(moment, installed.id)? {
-            self.discard_migrated(moment, installed, &moving)?;
+    pub(crate) fn restart_migration(&mut self, installed: &Installed) -> Result<(), Fault> {
+        if let Some(moving) = self.take_migration(installed.id)? {
+            self.discard_migrated(installed, &moving)?;
             let Moving { row, plugin } = moving;
             let phase = match row.phase {
                 Phase::Steps => Phase::Copy,
                 first => first,
             };
-            self.begin_migration(
-                moment,
-                &installed.record,
-                (plugin, phase),
-                row.accounting,
-                row.gate.is_some(),
-                row.principal,
-            )?;
+            self.begin_migration(Plan {
+                record: installed.record.clone(),
+                plugin,
+                phase,
+                accounting: row.accounting,
+                checks_invariants: row.gate.is_some(),
+                principal: row.principal,
+            })?;
         }
         Ok(())
     }
 
     /// Removes, in the background, what a migration has written.
-    fn discard_migrated(
-        &mut self,
-        moment: &Moment<'_>,
-        installed: &Installed,
-        moving: &Moving,
-    ) -> Result<(), Fault> {
+    fn discard_migrated(&mut self, installed: &Installed, moving: &Moving) -> Result<(), Fault> {
         if moving.row.phase != Phase::Indexes {
-            let dropping = &mut self.state.system.running.dropping;
-            dropping.extend(moving.row.spaces().map(Dropping::new));
+            self.cx.drop_spaces(moving.row.spaces());
         }
-        self.abandon_filling(moment, installed, moving)
+        self.abandon_filling(installed, moving)
     }
 
-    pub(crate) fn put_migration(&mut self, moment: &Moment<'_>, id: u32, moving: Moving) {
-        self.state.layers.set(
+    fn put_migration(&mut self, id: u32, moving: Moving) {
+        self.cx.layers.set(
             row_key(id),
             Some(moving.row.to_row().into()),
-            moment.revision,
+            self.cx.moment.revision,
         );
-        Arc::make_mut(&mut self.state.migrations).insert(id, moving);
+        Arc::make_mut(self.migrations).0.insert(id, moving);
     }
 
-    fn take_migration(&mut self, moment: &Moment<'_>, id: u32) -> Result<Option<Moving>, Fault> {
-        let Some(moving) = Arc::make_mut(&mut self.state.migrations).remove(&id) else {
+    fn take_migration(&mut self, id: u32) -> Result<Option<Moving>, Fault> {
+        let Some(moving) = Arc::make_mut(self.migrations).0.remove(&id) else {
             return Ok(None);
         };
-        self.instances.remove(&moving.row.space);
-        self.state
+        self.runner.instances.remove(&moving.row.space);
+        self.cx
             .layers
-            .merge(Writes::from([(row_key(id), None)]), moment.revision)?;
+            .merge(Writes::from([(row_key(id), None)]), self.cx.moment.revision)?;
         Ok(Some(moving))
     }
 
-    /// Does a bounded piece of the background work.
-    pub(crate) fn work(&mut self, moment: &Moment<'_>) -> Result<Outcome, Fault> {
-        let mut ids: Vec<u32> = self.state.migrations.keys().copied().collect();
-        ids.retain(|id| !self.state.migrations[id].row.awaits_verdict());
-        if self.cluster_version() >= VERSION_TURNS {
-            // The first may use the whole turn, so it must not always be the same.
-            let first = usize::from(moment.seed[0]).checked_rem(ids.len());
-            ids.rotate_left(first.unwrap_or(0));
-        }
-        for id in ids {
-            // What a step writes is in memory until the next checkpoint.
-            if self.state.layers.overlay_bytes() <= self.state.limits.overlay_bytes_max / 2
-                && self.has_turn(Work::Migrations)
-            {
-                let fuel_before = self.state.system.running.fuel;
-                self.migrate_some(moment, id)?;
-                let fuel = self.state.system.running.fuel - fuel_before;
-                self.charge_turn(Work::Migrations, fuel + STEP_FUEL);
-            }
-        }
-        if self.state.layers.overlay_bytes() <= self.state.limits.overlay_bytes_max / 2 {
-            self.sweep_indexes(moment)?;
-            self.drop_some(moment)?;
-        }
-        self.expire_kept(moment)?;
-        self.sweep_timers(moment)?;
-        Ok(Ok(Reply::Ok))
-    }
-
     /// A migration that is going on, and the version that runs.
-    pub(crate) fn migration_of(&self, id: u32) -> Result<(Moving, Arc<Installed>), Fault> {
-        let moving = self.state.migrations.get(&id).cloned();
-        let both = moving.zip(self.state.catalogue.by_id(id).cloned());
+    fn migration_of(&self, id: u32) -> Result<(Moving, Arc<Installed>), Fault> {
+        let moving = self.migrations.get(&id).cloned();
+        let both = moving.zip(self.catalogue.by_id(id).cloned());
         both.ok_or_else(|| Fault::Corrupt("a migration of no plugin".into()))
     }
 
-    fn migrate_some(&mut self, moment: &Moment<'_>, id: u32) -> Result<(), Fault> {
+    /// Does the next step of a plugin's migration.
+    pub(crate) fn migrate_some(&mut self, id: u32) -> Result<(), Fault> {
         let (moving, installed) = self.migration_of(id)?;
         let stepped = match moving.row.phase {
-            _ if moving.row.references.is_some() => self.reach_gate(moment, &installed, moving),
-            Phase::Steps => self.step(moment, &installed, moving),
-            _ if moving.row.is_filling() => self.fill_some(moment, &installed, &moving),
-            _ => self.pass_keys(moment, &installed, moving),
+            _ if moving.row.references.is_some() => self.reach_gate(&installed, moving),
+            Phase::Steps => self.step(&installed, moving),
+            _ if moving.row.is_filling() => self.fill_some(&installed, &moving),
+            _ => self.pass_keys(&installed, moving),
         };
-        self.fail_if_halted(moment, id, stepped)
+        self.fail_if_halted(id, stepped)
     }
 
-    pub(crate) fn fail_if_halted(
-        &mut self,
-        moment: &Moment<'_>,
-        id: u32,
-        stepped: Result<(), Halt>,
-    ) -> Result<(), Fault> {
+    fn fail_if_halted(&mut self, id: u32, stepped: Result<(), Halt>) -> Result<(), Fault> {
         match stepped {
             Ok(()) => Ok(()),
-            Err(Halt::Failed(reason)) => self.fail_migration(moment, id, reason),
+            Err(Halt::Failed(reason)) => self.fail_migration(id, reason),
             Err(Halt::Fault(fault)) => Err(fault),
         }
     }
 
     /// Translates, or copies, the next keys of the old key space.
-    fn pass_keys(
-        &mut self,
-        moment: &Moment<'_>,
-        installed: &Installed,
-        mut moving: Moving,
-    ) -> Result<(), Halt> {
+    fn pass_keys(&mut self, installed: &Installed, mut moving: Moving) -> Result<(), Halt> {
         let database = moving.row.others.database;
-        let rows = rows_in(&self.state.layers, &left_to_pass(installed, &moving.row))?;
+        let rows = rows_in(self.cx.layers, &left_to_pass(installed, &moving.row))?;
         let step = &rows[..indexes::rows_of_step(moving.plugin.layouts(), &rows)];
-        let (passed, writes) = Converter::new(self, moment, installed, &moving)?.pass(step)?;
+        let (passed, writes) = Converter::new(self, installed, &moving)?.pass(step)?;
         let end = passed == rows.len() && is_last_step(&rows);
         if let Some((key, _)) = passed.checked_sub(1).and_then(|last| rows.get(last)) {
             moving.row.passed = Some(key.to_vec());
             moving.row.keys += passed as u64;
         }
-        self.write_new(moment, installed, &moving, writes)?;
+        self.write_new(installed, &moving, writes)?;
         if !end {
-            self.put_migration(moment, installed.id, moving);
+            self.put_migration(installed.id, moving);
         } else if moving.row.space_of(database + 1).is_some() {
             (moving.row.others.database, moving.row.passed) = (database + 1, None);
-            self.put_migration(moment, installed.id, moving);
+            self.put_migration(installed.id, moving);
         } else if moving.row.phase != Phase::Copy {
-            return self.reach_gate(moment, installed, moving);
+            return self.reach_gate(installed, moving);
         } else {
             (moving.row.phase, moving.row.others.database) = (Phase::Steps, 0);
-            self.put_migration(moment, installed.id, moving);
+            self.put_migration(installed.id, moving);
         }
         Ok(())
     }
 
     /// One step of the new version on the copy.
-    fn step(
-        &mut self,
-        moment: &Moment<'_>,
-        installed: &Installed,
-        mut moving: Moving,
-    ) -> Result<(), Halt> {
+    fn step(&mut self, installed: &Installed, mut moving: Moving) -> Result<(), Halt> {
         let (from, cursor) = (installed.record.state_version, moving.row.cursor.clone());
         let mut next = None;
-        let finished = self.migrating(
-            moment,
-            installed,
-            &moving,
-            Access::Write,
-            |instance, task| instance.migrate(task, from, cursor, &mut next),
-        )?;
+        let finished = self.migrating(installed, &moving, Access::Write, |instance, task| {
+            instance.migrate(task, from, cursor, &mut next)
+        })?;
         let writes = finished.and_then(|ran| ran.outcome.map(|_| ran.writes));
         let mut writes = writes.map_err(|rejection| rejection.to_string())?;
         self.count_step(installed, &moving, &mut writes)?;
-        self.write_new(moment, installed, &moving, writes)?;
+        self.write_new(installed, &moving, writes)?;
         if next.is_none() {
             let Some(database) = self.next_with_keys(installed, &moving) else {
-                return self.reach_gate(moment, installed, moving);
+                return self.reach_gate(installed, moving);
             };
             moving.row.others.database = database;
         }
         moving.row.cursor = next.unwrap_or_default();
-        self.put_migration(moment, installed.id, moving);
+        self.put_migration(installed.id, moving);
         Ok(())
     }
 
@@ -276,16 +296,15 @@ impl Machine {
     fn next_with_keys(&self, installed: &Installed, moving: &Moving) -> Option<usize> {
         let mut later = moving.row.others.database + 1..moving.row.spaces().count();
         later.find(|number| {
-            let usage = &self.state.system.running.usage;
+            let usage = self.cx.usage();
             let mut spaces = installed.databases[*number].spaces();
             spaces.any(|space| usage.get(&space).is_some_and(|usage| usage.keys > 0))
         })
     }
 
     /// Runs the new version's code on the new key space.
-    pub(crate) fn migrating(
+    fn migrating(
         &mut self,
-        moment: &Moment<'_>,
         installed: &Installed,
         moving: &Moving,
         access: Access,
@@ -298,95 +317,99 @@ impl Machine {
             origin: Origin::of_host(Cause::Migration, counters, 0, database),
             plugin: &moving.plugin,
             migrating: true,
+            callees: None,
         };
-        let sample = counters.begin_sample(self.engine.stopwatch);
-        let ran = self.run_guest(moment, installed, code, access, call)?;
+        let sample = counters.begin_sample(self.runner.engine.stopwatch);
+        let ran =
+            self.runner
+                .run_guest(&mut self.cx, self.catalogue, installed, code, access, call)?;
         counters.end_sample(sample);
         counters.add_call(!ran.as_ref().is_ok_and(|ran| ran.outcome.is_ok()));
         Ok(ran)
     }
 
     /// Writes the new version's rows to the new key space, within the plugin's quota.
-    pub(crate) fn write_new(
+    fn write_new(
         &mut self,
-        moment: &Moment<'_>,
         installed: &Installed,
         moving: &Moving,
         writes: Writes,
     ) -> Result<(), Halt> {
-        let counted = self.state.count(&writes)?;
+        let counted = self.cx.count(&writes)?;
         let databases = moving.row.databases(&installed.databases);
         if let Some(reason) = self
-            .state
+            .cx
             .over_quota(&counted, [&databases; 2], &installed.limits)
         {
             return Err(format!("no_space: {reason}").into());
         }
-        self.state.merge(writes, counted, moment.revision)?;
+        self.cx.merge(writes, counted)?;
         Ok(())
     }
 
     /// The state is migrated: the new version takes over, unless its invariants have a `failure`. The error says why it
     /// cannot.
-    pub(crate) fn finish_migration(
+    fn finish_migration(
         &mut self,
-        moment: &Moment<'_>,
         installed: &Installed,
         failure: Option<String>,
     ) -> Result<(), Halt> {
-        let Some(moving) = self.state.migrations.get(&installed.id).cloned() else {
+        let Some(moving) = self.migrations.get(&installed.id).cloned() else {
             return Ok(());
         };
         let is_copied = moving.row.phase != Phase::Indexes;
         // The old version may have written to a table that was empty when the migration began.
         let migrates = moving.transition(installed).from.is_some();
-        if let Some(reason) = self.misreads(
+        if let Some(reason) = self.plugins().misreads(
             &moving.plugin,
             migrates,
             moving.row.accounting.as_ref().map(|it| it.options),
         )? {
             return Err(reason.into());
         }
-        self.settle(moment, installed, &moving)?;
+        self.settle(installed, &moving)?;
         // Only now, so that the report is complete, and a loss is named before what it breaks.
         if let Some(reason) = failure {
             return Err(reason.into());
         }
-        self.take_migration(moment, installed.id)?;
+        self.take_migration(installed.id)?;
         let mut record = installed.record.clone();
         if let Some(partial) = &moving.row.partial {
-            self.migrate_kept(moment, installed, &moving)?;
+            Bulk::new(
+                self.cx.reborrow(),
+                self.kept,
+                self.catalogue,
+                self.migrations,
+            )
+            .migrate_kept(installed, &moving)?;
             for (space, prefixes) in partial.left_behind(installed) {
-                self.drop_table_rows(moment, space, &prefixes)?;
+                self.cx.drop_table_rows(space, &prefixes)?;
             }
         } else if is_copied {
-            let dropping = &mut self.state.system.running.dropping;
-            dropping.extend(record.spaces().map(Dropping::new));
+            self.cx.drop_spaces(record.spaces());
         }
         record.set_databases(
             moving
                 .row
-                .databases_after(&installed.databases, moment.revision.index),
+                .databases_after(&installed.databases, self.cx.moment.revision.index),
         );
-        self.switch_schema(moment, &record, &moving.plugin, Some((installed, &moving)))?;
-        Ok(self.run_version(moment, record, moving.plugin, moving.row.principal)?)
+        self.plugins()
+            .switch_schema(&record, &moving.plugin, Some((installed, &moving)))?;
+        Ok(self
+            .plugins()
+            .run_version(record, moving.plugin, moving.row.principal)?)
     }
 
     /// Removes what the migration has written. The old version stays.
-    pub(crate) fn fail_migration(
-        &mut self,
-        moment: &Moment<'_>,
-        id: u32,
-        reason: String,
-    ) -> Result<(), Fault> {
-        let Some(moving) = self.take_migration(moment, id)? else {
+    pub(crate) fn fail_migration(&mut self, id: u32, reason: String) -> Result<(), Fault> {
+        let Some(moving) = self.take_migration(id)? else {
             return Ok(());
         };
-        let Some(installed) = self.state.catalogue.by_id(id).cloned() else {
+        let Some(installed) = self.catalogue.by_id(id).cloned() else {
             return Ok(());
         };
         let version = moving.plugin.description().version.clone();
-        if !self.is_replay {
+        if !self.cx.is_replay {
             tracing::warn!(
                 plugin = &*installed.name,
                 version,
@@ -400,57 +423,18 @@ impl Machine {
             format!("version {version} does not take over: {reason}"),
         );
         let whose = (&installed.name, Cause::Migration, "");
-        self.log_run(moment, whose, Vec::new(), Some(&failure));
-        self.discard_migrated(moment, &installed, &moving)?;
-        let mut record = installed.record.clone();
-        record.failed = Some(FailedMigration {
+        self.runner
+            .log_run(&self.cx, self.catalogue, whose, Vec::new(), Some(&failure));
+        self.discard_migrated(&installed, &moving)?;
+        let failed = FailedMigration {
             to: hex(&moving.row.to),
             version,
             reason,
             keys: moving.row.keys,
-            time: moment.now,
-        });
-        self.drop_unkept(moment, &record, &moving.row.to)?;
-        // The cluster version may have changed meanwhile.
-        self.add_databases(&mut record, &installed.plugin);
-        self.put_record(moment, record, Arc::clone(&installed.plugin));
-        Ok(())
-    }
-
-    /// Deletes some rows of removed states.
-    fn drop_some(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
-        let Some(Dropping { space, passed }) = self.state.system.running.dropping.first().cloned()
-        else {
-            return Ok(());
+            time: self.cx.moment.now,
         };
-        let prefix = space_prefix(space);
-        let start = [&prefix, passed.as_slice()].concat();
-        let end = prefix_end(&prefix);
-        let span = Span {
-            keys_only: true,
-            ..Span::new(&start, &end)
-        };
-        let mut writes = Writes::new();
-        for item in self.state.layers.rows(span)?.take(DROP_ROWS) {
-            writes.insert(item?.0, None);
-        }
-        if writes.is_empty() {
-            self.state.system.running.dropping.remove(0);
-            // Timers are counted under the plugin's first key space, even if that was removed.
-            if let Some(usage) = self.state.system.running.usage.get_mut(&space) {
-                (usage.keys, usage.bytes) = (0, 0);
-            }
-            self.state
-                .system
-                .running
-                .usage
-                .retain(|_, usage| *usage != usage::Usage::default());
-            return Ok(());
-        }
-        if let Some((last, _)) = writes.last_key_value() {
-            self.state.system.running.dropping[0].passed = last[prefix.len()..].to_vec();
-        }
-        self.state.layers.merge(writes, moment.revision)
+        self.plugins()
+            .note_failure(&installed, &moving.row.to, failed)
     }
 }
 
@@ -476,7 +460,7 @@ fn left_to_pass(installed: &Installed, row: &Migration) -> Vec<StoredRange> {
 }
 
 /// Pairs of a key space whose keys begin with `within` and come after `passed`, as many as one step processes.
-pub(crate) fn rows_after(
+fn rows_after(
     layers: &Layers,
     space: u32,
     within: &[u8],
@@ -508,7 +492,7 @@ fn rows_in(layers: &Layers, ranges: &[StoredRange]) -> Result<Vec<Pair>, Fault> 
 }
 
 /// Whether [`rows_after`] has ended for lack of rows.
-pub(crate) fn is_last_step(rows: &[Pair]) -> bool {
+fn is_last_step(rows: &[Pair]) -> bool {
     let sizes = rows.iter().map(|(key, value)| key.len() + 5 + value.len());
     rows.len() < STEP_ROWS && sizes.sum::<usize>() < STEP_BYTES
 }

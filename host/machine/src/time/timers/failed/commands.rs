@@ -9,77 +9,88 @@ use hostd_store::{Layers, Writes, writes_bytes};
 use serde_bytes::ByteBuf;
 
 use crate::Fault;
-use crate::access::policy::Action;
-use crate::machine::Machine;
 use crate::machine::commit::overlay_is_full;
-use crate::plugins::catalogue::Record;
-use crate::time::Moment;
-use crate::time::timers::failed::{self, Failure, Sweep};
+use crate::plugins::catalogue::{Catalogue, Record};
+use crate::state::backoffs::Backoffs;
+use crate::state::context::Context;
+use crate::time::timers::failed::{self, Failure};
 use crate::time::timers::{self, Runs};
 
 /// Timers, and bytes of their ids, after which one step of a sweep ends. Fixed by the cluster version.
 const STEP_TIMERS: usize = 256;
 const STEP_ID_BYTES: usize = 256 << 10;
 
-impl Machine {
-    /// Runs an operator's command. The reply is the number of timers.
-    pub(crate) fn change_timers(
-        &mut self,
-        moment: &Moment<'_>,
-        principal: &str,
-        change: &TimerChange,
-    ) -> Result<Outcome, Fault> {
-        let numbers = match self.numbers_to_change(principal, change) {
+/// Changes failed timers, and ends the backoffs of their plugins.
+pub(crate) struct FailedTimers<'a> {
+    cx: Context<'a>,
+    backoffs: &'a mut Backoffs,
+    catalogue: &'a Catalogue,
+}
+
+impl<'a> FailedTimers<'a> {
+    pub(crate) fn new(
+        cx: Context<'a>,
+        backoffs: &'a mut Backoffs,
+        catalogue: &'a Catalogue,
+    ) -> Self {
+        Self {
+            cx,
+            backoffs,
+            catalogue,
+        }
+    }
+
+    /// Runs the command of an admin. The reply is the number of timers.
+    pub(crate) fn change_timers(&mut self, change: &TimerChange) -> Result<Outcome, Fault> {
+        let numbers = match self.numbers_to_change(change) {
             Ok(numbers) => numbers,
             Err(rejection) => return Ok(Err(rejection)),
         };
         let outcome = if let Some(ids) = &change.ids {
-            self.change_named(moment, change, numbers[0], ids)?
+            self.change_named(change, numbers[0], ids)?
         } else {
-            let counts = numbers.iter().map(|one| self.state.failed.count(*one));
+            let counts = numbers.iter().map(|one| self.cx.failed().count(*one));
             let count: u64 = counts.sum();
-            self.begin_sweeps(moment, &numbers, change.action)?;
+            self.begin_sweeps(&numbers, change.action)?;
             Ok(Reply::Integer(count as i64))
         };
-        let plugin = self.state.catalogue.by_timers(numbers[0]).map(|it| it.0.id);
+        let plugin = self.catalogue.by_timers(numbers[0]).map(|it| it.0.id);
         if let Some(plugin) =
             plugin.filter(|_| change.action == TimerAction::Retry && outcome.is_ok())
         {
-            self.end_backoffs(moment, plugin);
+            self.end_backoffs(plugin);
         }
         Ok(outcome)
     }
 
     /// Lets the failed timers of a plugin run again, because another version takes over.
-    pub(crate) fn retry_failed_timers(
-        &mut self,
-        moment: &Moment<'_>,
-        record: &Record,
-    ) -> Result<(), Fault> {
-        self.end_backoffs(moment, record.id);
+    pub(crate) fn retry_failed_timers(&mut self, record: &Record) -> Result<(), Fault> {
+        self.end_backoffs(record.id);
         let numbers: Vec<u32> = record.databases().iter().map(|one| one.timers).collect();
-        self.begin_sweeps(moment, &numbers, TimerAction::Retry)
+        self.begin_sweeps(&numbers, TimerAction::Retry)
+    }
+
+    /// Lets all steps of a plugin run again, because it may have been fixed.
+    fn end_backoffs(&mut self, plugin: u32) {
+        if self.backoffs.forget(plugin) {
+            self.backoffs.save(self.cx.layers, self.cx.moment.revision);
+        }
     }
 
     /// Does the next step of a sweep, if there is one.
-    pub(crate) fn sweep_timers(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
-        let version = self.cluster_version();
-        let exists = |number| self.state.catalogue.timer_owner(number, version).is_some();
-        match self.state.failed.next_to_sweep(exists) {
-            Some(number) => self.sweep_some(moment, number, !exists(number)),
+    pub(crate) fn sweep_timers(&mut self) -> Result<(), Fault> {
+        let version = self.cx.cluster_version;
+        let exists = |number| self.catalogue.timer_owner(number, version).is_some();
+        match self.cx.failed().next_to_sweep(exists) {
+            Some(number) => self.sweep_some(number, !exists(number)),
             None => Ok(()),
         }
     }
 
     /// Checks a command, and returns the numbers of the timers of its databases: at least one.
-    fn numbers_to_change(
-        &self,
-        principal: &str,
-        change: &TimerChange,
-    ) -> Result<Vec<u32>, Rejection> {
-        self.judge(principal, Action::Administer)?;
+    fn numbers_to_change(&self, change: &TimerChange) -> Result<Vec<u32>, Rejection> {
         let invalid = |message| Err(Rejection::new(RejectionCode::InvalidArgument, message));
-        if self.cluster_version() < VERSION_FAILED_TIMERS {
+        if self.cx.cluster_version < VERSION_FAILED_TIMERS {
             return invalid("this cluster does not keep failed timers yet".to_owned());
         }
         if change
@@ -89,21 +100,20 @@ impl Machine {
         {
             return invalid(format!("at most {TIMERS_MAX} timers can be named at once"));
         }
-        let databases = self.state.catalogue.timer_numbers(&change.plugin)?;
+        let databases = self.catalogue.timer_numbers(&change.plugin)?;
         Ok(databases.into_iter().map(|(_, number)| number).collect())
     }
 
     fn change_named(
         &mut self,
-        moment: &Moment<'_>,
         change: &TimerChange,
         number: u32,
         ids: &[ByteBuf],
     ) -> Result<Outcome, Fault> {
-        let layers = &self.state.layers;
+        let layers = &self.cx.layers;
         let sweep = self
-            .state
-            .failed
+            .cx
+            .failed()
             .get(number)
             .and_then(|group| group.sweep.as_ref());
         let is_dropped = |failure: &Failure| {
@@ -127,39 +137,34 @@ impl Machine {
                 count += 1;
             }
         }
-        if layers.overlay_bytes() + writes_bytes(&writes) > self.state.limits.overlay_bytes_max {
+        if layers.overlay_bytes() + writes_bytes(&writes) > self.cx.limits.overlay_bytes_max {
             return Ok(Err(overlay_is_full()));
         }
-        self.state.write(writes, moment.revision)?;
+        self.cx.write(writes)?;
         Ok(Ok(Reply::Integer(count)))
     }
 
     /// Does the first step at once, which is usually all. `Command::Work` does the rest.
-    fn begin_sweeps(
-        &mut self,
-        moment: &Moment<'_>,
-        numbers: &[u32],
-        action: TimerAction,
-    ) -> Result<(), Fault> {
+    fn begin_sweeps(&mut self, numbers: &[u32], action: TimerAction) -> Result<(), Fault> {
         let mut first = None;
         for &number in numbers {
-            if let Some(group) = self.state.failed.get(number) {
+            if let Some(group) = self.cx.failed().get(number) {
                 let mut sweep = group.sweep.clone().unwrap_or_default();
-                sweep.add(action, moment.now);
-                self.set_sweep(moment, number, Some(sweep));
+                sweep.add(action, self.cx.moment.now);
+                self.cx.set_sweep(number, Some(sweep));
                 first.get_or_insert(number);
             }
         }
-        first.map_or(Ok(()), |number| self.sweep_some(moment, number, false))
+        first.map_or(Ok(()), |number| self.sweep_some(number, false))
     }
 
-    fn sweep_some(&mut self, moment: &Moment<'_>, number: u32, is_gone: bool) -> Result<(), Fault> {
-        let layers = &self.state.layers;
+    fn sweep_some(&mut self, number: u32, is_gone: bool) -> Result<(), Fault> {
+        let layers = &self.cx.layers;
         // What a step writes is in memory until the next checkpoint.
-        if layers.overlay_bytes() > self.state.limits.overlay_bytes_max / 2 {
+        if layers.overlay_bytes() > self.cx.limits.overlay_bytes_max / 2 {
             return Ok(());
         }
-        let group = self.state.failed.get(number);
+        let group = self.cx.failed().get(number);
         let sweep = group.and_then(|group| group.sweep.clone());
         let sweep = sweep.unwrap_or_default();
         let (mut writes, mut id_bytes, mut next) = (Writes::new(), 0, None);
@@ -175,14 +180,10 @@ impl Machine {
                 act(layers, &mut writes, action, (number, &id), &failure)?;
             }
         }
-        self.state.write(writes, moment.revision)?;
-        self.set_sweep(moment, number, next.map(|next| sweep.continued_at(next)));
+        self.cx.write(writes)?;
+        self.cx
+            .set_sweep(number, next.map(|next| sweep.continued_at(next)));
         Ok(())
-    }
-
-    fn set_sweep(&mut self, moment: &Moment<'_>, number: u32, sweep: Option<Sweep>) {
-        let (failed, layers) = (&mut self.state.failed, &mut self.state.layers);
-        failed.set_sweep(number, sweep, layers, moment.revision);
     }
 }
 

@@ -1,7 +1,9 @@
 //! How far each schedule is. Its next run is a timer whose id has the due time, so a run waits for a migration, fails and
 //! is retried as any timer does.
 //!
-//! It must not know: how a command runs.
+//! Except for `commands`, it must not know: how a command runs.
+
+pub(crate) mod commands;
 
 use hostd_protocol::TimeNs;
 use hostd_protocol::timers::run_id;

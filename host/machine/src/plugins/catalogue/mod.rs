@@ -1,6 +1,8 @@
 //! The plugins of a cluster, and the look-up of commands by name.
 //!
-//! It must not know: how a plugin is installed, and who calls it.
+//! Except for `commands`, it must not know: how a plugin is installed, and who calls it.
+
+pub(crate) mod commands;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -401,7 +403,7 @@ impl Catalogue {
     }
 
     /// Removes a plugin, whether it runs or not, and returns its record.
-    pub(crate) fn take(&mut self, name: &str) -> Option<Record> {
+    fn take(&mut self, name: &str) -> Option<Record> {
         let Some(installed) = self.plugins.remove(name) else {
             return self.removed.remove(name);
         };
@@ -413,7 +415,7 @@ impl Catalogue {
     }
 
     /// Keeps the record of a plugin that does not run.
-    pub(crate) fn keep_removed(&mut self, name: String, record: Record) {
+    fn keep_removed(&mut self, name: String, record: Record) {
         self.removed.insert(name, record);
     }
 

@@ -3,7 +3,9 @@
 //! A failed timer keeps its row by id, so it counts towards the quota, and setting or cancelling it ends the failure. It
 //! has no row by time, so it is never due. A third row has the details.
 //!
-//! It must not know: plugins, and who retries a timer.
+//! Except for `commands`, it must not know: plugins, and who retries a timer.
+
+pub(crate) mod commands;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,0 +1,500 @@
+//! Installs, upgrades, rolls back and removes plugins, and sets their limits. `schemas` decides what an upgrade needs.
+
+mod schemas;
+
+use std::sync::Arc;
+
+use hostd_protocol::cause::OverLimit;
+use hostd_protocol::cluster_version::{
+    VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_PARTIAL_INDEXES, VERSION_SCHEMA, VERSION_TABLES,
+    VERSION_VERDICTS,
+};
+use hostd_protocol::migration::{UNREADABLE_STATE, UpgradeOptions};
+use hostd_protocol::{FailedMigration, Limits, Outcome, Rejection, RejectionCode, Reply};
+use hostd_schema::{Language, table_prefix};
+use hostd_store::{Table, Writes};
+
+use super::{Catalogue, Installed, KeptVersion, Record};
+use crate::Fault;
+use crate::data::keyspace::databases::Database;
+use crate::data::settings;
+use crate::plugins::migrations::{Migrations, Phase, Plan};
+use crate::plugins::uploads;
+use crate::sandbox::{CompileError, Engine, LogInstances, Plugin, PluginError};
+use crate::state::backoffs::Backoffs;
+use crate::state::context::Context;
+use crate::time::timers::failed::commands::FailedTimers;
+use crate::time::timers::schedules::commands::Schedules;
+
+/// What is left to do after [`Plugins::activate`].
+pub(crate) enum Activation {
+    /// Nothing. It has the result for the reply.
+    Done(&'static str),
+    /// The migration of the plugin with this id no longer waits for a verdict.
+    SkipGate(u32),
+    Migrate(Box<Plan>),
+}
+
+impl Catalogue {
+    /// Gives a plugin other databases, or other key spaces for some tables. Only [`Plugins`] changes the rest of a record.
+    /// Watchers, the feed and live queries learn of it from the changed catalogue.
+    pub(crate) fn set_databases(
+        self: &mut Arc<Self>,
+        cx: &mut Context<'_>,
+        installed: &Installed,
+        databases: Vec<Database>,
+    ) {
+        let mut record = installed.record.clone();
+        record.set_databases(databases);
+        self.put_record(cx, record, Arc::clone(&installed.plugin));
+    }
+
+    /// Sets the record of a plugin that runs.
+    fn put_record(self: &mut Arc<Self>, cx: &mut Context<'_>, record: Record, plugin: Arc<Plugin>) {
+        let (key, row) = record.row(&plugin.description().name);
+        cx.layers.set(key, row, cx.moment.revision);
+        let mut catalogue = Self::clone(self);
+        catalogue.put(record, plugin, cx.limits);
+        *self = Arc::new(catalogue);
+    }
+}
+
+/// Changes the catalogue. A new version drops the instance of the old one, and retries its failed timers.
+pub(crate) struct Plugins<'a> {
+    cx: Context<'a>,
+    catalogue: &'a mut Arc<Catalogue>,
+    backoffs: &'a mut Backoffs,
+    instances: &'a mut LogInstances,
+    migrations: &'a Migrations,
+    engine: &'a Engine,
+}
+
+impl<'a> Plugins<'a> {
+    pub(crate) fn new(
+        cx: Context<'a>,
+        catalogue: &'a mut Arc<Catalogue>,
+        backoffs: &'a mut Backoffs,
+        instances: &'a mut LogInstances,
+        migrations: &'a Migrations,
+        engine: &'a Engine,
+    ) -> Self {
+        Self {
+            cx,
+            catalogue,
+            backoffs,
+            instances,
+            migrations,
+            engine,
+        }
+    }
+
+    fn schedules(&mut self) -> Schedules<'_> {
+        Schedules::new(self.cx.reborrow(), self.catalogue)
+    }
+
+    pub(crate) fn compiled(&self, bytes: &[u8]) -> Result<Result<Arc<Plugin>, Rejection>, Fault> {
+        let problem = match self.engine.compile(bytes) {
+            Ok(plugin) if self.engine.accepts(&plugin, self.cx.cluster_version) => {
+                return Ok(Ok(plugin));
+            }
+            // As on an older node, which looks at the imports first.
+            Ok(plugin) if plugin.has_imports_since_14 => PluginError::UNKNOWN_IMPORT,
+            Ok(plugin)
+                if plugin.schema().needs_version_14()
+                    && (!plugin.is_application || self.cx.cluster_version >= VERSION_TABLES) =>
+            {
+                PluginError::UNUSABLE_SCHEMA
+            }
+            Ok(plugin) if plugin.schema().needs_version_13() && !plugin.is_application => {
+                PluginError::UNUSABLE_SCHEMA
+            }
+            Ok(_) => PluginError::UNKNOWN_IMPORT,
+            Err(CompileError::Fault(fault)) => return Err(fault),
+            Err(CompileError::Plugin(error)) => {
+                if !self.cx.is_replay {
+                    // As a string, whose line breaks are escaped: it may quote the component.
+                    tracing::warn!(error = error.to_string(), "a plugin was refused");
+                }
+                error.refusal(self.cx.cluster_version)
+            }
+        };
+        Ok(Err(Rejection::new(RejectionCode::InvalidArgument, problem)))
+    }
+
+    /// Decides which code runs. This is the only place that does.
+    pub(crate) fn activate(
+        &mut self,
+        principal: String,
+        plugin: Arc<Plugin>,
+        replace: bool,
+        options: UpgradeOptions,
+    ) -> Result<Result<Activation, Rejection>, Fault> {
+        let description = plugin.description();
+        let name = description.name.clone();
+        if let Some(problem) = plugin.schema_problem()
+            && self.cx.cluster_version >= VERSION_SCHEMA
+        {
+            return refuse(RejectionCode::InvalidArgument, problem.kind().into());
+        }
+        if let Err(problem) = &plugin.invariants
+            && self.cx.cluster_version >= VERSION_VERDICTS
+        {
+            return refuse(RejectionCode::InvalidArgument, problem.kind().into());
+        }
+        if let Some(problem) = &plugin.index_problem
+            && self.cx.cluster_version >= VERSION_PARTIAL_INDEXES
+        {
+            return refuse(RejectionCode::InvalidArgument, problem.kind().into());
+        }
+        if let Some(problem) = self.schedules().lacks_zones(&plugin)? {
+            return refuse(RejectionCode::InvalidArgument, problem);
+        }
+        let Some(record) = self.catalogue.record(&name).cloned() else {
+            if self.catalogue.records().count() as u64 >= self.cx.limits.plugins_max {
+                return Ok(Err(OverLimit::Plugins(self.cx.limits.plugins_max).into()));
+            }
+            let record = Record::new(self.cx.next_number(), description.state_version);
+            self.run_version(record, plugin, principal)?;
+            return Ok(Ok(Activation::Done("installed")));
+        };
+        let digest = plugin.digest();
+        if let Some(moving) = self.migrations.get(&record.id) {
+            if moving.row.to == digest {
+                if options.skip_invariants {
+                    return Ok(Ok(Activation::SkipGate(record.id)));
+                }
+                return Ok(Ok(Activation::Done("migrating")));
+            }
+            let or_cancel = match self.cx.cluster_version {
+                VERSION_ACCOUNTING.. => format!(", or end it with `hostctl plugin cancel {name}`"),
+                _ => String::new(),
+            };
+            let message = format!(
+                "'{name}' is being migrated to version {}; try again when that is done{or_cancel}",
+                moving.plugin.description().version
+            );
+            return refuse(RejectionCode::Rejected("migrating".into()), message);
+        }
+        if record.active == Some(digest) {
+            return Ok(Ok(Activation::Done("unchanged")));
+        }
+        if record.active.is_some() && !replace {
+            let message = format!(
+                "the cluster has another version of '{name}'; to replace it: hostctl plugin upgrade FILE"
+            );
+            return refuse(RejectionCode::Rejected("already_installed".into()), message);
+        }
+        self.replace_version(principal, record, plugin, options)
+    }
+
+    /// Lets a version take over a state: at once, or after the migration that it needs.
+    fn replace_version(
+        &mut self,
+        principal: String,
+        record: Record,
+        plugin: Arc<Plugin>,
+        options: UpgradeOptions,
+    ) -> Result<Result<Activation, Rejection>, Fault> {
+        let accounts = self.cx.cluster_version >= VERSION_ACCOUNTING;
+        let description = plugin.description();
+        let (name, present) = (&description.name, record.state_version);
+        let reads = record.is_read_by(description, self.cx.usage());
+        let migrates = description.migrates_state_versions.contains(&present);
+        if !(reads || migrates && record.active.is_some()) {
+            let message = format!(
+                "the state of '{name}' has version {present}, which {name} {} can neither read nor migrate from; {}",
+                description.version,
+                instead_of(
+                    &record,
+                    &plugin,
+                    if accounts {
+                        plugin.language()
+                    } else {
+                        Language::Rust
+                    }
+                )
+            );
+            return refuse(RejectionCode::Rejected(UNREADABLE_STATE.into()), message);
+        }
+        let accounting = match self.plan_accounting(&record, (&plugin, !reads), options)? {
+            Ok(accounting) => accounting,
+            Err(reason) => return refuse(RejectionCode::Rejected("removed_values".into()), reason),
+        };
+        if let Some(reason) =
+            self.misreads(&plugin, !reads, accounting.as_ref().map(|it| it.options))?
+        {
+            return refuse(
+                RejectionCode::Rejected("incompatible_schema".into()),
+                reason,
+            );
+        }
+        let checks = reads && self.adds_references(&record, &plugin)?;
+        let fills = checks || reads && self.lacks_indexes(&record, &plugin)?;
+        let mut rewrites = false;
+        for table in accounting.iter().flat_map(|it| &it.rewritten) {
+            // An empty table can get rows while an index is filled.
+            rewrites |= fills || record.has_rows(self.cx.layers, &table_prefix(table))?;
+        }
+        let phase = match (reads, description.migrates_by_key) {
+            (false, true) => Phase::Keys,
+            (false, false) => Phase::Copy,
+            (true, _) if rewrites => Phase::Rewrite,
+            (true, _) if fills => Phase::Indexes,
+            (true, _) => {
+                let what = match record.active {
+                    None => "installed",
+                    Some(_) if record.keeps(&plugin.digest()) => "rolled back",
+                    Some(_) => "upgraded",
+                };
+                self.switch_schema(&record, &plugin, None)?;
+                self.run_version(record, plugin, principal)?;
+                return Ok(Ok(Activation::Done(what)));
+            }
+        };
+        if record.active.is_none() {
+            let work = if rewrites {
+                "finds old values, which are erased"
+            } else if checks {
+                "has new references, which are checked"
+            } else {
+                "has new indexes, which are filled"
+            };
+            let message = format!(
+                "this version of '{name}' {work} only for a plugin that runs: install the version that ran last, then upgrade"
+            );
+            return refuse(
+                RejectionCode::Rejected("incompatible_schema".into()),
+                message,
+            );
+        }
+        // New indexes change no row.
+        let checks_invariants = self.cx.cluster_version >= VERSION_VERDICTS
+            && phase != Phase::Indexes
+            && !options.skip_invariants
+            && !plugin.invariants().is_empty();
+        let plan = Plan {
+            record,
+            plugin,
+            phase,
+            accounting,
+            checks_invariants,
+            principal,
+        };
+        Ok(Ok(Activation::Migrate(Box::new(plan))))
+    }
+
+    /// Runs this version from now on, on the state that the record names.
+    #[hostd_planted::site("keep-instance", "activate-late", "half-rollback")]
+    pub(crate) fn run_version(
+        &mut self,
+        mut record: Record,
+        plugin: Arc<Plugin>,
+        principal: String,
+    ) -> Result<(), Fault> {
+        let description = plugin.description();
+        let digest = plugin.digest();
+        record.state_version = description.state_version;
+        record.active = Some(digest);
+        record.failed = None;
+        self.add_databases(&mut record, &plugin);
+        FailedTimers::new(self.cx.reborrow(), self.backoffs, self.catalogue)
+            .retry_failed_timers(&record)?;
+        self.schedules().follow_version(&record, Some(&plugin))?;
+        record.kept.retain(|kept| kept.digest != digest);
+        record.kept.push(KeptVersion {
+            digest,
+            version: description.version.clone(),
+            state_version: description.state_version,
+            index: self.cx.moment.revision.index,
+            time: self.cx.moment.now,
+            principal,
+        });
+        while record.kept.len() as u64 > self.cx.limits.versions_max {
+            let oldest = record.kept.remove(0);
+            uploads::end(
+                self.cx.layers,
+                self.cx.moment.revision,
+                &oldest.digest,
+                true,
+            )?;
+        }
+        self.instances.remove(&record.space);
+        self.catalogue.put_record(&mut self.cx, record, plugin);
+        // A node with too few addresses stops here, and not at some later call.
+        let running = self.catalogue.installed().count() + self.migrations.len();
+        self.engine.check_plugins(running)
+    }
+
+    /// Adds the databases that a version declares and the plugin does not have yet. Returns whether there are any.
+    fn add_databases(&mut self, record: &mut Record, plugin: &Plugin) -> bool {
+        let mut databases = record.databases();
+        let count = plugin.database_count() as usize;
+        if self.cx.cluster_version < VERSION_DATABASES || databases.len() >= count {
+            return false;
+        }
+        databases.resize_with(count, || Database::new(self.cx.next_number()));
+        record.set_databases(databases);
+        true
+    }
+
+    /// Adds the databases of plugins that were installed before the cluster version had them.
+    pub(crate) fn add_all_databases(&mut self) {
+        let catalogue = Arc::clone(self.catalogue);
+        // A plugin that is being migrated gets them when that ends.
+        let is_migrated = |id| self.migrations.contains_key(&id);
+        let plugins: Vec<_> = catalogue
+            .installed()
+            .filter(|one| !is_migrated(one.id))
+            .collect();
+        for installed in plugins {
+            let mut record = installed.record.clone();
+            if self.add_databases(&mut record, &installed.plugin) {
+                self.catalogue
+                    .put_record(&mut self.cx, record, Arc::clone(&installed.plugin));
+            }
+        }
+    }
+
+    /// Notes why the version `to` has not taken over, and removes its component unless that is a kept version.
+    pub(crate) fn note_failure(
+        &mut self,
+        installed: &Installed,
+        to: &[u8; 32],
+        failed: FailedMigration,
+    ) -> Result<(), Fault> {
+        let mut record = installed.record.clone();
+        record.failed = Some(failed);
+        if !record.keeps(to) {
+            uploads::end(self.cx.layers, self.cx.moment.revision, to, true)?;
+        }
+        // The cluster version may have changed meanwhile.
+        self.add_databases(&mut record, &installed.plugin);
+        self.catalogue
+            .put_record(&mut self.cx, record, Arc::clone(&installed.plugin));
+        Ok(())
+    }
+
+    /// Removes a plugin that has no migration.
+    pub(crate) fn remove(&mut self, name: &str, purge: bool) -> Result<Outcome, Fault> {
+        let Some(known) = self.catalogue.record(name).cloned() else {
+            return Ok(Ok(Reply::Ok));
+        };
+
+        self.schedules().follow_version(&known, None)?;
+        let mut catalogue = Catalogue::clone(self.catalogue);
+        let Some(mut record) = catalogue.take(name) else {
+            return Ok(Ok(Reply::Ok));
+        };
+        self.instances.remove(&record.space);
+        record.active = None;
+        record.failed = None;
+        let mut writes = Writes::new();
+        self.remove_schema(&record, purge, &mut writes)?;
+        let (key, row) = record.row(name);
+        if purge {
+            for kept in &record.kept {
+                writes.insert(Table::Component.key(&[&kept.digest]), None);
+            }
+            settings::forget(self.cx.layers, name, &mut writes)?;
+            self.cx.drop_spaces(record.spaces());
+            writes.insert(key, None);
+        } else {
+            writes.insert(key, row);
+            catalogue.keep_removed(name.to_owned(), record);
+        }
+        self.cx.layers.merge(writes, self.cx.moment.revision)?;
+        *self.catalogue = Arc::new(catalogue);
+        Ok(Ok(Reply::Ok))
+    }
+
+    pub(crate) fn forget(&mut self, name: &str, digest: &[u8; 32]) -> Result<Outcome, Fault> {
+        let Some(record) = self.catalogue.record(name).cloned() else {
+            let message = format!("no plugin is named '{name}'");
+            return refuse(RejectionCode::NotFound, message);
+        };
+        if !record.keeps(digest) {
+            return Ok(Ok(Reply::Ok));
+        }
+        let moving = self.migrations.get(&record.id);
+        if record.active == Some(*digest) || moving.is_some_and(|moving| moving.row.to == *digest) {
+            let message = format!("this version of '{name}' is in use");
+            return refuse(RejectionCode::Rejected("in_use".into()), message);
+        }
+        let mut record = record;
+        record.kept.retain(|kept| kept.digest != *digest);
+        uploads::end(self.cx.layers, self.cx.moment.revision, digest, true)?;
+        self.change_record(name, record);
+        Ok(Ok(Reply::Ok))
+    }
+
+    /// Sets the record of a plugin, whether it runs or not.
+    fn change_record(&mut self, name: &str, record: Record) {
+        if let Some(installed) = self.catalogue.get(name).cloned() {
+            return self
+                .catalogue
+                .put_record(&mut self.cx, record, Arc::clone(&installed.plugin));
+        }
+        let (key, row) = record.row(name);
+        self.cx.layers.set(key, row, self.cx.moment.revision);
+        let mut catalogue = Catalogue::clone(self.catalogue);
+        catalogue.keep_removed(name.to_owned(), record);
+        *self.catalogue = Arc::new(catalogue);
+    }
+
+    pub(crate) fn limit(
+        &mut self,
+        name: &str,
+        values: Vec<(String, Option<u64>)>,
+    ) -> Result<Outcome, Fault> {
+        let invalid = |message| refuse(RejectionCode::InvalidArgument, message);
+        let defaults = Limits::default();
+        let Some(mut record) = self.catalogue.record(name).cloned() else {
+            let message = format!("no plugin is named '{name}'");
+            return refuse(RejectionCode::NotFound, message);
+        };
+        for (limit, value) in values {
+            let Some(info) = Limits::info(&limit) else {
+                return invalid(format!(
+                    "no limit is named '{limit}'; see `hostctl plugin limits`"
+                ));
+            };
+            if !info.per_plugin {
+                return invalid(format!("{limit} can only be set for the whole cluster"));
+            }
+            record.limits.retain(|(known, _)| *known != limit);
+            if let Some(value) = value {
+                if let Err(message) = defaults.clone().set(&limit, value) {
+                    return invalid(message);
+                }
+                record.limits.push((limit, value));
+            }
+        }
+        record.limits.sort_unstable();
+        self.instances.remove(&record.space);
+        self.change_record(name, record);
+        Ok(Ok(Reply::Ok))
+    }
+}
+
+/// What to do when a version can do nothing with the plugin's state.
+fn instead_of(record: &Record, version: &Plugin, language: Language) -> String {
+    let present = record.state_version;
+    let migrates = &version.description().migrates_state_versions;
+    if record.active.is_none() && migrates.contains(&present) {
+        return "only a plugin that runs is migrated: install the version that ran last, then upgrade".into();
+    }
+    if record.keeps(&version.digest()) {
+        return format!(
+            "a migration cannot be undone: upgrade to a version that reads {present}, or restore a snapshot from before it"
+        );
+    }
+    format!("its code needs {}", language.read_state_version(present))
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "it is how a change ends")]
+pub(in crate::plugins) fn refuse<T>(
+    code: RejectionCode,
+    message: String,
+) -> Result<Result<T, Rejection>, Fault> {
+    Ok(Err(Rejection::new(code, message)))
+}

@@ -1,0 +1,184 @@
+//! What a plugin's schema means for an upgrade: a version that would misread rows is refused, some versions need a migration,
+//! and the entries of indexes that a version lacks are deleted afterwards.
+
+use hostd_protocol::cluster_version::{VERSION_ACCOUNTING, VERSION_SCHEMA};
+use hostd_protocol::migration::UpgradeOptions;
+use hostd_schema::{Leftover, Severity, Transition, table_prefix};
+use hostd_store::Writes;
+
+use super::Plugins;
+use crate::Fault;
+use crate::data::tables::indexes::{self, Indexes, Prefix};
+use crate::plugins::catalogue::{Installed, Record};
+use crate::plugins::migrations::{self, Accounting, Moving};
+use crate::plugins::writers;
+use crate::sandbox::Plugin;
+
+/// Findings that a refusal names. `hostctl plugin upgrade` lists all.
+const NAMED_MAX: usize = 3;
+
+impl Plugins<'_> {
+    /// Why a version would misread stored rows, if it would.
+    #[hostd_planted::site("accept-misread")]
+    pub(crate) fn misreads(
+        &self,
+        next: &Plugin,
+        migrates: bool,
+        options: Option<UpgradeOptions>,
+    ) -> Result<Option<String>, Fault> {
+        if self.cx.cluster_version < VERSION_SCHEMA {
+            return Ok(None);
+        }
+        let report = writers::check(
+            self.cx.layers,
+            self.catalogue,
+            next,
+            migrates,
+            options,
+            self.cx.cluster_version,
+        )?;
+        let found = report.of(Severity::Misreads).take(NAMED_MAX);
+        let found: Vec<_> = found.map(ToString::to_string).collect();
+        let version = &next.description().version;
+        let reason = || {
+            format!(
+                "version {version} would misread stored data: {}",
+                found.join(". Also ")
+            )
+        };
+        Ok((!found.is_empty()).then(reason))
+    }
+
+    /// How a migration to this version would account for the data; `None` in a cluster version that has no accounting. The
+    /// inner error says why the version cannot take over.
+    pub(super) fn plan_accounting(
+        &self,
+        record: &Record,
+        (next, migrates): (&Plugin, bool),
+        mut options: UpgradeOptions,
+    ) -> Result<Result<Option<Accounting>, String>, Fault> {
+        if self.cx.cluster_version < VERSION_ACCOUNTING {
+            return Ok(Ok(None));
+        }
+        let layers = &self.cx.layers;
+        let old = writers::last_schema(layers, self.catalogue, record)?;
+        let transition = Transition {
+            old: &old,
+            new: next.schema(),
+            from: migrates.then_some(record.state_version),
+        };
+        let writers = writers::in_use(layers, record, None)?;
+        if let Some(place) = transition
+            .unread_leftover(&writers)
+            .filter(|_| !options.allow_data_loss)
+        {
+            return Ok(Err(format!(
+                "{place} may have values from before it was removed, and the conversion's old type lacks it. Add it there and \
+                 take them over with --keep-old-values, or erase them with --allow-data-loss"
+            )));
+        }
+        let leftovers = transition.leftovers(&writers);
+        // A rollback is the way to undo a removal.
+        options.keep_old_values |= record.keeps(&next.digest()) && !options.allow_data_loss;
+        let tables = old.tables.iter().map(|table| table.name.clone());
+        let mut rewritten: Vec<_> = tables
+            .filter(|name| transition.converts_times(name))
+            .collect();
+        if !options.keep_old_values {
+            if let Some(Leftover { place, version, .. }) =
+                leftovers.first().filter(|_| !options.allow_data_loss)
+            {
+                return Ok(Err(format!(
+                    "{place} was removed, and what version {version} has stored in it would come back, even if it was secret. \
+                     Choose another name, or erase the old values with --allow-data-loss, or take them over with --keep-old-values"
+                )));
+            }
+            rewritten.extend(leftovers.into_iter().map(|leftover| leftover.table));
+        }
+        Ok(Ok(Some(Accounting::new(
+            &self.cx.moment,
+            self.cx.dates(),
+            options,
+            rewritten,
+        ))))
+    }
+
+    /// Whether a version adds a reference to a table with rows.
+    pub(super) fn adds_references(&self, record: &Record, next: &Plugin) -> Result<bool, Fault> {
+        let layers = &self.cx.layers;
+        let old = writers::last_schema(layers, self.catalogue, record)?;
+        for link in next.layouts().links() {
+            let table = link.child_name();
+            if !old.ensures(next.schema(), table, &link.declared)
+                && record.has_rows(layers, &table_prefix(table))?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// The indexes that are complete.
+    fn maintained(&self, record: &Record) -> Result<Vec<Prefix>, Fault> {
+        match self.catalogue.by_id(record.id) {
+            Some(running) => Ok(Indexes::of(running.plugin.schema()).prefixes()),
+            None => indexes::kept(self.cx.layers, record.id),
+        }
+    }
+
+    /// Whether a version has indexes that must be filled before it takes over.
+    pub(super) fn lacks_indexes(&self, record: &Record, next: &Plugin) -> Result<bool, Fault> {
+        let layers = &self.cx.layers;
+        let new = Indexes::of(next.schema()).without(&self.maintained(record)?);
+        for table in new.tables() {
+            if record.has_rows(layers, &table)? {
+                return Ok(true);
+            }
+        }
+        indexes::is_swept(layers, record.spaces(), &new.prefixes())
+    }
+
+    /// Changes the machine's own rows for a version that takes over. Call it while the catalogue has the version before.
+    pub(crate) fn switch_schema(
+        &mut self,
+        record: &Record,
+        next: &Plugin,
+        migration: Option<(&Installed, &Moving)>,
+    ) -> Result<(), Fault> {
+        if self.cx.cluster_version < VERSION_SCHEMA {
+            return Ok(());
+        }
+        let layers = &self.cx.layers;
+        let mut writes = writers::take_over(layers, record, next, migration)?;
+        writers::keep_tables(layers, record.id, None, &mut writes)?;
+        let (mut dropped, kept) = (
+            self.maintained(record)?,
+            Indexes::of(next.schema()).prefixes(),
+        );
+        dropped.retain(|prefix| !kept.contains(prefix));
+        indexes::sweep(layers, record.spaces(), &dropped, &mut writes)?;
+        indexes::keep(layers, record.id, &[], &mut writes)?;
+        self.cx.put_schema_rows(writes)
+    }
+
+    /// Adds the changes of the machine's own rows for a plugin that is removed.
+    pub(super) fn remove_schema(
+        &self,
+        record: &Record,
+        purge: bool,
+        writes: &mut Writes,
+    ) -> Result<(), Fault> {
+        let layers = &self.cx.layers;
+        if purge {
+            writers::forget(layers, record.id, writes)?;
+            writers::keep_tables(layers, record.id, None, writes)?;
+            migrations::set_report(layers, record.id, None, writes)?;
+            return indexes::keep(layers, record.id, &[], writes);
+        }
+        if self.cx.cluster_version >= VERSION_ACCOUNTING {
+            let last = writers::last_schema(layers, self.catalogue, record)?;
+            writers::keep_tables(layers, record.id, Some(&last), writes)?;
+        }
+        indexes::keep(layers, record.id, &self.maintained(record)?, writes)
+    }
+}

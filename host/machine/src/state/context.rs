@@ -1,0 +1,311 @@
+//! What a feature gets of the state while it applies a command: a [`Context`], and those [`Parts`] that its type names.
+
+use std::sync::Arc;
+
+use hostd_protocol::cluster_version::VERSION_TABLE_SPACES;
+use hostd_protocol::{Limits, Revision};
+use hostd_store::{REUSED_WRITES_MAX, Sizes, Span, Writes, prefix_end, space_prefix};
+
+use super::backoffs::Backoffs;
+use super::system::{Dropping, System};
+use super::{Counted, Lendable, State};
+use crate::Fault;
+use crate::data::bulk::KeptRows;
+use crate::data::keyspace::databases::Database;
+use crate::data::keyspace::usage::{self, Usage, Usages};
+use crate::data::tables::indexes;
+use crate::outbox::OutboxVersion;
+use crate::plugins::catalogue::Catalogue;
+use crate::plugins::migrations::Migrations;
+use crate::time::Moment;
+use crate::time::dates::Dates;
+use crate::time::timers::Front;
+use crate::time::timers::failed::{Groups, Sweep};
+
+/// Rows that one step deletes of a removed state. Fixed by the cluster version.
+const DROP_ROWS: usize = 2_000;
+
+/// The rows, as one command may change them. It writes rows, gives out and drops key spaces, and counts fuel. Its private
+/// fields follow from that. It has no plugins, sessions or access rules, and cannot change time, limits or members.
+pub(crate) struct Context<'a> {
+    pub(crate) moment: Moment<'a>,
+    pub(crate) cluster_version: u32,
+    /// Whether the command is replayed on a copy, which writes nothing to the node's log.
+    pub(crate) is_replay: bool,
+    pub(crate) limits: &'a Limits,
+    /// Rows of key spaces and timers must be written with [`Self::write`], which counts them.
+    pub(crate) layers: &'a mut Lendable,
+    system: &'a mut System,
+    has_sweeps: &'a mut bool,
+    sizes: &'a mut Sizes,
+    timers: &'a mut Front,
+    undelayed: &'a mut Front,
+    failed: &'a mut Groups,
+    outbox: &'a mut OutboxVersion,
+    spare: &'a mut Option<Box<Counted>>,
+}
+
+/// What features keep in memory beside their rows.
+pub(crate) struct Parts<'a> {
+    pub(crate) catalogue: &'a mut Arc<Catalogue>,
+    pub(crate) migrations: &'a mut Arc<Migrations>,
+    pub(crate) kept: &'a mut Arc<KeptRows>,
+    pub(crate) backoffs: &'a mut Backoffs,
+}
+
+impl State {
+    #[inline]
+    pub(crate) fn split<'a>(
+        &'a mut self,
+        moment: Moment<'a>,
+        cluster_version: u32,
+        is_replay: bool,
+    ) -> (Context<'a>, Parts<'a>) {
+        let context = Context {
+            moment,
+            cluster_version,
+            is_replay,
+            limits: &self.limits,
+            layers: &mut self.layers,
+            system: &mut self.system,
+            has_sweeps: &mut self.has_sweeps,
+            sizes: &mut self.sizes,
+            timers: &mut self.timers,
+            undelayed: &mut self.undelayed.front,
+            failed: &mut self.failed,
+            outbox: &mut self.outbox,
+            spare: &mut self.spare,
+        };
+        let parts = Parts {
+            catalogue: &mut self.catalogue,
+            migrations: &mut self.migrations,
+            kept: &mut self.kept,
+            backoffs: &mut self.backoffs,
+        };
+        (context, parts)
+    }
+
+    /// As [`Context::write`], which needs only the revision of its moment.
+    pub(crate) fn write(&mut self, writes: Writes, revision: Revision) -> Result<(), Fault> {
+        let (now, version) = (self.system.running.time, self.system.cluster_version());
+        let moment = Moment {
+            revision,
+            now,
+            seed: &[0; 16],
+        };
+        self.split(moment, version, false).0.write(writes)
+    }
+}
+
+impl Context<'_> {
+    /// Lends it to another feature.
+    pub(crate) fn reborrow(&mut self) -> Context<'_> {
+        Context {
+            layers: self.layers,
+            system: self.system,
+            has_sweeps: self.has_sweeps,
+            sizes: self.sizes,
+            timers: self.timers,
+            undelayed: self.undelayed,
+            failed: self.failed,
+            outbox: self.outbox,
+            spare: self.spare,
+            ..*self
+        }
+    }
+
+    pub(crate) fn dates(&self) -> Dates {
+        self.system.dates
+    }
+
+    pub(crate) fn usage(&self) -> &Usages {
+        &self.system.running.usage
+    }
+
+    /// Fuel of all commands so far.
+    pub(crate) fn fuel(&self) -> u64 {
+        self.system.running.fuel
+    }
+
+    pub(crate) fn charge(&mut self, fuel: u64) {
+        self.system.running.fuel += fuel;
+    }
+
+    pub(crate) fn has_had_endpoints(&self) -> bool {
+        self.outbox.settings != 0
+    }
+
+    pub(crate) fn failed(&self) -> &Groups {
+        self.failed
+    }
+
+    pub(crate) fn set_sweep(&mut self, number: u32, sweep: Option<Sweep>) {
+        self.failed
+            .set_sweep(number, sweep, self.layers, self.moment.revision);
+    }
+
+    /// The number that [`Self::next_number`] gives out next.
+    pub(crate) fn unused_number(&self) -> u32 {
+        self.system.running.next_plugin
+    }
+
+    /// The next number of a plugin or a key space.
+    pub(crate) fn next_number(&mut self) -> u32 {
+        let number = self.system.running.next_plugin;
+        self.system.running.next_plugin += 1;
+        number
+    }
+
+    /// Makes writes of the machine itself part of the state. No quota applies to them.
+    pub(crate) fn write(&mut self, writes: Writes) -> Result<(), Fault> {
+        let counted = self.count(&writes)?;
+        self.merge(writes, counted)
+    }
+
+    /// Finds out what writes change.
+    #[inline]
+    pub(crate) fn count(&mut self, writes: &Writes) -> Result<Box<Counted>, Fault> {
+        let mut counted = self.spare.take().unwrap_or_default();
+        let usages = &self.system.running.usage;
+        self.layers.before(writes, &mut counted.old)?;
+        counted.keeps_sizes = usage::keeps_sizes(usages, &counted.old, writes);
+        if counted.keeps_sizes {
+            counted.usage.clear();
+        } else {
+            usage::after(usages, &counted.old, writes, &mut counted.usage)?;
+        }
+        Ok(counted)
+    }
+
+    /// Why writes exceed the quota of a plugin, if they do. `databases` has its databases before and after them.
+    pub(crate) fn over_quota(
+        &self,
+        counted: &Counted,
+        databases: [&[Database]; 2],
+        limits: &Limits,
+    ) -> Option<String> {
+        // Rows that a table has left behind would count twice. Until they are gone, moved tables have their own quota.
+        let counts_moved = !*self.has_sweeps;
+        let shared = databases.map(|all| {
+            move |number, usage| {
+                all.iter().find_map(|one: &Database| {
+                    let moved = || (counts_moved && one.has_space(number)).then_some(usage);
+                    one.share(number, usage).or_else(moved)
+                })
+            }
+        });
+        // A single database has a quota for each of its numbers.
+        let is_shared = databases[0].len() > 1
+            || !databases[0][0].moved.is_empty()
+            || databases[0] != databases[1];
+        let shared = is_shared.then_some(shared);
+        usage::over_quota(&self.system.running.usage, &counted.usage, shared, limits)
+    }
+
+    /// Makes writes part of the state.
+    #[inline]
+    pub(crate) fn merge(&mut self, writes: Writes, counted: Box<Counted>) -> Result<(), Fault> {
+        if !counted.keeps_sizes {
+            self.note(&writes, &counted)?;
+        }
+        self.layers
+            .merge_over(&counted.old, writes, self.moment.revision);
+        if counted.old.capacity() <= REUSED_WRITES_MAX {
+            *self.spare = Some(counted);
+        }
+        Ok(())
+    }
+
+    /// Updates what follows from the sizes of rows, and from the machine's own rows.
+    fn note(&mut self, writes: &Writes, counted: &Counted) -> Result<(), Fault> {
+        let usages = &mut self.system.running.usage;
+        usages.extend(counted.usage.iter().copied());
+        self.sizes.note(writes, &counted.old);
+        self.timers.note(writes);
+        self.undelayed.note(writes);
+        self.outbox.note(writes)?;
+        if self.failed.note(writes, &counted.old) {
+            self.failed.save(self.layers, self.moment.revision);
+        }
+        Ok(())
+    }
+
+    /// Deletes these key spaces in the background.
+    pub(crate) fn drop_spaces(&mut self, spaces: impl IntoIterator<Item = u32>) {
+        let dropping = &mut self.system.running.dropping;
+        dropping.extend(spaces.into_iter().map(Dropping::new));
+    }
+
+    pub(crate) fn is_dropped(&self, space: u32) -> bool {
+        let dropping = &self.system.running.dropping;
+        dropping.iter().any(|it| it.space == space)
+    }
+
+    /// Deletes the keys with these prefixes in the background. Their table must not return to this key space.
+    pub(crate) fn drop_table_rows(
+        &mut self,
+        space: u32,
+        prefixes: &[Vec<u8>],
+    ) -> Result<(), Fault> {
+        let mut writes = Writes::new();
+        indexes::sweep(self.layers, [space].into_iter(), prefixes, &mut writes)?;
+        self.put_schema_rows(writes)
+    }
+
+    /// Deletes some entries of indexes that no version maintains.
+    pub(crate) fn sweep_indexes(&mut self) -> Result<(), Fault> {
+        if !*self.has_sweeps {
+            return Ok(());
+        }
+        let writes = indexes::sweep_some(self.layers)?;
+        self.put_schema_rows(writes)?;
+        if !*self.has_sweeps && self.cluster_version >= VERSION_TABLE_SPACES {
+            // The last table of a key space may have left it.
+            let usages = &mut self.system.running.usage;
+            usages.retain(|_, usage| *usage != Usage::default());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn put_schema_rows(&mut self, writes: Writes) -> Result<(), Fault> {
+        if !writes.is_empty() {
+            self.write(writes)?;
+            *self.has_sweeps = indexes::has_sweeps(self.layers)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes some rows of removed states.
+    pub(crate) fn drop_some(&mut self) -> Result<(), Fault> {
+        let Some(Dropping { space, passed }) = self.system.running.dropping.first().cloned() else {
+            return Ok(());
+        };
+        let prefix = space_prefix(space);
+        let start = [&prefix, passed.as_slice()].concat();
+        let end = prefix_end(&prefix);
+        let span = Span {
+            keys_only: true,
+            ..Span::new(&start, &end)
+        };
+        let mut writes = Writes::new();
+        for item in self.layers.rows(span)?.take(DROP_ROWS) {
+            writes.insert(item?.0, None);
+        }
+        if writes.is_empty() {
+            self.system.running.dropping.remove(0);
+            // Timers are counted under the plugin's first key space, even if that was removed.
+            if let Some(usage) = self.system.running.usage.get_mut(&space) {
+                (usage.keys, usage.bytes) = (0, 0);
+            }
+            self.system
+                .running
+                .usage
+                .retain(|_, usage| *usage != Usage::default());
+            return Ok(());
+        }
+        if let Some((last, _)) = writes.last_key_value() {
+            self.system.running.dropping[0].passed = last[prefix.len()..].to_vec();
+        }
+        self.layers.merge(writes, self.moment.revision)
+    }
+}
