@@ -5,7 +5,9 @@ use std::time::Duration;
 use hostd_gateway::Caller;
 use hostd_machine::{Fault, View};
 use hostd_protocol::rows::bulk::{BulkChange, Phase, Stepped};
-use hostd_protocol::rows::write::{Purpose, Step, Write, WriteRequest, WriteResponse, Written};
+use hostd_protocol::rows::write::{
+    Mark, Order, Purpose, Step, Write, WriteRequest, WriteResponse, Written,
+};
 use hostd_protocol::{
     CallError, Command, FailureCode, Rejection, RejectionCode, Reply, Response, codec, database,
     hex,
@@ -120,20 +122,16 @@ impl Service {
             return None;
         };
         let plugin = database::split(&write.parts.first()?.plugin).0;
-        let is_applied = || {
-            let mark = self.views.latest().import_mark(plugin, step.id);
-            matches!(mark, Ok(Some(it)) if (it.next.run, it.next.from) >= (step.run, step.from))
+        let is_early = || {
+            let stored = self.views.latest().import_mark(plugin, step.id);
+            let mark = Mark::for_step(step, stored.ok().flatten());
+            step.order(write.count(), mark.next) == Order::Early
         };
         let (mut next, deadline) = (self.next_batch.subscribe(), Instant::now() + TURN_WAIT);
-        while step.from > 0
-            && *next.borrow_and_update() != Some(step)
-            && !is_applied()
-            && Instant::now() < deadline
-        {
+        while *next.borrow_and_update() != Some(step) && is_early() && Instant::now() < deadline {
             let _ = timeout(TURN_POLL, next.changed()).await;
         }
-        let from = step.from.saturating_add(write.count());
-        Some(Step { from, ..step })
+        Some(step.after(write.count()))
     }
 
     /// Reads the newest view as a long query. The check of the admin's right has passed a read barrier.
@@ -163,6 +161,6 @@ pub(super) fn import_of(request: &WriteRequest) -> Option<String> {
     let Purpose::Import(step) = write.purpose else {
         return None;
     };
-    let is_last = step.from.saturating_add(write.count()) >= step.total;
+    let is_last = step.after(write.count()).from >= step.total;
     (!is_last).then(|| format!("{} {} {is_logged}", hex(&step.id), step.run))
 }

@@ -10,7 +10,7 @@ use crate::cluster_version as since;
 use crate::migration::{MigrationChange, MigrationRequest};
 use crate::outbox::{Delivery, OutboxChange};
 use crate::past::Question;
-use crate::rows::bulk::{BulkChange, STAGED};
+use crate::rows::bulk::{BulkChange, Destination};
 use crate::rows::read::ReadRequest;
 use crate::rows::write::{Action, Purpose, Write, WriteRequest};
 use crate::settings::SettingsChange;
@@ -382,7 +382,8 @@ fn write_rows(request: &WriteRequest) -> Operation {
 }
 
 fn rows(write: &Write) -> Operation {
-    let (verb, subject) = if matches!(write.purpose, Purpose::Import(it) if it.run == STAGED) {
+    let (verb, subject) = if matches!(write.purpose, Purpose::Import(it) if it.destination() == Destination::Staging)
+    {
         ("stage", write.subject())
     } else {
         (write.verb(), write.subject())

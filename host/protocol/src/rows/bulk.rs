@@ -9,7 +9,7 @@ use super::write::Step;
 use crate::text::shortened;
 use crate::{Reply, Revision, TimeNs};
 
-/// The [`Step::run`] of batches that go to staged tables.
+/// The [`Step::run`] that encodes the [destination](Step::destination) of batches that go to staged tables.
 pub const STAGED: u32 = u32::MAX;
 
 /// How long rows are kept after their swap or their last batch. Fixed by the cluster version.
@@ -216,6 +216,25 @@ impl Kept {
         Step {
             from: self.import.from,
             ..first_step(self.id, self.import.total)
+        }
+    }
+}
+
+/// Where the rows of a batch go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Destination {
+    /// The table that is in use.
+    Table,
+    /// The tables of a [staging](Action::Begin).
+    Staging,
+}
+
+impl Step {
+    /// Where the rows of its batch go.
+    pub fn destination(self) -> Destination {
+        match self.run {
+            STAGED => Destination::Staging,
+            _ => Destination::Table,
         }
     }
 }

@@ -92,6 +92,41 @@ pub struct Step {
     pub total: u64,
 }
 
+/// Where a batch stands in the order of its import.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// Batches before it are missing.
+    Early,
+    /// It is to be written now.
+    Next,
+    /// All its rows are written.
+    Repeated,
+    /// It can never be written: a later run has begun, or other batches have taken its place.
+    Displaced,
+}
+
+impl Step {
+    /// The step after a batch with so many rows.
+    #[must_use]
+    pub fn after(self, rows: u64) -> Self {
+        let from = self.from.saturating_add(rows);
+        Self { from, ..self }
+    }
+
+    /// Where a batch with this step and so many rows stands, if its import expects `next`.
+    pub fn order(self, rows: u64, next: Self) -> Order {
+        if self == next {
+            Order::Next
+        } else if (self.run, self.from) > (next.run, next.from) {
+            Order::Early
+        } else if self.run == next.run && self.after(rows).from <= next.from {
+            Order::Repeated
+        } else {
+            Order::Displaced
+        }
+    }
+}
+
 /// How far an import is. It changes together with the rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mark {
@@ -102,6 +137,15 @@ pub struct Mark {
 }
 
 impl Mark {
+    /// The mark that counts for a batch: the `stored` one, unless the batch belongs to a later run, which begins anew.
+    pub fn for_step(step: Step, stored: Option<Self>) -> Self {
+        let first = Self {
+            next: Step { from: 0, ..step },
+            written: Written::default(),
+        };
+        stored.filter(|it| it.next.run >= step.run).unwrap_or(first)
+    }
+
     /// Whether all rows are written.
     pub fn is_finished(&self) -> bool {
         self.next.from >= self.next.total
@@ -455,4 +499,36 @@ pub struct FieldChange {
     pub new: Option<String>,
     /// Whether only something secret differs.
     pub is_secret: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn batch_is_ordered_by_its_run_and_then_by_its_rows() {
+        let step = |run, from| Step {
+            run,
+            from,
+            total: 100,
+            ..Step::default()
+        };
+        let stored = Mark {
+            next: step(1, 20),
+            ..Mark::default()
+        };
+        for (batch, order) in [
+            (step(1, 20), Order::Next),
+            (step(2, 0), Order::Next),
+            (step(1, 30), Order::Early),
+            (step(2, 20), Order::Early),
+            (step(1, 10), Order::Repeated),
+            (step(1, 11), Order::Displaced),
+            (step(0, 0), Order::Displaced),
+            (step(0, 30), Order::Displaced),
+        ] {
+            let next = Mark::for_step(batch, Some(stored)).next;
+            assert_eq!(batch.order(10, next), order, "{batch:?}");
+        }
+    }
 }

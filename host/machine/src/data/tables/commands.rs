@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::VERSION_TABLE_SPACES;
-use hostd_protocol::rows::bulk::{BulkChange, Phase, STAGED, Stepped};
+use hostd_protocol::rows::bulk::{BulkChange, Destination, Phase, Stepped};
 use hostd_protocol::rows::write::{
-    Mark, OUT_OF_ORDER, Purpose, Step, Write, Written, at_row, rejection,
+    Mark, OUT_OF_ORDER, Order, Purpose, Step, Write, Written, at_row, rejection,
 };
 use hostd_protocol::{Once, Outcome, Rejection, Reply, database};
 use hostd_store::encode;
@@ -117,32 +117,26 @@ impl Machine {
             return self.edit_rows(moment, principal, write);
         };
         let mut marks = Marks::load(&self.state.layers)?;
-        let first = Mark {
-            next: Step { from: 0, ..step },
-            written: Written::default(),
-        };
-        let mut mark = marks
-            .take(plugin, step.id)
-            .filter(|it| it.next.run >= step.run)
-            .unwrap_or(first);
-        let end = step.from.saturating_add(write.count());
-        if mark.next != step {
-            if mark.next.run == step.run && end <= mark.next.from {
-                return Ok(Ok(mark.written));
+        let mut mark = Mark::for_step(step, marks.take(plugin, step.id));
+        match step.order(write.count(), mark.next) {
+            Order::Next => {}
+            Order::Repeated => return Ok(Ok(mark.written)),
+            Order::Early | Order::Displaced => {
+                let message = format!(
+                    "this batch is not the next one of its import, which has {} rows so far; is the same import running twice?",
+                    mark.next.from
+                );
+                return Ok(Err(rejection(OUT_OF_ORDER, message)));
             }
-            let message = format!(
-                "this batch is not the next one of its import, which has {} rows so far; is the same import running twice?",
-                mark.next.from
-            );
-            return Ok(Err(rejection(OUT_OF_ORDER, message)));
         }
-        let written = if step.run == STAGED && self.cluster_version() >= VERSION_TABLE_SPACES {
-            self.bulk(moment).stage_rows(write, step)?
-        } else {
-            self.edit_rows(moment, principal, write)?
+        let written = match step.destination() {
+            Destination::Staging if self.cluster_version() >= VERSION_TABLE_SPACES => {
+                self.bulk(moment).stage_rows(write, step)?
+            }
+            _ => self.edit_rows(moment, principal, write)?,
         };
         Ok(written.map(|written| {
-            (mark.next.from, mark.written.revision) = (end, written.revision);
+            (mark.next, mark.written.revision) = (step.after(write.count()), written.revision);
             mark.written.counts += written.counts;
             marks.save_with(plugin, mark, &mut self.state.layers, moment.revision);
             mark.written

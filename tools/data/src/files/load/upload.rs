@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use futures_util::{StreamExt as _, stream};
 use hostd_client::Client;
-use hostd_client::bulk::STAGED;
+use hostd_client::bulk::Destination;
 use hostd_client::write::{
     Changes, Counts, Keep, MISSING_REFERENCE, Part, Purpose, Step, Written, has_code, refused_row,
 };
@@ -150,7 +150,10 @@ pub(super) async fn write(
     };
     drop(progress);
     ended.map_err(|error| {
-        let verb = if step.run == STAGED { "staged" } else { "imported" };
+        let verb = match step.destination() {
+            Destination::Table => "imported",
+            Destination::Staging => "staged",
+        };
         let done = format!("{} of {} rows are {verb}", importer.done(), step.total);
         if let DataError::Call(error) = &error
             && let Some((row, cause)) = refused_row(error.message())
@@ -158,7 +161,7 @@ pub(super) async fn write(
             && let Some(line) = upload.spool.line_of(row - first)
         {
             let cause = format!("{} {line}: {cause}", upload.unit);
-            if step.run == STAGED {
+            if step.destination() == Destination::Staging {
                 return DataError::invalid(format!("{cause}; no table was changed"));
             }
             return DataError::Incomplete(format!(

@@ -9,7 +9,7 @@ use hostd_protocol::rows::bulk::{
     Kind, LaterWrites, NOT_EMPTY, Phase, Staged, Stepped, first_step,
 };
 use hostd_protocol::rows::write::{
-    MISSING_REFERENCE, ROW_CHANGED, Step, Write, Written, at_row, rejection,
+    MISSING_REFERENCE, Order, ROW_CHANGED, Step, Write, Written, at_row, rejection,
 };
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::Layout;
@@ -83,8 +83,10 @@ impl Bulk<'_> {
             let message = "the staged rows were discarded, by an admin, an upgrade or another replacement; run the command again";
             Rejection::new(RejectionCode::NotFound, message)
         })?;
-        let is_next =
-            step.from == entry.import.from && write.count() <= entry.import.total - step.from;
+        // The import's mark has let it through, but a cluster keeps only the newest marks.
+        let from = entry.import.from;
+        let is_next = step.order(write.count(), Step { from, ..step }) == Order::Next
+            && write.count() <= entry.import.total - step.from;
         for (place, part) in places.iter_mut().zip(&write.parts) {
             let table = entry.table(&part.table);
             let table = table.filter(|_| is_next && place.installed.id == entry.plugin);
