@@ -32,6 +32,18 @@ pub(crate) struct Ran {
     pub(super) callees: Vec<Writer>,
 }
 
+impl Ran {
+    /// The sandbox discards all effects of a run that fails, however it fails.
+    fn assert_atomic(&self) {
+        let has_effect =
+            !self.writes.is_empty() || !self.events.is_empty() || self.databases.is_some();
+        assert!(
+            self.outcome.is_ok() || !has_effect,
+            "a rejected command has an effect"
+        );
+    }
+}
+
 /// A plugin to which a command may have written.
 struct Part<'a> {
     /// As it was before the command.
@@ -68,6 +80,7 @@ impl<'a> Part<'a> {
 impl Machine {
     /// Commits a command's write set and events. If they exceed a limit, nothing takes effect and the outcome is a
     /// rejection.
+    #[hostd_planted::site("keep-trapped-writes")]
     pub(crate) fn commit(
         &mut self,
         moment: &Moment<'_>,
@@ -76,6 +89,7 @@ impl Machine {
         mut ran: Ran,
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
+        ran.assert_atomic();
         let own = Part::new(installed, ran.databases);
         let committed = if ran.callees.is_empty() {
             self.commit_parts(moment, cause, &mut [own], ran.writes)?
@@ -124,6 +138,7 @@ impl Machine {
         if writes.is_empty() && parts.iter().all(|part| part.databases.is_none()) {
             return Ok(Ok(()));
         }
+        assert_own_rows(parts, &writes);
         for part in &*parts {
             if let Some(new) = &part.databases
                 && let Err(rejection) =
@@ -285,6 +300,28 @@ impl Machine {
         catalogue.set_databases(&mut cx, installed, databases);
         let replaced = self.state.catalogue.get(&installed.name);
         Arc::clone(replaced.expect("the record was just set"))
+    }
+}
+
+/// A command writes only to key spaces of the plugins that took part. The host puts the key space before each key, so neither a
+/// plugin nor a client chooses it. Keys are sorted, so most commands need one look-up.
+fn assert_own_rows(parts: &[Part<'_>], writes: &Writes) {
+    let mut last = None;
+    for key in writes.keys() {
+        if let Some(&[table, number @ ..]) = key.first_chunk::<5>()
+            && table == Table::Data as u8
+            && last.replace(number) != Some(number)
+        {
+            let space = u32::from_be_bytes(number);
+            let mut databases = parts
+                .iter()
+                .flat_map(|it| it.databases().iter().chain(&*it.installed.databases));
+            assert!(
+                databases.any(|it| it.has_space(space)),
+                "a command of '{}' writes to the foreign key space {space}",
+                parts[0].installed.name
+            );
+        }
     }
 }
 

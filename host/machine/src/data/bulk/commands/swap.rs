@@ -200,6 +200,13 @@ impl Bulk<'_> {
     /// Brings the tables of an entry in, and keeps the present ones in a new entry.
     #[hostd_planted::site("swap-keeps-rows")]
     fn swap(&mut self, installed: &Installed, mut entry: Entry) -> Result<(), Fault> {
+        // `approach_swap` refuses during an upgrade, and `review_kept` discards an entry as soon as it does not fit.
+        assert!(
+            !self.migrations.contains_key(&installed.id) && self.fits(&entry, installed),
+            "the tables of {} do not fit '{}', or that is being migrated",
+            entry.id,
+            installed.name
+        );
         self.remove_entry(&entry);
         let (mut writes, mut moves) = (Writes::new(), Vec::new());
         for table in &mut entry.tables {

@@ -2,6 +2,7 @@
 
 mod schemas;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hostd_protocol::cause::OverLimit;
@@ -51,7 +52,16 @@ impl Catalogue {
 
     /// Sets the record of a plugin that runs.
     fn put_record(self: &mut Arc<Self>, cx: &mut Context<'_>, record: Record, plugin: Arc<Plugin>) {
-        let (key, row) = record.row(&plugin.description().name);
+        let name = &plugin.description().name;
+        // Each key space gets a new number, and is dropped only when no record has it. Otherwise rows would be mixed or lost.
+        let mut seen = BTreeSet::new();
+        for space in record.spaces() {
+            assert!(
+                seen.insert(space) && space < cx.unused_number() && !cx.is_dropped(space),
+                "'{name}' gets the key space {space}, which it has twice, is not given out yet, or is being deleted"
+            );
+        }
+        let (key, row) = record.row(name);
         cx.layers.set(key, row, cx.moment.revision);
         let mut catalogue = Self::clone(self);
         catalogue.put(record, plugin, cx.limits);

@@ -357,7 +357,17 @@ impl<'a> Migrator<'a> {
         let Some(moving) = self.migrations.get(&installed.id).cloned() else {
             return Ok(());
         };
-        let is_copied = moving.row.phase != Phase::Indexes;
+        // Only the last step of the last phase leads here, and a plugin gets no databases while it is migrated.
+        let row = &moving.row;
+        assert!(
+            row.phase != Phase::Copy
+                && row.gate != Some(Gate::Ahead)
+                && row.partial.as_ref().is_none_or(|it| !it.is_filling)
+                && row.spaces().count() == installed.databases.len(),
+            "the migration of '{}' takes over before it is complete",
+            installed.name
+        );
+        let is_copied = row.phase != Phase::Indexes;
         // The old version may have written to a table that was empty when the migration began.
         let migrates = moving.transition(installed).from.is_some();
         if let Some(reason) = self.plugins().misreads(
