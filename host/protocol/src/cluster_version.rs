@@ -136,6 +136,6 @@ pub const VERSION_OWN_METER: u32 = 15;
 /// An argument or a setting is refused if a float would round a whole number in it, or if it repeats a name or a map's key.
 pub const VERSION_EXACT_ARGUMENTS: u32 = 15;
 
-/// Raw writes cannot change the tables that the host manages, and neither clearing or swapping databases nor a further bulk
-/// change deletes kept rows.
+/// Raw writes cannot change the tables that the host manages, clearing or swapping databases deletes no kept rows, and a
+/// further bulk change deletes only those of a table that has newer ones.
 pub const VERSION_PROTECTED_ROWS: u32 = 15;

@@ -15,6 +15,9 @@ pub const STAGED: u32 = u32::MAX;
 /// How long rows are kept after their swap or their last batch. Fixed by the cluster version.
 pub const KEPT_HOURS: u64 = 24;
 
+/// How many changes a cluster keeps. Fixed by the cluster version.
+pub const KEPT_MAX: usize = 256;
+
 /// The code of the rejection for a table that must be empty.
 pub const NOT_EMPTY: &str = "not_empty";
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 
 use hostd_client::Client;
-use hostd_client::bulk::{Action, KEPT_HOURS, Kept, Kind, LaterWrites, Phase};
+use hostd_client::bulk::{Action, KEPT_HOURS, KEPT_MAX, Kept, Kind, LaterWrites, Phase};
 use hostd_data::Observer as _;
 use hostd_data::database::Compared;
 use hostd_data::files::load::{ReplaceOptions, Replaced, Replacement};
@@ -138,7 +138,10 @@ pub(super) fn report(
 }
 
 pub(super) fn way_back(plugin: &str, kept: Revision) -> String {
-    format!("`hostctl table revert {plugin} {kept}` takes it back within {KEPT_HOURS} hours")
+    format!(
+        "`hostctl table revert {plugin} {kept}` takes it back within {KEPT_HOURS} hours, unless newer changes of the table \
+         displace it at the limit of {KEPT_MAX}"
+    )
 }
 
 pub(super) async fn revert(global: &Global, client: &Client, given: Revert) -> Result<(), Exit> {

@@ -175,7 +175,7 @@ impl Machine {
         let committed = match (checked.refused.pop(), write.purpose) {
             (None, _) => match self
                 .bulk(moment)
-                .check_journal(write, overwritten.as_deref())
+                .check_journal((write, places[0]), overwritten.as_deref())
             {
                 Ok(()) => self.commit_rows(moment, &plugins, writes)?,
                 refused => refused,

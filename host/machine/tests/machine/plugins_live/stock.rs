@@ -77,12 +77,12 @@ fn truncate(cluster: &mut Cluster) -> Revision {
 }
 
 /// Imports the item 1.
-fn import(cluster: &mut Cluster) -> Outcome {
+fn import(cluster: &mut Cluster, plugin: &str) -> Outcome {
     let view = cluster.rig.machine.views().latest();
     let schema = view.schema_named("stock").unwrap();
     let table = schema.table("items").unwrap();
     let mut part = Part {
-        plugin: "stock".into(),
+        plugin: plugin.into(),
         table: table.name.clone(),
         row_type: schema.row_type(table),
         ..Part::default()
@@ -265,7 +265,7 @@ fn the_journal_of_an_import_outlasts_a_clearing() {
         let mut cluster = cluster_of("stock", version);
         // A database with a replaced table is cleared at once, as a large one is.
         truncate(&mut cluster);
-        import(&mut cluster).unwrap();
+        import(&mut cluster, "stock").unwrap();
         cluster.call("clear").unwrap();
         kept(&cluster).len()
     });
@@ -273,26 +273,46 @@ fn the_journal_of_an_import_outlasts_a_clearing() {
 }
 
 #[test]
-fn no_kept_change_is_dropped_for_a_new_one() {
+fn at_the_limit_only_an_older_change_of_the_same_table_is_dropped() {
+    let in_other = |cluster: &mut Cluster, action| {
+        let mut command = bulk(action, cluster.time);
+        if let Command::Bulk { change, .. } = &mut command {
+            change.plugin = "stock@1".into();
+        }
+        let outcome = cluster.one(command);
+        outcome.map(|it| Stepped::from_reply(&it).unwrap().revision)
+    };
+    let ids = |cluster: &Cluster| -> Vec<_> { kept(cluster).iter().map(|it| it.id).collect() };
     let [mut old, mut new] = old_and_new();
-    let [dropped, oldest] = [&mut old, &mut new].map(|cluster| {
-        let ids: Vec<_> = (0..256).map(|_| truncate(cluster)).collect();
-        ids[0]
+    let [before_old, before] = [&mut old, &mut new].map(|cluster| {
+        let staged = in_other(cluster, begin()).unwrap();
+        in_other(cluster, swap(staged)).unwrap();
+        for _ in 1..256 {
+            truncate(cluster);
+        }
+        ids(cluster)
     });
-    import(&mut old).unwrap();
-    assert!(kept(&old).iter().all(|it| it.id != dropped));
+    truncate(&mut old);
+    assert_eq!(ids(&old)[..255], before_old[1..]);
 
-    refused(new.one(bulk(begin(), new.time)), "hostctl table discard");
-    refused(import(&mut new), "hostctl table discard");
-    assert_eq!((items(&new), kept(&new).len()), (0, 256));
-    let newest = kept(&new).iter().map(|it| it.id).max().unwrap();
-    run(&mut new, Action::Discard(newest));
+    // The other table has only one change.
+    refused(
+        in_other(&mut new, begin()).map(|_| Reply::Ok),
+        "hostctl table discard",
+    );
+    refused(import(&mut new, "stock@1"), "hostctl table discard");
+    assert_eq!(ids(&new), before);
+    import(&mut new, "stock").unwrap();
+    truncate(&mut new);
+    let after = ids(&new);
+    assert_eq!((after.len(), after[0]), (256, before[0]));
+    assert_eq!(after[1..254], before[3..]);
+
     // The second staging replaces the first, and a revert replaces its swap.
-    run(&mut new, begin());
-    let staged = run(&mut new, begin());
-    let (id, later) = (oldest, LaterWrites::Displace);
+    run(&mut new, Action::Discard(after[1]));
+    in_other(&mut new, begin()).unwrap();
+    in_other(&mut new, begin()).unwrap();
+    let (id, later) = (after[255], LaterWrites::Refuse);
     run(&mut new, Action::Revert { id, later });
-    assert_eq!(items(&new), 2);
-    run(&mut new, Action::Discard(staged));
-    import(&mut new).unwrap();
+    assert_eq!((items(&new), kept(&new).len()), (1, 256));
 }

@@ -13,7 +13,7 @@ use hostd_protocol::rows::write::{
     has_code, refused_row, rejection,
 };
 use hostd_protocol::text::shortened;
-use hostd_protocol::{Rejection, RejectionCode};
+use hostd_protocol::{Rejection, RejectionCode, database};
 use hostd_store::{Key, Table, Writes, encode};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
@@ -87,11 +87,16 @@ impl Bulk<'_> {
     /// Refuses the first batch of an import if no further journal can be kept. `rows` are those that it overwrites.
     pub(crate) fn check_journal(
         &self,
-        write: &Write,
+        (write, place): (&Write, Place<'_>),
         rows: Option<&[Overwritten]>,
     ) -> Result<(), Rejection> {
         match (write.purpose, rows) {
-            (Purpose::Import(step), Some(_)) if step.from == 0 => self.check_entry_count(|_| false),
+            (Purpose::Import(step), Some(_)) if step.from == 0 => {
+                let part = &write.parts[0];
+                let database = database::split(&part.plugin).1.unwrap_or(0) as usize;
+                let new = [(place.installed.id, database, &*place.layout.table().name)];
+                self.check_entry_count(&new.into(), |_| false)
+            }
             _ => Ok(()),
         }
     }
@@ -134,7 +139,7 @@ impl Bulk<'_> {
         if entry.import.from >= step.total && entry.journal.batches == 0 {
             self.remove_entry(&entry);
         } else {
-            self.put_entry(entry);
+            self.add_entry(&entry)?;
         }
         Ok(())
     }

@@ -5,10 +5,11 @@ mod journal;
 mod reserve;
 mod swap;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::VERSION_PROTECTED_ROWS;
-use hostd_protocol::rows::bulk::{Action, BulkChange, KEPT_HOURS, Kind, Phase, Stepped};
+use hostd_protocol::rows::bulk::{Action, BulkChange, KEPT_HOURS, KEPT_MAX, Kind, Phase, Stepped};
 use hostd_protocol::rows::write::{Step, Write, rejection};
 use hostd_protocol::text::shortened;
 use hostd_protocol::{Rejection, RejectionCode, Revision, TimeNs, database};
@@ -21,10 +22,10 @@ use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::plugins::migrations::{Migrations, Moving};
 use crate::state::context::Context;
 
-/// The entries of a cluster. Fixed by the cluster version.
-const ENTRIES_MAX: usize = 256;
-
 const KEPT_NS: TimeNs = KEPT_HOURS * 3_600_000_000_000;
+
+/// Tables, each after the id of its plugin and the number of its database.
+type Tables<'a> = BTreeSet<(u32, usize, &'a str)>;
 
 /// Why a step has ended early.
 enum Halt {
@@ -205,17 +206,54 @@ impl<'a> Bulk<'a> {
         Arc::make_mut(self.kept).insert(entry);
     }
 
-    /// Refuses a new entry if there are too many besides those that it `replaces`. Each is promised for [`KEPT_HOURS`].
-    fn check_entry_count(&self, replaces: impl Fn(&Entry) -> bool) -> Result<(), Rejection> {
+    /// Refuses a new entry for these tables if there are too many besides those that it `replaces`, and none can go for it.
+    fn check_entry_count(
+        &self,
+        new: &Tables<'_>,
+        replaces: impl Fn(&Entry) -> bool,
+    ) -> Result<(), Rejection> {
         let others = self.kept.entries.values().filter(|it| !replaces(it));
-        if self.cx.cluster_version < VERSION_PROTECTED_ROWS || others.count() < ENTRIES_MAX {
+        if self.cx.cluster_version < VERSION_PROTECTED_ROWS
+            || others.count() < KEPT_MAX
+            || self.superseded(new).is_some()
+        {
             return Ok(());
         }
         let message = format!(
-            "the cluster already keeps the rows of {ENTRIES_MAX} changes, each for {KEPT_HOURS} hours, and can keep no more; \
+            "the cluster already keeps the rows of {KEPT_MAX} changes, each for {KEPT_HOURS} hours, and can keep no more; \
              `hostctl table kept` lists them, and `hostctl table discard PLUGIN ID` deletes one that is not needed"
         );
         Err(rejection("kept_rows", message))
+    }
+
+    /// The oldest change of one of these tables that can go, because each of its tables has a newer kept change. Stagings may
+    /// never be swapped in, so they count as neither. An import stays while it is being reverted.
+    fn superseded(&self, tables: &Tables<'_>) -> Option<Entry> {
+        let (mut newer, mut oldest) = (BTreeSet::new(), None);
+        let changes = self
+            .kept
+            .entries
+            .values()
+            .filter(|it| it.kind != Kind::Staged && it.id != self.cx.moment.revision);
+        for entry in changes.rev() {
+            let own = entry.table_names();
+            if entry.journal.passed == 0 && !own.is_disjoint(tables) && own.is_subset(&newer) {
+                oldest = Some(entry);
+            }
+            newer.extend(own);
+        }
+        oldest.map(|it| Entry::clone(it))
+    }
+
+    /// Saves an entry that may be new. If there are too many then, the one goes that [`Self::check_entry_count`] has found.
+    fn add_entry(&mut self, entry: &Entry) -> Result<(), Fault> {
+        self.put_entry(entry.clone());
+        if self.kept.entries.len() > KEPT_MAX
+            && let Some(oldest) = self.superseded(&entry.table_names())
+        {
+            self.discard_entry(&oldest)?;
+        }
+        Ok(())
     }
 
     /// An entry without tables. If there are too many before [`VERSION_PROTECTED_ROWS`], the oldest goes: imports first, but
@@ -230,8 +268,7 @@ impl<'a> Bulk<'a> {
         let rank =
             |it: &&Arc<Entry>| (it.journal.passed > 0, it.kind != Kind::Imported, it.expires);
         let oldest = entries.values().min_by_key(rank);
-        let evicts =
-            entries.len() >= ENTRIES_MAX && self.cx.cluster_version < VERSION_PROTECTED_ROWS;
+        let evicts = entries.len() >= KEPT_MAX && self.cx.cluster_version < VERSION_PROTECTED_ROWS;
         if let Some(oldest) = oldest.filter(|_| evicts).cloned() {
             self.discard_entry(&oldest)?;
         }
@@ -342,6 +379,15 @@ impl<'a> Bulk<'a> {
 fn origin(installed: &Installed, database: usize) -> (u32, u32) {
     let space = installed.databases[database].space;
     (space, installed.record.state_version)
+}
+
+impl Entry {
+    fn table_names(&self) -> Tables<'_> {
+        let names = self.tables.iter().map(|it| &*it.name);
+        names
+            .map(|name| (self.plugin, self.database, name))
+            .collect()
+    }
 }
 
 impl KeptTable {

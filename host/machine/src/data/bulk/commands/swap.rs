@@ -52,7 +52,10 @@ impl Bulk<'_> {
             (it.kind, it.origin) == (Kind::Staged, entry.origin)
                 && it.tables.iter().any(|table| names.contains(&table.name))
         };
-        self.check_entry_count(is_earlier)?;
+        let new = names
+            .iter()
+            .map(|it| (entry.plugin, entry.database, it.as_str()));
+        self.check_entry_count(&new.collect(), is_earlier)?;
         while let Some(earlier) = self.kept.find(is_earlier) {
             self.discard_entry(&earlier)?;
         }
@@ -62,7 +65,7 @@ impl Bulk<'_> {
                 ..KeptTable::new(installed, place.layout, self.cx.next_number())
             });
         }
-        self.put_entry(entry);
+        self.add_entry(&entry)?;
         Ok(self.stepped(Phase::Done, 0))
     }
 
