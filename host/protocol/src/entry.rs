@@ -323,7 +323,7 @@ impl Once {
 pub struct EngineIdentity {
     /// wasmtime's version. It is `any` from cluster version 15 on, whose results do not depend on it.
     pub wasmtime: String,
-    /// The target triple: the depth at which a stack overflows depends on compiled code.
+    /// The target triple. From cluster version 15 on, x86-64 and arm64 share the name `64-bit Linux`.
     pub target: String,
     /// The cluster version, under its released name. It fixes the fuel of host calls, the random generator and the format
     /// of the state, and rises whenever any part of the identity changes.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hostd_protocol::cluster_version::SUPPORTED;
+use hostd_protocol::cluster_version::{SUPPORTED, VERSION_OWN_METER};
 use hostd_protocol::{EngineIdentity, Limits};
 use wasmparser::WasmFeatures;
 use wasmtime::component::Linker;
@@ -259,7 +259,7 @@ impl Engine {
     /// An identity with the target of this engine.
     pub(crate) fn with_own_target(&self, identity: &EngineIdentity) -> EngineIdentity {
         EngineIdentity {
-            target: self.supported[0].target.clone(),
+            target: platform(&self.supported[0].target, identity.rules).into(),
             ..identity.clone()
         }
     }
@@ -295,8 +295,9 @@ impl Engine {
         if known.contains(runs) {
             return None;
         }
-        if let Some(other) = known.first().filter(|other| other.target != runs.target) {
-            let (cluster, own) = (&runs.target, &other.target);
+        let own = known.first().map(|oldest| &oldest.target);
+        if let Some(own) = own.filter(|own| platform(own, runs.rules) != runs.target) {
+            let cluster = &runs.target;
             return Some(format!(
                 "the cluster runs {runs}, and {name} is built for {own}, where the same log can have other results. Use a \
                  hostd for {cluster}. To move the cluster to {own}, run `hostctl snapshot save` while it is on {cluster}, \
@@ -403,9 +404,21 @@ fn supported(target: &'static str) -> impl DoubleEndedIterator<Item = EngineIden
         .iter()
         .map(move |(wasmtime, version)| EngineIdentity {
             wasmtime: (*wasmtime).into(),
-            target: target.into(),
+            target: platform(target, *version).into(),
             rules: *version,
         })
+}
+
+/// What the nodes of a cluster must have in common. A target shares it with others once it has replayed the recorded logs.
+fn platform(target: &str, cluster_version: u32) -> &str {
+    match target {
+        "x86_64-unknown-linux-gnu" | "aarch64-unknown-linux-gnu"
+            if cluster_version >= VERSION_OWN_METER =>
+        {
+            "64-bit Linux"
+        }
+        _ => target,
+    }
 }
 
 #[cfg(test)]
@@ -435,6 +448,37 @@ mod tests {
             let fault = engine.check_supported(&other).unwrap_err();
             assert!(fault.to_string().contains(&other.to_string()), "{fault}");
         }
+    }
+
+    #[test]
+    fn x86_and_arm_share_a_cluster_from_version_15_on() {
+        let engine = Engine::new().unwrap();
+        let [x86, arm, mac] = [
+            "x86_64-unknown-linux-gnu",
+            "aarch64-unknown-linux-gnu",
+            "aarch64-apple-darwin",
+        ]
+        .map(|target| engine.with_target_name(target));
+        for runs in x86.honours() {
+            let refusal = |engine: &Engine| Engine::mismatch(runs, engine.honours(), "it");
+            assert_eq!(
+                refusal(&arm).is_none(),
+                runs.rules >= VERSION_OWN_METER,
+                "{runs}"
+            );
+            assert!(
+                refusal(&mac)
+                    .unwrap()
+                    .contains("is built for aarch64-apple-darwin")
+            );
+        }
+        // An older hostd on the same platform needs an upgrade, and no restore.
+        let (runs, older) = (
+            x86.honours().last().unwrap(),
+            arm.up_to_cluster_version(VERSION_OWN_METER - 1),
+        );
+        let refusal = Engine::mismatch(runs, older.honours(), "it").unwrap();
+        assert!(refusal.contains("Start the hostd version"), "{refusal}");
     }
 
     #[test]

@@ -2,15 +2,14 @@
 
 mod refusals;
 
-use hostd_machine::Engine;
 use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
 use hostd_protocol::outbox::{Delivery, Endpoint, HttpResponse, OutboxChange, Selection};
 use hostd_protocol::rows::bulk::{self, Action, BulkChange, LaterWrites, Phase, Staged, Stepped};
 use hostd_protocol::rows::write::{self, Expect, Keep, Part, Purpose, Write};
 use hostd_protocol::timers::{JobCancellation, TimerQuery};
 use hostd_protocol::{
-    Batch, Command, EngineIdentity, Entry, Limits, Once, Outcome, PluginChange, PolicyChange,
-    RejectionCode, Revision, TimerAction, TimerChange, principal,
+    Batch, Command, Entry, Limits, Once, Outcome, PluginChange, PolicyChange, RejectionCode,
+    Revision, TimerAction, TimerChange, principal,
 };
 use serde_json::{Value, json};
 
@@ -30,12 +29,11 @@ pub(super) fn record() -> Vec<Step> {
         steps: Vec::new(),
         time: 1_800_000_000 * SECOND_NS,
     };
+    let engine = crate::common::engine().with_target_name(TARGET);
+    let identity = engine.honours().last();
     log.one(Command::Bootstrap {
         cluster: "recorded".into(),
-        engine: EngineIdentity {
-            target: TARGET.into(),
-            ..Engine::identity()
-        },
+        engine: identity.expect("a version").clone(),
         limits: Limits {
             fuel_per_command: 20_000_000,
             ..Limits::default()
