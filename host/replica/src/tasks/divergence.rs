@@ -134,7 +134,7 @@ pub(crate) async fn agreed(
 }
 
 /// Compares each checkpoint that this node writes, and the one with which it starts. Runs until the replica stops.
-#[hostd_planted::site("await-second-checkpoint")]
+#[hostd_planted::site("await-second-checkpoint", "archive-unconfirmed-rows")]
 pub(crate) async fn compare_each(cluster: Arc<Cluster>) {
     let mut durable = cluster.state().progress().durable.clone();
     loop {
