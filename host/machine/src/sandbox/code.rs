@@ -7,12 +7,11 @@ use parking_lot::Mutex;
 use wasmtime::component::{Component, InstancePre, Linker};
 
 use super::code_cache::{CodeCache, Source};
-use super::engine::FEATURES;
 use super::errors::own_fault;
 use super::host::HostState;
 use super::legacy::Legacy;
 use super::source_lines::SourceLines;
-use super::{CompileError, Engine, meter, wasi};
+use super::{CompileError, meter, wasi};
 use crate::Fault;
 
 /// Code from which instances are made.
@@ -34,15 +33,14 @@ pub(super) struct Unlinked {
 impl Unlinked {
     /// Validates, rewrites and compiles a component.
     pub(super) fn new(
-        engine: &Engine,
+        (engine, cache): (&wasmtime::Engine, Option<&CodeCache>),
         binary: &[u8],
         lines: SourceLines,
     ) -> Result<Self, CompileError> {
         let metered =
-            meter::instrument(binary, FEATURES, lines).map_err(CompileError::of_compiler)?;
+            meter::instrument(binary, meter::FEATURES, lines).map_err(CompileError::of_compiler)?;
         Ok(Self {
-            component: Source::Metered(&metered)
-                .compile(&engine.wasmtime, engine.code_cache.as_deref())?,
+            component: Source::Metered(&metered).compile(engine, cache)?,
             instantiation_fuel: metered.instantiation_fuel,
             lines: Arc::new(metered.lines),
         })
@@ -77,14 +75,14 @@ struct LegacyCode {
 impl Code {
     /// `binary` and `lines` are those from which `metered` was made.
     pub(super) fn new(
-        engine: &Engine,
+        (legacy, cache): (Option<&Arc<Legacy>>, Option<&Arc<CodeCache>>),
         metered: Runnable,
         binary: Vec<u8>,
         lines: SourceLines,
     ) -> Self {
-        let legacy = engine.legacy.as_ref().map(|legacy| LegacyCode {
+        let legacy = legacy.map(|legacy| LegacyCode {
             engine: Arc::clone(legacy),
-            cache: engine.code_cache.clone(),
+            cache: cache.cloned(),
             binary: Mutex::new(binary),
             lines: Arc::new(lines),
             runnable: OnceLock::new(),

@@ -271,8 +271,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
-    use crate::sandbox::engine::FEATURES;
-    use crate::sandbox::meter::instrument;
+    use crate::sandbox::meter::{FEATURES, instrument};
     use crate::sandbox::source_lines::SourceLines;
 
     const COMPONENT: &[u8] = b"\0asm\x0d\0\x01\0";

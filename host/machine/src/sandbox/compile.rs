@@ -107,6 +107,14 @@ impl Engine {
         Ok((component, plugin))
     }
 
+    pub(super) fn unlinked(
+        &self,
+        binary: &[u8],
+        lines: SourceLines,
+    ) -> Result<Unlinked, CompileError> {
+        Unlinked::new((&self.wasmtime, self.code_cache.as_deref()), binary, lines)
+    }
+
     fn compile_anew(&self, component: &[u8], digest: [u8; 32]) -> Result<Plugin, CompileError> {
         let component = Plugin::component_bytes(component)?;
         compile_cost::check(&component)?;
@@ -116,7 +124,7 @@ impl Engine {
             .then(|| reset::instrument(&component, PARTS_MAX))
             .flatten();
         let (resets, binary) = (instrumented.is_some(), instrumented.unwrap_or(component));
-        let unlinked = Unlinked::new(self, &binary, source_lines.clone())?;
+        let unlinked = self.unlinked(&binary, source_lines.clone())?;
         let component = unlinked.component.clone();
         first(name_problems(self, &component))?;
         let code = wasi::linker(&self.linker, &component)
@@ -237,7 +245,12 @@ impl Engine {
             cluster_version_min,
             memory,
             start_warnings,
-            code: Arc::new(Code::new(self, code, binary, source_lines)),
+            code: Arc::new(Code::new(
+                (self.legacy.as_ref(), self.code_cache.as_ref()),
+                code,
+                binary,
+                source_lines,
+            )),
         })
     }
 

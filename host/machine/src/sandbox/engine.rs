@@ -15,20 +15,10 @@ use super::code_cache::CodeCache;
 use super::compiled::Compiled;
 use super::host::{HostState, TYPED_TABLE_ELEMENTS_MAX};
 use super::legacy::Legacy;
-use super::meter::NATIVE_STACK_BYTES;
+use super::meter::{FEATURES, NATIVE_STACK_BYTES};
 use super::slots::{QUERY_INSTANCES_MAX, Slots};
 use super::{Plugin, address_space, imports, instance_size};
 use crate::Fault;
-
-/// The proposals of WebAssembly that a plugin can use, whichever wasmtime knows more. Fixed by the cluster version.
-pub(super) const FEATURES: WasmFeatures = WasmFeatures::WASM2
-    .difference(WasmFeatures::GC_TYPES)
-    .union(WasmFeatures::COMPONENT_MODEL)
-    .union(WasmFeatures::EXTENDED_CONST)
-    .union(WasmFeatures::FUNCTION_REFERENCES)
-    .union(WasmFeatures::GC)
-    .union(WasmFeatures::MULTI_MEMORY)
-    .union(WasmFeatures::TAIL_CALL);
 
 /// The proposals with which a file counts as WebAssembly. Before cluster version 15, the text of a refusal depends on them.
 pub(super) const KNOWN_FEATURES: WasmFeatures = WasmFeatures::WASM3

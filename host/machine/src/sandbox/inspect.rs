@@ -75,7 +75,7 @@ impl Engine {
         if compile_cost::check(&bytes).is_err() {
             return Ok(found);
         }
-        let code = match Unlinked::new(self, &bytes, SourceLines::default()) {
+        let code = match self.unlinked(&bytes, SourceLines::default()) {
             Ok(code) => code,
             Err(CompileError::Plugin(_)) => return Ok(found),
             Err(CompileError::Fault(fault)) => return Err(fault),

@@ -5,7 +5,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `compile`, `compile_cost`, `instance_size`, `inspect`, `probe` | make a [`Plugin`] of a component, or say what is wrong with it |
+//! | `compile`, `compile_cost`, `instance_size`, `inspect`, `probe`, `problems` | make a [`Plugin`] of a component, or say what is wrong with it |
 //! | `parts`, `shapes` | what follows from its declarations: what watchers see, and how it stores rows |
 //! | `meter`, `legacy` | count fuel and stack by hostd's own rules; as wasmtime does before cluster version 15 |
 //! | `engine`, `code`, `compiled`, `code_cache`, `incremental` | wasmtime with the settings that all nodes share, and compiled code |
@@ -43,6 +43,7 @@ pub(crate) mod output;
 mod parts;
 mod plugin;
 mod probe;
+mod problems;
 mod random;
 mod reply;
 mod reset;
@@ -69,7 +70,8 @@ pub use nested::CALL_DEPTH_MAX;
 pub(crate) use nested::{Callee, Caller, Directory, Nesting, Traced, Writer};
 pub(crate) use output::{CALLED_AT, Message, MessageKind, Messages, Run, end_run, is_failure};
 pub(crate) use parts::Parts;
-pub use plugin::{CompileError, DescriptionProblem, Plugin, PluginError};
+pub use plugin::Plugin;
+pub use problems::{CompileError, DescriptionProblem, PluginError};
 pub(crate) use random::Generator;
 pub(crate) use reply::{ReplyBudget, busy};
 pub(crate) use shapes::Shape;

@@ -19,10 +19,21 @@ mod counters;
 mod function;
 mod module;
 
+use wasmparser::WasmFeatures;
 use wasmtime::{CodeBuilder, Engine};
 
 pub(super) use component::{Metered, instrument};
 pub(super) use counters::{Counters, NATIVE_STACK_BYTES, Stack};
+
+/// The proposals of WebAssembly that a plugin can use, whichever wasmtime knows more. Fixed by the cluster version.
+pub(super) const FEATURES: WasmFeatures = WasmFeatures::WASM2
+    .difference(WasmFeatures::GC_TYPES)
+    .union(WasmFeatures::COMPONENT_MODEL)
+    .union(WasmFeatures::EXTENDED_CONST)
+    .union(WasmFeatures::FUNCTION_REFERENCES)
+    .union(WasmFeatures::GC)
+    .union(WasmFeatures::MULTI_MEMORY)
+    .union(WasmFeatures::TAIL_CALL);
 
 /// The name under which components and core modules import the intrinsics.
 const IMPORT: &str = "hostd-meter";

@@ -4,7 +4,6 @@ use wit_component::{ComponentEncoder, StringEncoding, embed_component_metadata};
 
 use super::*;
 use crate::Engine;
-use crate::sandbox::code::Unlinked;
 use crate::sandbox::errors::sorted;
 use crate::sandbox::probe::Probe;
 use crate::sandbox::source_lines::SourceLines;
@@ -40,7 +39,9 @@ fn start(is_typed: bool, body: &str) -> Option<String> {
     let mut encoder = ComponentEncoder::default().module(&module).unwrap();
 
     let engine = Engine::new().unwrap();
-    let code = Unlinked::new(&engine, &encoder.encode().unwrap(), SourceLines::default()).unwrap();
+    let code = engine
+        .unlinked(&encoder.encode().unwrap(), SourceLines::default())
+        .unwrap();
     let code = code.link(&linker(&engine.linker, &code.component).unwrap());
     let started = sorted(Probe::new(&engine, &code.unwrap())).unwrap();
     started.err().map(|rejection| rejection.message)
