@@ -1,4 +1,4 @@
-//! A compiled plugin, and what can be wrong with a component.
+//! A compiled plugin.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use hostd_protocol::cluster_version::VERSION_RESET;
 use hostd_schema::{CommandSpec, Invariant, Language, Layouts, Schema, Secrets, Settings};
 
 use super::code::Code;
-use super::{Parts, PluginError, Shape, reset};
+use super::{Parts, PluginError, Shape, reset, unsupported};
 use crate::Fault;
 
 /// A validated and compiled component.

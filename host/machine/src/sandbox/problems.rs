@@ -5,7 +5,6 @@ use hostd_protocol::cluster_version::VERSION_OWN_METER;
 use thiserror::Error;
 
 use super::errors::{is_failed_check, own_fault};
-use super::unsupported;
 use crate::Fault;
 
 /// What is wrong with a component.
