@@ -5,7 +5,7 @@
 use std::io;
 
 use hostd_machine::Input;
-use hostd_protocol::{Entry, Revision, backup::Target, codec};
+use hostd_protocol::{Command, Entry, Revision, backup::Target, codec};
 use hostd_replica::{
     inspect::EntryPayload,
     types::{LogEntry, StoredMembership, wire},
@@ -41,7 +41,13 @@ impl Content {
         if let Self::Entry(Entry::Batch(batch)) = &mut self
             && entry.log_id.index() == until.index
         {
-            batch.commands.truncate(until.position as usize);
+            // The skips at its end also hold for the commands that stay.
+            let end = batch.commands.len().min(until.position as usize);
+            let rest = batch.commands.split_off(end).into_iter();
+            let skips = rest.filter(
+                |it| matches!(it, Command::Skip { position, .. } if *position < until.position),
+            );
+            batch.commands.extend(skips);
         }
         self
     }

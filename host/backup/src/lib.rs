@@ -32,10 +32,10 @@ pub use self::{
         HistoryError, NodePast, Replays,
     },
     snapshot::{
-        Checked, OUTBOX_PAUSED, Restored, RestoredMoment, SnapshotError, SnapshotFile,
-        SnapshotHeader, Snapshots, Survivor, Syncing, UNFINISHED_RESTORE_FILE, announce_restore,
-        begin_from_survivor, finish_restore, has_unfinished_restore, restore, restore_moment,
-        write_snapshot,
+        BadCommand, Checked, Diagnosis, OUTBOX_PAUSED, Restored, RestoredMoment, SnapshotError,
+        SnapshotFile, SnapshotHeader, Snapshots, StoppedNode, Survivor, Syncing,
+        UNFINISHED_RESTORE_FILE, announce_restore, begin_from_survivor, finish_restore,
+        has_unfinished_restore, restore, restore_moment, write_snapshot,
     },
     verify::Verification,
 };

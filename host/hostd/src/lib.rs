@@ -34,6 +34,7 @@ mod plugins;
 mod policy;
 mod recover;
 pub mod recover_cluster;
+pub mod recover_entry;
 mod reload;
 mod replication;
 mod restore;

@@ -15,8 +15,8 @@ use std::time::Duration;
 use allocator::SmallPages;
 use hostd::dev::{self, DevOptions};
 use hostd::options::{Command, ExtendedOptions, LogFormat, LogLevel};
-use hostd::recover_cluster::{self, RecoverClusterError, RecoverClusterOptions};
-use hostd::{Node, StartError, logging, open_files, supervisor};
+use hostd::recover_cluster::{self, RecoverClusterError};
+use hostd::{Node, StartError, logging, open_files, recover_entry, supervisor};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -38,9 +38,12 @@ fn main() -> ExitCode {
 fn run() -> ExitCode {
     let small_pages = SmallPages::begin();
     let mut options = ExtendedOptions::from_command_line(hostd_version::version!());
+    if let Some(options) = options.recover_entry.take() {
+        return recover(recover_entry::run(options));
+    }
     match options.base.command.take() {
         Some(Command::Dev(options)) => return develop(options),
-        Some(Command::RecoverCluster(options)) => return recover_cluster(options),
+        Some(Command::RecoverCluster(options)) => return recover(recover_cluster::run(options)),
         Some(Command::InstallFiles(to)) => {
             let written = hostd_install::install_files(ExtendedOptions::command(), &to);
             return written.map_or_else(|error| fault(&error), |()| ExitCode::SUCCESS);
@@ -184,14 +187,14 @@ fn develop(options: DevOptions) -> ExitCode {
     }
 }
 
-/// `hostd recover-cluster`: a new cluster from the data of one node that is left.
-fn recover_cluster(options: RecoverClusterOptions) -> ExitCode {
+/// `hostd recover-cluster` and `hostd recover-entry`, which work on the files of a stopped node.
+fn recover(work: impl Future<Output = Result<(), RecoverClusterError>>) -> ExitCode {
     logging::start(LogLevel::Warn, LogFormat::default());
     let runtime = match tokio::runtime::Runtime::new() {
         Ok(runtime) => runtime,
         Err(error) => return fault(&error),
     };
-    match runtime.block_on(recover_cluster::run(options)) {
+    match runtime.block_on(work) {
         Ok(()) => ExitCode::SUCCESS,
         Err(RecoverClusterError::Usage(error)) => usage(&error),
         Err(error) => fault(&error),
@@ -224,7 +227,8 @@ fn handle_panics() -> Arc<AtomicBool> {
                  start it with --recover, which verifies its data",
             )
         };
-        if stops.load(Ordering::Relaxed) {
+        // The replica ends the node too, and names the command that has panicked.
+        if stops.load(Ordering::Relaxed) && !hostd_replica::reports_panic() {
             logging::last_words(&format!("hostd: {what}, stopping: {panic}\n{advice}"));
             std::process::exit(1);
         }

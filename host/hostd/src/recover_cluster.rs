@@ -114,17 +114,7 @@ pub enum RecoverClusterError {
 /// # Errors
 /// Another member answers, the operator does not confirm, or the node's files cannot be used.
 pub async fn run(options: RecoverClusterOptions) -> Result<(), RecoverClusterError> {
-    let node = match options.node_id {
-        Some(node) => node,
-        None => only_node(&options.data)?,
-    };
-    if !of_node(&options.data, node).join(LOG_FILE).exists() {
-        return Err(RecoverClusterError::Usage(format!(
-            "{} has no data of node {node}; choose another directory with --data, or another node with --node-id",
-            options.data.display()
-        )));
-    }
-    let data = DataDir::open(&options.data, node)?;
+    let (node, data) = open_node(&options.data, options.node_id)?;
     let path = data.path().to_owned();
     let unusable = |source| RecoverClusterError::Files {
         path: path.clone(),
@@ -146,7 +136,10 @@ pub async fn run(options: RecoverClusterOptions) -> Result<(), RecoverClusterErr
         compare_with_archive(&survivor, node, &options).await?;
     }
     if !options.yes {
-        confirm()?;
+        confirm(
+            "This makes a new cluster from this node's data. The old cluster ends: its other members cannot join the new one \
+             with their old data.",
+        )?;
     }
     // The node corrects its address when it starts.
     let own = survivor.members.iter().find(|(id, ..)| *id == node);
@@ -170,6 +163,21 @@ pub async fn run(options: RecoverClusterOptions) -> Result<(), RecoverClusterErr
         say(&format!("\n{OUTBOX_PAUSED}\n"))?;
     }
     Ok(())
+}
+
+/// Locks the directory of a stopped node: the given one, or the only one.
+pub(crate) fn open_node(
+    data: &Path,
+    node: Option<NodeId>,
+) -> Result<(NodeId, DataDir), RecoverClusterError> {
+    let node = node.map_or_else(|| only_node(data), Ok)?;
+    if !of_node(data, node).join(LOG_FILE).exists() {
+        return Err(RecoverClusterError::Usage(format!(
+            "{} has no data of node {node}; choose another directory with --data, or another node with --node-id",
+            data.display()
+        )));
+    }
+    Ok((node, DataDir::open(data, node)?))
 }
 
 /// The only node that has data in a directory.
@@ -281,7 +289,10 @@ async fn compare_with_archive(
 }
 
 /// The cluster's timeline, or its branches.
-async fn list(location: &Location, cluster: &str) -> Result<Vec<ArchiveReader>, ArchiveError> {
+pub(crate) async fn list(
+    location: &Location,
+    cluster: &str,
+) -> Result<Vec<ArchiveReader>, ArchiveError> {
     let source = ArchiveSource {
         store: location.open(Access::Read)?,
         identities: Identities::default(),
@@ -339,16 +350,13 @@ async fn answers_quic(address: SocketAddr) -> io::Result<bool> {
     Ok(!matches!(connected, Err(Ended::Lost(_))))
 }
 
-fn confirm() -> Result<(), RecoverClusterError> {
+pub(crate) fn confirm(warning: &str) -> Result<(), RecoverClusterError> {
     if !io::stdin().is_terminal() {
         return Err(RecoverClusterError::Usage(
             "this command asks for confirmation and has no terminal; add --yes to confirm".into(),
         ));
     }
-    say(
-        "\nThis makes a new cluster from this node's data. The old cluster ends: its other members cannot join the new one with \
-         their old data.\nContinue? Type yes: ",
-    )?;
+    say(&format!("\n{warning}\nContinue? Type yes: "))?;
     let mut answer = String::new();
     io::stdin().read_line(&mut answer)?;
     if answer.trim() == "yes" {
@@ -357,7 +365,7 @@ fn confirm() -> Result<(), RecoverClusterError> {
     Err(RecoverClusterError::Refused("not confirmed".into()))
 }
 
-fn say(text: &str) -> io::Result<()> {
+pub(crate) fn say(text: &str) -> io::Result<()> {
     let mut out = io::stdout().lock();
     out.write_all(terminal(text).as_bytes())?;
     out.flush()

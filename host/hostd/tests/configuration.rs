@@ -138,7 +138,7 @@ fn every_option_of_a_node_is_documented_with_its_default() {
 #[test]
 fn every_option_of_other_commands_is_documented_with_its_default() {
     let hostd = ExtendedOptions::command();
-    for name in ["recover-cluster", "dev"] {
+    for name in ["recover-cluster", "recover-entry", "dev"] {
         let (names, defaults) = documented(&format!("## hostd {name}"));
         let command = hostd.find_subcommand(name).expect("there is one");
         compare(&names, &offered(command, &BTreeSet::new()));

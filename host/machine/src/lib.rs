@@ -40,7 +40,7 @@ mod view;
 mod watch;
 
 pub use access::policy;
-pub use machine::{Applied, Durable, Input, Machine, turn_is_over};
+pub use machine::{Applied, Durable, Input, Machine, Place, PlaceObserver, turn_is_over};
 pub use machine::{AppliedPart, Rebuild, Replay, ReplaySource, Scratch, TurnEnds};
 pub use machine::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 pub use machine::{SnapshotSum, check_snapshot, restore};

@@ -7,6 +7,7 @@
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
 use std::cell::Cell;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 pub use hostd_planted_macros::{bugs, site};
@@ -57,6 +58,7 @@ pub fn is_active(number: usize) -> bool {
 thread_local! {
     static FAULT: Cell<Option<u64>> = const { Cell::new(None) };
     static HAS_WRONG_ROWS: Cell<bool> = const { Cell::new(false) };
+    static PANIC_WORD: Cell<Option<&'static str>> = const { Cell::new(None) };
 }
 
 /// Makes the next checkpoint that this thread writes wrong in one row; `choice` decides in which. `None` turns this
@@ -77,4 +79,23 @@ pub fn wrong_row(rows: impl FnOnce() -> usize) -> Option<usize> {
 /// Whether this thread has ever written a [wrong row](wrong_row).
 pub fn has_wrong_rows() -> bool {
     HAS_WRONG_ROWS.get()
+}
+
+/// Makes [`trip`] panic at this word, in this thread.
+pub fn arm_panic(word: &'static str) {
+    PANIC_WORD.set(Some(word));
+}
+
+/// Panics if `bytes` contain the word of [`arm_panic`] or of the variable `PLANTED_PANIC`. Aborts at that of `PLANTED_ABORT`.
+/// Only the fault `panic` calls it, so releases read neither variable.
+pub fn trip(bytes: &[u8]) {
+    static WORDS: LazyLock<[Option<String>; 2]> =
+        LazyLock::new(|| ["PLANTED_PANIC", "PLANTED_ABORT"].map(|name| std::env::var(name).ok()));
+    let has = |word: &str| String::from_utf8_lossy(bytes).contains(word);
+    let [panic, abort] = &*WORDS;
+    if abort.as_deref().is_some_and(has) {
+        std::process::abort();
+    }
+    let word = PANIC_WORD.get().or(panic.as_deref());
+    assert!(!word.is_some_and(has), "a planted panic");
 }

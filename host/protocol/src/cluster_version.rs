@@ -133,6 +133,9 @@ pub const VERSION_PARTIAL_INDEXES: u32 = 15;
 /// hostd counts fuel and stack itself, so no result depends on wasmtime or the processor.
 pub const VERSION_OWN_METER: u32 = 15;
 
+/// An operator can have a logged command rejected.
+pub const VERSION_SKIPS: u32 = 15;
+
 /// An argument or a setting is refused if a float would round a whole number in it, or if it repeats a name or a map's key.
 pub const VERSION_EXACT_ARGUMENTS: u32 = 15;
 

@@ -212,6 +212,25 @@ pub enum Command {
         /// What is changed.
         change: Box<crate::rows::bulk::BulkChange>,
     },
+    /// Has a command of the same batch rejected, because a bug in hostd stops the nodes there. No node proposes it:
+    /// `hostd recover-entry` adds it at the end of the batch, from cluster version 15 on.
+    Skip {
+        /// The position of that command.
+        position: u32,
+        /// How much of it does not run.
+        part: Skipped,
+    },
+}
+
+/// How much of a command a [`Command::Skip`] leaves out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Skipped {
+    /// Its work. The rejection is recorded as usual, so that neither a retry nor the leader brings the command back.
+    Work,
+    /// The handler of one timer that it fires, counted from 1. That timer is kept as a failed one.
+    Timer(u32),
+    /// All of it, if even recording the rejection fails.
+    All,
 }
 
 impl Command {

@@ -62,7 +62,9 @@ pub use description::{
 };
 pub use encoded::EncodedCommands;
 pub use enroll::{EnrollRequest, Enrolled, TokenChange, TokenInfo, TokenRequest};
-pub use entry::{Batch, Command, EngineIdentity, Entry, ONCE_KEY_BYTES_MAX, Once, SeenKey};
+pub use entry::{
+    Batch, Command, EngineIdentity, Entry, ONCE_KEY_BYTES_MAX, Once, SeenKey, Skipped,
+};
 pub use error::{CallError, Failure, FailureCode};
 pub use history::{Difference, DryRun, LogLine, LogPage, Logged, WriteDifference, Written};
 pub use limits::{LimitInfo, Limits};

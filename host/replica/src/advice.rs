@@ -1,5 +1,9 @@
 //! What an operator should do after each kind of fault in a node's files. It must not know how the kinds are told apart.
 
+use std::path::Path;
+
+use hostd_protocol::NodeId;
+
 /// Bytes were read, and are not those that were written.
 pub const DAMAGE: &str = "Start this node again with --recover to copy the data from the other members. Without them, \
      restore a snapshot";
@@ -9,4 +13,23 @@ pub const IO_ERROR: &str = "Check the disk and the access to it, then start this
 
 /// Rows make no sense, in a file that was just verified. A bug would do that on every node, so `--recover` keeps the data.
 pub const UNCONFIRMED: &str = "The file's checksums are right, so this may be a bug in hostd: please report it. If the \
-     other members work, move this node's directory away, and start it with --recover and --join";
+     other members work, move this node's directory away, and start it with --recover and --join. If they stop too, run \
+     `hostd recover-entry`";
+
+/// The command line that examines the log of the node with this file.
+pub(crate) fn recover_entry(state_file: &Path, node: NodeId) -> String {
+    let data = state_file.ancestors().nth(2).unwrap_or(Path::new("."));
+    let data = data.display();
+    format!("hostd recover-entry --data '{data}' --node-id {node}")
+}
+
+/// The node has failed twice at one command. `command` is from [`recover_entry`].
+pub(crate) fn bad_entry(command: &str) -> String {
+    format!(
+        "If the other nodes work, the cause is on this machine. Check its memory and disk, move this node's\n\
+         directory away, and start it with --recover and --join.\n\
+         If they stop at the same entry, it is a bug in hostd, and --recover does not help. Stop all nodes,\n\
+         and run this command, which shows how to skip the command or to save the data:\n\n  {command}\n\n\
+         See \"All nodes stop at one entry\" in docs/reference/backup.md"
+    )
+}

@@ -7,7 +7,7 @@ use tokio::sync::watch;
 
 use crate::{
     cluster::Cluster,
-    raft::{apply::ApplyFault, lease::Lease, log_store::LogWriter},
+    raft::{lease::Lease, log_store::LogWriter},
 };
 
 /// openraft panics in its own task if its storage or another node breaks a rule.
@@ -58,10 +58,7 @@ impl Faults {
         };
         let fault = tokio::select! {
             biased;
-            fault = first_fault(&mut apply) => match fault {
-                ApplyFault::Damaged(_) | ApplyFault::Io(_) => format!("{}: {fault}", self.cluster.config().state_file.display()),
-                _ => fault.to_string(),
-            },
+            fault = first_fault(&mut apply) => fault.explain(self.cluster.config()),
             fault = first_fault(&mut writer) => fault,
             fault = raft_ended => fault.unwrap_or_else(|| RAFT_PANICKED.into()),
         };

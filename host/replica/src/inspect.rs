@@ -1,5 +1,5 @@
 //! All that the crate `hostd-backup` needs beyond a replica's public methods: the entries of a log, the durable state, questions
-//! to members, and the first files of a restored node.
+//! to members, the first files of a restored node, and the rewritten log of one that skips a command.
 //!
 //! Nothing here changes a running node. This module must not know what is done with what it reads.
 
@@ -25,7 +25,10 @@ pub use crate::{
         spool::{CHUNK_BYTES_MAX, SpoolFile},
     },
     meter::Meter,
-    raft::log_store::LogReader,
+    raft::{
+        apply::attempts::{ATTEMPT_FILE, Attempt, Attempts, describe, describe_commands, guarded},
+        log_store::{LogReader, rewrite_log},
+    },
     refusal::stopped,
 };
 use crate::{

@@ -92,7 +92,7 @@ pub use open::OpenError;
 pub use outbox::OutboxHooks;
 pub use pace::{Pace, Work, WriterMode};
 pub use raft::{
-    apply::quarantined,
+    apply::{attempts::reports_panic, quarantined},
     apply_groups::NewViews,
     log_store::OpenLogError,
     state_machine::{ReceivedSnapshot, SnapshotData},

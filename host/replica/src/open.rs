@@ -34,7 +34,10 @@ use crate::{
     proposer::{Proposer, Stamp},
     raft::{
         Raft,
-        apply::{ApplyFault, ApplyHandle},
+        apply::{
+            ApplyFault, ApplyHandle,
+            attempts::{ATTEMPT_FILE, Attempts, describe},
+        },
         lease::Lease,
         log_store::{Fact, LogDatabase, LogStore, LogWriter, OpenLogError},
         pacing::Followers,
@@ -59,6 +62,9 @@ use crate::{
 
 /// Pause between two log lines about a slow start.
 const NEWS_PERIOD: Duration = Duration::from_secs(3);
+
+/// Time for a warning to reach the log, before the node repeats what may abort the process.
+const WARNING_PAUSE: Duration = Duration::from_millis(200);
 
 /// Why a replica could not be opened.
 #[derive(Debug, Error)]
@@ -149,12 +155,18 @@ impl Replica {
         let views = machine.views();
         let replay_source = machine.replay_source();
         let verifier = machine.verifier();
+        let attempts = Attempts::open(&config.state_file.with_file_name(ATTEMPT_FILE));
+        if let Some(warning) = unreported_attempt(&config, &attempts, &log, &machine) {
+            tracing::error!("{warning}");
+            tokio::time::sleep(WARNING_PAUSE).await;
+        }
         let (apply, progress) = ApplyHandle::start(
             machine,
             &config.mode,
             log.knows(Fact::Quarantined),
             &measures,
             Arc::clone(&hub),
+            (attempts, log.reader().last_index()),
         )?;
         let raft_config = config
             .timing
@@ -186,6 +198,7 @@ impl Replica {
                     OpenError::Raft(format!("{}: {detail}. {}", config.state_file.display(), advice::UNCONFIRMED))
                 }
                 Some(fault @ (ApplyFault::Damaged(_) | ApplyFault::Io(_))) => state_error(&config, fault),
+                Some(fault @ ApplyFault::Command { .. }) => OpenError::Raft(fault.explain(&config)),
                 _ => OpenError::Raft(error.to_string()),
             })?,
             never = log_progress(&progress.applied_next, committed) => match never {},
@@ -349,6 +362,28 @@ fn start_tasks(
     if matches!(parts.cluster.config().mode, WriterMode::Thread) {
         running.spawn(tasks::slow_commands::watch(cluster(), measures()));
     }
+}
+
+/// What to tell the operator, if the previous process has ended in a command without a word.
+fn unreported_attempt(
+    config: &ReplicaConfig,
+    attempts: &Attempts,
+    log: &LogStore,
+    machine: &hostd_machine::Machine,
+) -> Option<String> {
+    let place = attempts.earlier.filter(|it| !it.is_reported)?.place;
+    let index = place.revision.index;
+    let entry = log.reader().read(index..index + 1, 1).ok()?.pop()?;
+    let advice = advice::bad_entry(&advice::recover_entry(&config.state_file, config.id));
+    Some(format!(
+        "the last start of this node ended while it applied {}. It tries again now. The following holds only if it ends \
+         again. {}",
+        describe(&entry, place, machine),
+        advice
+            .replace("\n\n  ", " `")
+            .replace("\n\n", "`. ")
+            .replace('\n', " ")
+    ))
 }
 
 /// Logs the progress of a slow start.

@@ -18,6 +18,7 @@ mod archive_s3;
 mod audits;
 mod backups;
 mod bad_calls;
+mod bad_entry;
 mod bad_files;
 mod bad_packets;
 mod bad_plugins;

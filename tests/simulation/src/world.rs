@@ -98,6 +98,8 @@ pub(crate) struct World {
     rules: u64,
     /// Whether all faults have ended, so that nothing may fail.
     pub(crate) calm: bool,
+    /// If set, the last words of each node with a fault are collected here, and the script decides when it starts again.
+    pub(crate) last_words: Option<BTreeMap<u64, String>>,
     /// The operator.
     pub(crate) operator: Operator,
     /// Changes that tasks request.
@@ -188,6 +190,7 @@ impl World {
             leaving: BTreeSet::new(),
             rules: 0,
             calm: false,
+            last_words: None,
             operator: Operator::new(dialing, mailbox.clone()),
             mailbox,
             guarded: operations::begins_guarded(plan),
@@ -646,6 +649,10 @@ impl World {
         }
         if let Exit::Refused(reason) | Exit::Fault(reason) = &exit {
             self.counters.add("processes ended by a fault", 1);
+            if let Some(last_words) = &mut self.last_words {
+                last_words.insert(id, reason.clone());
+                return;
+            }
             if reason.contains("internal error") {
                 self.fail(Violation::new(
                     "faults",

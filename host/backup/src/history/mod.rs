@@ -164,6 +164,16 @@ impl History {
         self.walk(start, self.last, |entry| visit(entry).map(|()| true))
     }
 
+    /// Visits the entries from `start` on that the log still has.
+    pub(crate) fn walk_from(
+        &self,
+        start: u64,
+        mut visit: impl FnMut(&LogEntry) -> Result<(), HistoryError>,
+    ) -> Result<(), HistoryError> {
+        let start = start.max(self.reader.first().unwrap_or(0));
+        self.walk(start, self.last, |entry| visit(entry).map(|()| true))
+    }
+
     /// The state after the entry at `until`. `progress` is called with each index.
     pub fn replay(
         &self,

@@ -3,10 +3,12 @@
 //!
 //! `format` reads and writes the file, `directory` manages the snapshots that a node keeps, `take` makes
 //! one, and `restore` makes a new cluster from one. `survivor` makes it from a node's own files, and
-//! `point_in_time` from an archive. Permissions are checked by the callers.
+//! `point_in_time` from an archive. `bad_entry` gets a node past an entry that it cannot apply.
+//! Permissions are checked by the callers.
 //!
 //! This module must not know how rows are stored.
 
+mod bad_entry;
 mod directory;
 mod error;
 mod format;
@@ -16,6 +18,7 @@ mod survivor;
 mod take;
 
 pub use self::{
+    bad_entry::{BadCommand, Diagnosis, StoppedNode},
     error::SnapshotError,
     format::{Checked, SnapshotFile, SnapshotHeader, Syncing, write as write_snapshot},
     point_in_time::{RestoredMoment, restore_moment},

@@ -8,11 +8,11 @@
 use std::{collections::BTreeSet, fs, io, path::Path, sync::Arc};
 
 use hostd_archive::Timeline;
-use hostd_machine::{Applied, Engine, Input, Machine, Position};
+use hostd_machine::{Applied, Engine, Fault, Input, Machine, Position};
 use hostd_protocol::{Command, Entry, NodeId, TimeNs, backup::Point};
 use hostd_replica::{
     LOG_FILE, LogDisk, STATE_FILE, Untouched,
-    inspect::{EntryPayload, Restoration, recorded_archive},
+    inspect::{EntryPayload, Restoration, describe, guarded, recorded_archive},
     open_database,
     types::{Membership, position, time_of, wire},
 };
@@ -123,7 +123,7 @@ impl Survivor {
 }
 
 /// Opens a state with the log in a directory, in which nothing is changed.
-fn open(
+pub(super) fn open(
     state: impl StorageBackend,
     directory: &Path,
     node: NodeId,
@@ -185,7 +185,14 @@ pub(super) fn apply_rest(
 ) -> Result<Position, HistoryError> {
     history.walk_behind(machine.position(), |entry| {
         let content = content(entry)?;
-        let applied = machine.apply(position(&entry.log_id), content.input())?;
+        let applied = guarded(|| machine.apply(position(&entry.log_id), content.input()));
+        let applied = applied.and_then(|applied| applied).map_err(|fault| match fault {
+            Fault::Internal(bug) => HistoryError::Absent(format!(
+                "cannot apply {}: {bug}. This is a bug in hostd: run `hostd recover-entry` first",
+                describe(entry, machine.place(), machine)
+            )),
+            fault => fault.into(),
+        })?;
         flush(machine, applied)
     })?;
     let last = machine.position();
@@ -203,7 +210,7 @@ pub(super) fn apply_rest(
     Ok(checkpoint)
 }
 
-fn flush(machine: &mut Machine, applied: Applied) -> Result<(), HistoryError> {
+pub(super) fn flush(machine: &mut Machine, applied: Applied) -> Result<(), HistoryError> {
     if let Some(job) = applied.flush {
         machine.flushed(job.run()?);
     }

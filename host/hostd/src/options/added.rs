@@ -9,7 +9,10 @@ use toml::de::{DeTable, DeValue, Deserializer};
 
 use super::{Options, sources};
 use crate::config::{ConfigError, ExtendedConfig};
+use crate::recover_entry::RecoverEntryOptions;
 use crate::{browsers, memory, values, webhook_secrets};
+
+const RECOVER_ENTRY: &str = "recover-entry";
 
 // A doc comment here would replace the description of `hostd` in its help.
 #[derive(Debug, Args, Deserialize)]
@@ -194,19 +197,26 @@ fn check_jwt_keys(file: &DeTable<'_>) -> Result<(), (usize, String)> {
 pub struct ExtendedOptions {
     /// Those that make a [`Config`](crate::Config).
     pub base: Options,
+    /// The command `recover-entry`, for which the released [`Command`](super::Command) cannot get a variant.
+    pub recover_entry: Option<RecoverEntryOptions>,
     added: AddedOptions,
 }
 
 impl ExtendedOptions {
     /// The command line of `hostd`.
     pub fn command() -> clap::Command {
-        AddedOptions::augment_args(Options::command())
+        let recover_entry = RecoverEntryOptions::augment_args(clap::Command::new(RECOVER_ENTRY));
+        AddedOptions::augment_args(Options::command()).subcommand(recover_entry)
     }
 
     /// The options of a command line that [`ExtendedOptions::command`] has parsed.
     pub fn from_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let recover_entry = matches.subcommand_matches(RECOVER_ENTRY);
         Ok(Self {
             base: Options::from_arg_matches(matches)?,
+            recover_entry: recover_entry
+                .map(RecoverEntryOptions::from_arg_matches)
+                .transpose()?,
             added: AddedOptions::from_arg_matches(matches)?,
         })
     }
@@ -244,7 +254,11 @@ impl ExtendedOptions {
             }
         })?;
         let added = AddedOptions::deserialize(Deserializer::from(added)).map_err(located)?;
-        Ok(Self { base, added })
+        Ok(Self {
+            base,
+            recover_entry: None,
+            added,
+        })
     }
 
     /// Takes options from the configuration file that neither the command line nor the environment has.
@@ -255,6 +269,7 @@ impl ExtendedOptions {
         let file = sources::read_file(path, Self::from_toml)?;
         Ok(Self {
             base: self.base.or(file.base),
+            recover_entry: self.recover_entry,
             added: self.added.or(file.added),
         })
     }

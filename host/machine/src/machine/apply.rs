@@ -37,6 +37,7 @@ impl Machine {
     /// A [`Fault`] is this node's own; the machine must not be used afterwards.
     #[hostd_planted::site("apply-twice", "keep-guest-memory")]
     pub fn apply(&mut self, position: Position, input: Input<'_>) -> Result<Applied, Fault> {
+        self.cursor.begin_entry(position.index);
         // A cluster's log starts at 0 or 1, depending on the consensus.
         let follows = match self.state.position {
             Some(last) => position.index == last.index + 1,
@@ -119,6 +120,7 @@ impl Machine {
                 now: self.state.advance(batch.time + u64::from(offset)),
                 seed: &batch.seed,
             };
+            self.cursor.begin_command(moment.revision, batch);
             let fuel_before = self.state.system.running.fuel;
             let outcome = if calls_to_skip > 0 {
                 calls_to_skip -= 1;
@@ -179,6 +181,9 @@ impl Machine {
         following: &[Command],
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
+        if let Some(rejection) = self.reject_skipped(moment, command)? {
+            return Ok(Err(rejection));
+        }
         if let Err(rejection) = self.check_declared(command) {
             return Ok(Err(rejection));
         }
@@ -262,6 +267,7 @@ impl Machine {
             Command::CancelJobs { jobs, .. } => self.cancel_jobs(moment, jobs),
             Command::Outbox { change, .. } => self.change_outbox(moment, change, events),
             Command::Respond(delivery) => self.respond(moment, (**delivery).clone(), events),
+            Command::Skip { .. } => Ok(Ok(Reply::Ok)),
             Command::Dates { correction } => {
                 self.correct_dates(moment, *correction)?;
                 Ok(Ok(Reply::Ok))

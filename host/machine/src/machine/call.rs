@@ -185,12 +185,16 @@ impl Machine {
     }
 
     /// Checks a call against the schema and the access rules, and runs it.
+    #[hostd_planted::site("panic")]
     fn call_plugin(
         &mut self,
         moment: &Moment<'_>,
         mut call: Call<'_>,
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
+        if let Some(skipped) = self.cursor.rejection() {
+            return Ok(Err(skipped));
+        }
         let catalogue = Arc::clone(&self.state.catalogue);
         let (target, database) = match admitted(&self.state, &catalogue, &call) {
             Ok(admitted) => admitted,
@@ -261,6 +265,7 @@ impl Machine {
     }
 
     /// Runs guest code as one atomic command.
+    #[hostd_planted::site("panic")]
     pub(crate) fn run(
         &mut self,
         moment: &Moment<'_>,
@@ -270,6 +275,9 @@ impl Machine {
         events: &mut Vec<Event>,
         call: impl FnOnce(&mut Instance, Box<Task>) -> Finished,
     ) -> Result<Outcome, Fault> {
+        if let Some(skipped) = self.cursor.rejection() {
+            return Ok(Err(skipped));
+        }
         let makes_calls = !installed.plugin.schema().calls.is_empty();
         let code = Code {
             databases: Arc::clone(&installed.databases),

@@ -10,6 +10,7 @@
 //!
 //! `transaction` decides whether a group of calls runs, and `turns` bounds what timers, handlers and migrations take of one
 //! entry. `checkpoint` hands the state to the disk and takes it from there. `logs` and `record` keep what calls did.
+//! `skip` rejects the commands that an operator has skipped.
 //! The commands of a feature are in its folder, such as `outbox::commands`. `features` lends most of them only the
 //! parts of the machine that they need.
 //!
@@ -28,6 +29,7 @@ pub(crate) mod record;
 mod replay;
 mod restore;
 mod shadow;
+mod skip;
 mod spill;
 mod stepwise;
 mod transaction;
@@ -43,6 +45,7 @@ pub use rebuild::Rebuild;
 pub use record::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 pub use replay::{Replay, ReplaySource};
 pub use restore::{SnapshotSum, check_snapshot, restore};
+pub use skip::{Place, PlaceObserver};
 pub use spill::Scratch;
 pub use stepwise::AppliedPart;
 pub use turns::{TurnEnds, turn_is_over};
@@ -116,6 +119,7 @@ pub struct Machine {
     /// Fuel that the remaining calls of the running transaction can use together.
     transaction_fuel: Option<u64>,
     turns: turns::Turns,
+    pub(crate) cursor: skip::Cursor,
     /// Only a dry run sets them.
     turn_ends: Option<TurnEnds>,
     durable: Durable,
@@ -200,6 +204,7 @@ impl Machine {
             batch_reply_bytes: 0,
             transaction_fuel: None,
             turns: turns::Turns::new(),
+            cursor: skip::Cursor::default(),
             turn_ends: None,
             frozen_membership: None,
             recorder: None,

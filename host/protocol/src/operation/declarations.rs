@@ -17,8 +17,8 @@ use crate::settings::SettingsChange;
 use crate::text::shortened;
 use crate::timers::JobCancellation;
 use crate::{
-    Command, MemberChange, PluginChange, PolicyChange, Request, Rule, SnapshotRequest, TimerAction,
-    TimerChange, TokenChange, TokenRequest, hex,
+    Command, MemberChange, PluginChange, PolicyChange, Request, Rule, Skipped, SnapshotRequest,
+    TimerAction, TimerChange, TokenChange, TokenRequest, hex,
 };
 
 /// Revocation of clients' certificates.
@@ -318,6 +318,7 @@ impl Command {
                 ("", by_node("dates", details))
             }
             Self::Respond(delivery) => ("", response(delivery)),
+            Self::Skip { position, part } => ("", skip(*position, *part)),
         }
     }
 }
@@ -628,6 +629,15 @@ fn transaction(calls: u32, seen: usize) -> Operation {
 
 fn by_node(kind: &'static str, details: impl Into<Text>) -> Operation {
     declare(Node, ChangeOnce, kind).shown_as(kind, details)
+}
+
+fn skip(position: u32, part: Skipped) -> Operation {
+    let timer = match part {
+        Skipped::Timer(number) => format!("timer {number} of "),
+        Skipped::Work | Skipped::All => String::new(),
+    };
+    let details = format!("an operator has skipped {timer}command {position} of this entry");
+    by_node("skip", details)
 }
 
 /// The end of a request of the outbox. It is shown without headers and body.

@@ -17,7 +17,7 @@ use thiserror::Error;
 
 use crate::{
     messages::Hello,
-    raft::log_store::{Contradiction, Fact},
+    raft::log_store::{Contradiction, Fact, epoch},
     replica::ReplicaInner,
     types::{LogId, Vote, wire::AppendResponse},
 };
@@ -102,6 +102,23 @@ pub(crate) async fn check_only_voter(replica: &ReplicaInner, from: &Hello) -> Re
         }
     }
     Err("this node is the only voter, and does not know the sender's membership".into())
+}
+
+/// Refuses a candidate whose log, which ends with `last`, has a skipped command that this log lacks. So a skip takes effect only
+/// once an operator has made it on a majority, and one that is made on a single node by mistake cannot replace the others' entries.
+#[hostd_planted::site("vote-across-skip")]
+pub(crate) fn check_candidate(replica: &ReplicaInner, last: Option<LogId>) -> Result<(), String> {
+    let own = replica
+        .log
+        .up_to(u64::MAX)
+        .map_err(|error| error.to_string())?;
+    if epoch(last) > epoch(own) {
+        return Err(
+            "the candidate has skipped a command with `hostd recover-entry`, and this node has not"
+                .into(),
+        );
+    }
+    Ok(())
 }
 
 /// The error of a node whose log ends before an entry that it has acknowledged.

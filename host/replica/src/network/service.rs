@@ -198,6 +198,9 @@ impl PeerService {
         if !matches!(request, ControlRequest::Heartbeat(_)) {
             contradiction::check_only_voter(&*self.replica()?, from).await?;
         }
+        if let ControlRequest::Vote(vote) | ControlRequest::PreVote(vote) = &request {
+            contradiction::check_candidate(&*self.replica()?, vote.last_log_id())?;
+        }
         match request {
             ControlRequest::Heartbeat(request) => {
                 let request = AppendEntriesRequest::from(request);

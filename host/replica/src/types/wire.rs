@@ -243,6 +243,13 @@ pub struct VoteRequest {
     pub(crate) leadership_transfer: bool,
 }
 
+impl VoteRequest {
+    /// The last entry of the candidate's log.
+    pub(crate) fn last_log_id(&self) -> Option<super::LogId> {
+        self.last_log_id.map(Into::into)
+    }
+}
+
 impl From<raft::VoteRequest<TypeConfig>> for VoteRequest {
     fn from(request: raft::VoteRequest<TypeConfig>) -> Self {
         Self {

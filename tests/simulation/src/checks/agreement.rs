@@ -26,6 +26,10 @@ impl Invariant for Agreement {
         self.last.remove(&node);
     }
 
+    fn rewritten(&mut self, from: u64) {
+        self.applied.split_off(&from);
+    }
+
     fn observe(&mut self, observation: &Observation) -> Result<(), String> {
         let (node, index) = (observation.node, observation.number("index"));
         match observation.what.as_str() {

@@ -17,6 +17,8 @@ pub(super) struct Durability {
     /// Nodes that know that they are voters.
     voters: BTreeSet<u64>,
     formed: bool,
+    /// The entries whose terms an operator has changed on the disks.
+    rewritten: BTreeSet<u64>,
 }
 
 /// The log of a node on its disk.
@@ -48,6 +50,12 @@ impl Invariant for Durability {
 
     fn formed(&mut self) {
         self.formed = true;
+    }
+
+    fn rewritten(&mut self, from: u64) {
+        let logs = self.logs.values();
+        let known = logs.flat_map(|log| log.appended.keys().chain(log.found.keys()));
+        self.rewritten.extend(known.filter(|index| **index >= from));
     }
 
     fn discarded(&mut self, node: u64) {
@@ -91,7 +99,7 @@ impl Invariant for Durability {
                     .chain(&self.lost)
                     .filter(|log| has(log))
                     .count();
-                if copies < COPIES {
+                if copies < COPIES && !self.rewritten.contains(&index) {
                     return Err(format!(
                         "node {} applies entry {index}, which only {copies} nodes have on disk",
                         observation.node

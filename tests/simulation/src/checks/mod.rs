@@ -40,6 +40,9 @@ trait Invariant {
     /// Called when all nodes of the first cluster are members.
     fn formed(&mut self) {}
 
+    /// Called when an operator has rewritten the entries from this index on, which gives them other terms.
+    fn rewritten(&mut self, _from: u64) {}
+
     /// Called when a node will write a wrong row at its next checkpoint.
     fn computed_wrongly(&mut self, _node: u64) {}
 
@@ -140,6 +143,18 @@ impl Invariants {
         for invariant in &mut self.all {
             invariant.reseeded(node);
         }
+    }
+
+    /// An operator has rewritten the entries from this index on.
+    pub(crate) fn rewritten(&mut self, from: u64) {
+        for invariant in &mut self.all {
+            invariant.rewritten(from);
+        }
+    }
+
+    /// Ends a check whose guarantee a script breaks on purpose.
+    pub(crate) fn end(&mut self, name: &str) {
+        self.all.retain(|invariant| invariant.name() != name);
     }
 
     /// A node writes a wrong row at its next checkpoint.

@@ -2,6 +2,7 @@
 //!
 //! A scene panics if it does not go as planned.
 
+mod bad_entry;
 mod scripts;
 
 use std::ops::Range;

@@ -7,7 +7,7 @@ use clap::ValueEnum;
 use futures_util::future::join_all;
 use hostd_client::{CallError, Client, PolicyChange, Reply};
 
-use super::{CALLERS, NODES, Scene, WAIT_TIMEOUT, quiet};
+use super::{CALLERS, NODES, Scene, WAIT_TIMEOUT, bad_entry, quiet};
 use crate::faults::partition::{self, host};
 use crate::fixtures::Fixtures;
 use crate::net::{client_address, node_address};
@@ -23,12 +23,18 @@ use crate::world::{Violation, World};
 /// A scene that `--script` can name.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum Script {
+    /// A call panics on every node, and an operator skips it while its client still retries
+    BadEntry,
     /// A follower repeats a write at the next leader, and the write's session has expired by then
     ExpiredSession,
     /// A deposed leader gets a read, and then answers to messages that it had sent before
     LateAnswers,
+    /// An operator skips a command on one node only, although the others have applied it
+    LoneSkip,
     /// The answer to a follower's write is lost, and the follower finds no leader afterwards
     LostAnswer,
+    /// An operator skips a command on two nodes, and the third has applied it
+    PassedEntry,
     /// A follower passes on a write that a rule allowed, before it hears that the rule is revoked
     RevokedRule,
     /// The leader logs a checkpoint at the same time as an entry with many commands, each of which advances the clock
@@ -51,6 +57,9 @@ impl Script {
     /// Plays it in a scene that has just begun.
     pub(crate) fn play(self, scene: &mut Scene) -> Result<(), Violation> {
         match self {
+            Self::BadEntry => bad_entry::skip_everywhere(scene),
+            Self::LoneSkip => bad_entry::skip_on_one(scene),
+            Self::PassedEntry => bad_entry::skip_on_two(scene),
             Self::ExpiredSession => expired_session(scene),
             Self::LateAnswers => late_answers(scene),
             Self::LostAnswer => lost_answer(scene),

@@ -149,6 +149,9 @@ impl Machine {
         principal: &str,
         write: &Write,
     ) -> Result<Result<Written, Rejection>, Fault> {
+        if let Some(skipped) = self.cursor.rejection() {
+            return Ok(Err(skipped));
+        }
         let catalogue = Arc::clone(&self.state.catalogue);
         let places = match Place::all(&catalogue, write) {
             Ok(places) => places,

@@ -20,6 +20,7 @@ mod request_ids;
 mod schedules;
 mod schemas;
 mod shared_buffer;
+mod skips;
 mod tables;
 mod time;
 mod turns;

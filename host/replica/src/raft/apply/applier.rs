@@ -9,8 +9,8 @@ use std::{
 };
 
 use hostd_machine::{
-    Durable, Flushed, Frozen, Input, InstallError, LazyChanged, Machine, OutboxVersion, Position,
-    SnapshotReader, View, Views,
+    Durable, Flushed, Frozen, Input, InstallError, LazyChanged, Machine, OutboxVersion, Place,
+    Position, SnapshotReader, View, Views,
 };
 use hostd_protocol::{
     Batch, EntryDecoder, Failure, FailureCode, Policy, Revision, entry::CheckpointDigest,
@@ -18,7 +18,11 @@ use hostd_protocol::{
 use openraft::{EntryPayload, storage::ApplyResponder};
 use tokio::{sync::watch, time::Instant};
 
-use super::{fault::ApplyFault, flusher::Flusher};
+use super::{
+    attempts::{Attempt, Attempts, describe, guarded},
+    fault::ApplyFault,
+    flusher::Flusher,
+};
 use crate::{
     measure::Measures,
     observe,
@@ -62,6 +66,9 @@ pub(crate) struct Applier {
     pub(super) mid_batch: MidBatchSnapshots,
     /// What is on disk by now, while the last view may still have it.
     pub(super) frozen: Option<Frozen>,
+    pub(super) attempts: Arc<Attempts>,
+    /// Index of the last entry that was in the log when the node started.
+    pub(super) replayed_last: u64,
 }
 
 impl Applier {
@@ -99,7 +106,7 @@ impl Applier {
                 (commands, published) = (0, Instant::now());
                 self.publish(&mut answers);
             }
-            let applied = self.apply_one(entry).inspect_err(|fault| {
+            let applied = self.attempt(&entry).inspect_err(|fault| {
                 // A fault ends the process. A gap is noted on disk first.
                 if !matches!(fault, ApplyFault::Gap) {
                     self.stop(fault);
@@ -112,6 +119,44 @@ impl Applier {
         }
         self.publish(&mut answers);
         Ok(())
+    }
+
+    /// Applies an entry. If that fails, the fault names the command.
+    fn attempt(&mut self, entry: &LogEntry) -> Result<Applied, ApplyFault> {
+        let index = entry.log_id.index();
+        let is_replayed = (1..=self.replayed_last).contains(&index);
+        let observer = is_replayed.then(|| self.attempts.observer());
+        self.machine.observe_places(observer);
+        let result = guarded(|| {
+            let applied = self.apply_one(entry)?;
+            if is_replayed && matches!(self.flusher, Flusher::Thread { .. }) {
+                // Otherwise a later entry would be blamed for a checkpoint that fails.
+                self.await_flush()?;
+            }
+            Ok(applied)
+        });
+        let reason = match result.unwrap_or_else(|panic| Err(panic.into())) {
+            Err(ApplyFault::Failed(reason)) => reason,
+            // The disk's faults have their own advice.
+            other => {
+                if is_replayed {
+                    self.attempts.write(Attempt::default());
+                }
+                return other;
+            }
+        };
+        let mut place = self.machine.place();
+        if place.revision.index != index {
+            let revision = Revision::start_of(index);
+            place = Place { revision, timer: 0 };
+        }
+        let attempt = self.attempts.at(place, true);
+        self.attempts.write(attempt);
+        Err(ApplyFault::Command {
+            what: describe(entry, place, &self.machine).into(),
+            reason,
+            is_repeated: attempt.count > 1,
+        })
     }
 
     /// First the new state is published, then the waiting callers get their answers.
@@ -145,20 +190,20 @@ impl Applier {
         }
     }
 
-    fn apply_one(&mut self, entry: LogEntry) -> Result<Applied, ApplyFault> {
-        observe::applying(&entry);
+    fn apply_one(&mut self, entry: &LogEntry) -> Result<Applied, ApplyFault> {
+        observe::applying(entry);
         if matches!(self.flusher, Flusher::Task { .. }) {
-            observe::payload(&entry);
+            observe::payload(entry);
         }
         let position = position(&entry.log_id);
         if position.index > next_index(self.machine.position()) {
             return Err(ApplyFault::Gap);
         }
-        let input = match entry.payload {
+        let input = match &entry.payload {
             EntryPayload::Blank => return self.apply_input(position, Input::Blank),
             EntryPayload::Membership(membership) => {
-                observe::membership(position.index, &membership);
-                let membership = StoredMembership::new(Some(entry.log_id), membership);
+                observe::membership(position.index, membership);
+                let membership = StoredMembership::new(Some(entry.log_id), membership.clone());
                 let bytes = wire::encode_membership(&membership);
                 self.membership.send_replace(Arc::new(membership));
                 self.dirty.store(true, Ordering::Relaxed);

@@ -6,7 +6,7 @@ use std::{io, sync::Arc};
 use hostd_machine::Fault;
 use thiserror::Error;
 
-use crate::advice;
+use crate::{advice, config::ReplicaConfig};
 
 /// This node cannot apply any more.
 #[derive(Clone, Debug, Error)]
@@ -24,12 +24,43 @@ pub(crate) enum ApplyFault {
     /// The state's file could not be read or written.
     #[error("{0}. {advice}", advice = advice::IO_ERROR)]
     Io(Arc<str>),
+    /// The log needs another version of hostd.
+    #[error("{0}")]
+    Unsupported(Arc<str>),
+    /// A command has ended in a panic or a fault that may be the same on every node.
+    #[error("cannot apply {what}: {reason}")]
+    Command {
+        what: Arc<str>,
+        reason: Arc<str>,
+        /// The previous process has ended at the same command.
+        is_repeated: bool,
+    },
     /// The machine, a file or a thread has failed.
     #[error("{0}")]
     Failed(Arc<str>),
 }
 
 impl ApplyFault {
+    /// The last words of a node with this fault.
+    pub(crate) fn explain(&self, config: &ReplicaConfig) -> String {
+        match self {
+            Self::Damaged(_) | Self::Io(_) => format!("{}: {self}", config.state_file.display()),
+            Self::Command {
+                is_repeated: true, ..
+            } => {
+                let command = advice::recover_entry(&config.state_file, config.id);
+                let advice = advice::bad_entry(&command);
+                format!("{self}\n\nThis node has stopped at this command before.\n{advice}")
+            }
+            Self::Command { .. } => {
+                format!(
+                    "{self}\nStart this node again. If it stops at the same command, it says what to do"
+                )
+            }
+            Self::Gap | Self::Unsupported(_) | Self::Failed(_) => self.to_string(),
+        }
+    }
+
     pub(super) fn failed(reason: impl ToString) -> Self {
         Self::Failed(reason.to_string().into())
     }
@@ -40,6 +71,10 @@ impl From<Fault> for ApplyFault {
         match fault {
             Fault::Corrupt(_) => Self::Damaged(fault.to_string().into()),
             Fault::Storage(_) => Self::Io(fault.to_string().into()),
+            Fault::Engine(_) => Self::Unsupported(fault.to_string().into()),
+            Fault::Internal(bug) => Self::failed(format!(
+                "internal error: {bug}. This is a bug in hostd: please report it"
+            )),
             other => Self::failed(other),
         }
     }

@@ -9,6 +9,7 @@
 //! tasks.
 
 mod applier;
+pub(crate) mod attempts;
 mod fault;
 mod flusher;
 
@@ -31,6 +32,7 @@ pub use self::applier::quarantined;
 pub(crate) use self::{applier::Item, fault::ApplyFault};
 use self::{
     applier::{Applier, durable_membership, next_index},
+    attempts::Attempts,
     flusher::{Chore, Flusher},
 };
 use crate::{
@@ -106,13 +108,14 @@ enum Runner {
 }
 
 impl ApplyHandle {
-    /// Takes over the machine.
+    /// Takes over the machine. `replayed_last` is the index of the last entry that the log has now.
     pub(crate) fn start(
         machine: Machine,
         mode: &WriterMode,
         diverged: bool,
         measures: &Arc<Measures>,
         hub: Arc<Hub>,
+        (attempts, replayed_last): (Arc<Attempts>, u64),
     ) -> io::Result<(Arc<Self>, Progress)> {
         let membership = watch::Sender::new(Arc::new(durable_membership(machine.durable())?));
         let applied_next = watch::Sender::new(next_index(machine.position()));
@@ -165,6 +168,8 @@ impl ApplyHandle {
             changed: Vec::new(),
             mid_batch,
             frozen: None,
+            attempts,
+            replayed_last,
         };
         let handle = match mode {
             WriterMode::Thread => Self::start_threads(applier, measures, maintenance)?,

@@ -14,6 +14,7 @@ mod group;
 mod journal;
 mod reader;
 mod record;
+mod rewrite;
 mod rows;
 mod sizes;
 #[cfg(test)]
@@ -35,11 +36,13 @@ use tokio::sync::oneshot;
 
 pub use self::error::OpenLogError;
 pub use self::reader::LogReader;
+pub use self::rewrite::rewrite_log;
 pub(crate) use self::{
     database::{Change, LogDatabase},
     error::Contradiction,
     record::Fact,
     record::{Record, read_entry},
+    rewrite::epoch,
     writer::LogWriter,
 };
 use self::{

@@ -46,6 +46,7 @@ impl Machine {
                 break;
             };
             fired += 1;
+            self.cursor.set_timer(fired);
             let owner = self.state.catalogue.by_timers(timer.plugin);
             let owner = owner.map(|(installed, database)| (installed.clone(), database));
             let waits = owner
@@ -59,6 +60,7 @@ impl Machine {
             let Some((installed, database)) = owner.filter(|_| !waits) else {
                 continue;
             };
+            self.cursor.timer_owner = Some(installed.name.clone());
             let now = if fired == 1 {
                 moment.now
             } else {
@@ -104,6 +106,7 @@ impl Machine {
                 }
             }
         }
+        self.cursor.set_timer(0);
         Ok(Ok(Reply::Integer(i64::from(fired))))
     }
 
