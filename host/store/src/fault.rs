@@ -20,7 +20,7 @@ pub enum Fault {
     #[error("the state database is damaged: {0}")]
     Corrupt(String),
     /// The host has no room for another plugin instance, or no memory for this one.
-    #[error("no room for a plugin instance: {0}")]
+    #[error("this node cannot run a plugin: {0}")]
     Instances(String),
     /// The log asks for an engine that this build is not.
     #[error("this node cannot apply the cluster's log: {0}")]

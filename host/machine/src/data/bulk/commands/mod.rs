@@ -201,7 +201,7 @@ impl<'a> Bulk<'a> {
     }
 
     fn put_entry(&mut self, entry: Entry) {
-        let layers = &mut self.cx.layers;
+        let layers = &mut *self.cx.layers;
         layers.set_value(entry.key(), &entry, self.cx.moment.revision);
         Arc::make_mut(self.kept).insert(entry);
     }
