@@ -396,6 +396,24 @@ pub(super) const FUZZ: Step = Step {
     run: |step, build| tests(build, step.targets, &[]),
 };
 
+/// Pulley is a feature of wasmtime that no other build needs, so wasmtime and the machine are compiled once more. Optimising the
+/// machine would take longer than these tests run.
+pub(super) const COMPILERS: Step = Step {
+    name: "compilers",
+    what: "recorded logs and generated modules end alike with each setting of Cranelift, and on Pulley",
+    lane: Lane::Computing,
+    targets: &[],
+    run: |_, _| {
+        let targets = [
+            "--package=hostd-machine",
+            "--features=wasmtime/pulley",
+            "--lib",
+            "--test=machine",
+        ];
+        tests(Build::Incremental, &targets, &["--ignored"])
+    },
+};
+
 const CLIPPY: Step = Step {
     name: "clippy",
     what: "no lints in Rust",

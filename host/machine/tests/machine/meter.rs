@@ -145,22 +145,21 @@ fn small_frame() -> String {
 }
 
 #[test]
-fn a_plugin_is_50_000_calls_deep_with_every_compiler() {
-    let others = compilers::others().into_iter().map(|(_, engine)| engine);
-    for engine in others.chain([Engine::clone(&engine())]) {
-        let mut rig = walker(engine, VERSION_OWN_METER, &small_frame());
-        // The export, the walk that ends at once, and 49 998 others.
-        assert_eq!(deepest(&mut rig), 49_998);
-        assert_eq!(walk(&mut rig, 49_998), Ok(Reply::Integer(49_998)));
-    }
+fn a_plugin_is_50_000_calls_deep() {
+    let mut rig = walker(Engine::clone(&engine()), VERSION_OWN_METER, &small_frame());
+    // The export, the walk that ends at once, and 49 998 others.
+    assert_eq!(deepest(&mut rig), 49_998);
+    assert_eq!(walk(&mut rig, 49_998), Ok(Reply::Integer(49_998)));
 }
 
 /// An overflow of the native stack would be a fault, at which the rig panics.
 #[test]
+#[ignore = "in the check `compilers`"]
 fn the_largest_frames_reach_the_counted_limit_first_and_no_earlier_than_before() {
     let mut engines = compilers::others();
     engines.push(("optimised", Engine::clone(&engine())));
-    for (shape, items) in [60, 110, 900].into_iter().flat_map(large_frames) {
+    let large = [60, 110, 900].into_iter().flat_map(large_frames);
+    for (shape, items) in large.chain([("small", small_frame())]) {
         let before = deepest(&mut walker(
             Engine::clone(&engine()),
             VERSION_OWN_METER - 1,
@@ -169,7 +168,9 @@ fn the_largest_frames_reach_the_counted_limit_first_and_no_earlier_than_before()
         let mut rig = walker(Engine::clone(&engine()), VERSION_OWN_METER, &items);
         let now = deepest(&mut rig);
         assert!(now >= before, "{shape}: {now} calls, and {before} before");
-        for (compiler, engine) in &engines {
+        // Pulley needs minutes to fill the stack with all the large frames.
+        let is_quick = |name| name != "Pulley" || shape == "small";
+        for (compiler, engine) in engines.iter().filter(|it| is_quick(it.0)) {
             let mut rig = walker(engine.clone(), VERSION_OWN_METER, &items);
             let ends = [now, now + 1].map(|depth| walk(&mut rig, depth).is_ok());
             assert_eq!(ends, [true, false], "{shape}, {compiler}");

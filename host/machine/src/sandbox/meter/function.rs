@@ -3,10 +3,12 @@
 //! The prices and the places of checks are those of wasmtime 48, whose fuel the cluster versions up to 14 have recorded. Fuel is
 //! counted in a local, which is written back before the function calls, returns or panics.
 
+use std::convert::Infallible;
 use std::mem::offset_of;
 
+use wasm_encoder::reencode::{Reencode, utils};
 use wasm_encoder::{BlockType, Function, InstructionSink, ValType};
-use wasmparser::{FuncType, FunctionBody, Operator};
+use wasmparser::{FuncType, FunctionBody, MemArg, MemoryType, Operator, RefType, TableType};
 
 use super::counters::{Counters, FRAME_BYTES};
 use super::{ADDED, Error};
@@ -15,7 +17,7 @@ use super::{ADDED, Error};
 const ENTRY_FUEL: i64 = 1;
 
 /// A bulk instruction whose size is a constant up to this does not check the fuel.
-const UNCHECKED_SIZE_MAX: u32 = 128;
+pub(super) const UNCHECKED_SIZE_MAX: u32 = 128;
 
 /// Values that fit into one frame, if each is a vector.
 const FRAME_VALUES: u64 = (FRAME_BYTES / 16) as u64;
@@ -37,6 +39,20 @@ pub(super) struct Functions {
     pub(super) imported: u32,
     /// The global in which they read how many frames are left.
     pub(super) frames_left: Option<u32>,
+    pub(super) memories: Vec<MemoryType>,
+    pub(super) tables: Vec<TableType>,
+}
+
+/// The memory and the offset of an instruction. [`Reencode`] knows which instructions have them.
+struct Access(Option<MemArg>);
+
+impl Reencode for Access {
+    type Error = Infallible;
+
+    fn mem_arg(&mut self, place: MemArg) -> Result<wasm_encoder::MemArg, Error> {
+        self.0 = Some(place);
+        utils::mem_arg(self, place)
+    }
 }
 
 impl Functions {
@@ -98,11 +114,24 @@ impl Functions {
         Ok(writer.code)
     }
 
+    /// Whether a compiler may know from the module's types that an instruction always traps, and so end its path there.
+    fn may_end_path(&self, operator: &Operator<'_>) -> Result<bool, Error> {
+        if let Operator::CallIndirect { table_index, .. } = *operator {
+            return Ok(self.tables[table_index as usize].element_type != RefType::FUNCREF);
+        }
+        let mut access = Access(None);
+        access.instruction(operator.clone())?;
+        Ok(access.0.is_some_and(|place| {
+            let pages_max = self.memories[place.memory as usize].maximum;
+            place.offset + 16 > pages_max.unwrap_or(1 << 16) << 16
+        }))
+    }
+
     /// How many frames a function counts as: none if it calls no other, and else by the values that it may hold at once.
     ///
     /// Locals and operands are not all of those, because an optimiser keeps the result of any instruction if it finds a later use.
     /// But a value is only usable where its instruction has certainly run. So each place has at most as many values as the
-    /// shortest path to it has instructions.
+    /// shortest path to it has instructions. If a path may be a dead end, all instructions count.
     fn frames(&self, body: &FunctionBody<'_>, locals: u32) -> Result<i64, Error> {
         const NO_PATH: u64 = u64::MAX;
         /// For each open block, the shortest path to its end and to its `else`. A branch to a loop shortens no path.
@@ -126,7 +155,7 @@ impl Functions {
             }
         };
         let (mut labels, mut calls) = (vec![label(false, NO_PATH)], false);
-        let (mut path, mut longest) = (0u64, 0);
+        let (mut path, mut longest, mut all, mut has_dead_end) = (0u64, 0, 0, false);
         for operator in body.get_operators_reader()? {
             let operator = operator?;
             let called = match operator {
@@ -140,7 +169,8 @@ impl Functions {
                 _ => None,
             };
             calls |= called.is_some();
-            path = path.saturating_add(match (&operator, called) {
+            has_dead_end |= self.may_end_path(&operator)?;
+            let values = match (&operator, called) {
                 (_, Some(ty)) => 1 + 2 * self.width(ty),
                 (
                     Operator::Block { blockty }
@@ -160,7 +190,8 @@ impl Functions {
                     _,
                 ) => 0,
                 _ => 1,
-            });
+            };
+            (path, all) = (path.saturating_add(values), all + values);
             if path != NO_PATH {
                 longest = longest.max(path);
             }
@@ -181,7 +212,9 @@ impl Functions {
                 }
                 Operator::BrIf { relative_depth }
                 | Operator::BrOnNull { relative_depth }
-                | Operator::BrOnNonNull { relative_depth } => {
+                | Operator::BrOnNonNull { relative_depth }
+                | Operator::BrOnCast { relative_depth, .. }
+                | Operator::BrOnCastFail { relative_depth, .. } => {
                     branch(&mut labels, relative_depth, path);
                 }
                 Operator::Br { relative_depth } => branch(
@@ -195,11 +228,16 @@ impl Functions {
                     }
                     path = NO_PATH;
                 }
-                Operator::Return | Operator::Unreachable => path = NO_PATH,
+                Operator::Return
+                | Operator::ReturnCall { .. }
+                | Operator::ReturnCallIndirect { .. }
+                | Operator::ReturnCallRef { .. }
+                | Operator::Unreachable => path = NO_PATH,
                 _ => {}
             }
         }
-        let values = FIXED_VALUES + 2 * u64::from(locals) + longest;
+        let values =
+            FIXED_VALUES + 2 * u64::from(locals) + if has_dead_end { all } else { longest };
         Ok(if calls {
             values.div_ceil(FRAME_VALUES).cast_signed()
         } else {
@@ -240,7 +278,9 @@ impl Writer<'_> {
             | Op::BrIf { .. }
             | Op::BrTable { .. }
             | Op::BrOnNull { .. }
-            | Op::BrOnNonNull { .. } => self.pay(),
+            | Op::BrOnNonNull { .. }
+            | Op::BrOnCast { .. }
+            | Op::BrOnCastFail { .. } => self.pay(),
             Op::Call { .. } | Op::CallIndirect { .. } | Op::CallRef { .. } => self.save_fuel(),
             Op::ReturnCall { .. } | Op::ReturnCallIndirect { .. } | Op::ReturnCallRef { .. } => {
                 self.leave()

@@ -18,6 +18,8 @@ mod component;
 mod counters;
 mod function;
 mod module;
+#[cfg(test)]
+mod tests;
 
 use wasmparser::WasmFeatures;
 use wasmtime::{CodeBuilder, Engine};

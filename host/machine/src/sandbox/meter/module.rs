@@ -8,11 +8,11 @@ use wasm_encoder::{
 };
 use wasmparser::{
     ConstExpr, CustomSectionReader, DataKind, ElementItems, ElementKind, ExternalKind,
-    FunctionBody, ImportSectionReader, KnownCustom, Operator, Parser, Payload, TypeRef,
+    FunctionBody, ImportSectionReader, KnownCustom, Operator, Parser, Payload, TableInit, TypeRef,
     TypeSectionReader,
 };
 
-use super::function::Functions;
+use super::function::{Functions, UNCHECKED_SIZE_MAX};
 use super::{ADDED, Error, IMPORT, INTRINSICS};
 use crate::sandbox::source_lines::SourceLines;
 
@@ -22,9 +22,6 @@ const SPARSE_BYTES_MIN: u64 = 16 << 20;
 /// A module that exports an `i32` global under this name reads the frames that it has left, instead of the global's value. It is
 /// no import, because older cluster versions would refuse that.
 const FRAMES_LEFT: &str = "hostd-frames-left";
-
-/// A table segment with more elements counts as large.
-const SMALL_ELEMENTS_MAX: u32 = 128;
 
 /// Returns the rewritten module. If it is the main one, its `lines` are moved along.
 pub(super) fn instrument(module: &[u8], lines: &mut SourceLines) -> Result<Module, Error> {
@@ -45,10 +42,18 @@ pub(super) fn instrument(module: &[u8], lines: &mut SourceLines) -> Result<Modul
                             functions.imported += 1;
                         }
                         TypeRef::Global(ty) => globals.push(ty.content_type),
+                        TypeRef::Memory(ty) => functions.memories.push(ty),
+                        TypeRef::Table(ty) => functions.tables.push(ty),
                         _ => {}
                     }
                 }
             }
+            Payload::MemorySection(memories) => {
+                functions.memories.extend(memories.into_iter().flatten());
+            }
+            Payload::TableSection(tables) => functions
+                .tables
+                .extend(tables.into_iter().flatten().map(|it| it.ty)),
             Payload::FunctionSection(types) => {
                 for ty in types {
                     functions.type_indexes.push(ty?);
@@ -217,14 +222,10 @@ impl Reencode for Rewriter<'_> {
 /// The fuel for instantiating a module, without that of its start function. Fixed by the cluster version.
 ///
 /// What is constant and in the module's own memory or table is free, because an engine can prepare it once. The rest costs 1 for
-/// each instruction, byte and element. As in wasmtime 48, small globals and table segments are paid only with a later large segment,
-/// with data that is copied, or with the start function of a module without data.
+/// each instruction, byte and element, except for small things that [`Work::fuel`] leaves out.
 pub(super) fn instantiation_fuel(module: &[u8]) -> Result<u64, Error> {
-    // The fuel of each thing that needs code to run.
-    let mut work = Vec::new();
-    // What is not paid yet: globals and passive segments, which come first, and the active segments after the last large one.
-    let (mut early, mut late, mut has_large, mut pays_all) = (0, 0, false, false);
-    // The initial sizes, which are unknown for imports.
+    let mut work = Work::default();
+    // The initial sizes. Imports have none, nor has a table that code must fill first.
     let (mut tables, mut memories) = (Vec::new(), Vec::new());
     let fits = |sizes: &[Option<u64>], index: u32, offset: &ConstExpr<'_>, length: u64| {
         let [Operator::I32Const { value }] = instructions(offset)[..] else {
@@ -246,7 +247,18 @@ pub(super) fn instantiation_fuel(module: &[u8]) -> Result<u64, Error> {
                 }
             }
             Payload::TableSection(section) => {
-                tables.extend(section.into_iter().flatten().map(|it| Some(it.ty.initial)))
+                for table in section.into_iter().flatten() {
+                    let size = table.ty.initial;
+                    match table.init {
+                        TableInit::Expr(value)
+                            if !matches!(instructions(&value)[..], [Operator::RefFunc { .. }]) =>
+                        {
+                            work.tables.push([price(&value), size, 0]);
+                            tables.push(None);
+                        }
+                        _ => tables.push(Some(size)),
+                    }
+                }
             }
             Payload::MemorySection(section) => memories.extend(
                 section
@@ -265,17 +277,11 @@ pub(super) fn instantiation_fuel(module: &[u8]) -> Result<u64, Error> {
                             | F64Const { .. }
                             | V128Const { .. },
                         ] => {}
-                        ref others => {
-                            work.push(others.len() as u64);
-                            early += others.len() as u64;
-                        }
+                        ref others => work.values.push(others.len() as u64),
                     }
                 }
             }
-            Payload::StartSection { .. } => {
-                work.push(1);
-                pays_all = true;
-            }
+            Payload::StartSection { .. } => work.last.push(1),
             Payload::ElementSection(segments) => {
                 // Segments are written in their order, so none after a computed one is prepared.
                 let mut is_prepared = true;
@@ -301,22 +307,10 @@ pub(super) fn instantiation_fuel(module: &[u8]) -> Result<u64, Error> {
                                     length.into(),
                                 )
                                 .is_some();
-                            if !is_prepared {
-                                let (own, items) =
-                                    (price(&offset_expr) + u64::from(length), items.unwrap_or(0));
-                                work.push(own + items);
-                                has_large |= length > SMALL_ELEMENTS_MAX;
-                                late = if length > SMALL_ELEMENTS_MAX {
-                                    items
-                                } else {
-                                    late + own + items
-                                };
-                            }
+                            let write = [price(&offset_expr), length.into(), items.unwrap_or(0)];
+                            work.tables.extend((!is_prepared).then_some(write));
                         }
-                        ElementKind::Passive => {
-                            work.push(items.unwrap_or(0));
-                            early += items.unwrap_or(0);
-                        }
+                        ElementKind::Passive => work.values.push(items.unwrap_or(0)),
                         ElementKind::Declared => {}
                     }
                 }
@@ -333,6 +327,7 @@ pub(super) fn instantiation_fuel(module: &[u8]) -> Result<u64, Error> {
                     } = segment.kind
                     {
                         (fuel, bytes) = (fuel + price(&offset_expr) + length, bytes + length);
+                        work.has_image |= length > 0;
                         match fits(&memories, memory_index, &offset_expr, length) {
                             Some(place) if length > 0 => {
                                 (first, end) = (first.min(place.start), end.max(place.end))
@@ -342,18 +337,45 @@ pub(super) fn instantiation_fuel(module: &[u8]) -> Result<u64, Error> {
                     }
                 }
                 let is_sparse = end.saturating_sub(first) >= SPARSE_BYTES_MIN.max(2 * bytes);
-                work.extend((is_sparse || !is_prepared).then_some(fuel));
-                pays_all = is_sparse || !is_prepared || (pays_all && bytes == 0);
+                if is_sparse || !is_prepared {
+                    work.has_image = false;
+                    work.last.push(fuel);
+                }
             }
             _ => {}
         }
     }
-    let unpaid = if pays_all {
-        0
-    } else {
-        late + if has_large { 0 } else { early }
-    };
-    Ok(u64::from(!work.is_empty()) + work.iter().sum::<u64>() - unpaid)
+    Ok(work.fuel())
+}
+
+/// The fuel of each thing that needs code to run at an instantiation, in the order in which wasmtime 48 runs them.
+#[derive(Default)]
+struct Work {
+    /// Globals and passive elements.
+    values: Vec<u64>,
+    /// For each write to a table: the fuel before it, the number of elements, and the fuel of their values.
+    tables: Vec<[u64; 3]>,
+    /// Whether the memory has prepared data.
+    has_image: bool,
+    /// Data that is not prepared, and the call of the start function.
+    last: Vec<u64>,
+}
+
+impl Work {
+    fn fuel(&self) -> u64 {
+        let mut paid = u64::from(self.values.len() + self.tables.len() + self.last.len() > 0);
+        let mut unpaid: u64 = self.values.iter().sum();
+        for [before, elements, values] in &self.tables {
+            unpaid += before + elements;
+            if *elements > u64::from(UNCHECKED_SIZE_MAX) {
+                paid += std::mem::take(&mut unpaid);
+            }
+            unpaid += values;
+        }
+        // wasmtime 48 charges the rest only with a later step. If that is the copying of an image, it does not run.
+        let is_charged = !self.has_image && !self.last.is_empty();
+        paid + if is_charged { unpaid } else { 0 } + self.last.iter().sum::<u64>()
+    }
 }
 
 /// Those of a valid expression, without its `end`.

@@ -1,26 +1,30 @@
 //! Engines that compile the same plugin to other machine code. All of them run metered code in every cluster version.
 
-use hostd_machine::Engine;
 use wasmtime::OptLevel;
+
+use super::Engine;
 
 /// As a node compiles.
 pub fn optimised() -> Engine {
     Engine::with_compiler(|_| {}).unwrap()
 }
 
-/// Each with its name.
+/// Each with its name. The last needs wasmtime's feature `pulley`, which only the check `compilers` turns on.
 pub fn others() -> Vec<(&'static str, Engine)> {
     let unoptimised = Engine::with_compiler(|config| {
         config.cranelift_opt_level(OptLevel::None);
     });
-    let without_extensions = Engine::with_compiler(|config| {
-        config.target(env!("HOSTD_TARGET")).unwrap();
-    });
+    let with_target = |target| Engine::with_compiler(|config| _ = config.target(target).unwrap());
+    // Resets need wasmtime's signal handler, which only the engines before Pulley install.
     vec![
         ("unoptimised", unoptimised.unwrap()),
         (
             "without the processor's extensions",
-            without_extensions.unwrap(),
+            with_target(env!("HOSTD_TARGET")).unwrap(),
+        ),
+        (
+            "Pulley",
+            with_target("pulley64").expect("run `cargo xtask test compilers`"),
         ),
     ]
 }

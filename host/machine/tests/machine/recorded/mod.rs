@@ -81,27 +81,28 @@ fn released_logs_replay_with_equal_outcomes_fuel_and_digests() {
     if let Some(file) = std::env::var_os("HOSTD_RECORD") {
         return std::fs::write(file, codec::encode(&scenario::record())).unwrap();
     }
-    replay(&engine());
+    replay(&engine(), 2);
 }
 
 #[test]
 fn released_logs_replay_with_metered_code() {
-    replay(&compilers::optimised());
+    replay(&compilers::optimised(), 2);
 }
 
 #[test]
+#[ignore = "in the check `compilers`"]
 fn released_logs_replay_on_other_compilers() {
     for (name, engine) in compilers::others() {
         println!("{name}");
-        replay(&engine);
+        replay(&engine, 1);
     }
 }
 
-fn replay(engine: &Engine) {
+fn replay(engine: &Engine, nodes: usize) {
     let open = |disk| open(engine, disk);
     for commit in RECORDINGS {
         // The second node restarts at each checkpoint, so it also reads the rows that the release writes.
-        let mut nodes = [open(Disk::default()), open(Disk::default())];
+        let mut nodes: Vec<_> = (0..nodes).map(|_| open(Disk::default())).collect();
         for (index, recorded) in (1..).zip(read(commit)) {
             // A failed test shows these lines, and so the entries before a checkpoint that differs.
             println!("{index}: {}", recorded.describe());
@@ -116,10 +117,10 @@ fn replay(engine: &Engine) {
                     step.describe()
                 );
             }
-            if matches!(recorded.entry, Entry::Checkpoint { .. }) {
-                let [running, Rig { machine, disk }] = nodes;
+            if matches!(recorded.entry, Entry::Checkpoint { .. }) && nodes.len() > 1 {
+                let Rig { machine, disk } = nodes.remove(1);
                 drop(machine);
-                nodes = [running, open(disk)];
+                nodes.push(open(disk));
             }
         }
     }
