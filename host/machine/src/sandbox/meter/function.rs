@@ -1,16 +1,14 @@
-//! The rules of fuel and stack, and the code that applies them in one function. All of them are fixed by the cluster version.
+//! The rules of fuel, and the code that counts fuel and stack in one function. The rules are fixed by the cluster version.
 //!
 //! The prices and the places of checks are those of wasmtime 48, whose fuel the cluster versions up to 14 have recorded. Fuel is
 //! counted in a local, which is written back before the function calls, returns or panics.
 
-use std::convert::Infallible;
 use std::mem::offset_of;
 
-use wasm_encoder::reencode::{Reencode, utils};
 use wasm_encoder::{BlockType, Function, InstructionSink, ValType};
-use wasmparser::{FuncType, FunctionBody, MemArg, MemoryType, Operator, RefType, TableType};
+use wasmparser::{FuncType, FunctionBody, MemoryType, Operator, TableType};
 
-use super::counters::{Counters, FRAME_BYTES};
+use super::counters::Counters;
 use super::{ADDED, Error};
 
 /// Fuel for entering a function.
@@ -18,12 +16,6 @@ const ENTRY_FUEL: i64 = 1;
 
 /// A bulk instruction whose size is a constant up to this does not check the fuel.
 pub(super) const UNCHECKED_SIZE_MAX: u32 = 128;
-
-/// Values that fit into one frame, if each is a vector.
-const FRAME_VALUES: u64 = (FRAME_BYTES / 16) as u64;
-
-/// Room in each function for the return address, saved registers and the added locals.
-const FIXED_VALUES: u64 = 16;
 
 const FUEL: usize = offset_of!(Counters, fuel);
 const FRAMES: usize = offset_of!(Counters, frames);
@@ -43,18 +35,6 @@ pub(super) struct Functions {
     pub(super) tables: Vec<TableType>,
 }
 
-/// The memory and the offset of an instruction. [`Reencode`] knows which instructions have them.
-struct Access(Option<MemArg>);
-
-impl Reencode for Access {
-    type Error = Infallible;
-
-    fn mem_arg(&mut self, place: MemArg) -> Result<wasm_encoder::MemArg, Error> {
-        self.0 = Some(place);
-        utils::mem_arg(self, place)
-    }
-}
-
 impl Functions {
     /// The index of a function afterwards. The intrinsics follow the module's own imports.
     pub(super) fn moved(&self, function: u32) -> u32 {
@@ -63,12 +43,6 @@ impl Functions {
         } else {
             function.saturating_add(ADDED)
         }
-    }
-
-    /// The number of parameters and results of a type.
-    fn width(&self, ty: u32) -> u64 {
-        let ty = &self.types[ty as usize];
-        (ty.params().len() + ty.results().len()) as u64
     }
 
     /// Rewrites the body of a function, whose results are those of the block type `results`. `offsets` are sorted places in the
@@ -113,137 +87,6 @@ impl Functions {
         writer.sink().end();
         Ok(writer.code)
     }
-
-    /// Whether a compiler may know from the module's types that an instruction always traps, and so end its path there.
-    fn may_end_path(&self, operator: &Operator<'_>) -> Result<bool, Error> {
-        if let Operator::CallIndirect { table_index, .. } = *operator {
-            return Ok(self.tables[table_index as usize].element_type != RefType::FUNCREF);
-        }
-        let mut access = Access(None);
-        access.instruction(operator.clone())?;
-        Ok(access.0.is_some_and(|place| {
-            let pages_max = self.memories[place.memory as usize].maximum;
-            place.offset + 16 > pages_max.unwrap_or(1 << 16) << 16
-        }))
-    }
-
-    /// How many frames a function counts as: none if it calls no other, and else by the values that it may hold at once.
-    ///
-    /// Locals and operands are not all of those, because an optimiser keeps the result of any instruction if it finds a later use.
-    /// But a value is only usable where its instruction has certainly run. So each place has at most as many values as the
-    /// shortest path to it has instructions. If a path may be a dead end, all instructions count.
-    fn frames(&self, body: &FunctionBody<'_>, locals: u32) -> Result<i64, Error> {
-        const NO_PATH: u64 = u64::MAX;
-        /// For each open block, the shortest path to its end and to its `else`. A branch to a loop shortens no path.
-        struct Label {
-            is_loop: bool,
-            end: u64,
-            otherwise: u64,
-        }
-        let label = |is_loop, otherwise| Label {
-            is_loop,
-            end: NO_PATH,
-            otherwise,
-        };
-        let branch = |labels: &mut [Label], depth: u32, path: u64| {
-            if let Some(label) = labels
-                .iter_mut()
-                .nth_back(depth as usize)
-                .filter(|it| !it.is_loop)
-            {
-                label.end = label.end.min(path);
-            }
-        };
-        let (mut labels, mut calls) = (vec![label(false, NO_PATH)], false);
-        let (mut path, mut longest, mut all, mut has_dead_end) = (0u64, 0, 0, false);
-        for operator in body.get_operators_reader()? {
-            let operator = operator?;
-            let called = match operator {
-                Operator::Call { function_index } | Operator::ReturnCall { function_index } => {
-                    Some(self.type_indexes[function_index as usize])
-                }
-                Operator::CallIndirect { type_index, .. }
-                | Operator::CallRef { type_index }
-                | Operator::ReturnCallIndirect { type_index, .. }
-                | Operator::ReturnCallRef { type_index } => Some(type_index),
-                _ => None,
-            };
-            calls |= called.is_some();
-            has_dead_end |= self.may_end_path(&operator)?;
-            let values = match (&operator, called) {
-                (_, Some(ty)) => 1 + 2 * self.width(ty),
-                (
-                    Operator::Block { blockty }
-                    | Operator::Loop { blockty }
-                    | Operator::If { blockty },
-                    _,
-                ) => match blockty {
-                    wasmparser::BlockType::Empty => 0,
-                    wasmparser::BlockType::Type(_) => 2,
-                    wasmparser::BlockType::FuncType(ty) => 2 * self.width(*ty),
-                },
-                (
-                    Operator::LocalGet { .. }
-                    | Operator::LocalSet { .. }
-                    | Operator::LocalTee { .. }
-                    | Operator::End,
-                    _,
-                ) => 0,
-                _ => 1,
-            };
-            (path, all) = (path.saturating_add(values), all + values);
-            if path != NO_PATH {
-                longest = longest.max(path);
-            }
-            match operator {
-                Operator::Block { .. } => labels.push(label(false, NO_PATH)),
-                Operator::Loop { .. } => labels.push(label(true, NO_PATH)),
-                Operator::If { .. } => labels.push(label(false, path)),
-                Operator::Else => {
-                    branch(&mut labels, 0, path);
-                    path = labels
-                        .last_mut()
-                        .map_or(NO_PATH, |it| std::mem::replace(&mut it.otherwise, NO_PATH));
-                }
-                Operator::End => {
-                    path = labels
-                        .pop()
-                        .map_or(path, |it| path.min(it.end).min(it.otherwise))
-                }
-                Operator::BrIf { relative_depth }
-                | Operator::BrOnNull { relative_depth }
-                | Operator::BrOnNonNull { relative_depth }
-                | Operator::BrOnCast { relative_depth, .. }
-                | Operator::BrOnCastFail { relative_depth, .. } => {
-                    branch(&mut labels, relative_depth, path);
-                }
-                Operator::Br { relative_depth } => branch(
-                    &mut labels,
-                    relative_depth,
-                    std::mem::replace(&mut path, NO_PATH),
-                ),
-                Operator::BrTable { targets } => {
-                    for depth in targets.targets().chain([Ok(targets.default())]) {
-                        branch(&mut labels, depth?, path);
-                    }
-                    path = NO_PATH;
-                }
-                Operator::Return
-                | Operator::ReturnCall { .. }
-                | Operator::ReturnCallIndirect { .. }
-                | Operator::ReturnCallRef { .. }
-                | Operator::Unreachable => path = NO_PATH,
-                _ => {}
-            }
-        }
-        let values =
-            FIXED_VALUES + 2 * u64::from(locals) + if has_dead_end { all } else { longest };
-        Ok(if calls {
-            values.div_ceil(FRAME_VALUES).cast_signed()
-        } else {
-            0
-        })
-    }
 }
 
 /// Writes one function.
@@ -268,13 +111,23 @@ impl Writer<'_> {
     fn instruction(&mut self, operator: &Operator<'_>, bytes: &[u8]) {
         use Operator as Op;
         self.unpaid += match operator {
-            Op::Block { .. } | Op::Loop { .. } | Op::Else | Op::End => 0,
-            Op::Drop | Op::Nop | Op::Return | Op::Unreachable => 0,
+            Op::Block { .. }
+            | Op::Loop { .. }
+            | Op::Else
+            | Op::End
+            | Op::Drop
+            | Op::Nop
+            | Op::Return
+            | Op::Unreachable => 0,
             _ => 1,
         };
         match operator {
-            Op::Loop { .. } | Op::If { .. } | Op::Else | Op::End | Op::Return => self.pay(),
-            Op::Br { .. }
+            Op::Loop { .. }
+            | Op::If { .. }
+            | Op::Else
+            | Op::End
+            | Op::Return
+            | Op::Br { .. }
             | Op::BrIf { .. }
             | Op::BrTable { .. }
             | Op::BrOnNull { .. }
@@ -283,17 +136,17 @@ impl Writer<'_> {
             | Op::BrOnCastFail { .. } => self.pay(),
             Op::Call { .. } | Op::CallIndirect { .. } | Op::CallRef { .. } => self.save_fuel(),
             Op::ReturnCall { .. } | Op::ReturnCallIndirect { .. } | Op::ReturnCallRef { .. } => {
-                self.leave()
+                self.leave();
             }
             Op::Unreachable => {
                 self.save_fuel();
                 let store = self.store();
                 self.address(HAS_PANICKED).i64_const(1).call(store);
             }
-            Op::MemoryCopy { .. } | Op::MemoryFill { .. } | Op::MemoryInit { .. } => {
-                self.pay_for_size()
-            }
-            Op::TableCopy { .. }
+            Op::MemoryCopy { .. }
+            | Op::MemoryFill { .. }
+            | Op::MemoryInit { .. }
+            | Op::TableCopy { .. }
             | Op::TableFill { .. }
             | Op::TableInit { .. }
             | Op::TableGrow { .. } => self.pay_for_size(),
@@ -305,10 +158,10 @@ impl Writer<'_> {
         match *operator {
             Op::Call { function_index } => _ = self.sink().call(functions.moved(function_index)),
             Op::ReturnCall { function_index } => {
-                _ = self.sink().return_call(functions.moved(function_index))
+                self.sink().return_call(functions.moved(function_index));
             }
             Op::RefFunc { function_index } => {
-                _ = self.sink().ref_func(functions.moved(function_index))
+                self.sink().ref_func(functions.moved(function_index));
             }
             Op::Return => _ = self.sink().br(depth),
             Op::GlobalGet { global_index } if functions.frames_left == Some(global_index) => {

@@ -5,7 +5,8 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `function` | the rules: what each instruction and each frame costs, and where the counters are checked |
+//! | `function` | what each instruction costs, and where the counters are checked |
+//! | `frames` | how much of the stack a function takes |
 //! | `module` | gives a core module the imports for that, and prices its instantiation |
 //! | `component` | passes these imports down to each core module |
 //! | `counters` | the counters, as the host reads and writes them |
@@ -16,6 +17,7 @@
 
 mod component;
 mod counters;
+mod frames;
 mod function;
 mod module;
 #[cfg(test)]

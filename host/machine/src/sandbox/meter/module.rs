@@ -330,7 +330,7 @@ pub(super) fn instantiation_fuel(module: &[u8]) -> Result<u64, Error> {
                         work.has_image |= length > 0;
                         match fits(&memories, memory_index, &offset_expr, length) {
                             Some(place) if length > 0 => {
-                                (first, end) = (first.min(place.start), end.max(place.end))
+                                (first, end) = (first.min(place.start), end.max(place.end));
                             }
                             place => is_prepared &= place.is_some(),
                         }

@@ -9,7 +9,7 @@ use hostd_protocol::rows::write::{self, Expect, Keep, Part, Purpose, Write};
 use hostd_protocol::timers::{JobCancellation, TimerQuery};
 use hostd_protocol::{
     Batch, Command, Entry, Limits, Once, Outcome, PluginChange, PolicyChange, RejectionCode,
-    Revision, TimerAction, TimerChange, principal,
+    Revision, Skipped, TimerAction, TimerChange, principal,
 };
 use serde_json::{Value, json};
 
@@ -176,6 +176,13 @@ fn traps_and_limits(log: &mut Recorder) {
          large-value 8400000; large-timer 5000; put a 1; delete a; fill 50; walk VALUES; empty; walk; host-calls 10;
          publish 3 10; log 2 10; put a; spin x; no-such-command",
     );
+    log.calls("recurse 40000; recurse 50000");
+    let (position, part) = (0, Skipped::Work);
+    log.batch(vec![
+        call("count"),
+        call("count"),
+        Command::Skip { position, part },
+    ]);
 }
 
 fn timers(log: &mut Recorder) {
