@@ -179,6 +179,40 @@ impl CertificateWarning {
     pub const SLOW_COMMAND: &'static str = "slow_command";
 }
 
+impl SlowCommand {
+    /// The line for the status of a node, at the date `now`. The released status has no field for it, and older programs show
+    /// such a line too.
+    pub fn warning(&self, node: NodeId, now: String) -> CertificateWarning {
+        CertificateWarning {
+            certificate: CertificateWarning::SLOW_COMMAND.to_owned(),
+            expires: now,
+            problem: format!("on node {node}, {self}"),
+        }
+    }
+
+    /// Reads what [`SlowCommand::warning`] has written.
+    pub fn of(warning: &CertificateWarning) -> Option<Self> {
+        if warning.certificate != CertificateWarning::SLOW_COMMAND {
+            return None;
+        }
+        // From the end, because a plugin chooses the names of its jobs.
+        let (names, took) = warning
+            .problem
+            .rsplit_once(" has held up all writes for ")?;
+        let (command, plugin) = names.split_once('`')?.1.rsplit_once("` of the plugin ")?;
+        let (seconds, runs) = match took.strip_suffix(" runs") {
+            Some(took) => took.split_once(" s in ")?,
+            None => (took.strip_suffix(" s")?, "1"),
+        };
+        Some(Self {
+            plugin: plugin.to_owned(),
+            command: command.to_owned(),
+            seconds: seconds.parse().ok()?,
+            runs: runs.parse().ok()?,
+        })
+    }
+}
+
 /// A node's status in JSON. It mentions clocks and certificates only if something is wrong with them.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct StatusRow<'a> {
@@ -261,5 +295,24 @@ impl ClockComparison {
                 certificates: certificates.get(&status.id).map_or(&[], Vec::as_slice),
             })
             .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_warning_is_read_back_whatever_the_name_of_a_job() {
+        let odd = "job:a` of the plugin b has held up all writes for 1 s";
+        for (command, runs) in [("grind", 1), ("timer:*", 40), (odd, 2)] {
+            let slow = SlowCommand {
+                plugin: "app".into(),
+                command: command.into(),
+                seconds: 2.5,
+                runs,
+            };
+            assert_eq!(SlowCommand::of(&slow.warning(3, String::new())), Some(slow));
+        }
     }
 }
