@@ -502,11 +502,12 @@ async fn a_lagging_node_gets_a_snapshot() {
     })
     .await;
     equal_states(&[&first, &second, &third]).await;
-    let left = std::fs::read_dir(directory_of(&root, 3)).unwrap().count();
-    assert_eq!(
-        left, 4,
-        "only the log, its journal and mark, and the state stay behind"
-    );
+    let files = std::fs::read_dir(directory_of(&root, 3)).unwrap();
+    let mut left: Vec<_> = files.map(|file| file.unwrap().file_name()).collect();
+    // A node has that file only if it has replayed entries.
+    left.retain(|name| name != "applying");
+    left.sort();
+    assert_eq!(left, ["log.journal", "log.mark", "log.redb", "state.redb"]);
 }
 
 #[tokio::test]
