@@ -35,10 +35,49 @@ fn main() -> ExitCode {
     code
 }
 
+/// Is set for the processes that [`outlive_aborts`] starts.
+const REPLAYING: &str = "RECOVER_ENTRY_REPLAYS";
+
+/// Runs this command in another process, because the entry that it replays may abort that. Each run notes where it is, and the
+/// third names the command at which two have ended.
+fn outlive_aborts() -> ExitCode {
+    use rustix::process::Signal;
+    use std::os::unix::process::ExitStatusExt as _;
+
+    let run = || {
+        let mut command = std::process::Command::new(std::env::current_exe()?);
+        command
+            .args(std::env::args_os().skip(1))
+            .env(REPLAYING, "1")
+            .status()
+    };
+    let crashes = [Signal::ABORT, Signal::BUS, Signal::ILL, Signal::SEGV].map(Signal::as_raw);
+    for _ in 0..3 {
+        match run() {
+            Ok(status) if status.signal().is_some_and(|it| crashes.contains(&it)) => {}
+            Ok(status) => {
+                return ExitCode::from(
+                    status
+                        .code()
+                        .and_then(|it| u8::try_from(it).ok())
+                        .unwrap_or(1),
+                );
+            }
+            Err(error) => return fault(&error),
+        }
+    }
+    fault(
+        &"the replay has crashed three times, not always at the same command. Check this machine's memory",
+    )
+}
+
 fn run() -> ExitCode {
     let small_pages = SmallPages::begin();
     let mut options = ExtendedOptions::from_command_line(hostd_version::version!());
     if let Some(options) = options.recover_entry.take() {
+        if std::env::var_os(REPLAYING).is_none() {
+            return outlive_aborts();
+        }
         return recover(recover_entry::run(options));
     }
     match options.base.command.take() {

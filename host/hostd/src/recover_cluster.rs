@@ -193,7 +193,7 @@ fn only_node(data: &Path) -> Result<NodeId, RecoverClusterError> {
     match nodes.as_slice() {
         [node] => Ok(*node),
         [] => Err(RecoverClusterError::Usage(format!(
-            "{} has no data of a node; choose another directory with --data",
+            "{} has no data of a node; name the directory above node-N with --data",
             data.display()
         ))),
         _ => Err(RecoverClusterError::Usage(format!(

@@ -127,7 +127,7 @@ impl Recovery<'_> {
 
     fn diagnose(&self) -> Result<Diagnosis, RecoverClusterError> {
         say(&format!(
-            "Replaying the log of node {} on a copy of its state. If this process is aborted, run it again.\n",
+            "Replaying the log of node {} on a copy of its state.\n",
             self.node.id
         ))?;
         let diagnosis = self.node.diagnose().map_err(|error| self.unusable(error))?;
@@ -256,7 +256,12 @@ impl Recovery<'_> {
                     "{bad} fails on this node, before {revision}"
                 )));
             }
-            _ => return Err(Refused(self.why_not(revision)?)),
+            Some(bad) => {
+                return Err(Refused(format!(
+                    "{revision} does not fail on this node, or it has skipped it already. The command that fails is {bad}"
+                )));
+            }
+            None => return Err(Refused(self.why_not(revision)?)),
         }
         self.list_after(revision)?;
         if !self.options.ignore_archive {
@@ -308,7 +313,8 @@ impl Recovery<'_> {
         ))
     }
 
-    /// Only applied entries are uploaded. So an archive with this one is from a node that got past it.
+    /// Only applied entries are uploaded. So an archive with this one is from a node that got past it, with or without a skip.
+    /// Only its key would tell which.
     async fn check_archive(&self, revision: Revision) -> Result<(), RecoverClusterError> {
         let (Some(place), Some(cluster)) = (&self.log.archive, &self.log.cluster) else {
             return Ok(());
@@ -329,8 +335,10 @@ impl Recovery<'_> {
             .any(|it| it.timeline().end() > revision.index)
         {
             return Err(Refused(format!(
-                "a node has applied {revision}, and uploaded it to the archive {place}. `hostctl backup status` shows how far \
-                 that reaches. {advice}"
+                "the archive already has {revision}. See who has uploaded it:\n\n  hostctl log show --archive '{place}' --from {}\n\n\
+                 If it is skipped there, a node with the skip was started. Then add --ignore-archive, and keep the archive.\n\
+                 Otherwise a node has applied it. {advice}",
+                revision.index
             )));
         }
         Ok(())

@@ -186,6 +186,8 @@ fn call_that_aborts_the_process_is_named_and_skipped() {
         ensure!(cluster.node(1)?.wait_exit(WAIT_TIMEOUT)?.is_none());
         ensure!(fail_again(cluster, 1)?.0.is_none());
         let (_, log) = fail_again(cluster, 1)?;
+        // Without the node's note, the tool must survive the aborts by itself.
+        std::fs::remove_file(cluster.data().join("node-1/applying"))?;
         let revision = revision_in(&recover_entry(cluster, 1, &[])?.ok()?)?;
         let named = format!("command {revision} (call hostile.put by ");
         says(&log, &[&named, "hostd recover-entry --data"]);

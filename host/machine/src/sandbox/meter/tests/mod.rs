@@ -14,7 +14,7 @@ use wasmtime::{Store, Trap};
 
 use super::Stack;
 use crate::Engine;
-use crate::sandbox::code::{Runnable, Unlinked};
+use crate::sandbox::code::Runnable;
 use crate::sandbox::host::{Fuel as _, HostState};
 use crate::sandbox::instance::{instantiate, new_store};
 use crate::sandbox::source_lines::SourceLines;
@@ -44,7 +44,7 @@ fn module(items: &str) -> Vec<u8> {
 }
 
 fn metered(engine: &Engine, component: &[u8]) -> Runnable {
-    let code = Unlinked::new(engine, component, SourceLines::default()).unwrap();
+    let code = engine.unlinked(component, SourceLines::default()).unwrap();
     code.link(&Linker::new(&engine.wasmtime)).unwrap()
 }
 
