@@ -205,8 +205,7 @@ fn a_plugin_reads_the_frames_that_are_left_once_all_nodes_count_them() {
     let items = r#"(global $left (export "hostd-frames-left") i32 (i32.const 77))
         (func $walk (param i32) (result i32)
           (if (result i32) (local.get 0) (then (call $walk (i32.sub (local.get 0) (i32.const 1)))) (else (global.get $left))))"#;
-    let others = compilers::others().into_iter().map(|(_, engine)| engine);
-    for engine in others.chain([Engine::clone(&engine())]) {
+    for engine in [compilers::optimised(), Engine::clone(&engine())] {
         let mut rig = walker(engine.clone(), VERSION_OWN_METER - 1, items);
         assert_eq!(walk(&mut rig, 10), Ok(Reply::Integer(77)));
         let mut rig = walker(engine, VERSION_OWN_METER, items);

@@ -44,7 +44,7 @@ pub(super) fn instrument(module: &[u8], lines: &mut SourceLines) -> Result<Modul
                         TypeRef::Global(ty) => globals.push(ty.content_type),
                         TypeRef::Memory(ty) => functions.memories.push(ty),
                         TypeRef::Table(ty) => functions.tables.push(ty),
-                        _ => {}
+                        TypeRef::Tag(_) => {}
                     }
                 }
             }

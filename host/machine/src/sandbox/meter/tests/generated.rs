@@ -197,7 +197,7 @@ fn wrap(generated: &[u8]) -> (Vec<u8>, u32) {
                 functions += 1;
             }
             EntityType::Global(ty) => {
-                write!(state, "(global.get ${name}) {}", checksum(ty.content_type)).unwrap()
+                write!(state, "(global.get ${name}) {}", checksum(ty.content_type)).unwrap();
             }
             EntityType::Memory(_) => {
                 state += &each(
@@ -205,7 +205,7 @@ fn wrap(generated: &[u8]) -> (Vec<u8>, u32) {
                     ValType::I64,
                     8,
                     "(i32.shl (memory.size) (i32.const 16))",
-                )
+                );
             }
             _ => state += &each("table.get", ValType::FUNCREF, 1, "(table.size)"),
         }
