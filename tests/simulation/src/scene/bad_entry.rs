@@ -187,7 +187,9 @@ fn skip_applied(
     scene.world.invariants.end("agreement");
     scene.world.invariants.end("cluster clock");
     scene.world.last_words = Some(BTreeMap::new());
-    first.iter().for_each(|id| scene.world.start(*id));
+    for id in first {
+        scene.world.start(*id);
+    }
     scene.world.run_until(3_000, |_| false)?;
     let rest = (1..=NODES).filter(|id| !first.contains(id));
     rest.for_each(|id| scene.world.start(id));
