@@ -106,14 +106,14 @@ pub enum Order {
 }
 
 impl Step {
-    /// The step after a batch with so many rows.
+    /// The step after a batch with this number of rows.
     #[must_use]
     pub fn after(self, rows: u64) -> Self {
         let from = self.from.saturating_add(rows);
         Self { from, ..self }
     }
 
-    /// Where a batch with this step and so many rows stands, if its import expects `next`.
+    /// Where a batch with this step and this number of rows stands, if its import expects `next`.
     pub fn order(self, rows: u64, next: Self) -> Order {
         if self == next {
             Order::Next

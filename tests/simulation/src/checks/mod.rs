@@ -169,7 +169,7 @@ impl Invariants {
         self.all.iter().find_map(|invariant| invariant.unsettled())
     }
 
-    /// A node that is not quarantined, although a majority of so many voters has written its last checkpoint with another
+    /// A node that is not quarantined, although a majority of the voters has written its last checkpoint with another
     /// digest.
     pub(crate) fn outvoted(&self, voters: usize) -> Option<u64> {
         let node = self.unsettled().filter(|id| !self.is_quarantined(*id))?;

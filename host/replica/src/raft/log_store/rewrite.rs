@@ -15,7 +15,7 @@ use crate::{
     types::{GROUP, LogEntry, LogId, Vote, log_id, term_and_index},
 };
 
-/// The terms from one rewrite to the next. Elections do not use up so many.
+/// The terms from one rewrite to the next. Elections never raise the term that far.
 const EPOCH_TERMS: u64 = 1_000_000_000;
 
 /// A number that rises with each rewrite of the log that ends with this entry.

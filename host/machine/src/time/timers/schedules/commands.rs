@@ -105,7 +105,7 @@ impl<'a> Schedules<'a> {
         self.cx.write(writes)
     }
 
-    /// Moves the timers of all schedules, after dates were corrected by so many nanoseconds.
+    /// Moves the timers of all schedules, after dates were corrected by this number of nanoseconds.
     pub(crate) fn follow_dates(&mut self, by: u64) -> Result<(), Fault> {
         let now = self.date_in_seconds();
         self.plan_all(|scheduled, progress| match by {
