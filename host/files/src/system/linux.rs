@@ -19,6 +19,12 @@ pub const ACCESS_ATTRIBUTES: &[(&str, &str)] = &[
     ("SELinux label", "security.selinux"),
 ];
 
+/// Whether this process cannot use `memfd_create`, which other processes on this system have. A seccomp filter can hide it.
+pub fn has_lost_memory_files() -> bool {
+    let file = rustix::fs::memfd_create("hostd", rustix::fs::MemfdFlags::CLOEXEC);
+    file.is_err_and(|error| error.kind() == std::io::ErrorKind::Unsupported)
+}
+
 /// An id that changes whenever the machine boots. Empty if it is unknown.
 pub fn boot_id() -> String {
     read("/proc/sys/kernel/random/boot_id").trim().to_owned()

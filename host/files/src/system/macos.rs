@@ -20,6 +20,11 @@ pub const ACCESS_ATTRIBUTES: &[(&str, &str)] = &[];
 /// `OPEN_MAX`, the limit of open files that is used if the kernel's is unknown.
 const OPEN_MAX: u64 = 10_240;
 
+/// False: no process has `memfd_create` here.
+pub fn has_lost_memory_files() -> bool {
+    false
+}
+
 /// An id that changes whenever the machine boots. Empty if it is unknown.
 pub fn boot_id() -> String {
     sysctl("kern.bootsessionuuid")

@@ -24,10 +24,7 @@ impl Legacy {
     /// Adds its settings to the common ones. `None` if this process would not compute what those releases do.
     pub(super) fn new(mut config: Config) -> Option<Self> {
         // Without such a file, wasmtime copies the memory of a new instance, and charges fuel for that.
-        #[cfg(target_os = "linux")]
-        if let Err(error) = rustix::fs::memfd_create("hostd", rustix::fs::MemfdFlags::CLOEXEC)
-            && error.kind() == std::io::ErrorKind::Unsupported
-        {
+        if hostd_files::system::has_lost_memory_files() {
             return None;
         }
         // Naming the target turns the processor's extensions off.
