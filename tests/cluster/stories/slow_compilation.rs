@@ -56,8 +56,8 @@ fn installs_and_dry_runs_outlast_their_timeout_and_hostctl_shows_progress() {
     story_with(&["chance"], 0, |cluster| {
         let ticket = fs::read(fixture("ticket")?)?;
         let mut next = fs::read(fixture("chance")?)?;
-        // A custom section changes only the digest.
-        next.extend_from_slice(&[0, 5, 4, b'n', b'e', b'x', b't']);
+        // An empty core module makes it other code. Components that differ only in a custom section share their compiled code.
+        next.extend_from_slice(b"\x01\x08\0asm\x01\0\0\0");
         let mut holds = Some([Hold::of(cluster, &ticket)?, Hold::of(cluster, &next)?]);
         cluster.grow_to(3)?;
         let mut install = cluster
