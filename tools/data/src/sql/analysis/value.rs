@@ -209,7 +209,7 @@ impl Value {
                 .unwrap_or_default()
                 .replace('.', "");
             if mantissa.trim_matches(['-', '0']).len() > f64::DIGITS as usize {
-                // A float may not keep so many digits.
+                // A float may lose some of these digits.
                 let decimal = exact.as_ref().ok_or(DECIMAL_OVERFLOW)?;
                 if decimal
                     .clone()
