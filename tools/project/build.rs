@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// `hostd-sdk`, `hostd-testing`, and all crates of this workspace that they depend on.
-const CRATES: [&str; 10] = [
+const CRATES: [&str; 11] = [
     "guest-sdk",
     "guest-sdk/build",
     "guest-sdk/macros",
@@ -17,6 +17,7 @@ const CRATES: [&str; 10] = [
     "host/protocol",
     "host/schema",
     "host/store",
+    "tools/app",
 ];
 
 /// What is taken of each crate, if it exists.

@@ -33,6 +33,8 @@ const RULES: &[(&str, &str)] = &[
     ("hostd-client", "wasmtime"),
     ("hostd-client", "hostd-machine"),
     ("hostd-client", "clap"),
+    ("hostd-app", "clap"),
+    ("hostd-app", "tokio"),
     ("hostd-codegen", "clap"),
     ("hostd-codegen", "tokio"),
     ("hostd-data", "clap"),

@@ -53,6 +53,11 @@ pub struct Plugin {
 }
 
 impl Plugin {
+    /// The settings that it declares.
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
     /// Compiles what it needs under this cluster version, so that its first call does not wait for that.
     pub fn prepare(&self, cluster_version: u32) -> Result<(), Fault> {
         self.code.runnable(cluster_version).map(drop)

@@ -31,7 +31,7 @@ const LAYERED: [&str; 6] = [
 ];
 
 /// Crates whose first lines say it for all of their modules.
-const FLAT: [&str; 11] = [
+const FLAT: [&str; 12] = [
     "client",
     "host/pki",
     "host/protocol",
@@ -39,6 +39,7 @@ const FLAT: [&str; 11] = [
     "host/store",
     "hostctl",
     "tests/history",
+    "tools/app",
     "tools/codegen",
     "tools/data",
     "tools/past",

@@ -82,7 +82,7 @@ fn is_too_much(grant: &Grant, is_for_all: bool) -> bool {
 }
 
 /// Refuses a new rule that would not do what it seems to, or that would give the cluster to anybody with a token.
-pub(super) fn check(version: u32, rule: &Rule) -> Result<(), String> {
+pub fn check(version: u32, rule: &Rule) -> Result<(), String> {
     let Some(subject) = rule.identity.strip_prefix(JWT_PREFIX) else {
         if names_subject(&rule.grant) {
             return Err(format!(

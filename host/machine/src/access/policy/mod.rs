@@ -27,7 +27,7 @@ use self::refusal::Refusal;
 use super::revoked;
 
 pub(crate) use end_users::caller_of;
-pub use end_users::{EVERY_END_USER, subject_of};
+pub use end_users::{EVERY_END_USER, check as check_new_rule, subject_of};
 pub use hostd_protocol::policy::SUBJECT;
 pub use hostd_protocol::principal::JWT_PREFIX;
 pub(crate) use triggers::{check_trigger, is_delivery};
