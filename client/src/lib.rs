@@ -56,6 +56,7 @@ pub mod bulk;
 mod catalogue;
 mod client;
 mod cluster;
+mod deploy;
 mod failure;
 pub mod feed;
 mod follow;

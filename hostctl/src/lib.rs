@@ -1,7 +1,7 @@
 //! `hostctl`, the command line of hostd. Each command has its own file, which calls the client library and prints the answer
 //! as text or JSON.
 //!
-//! The commands are grouped by what the user does: `call`, `data`, `past`, `plugin`, `secrets`, `outbox`, `cluster`, `access` and
+//! The commands are grouped by what the user does: `call`, `data`, `past`, `plugin`, `deploy`, `secrets`, `outbox`, `cluster`, `access` and
 //! `backup`. `cli` lists them, and all share `args`, `connect`, `output` and `exit`. All larger work is done by the crates
 //! in `tools/`.
 //!
@@ -18,6 +18,7 @@ mod cluster;
 mod confirm;
 mod connect;
 mod data;
+mod deploy;
 mod exit;
 mod outbox;
 mod output;
@@ -73,6 +74,7 @@ pub fn run(version: &'static str) -> ExitCode {
         Command::Bench(arguments) => bench::run(&global, arguments),
         Command::Log(command) => log::run(&global, command),
         Command::Plugin(command) => plugin::run(&global, command),
+        Command::Deploy(arguments) => deploy::run(&global, &arguments),
         Command::Completion { shell } => completion(shell),
         Command::InstallFiles(to) => {
             hostd_install::install_files(Arguments::command(), &to).map_err(Exit::Io)

@@ -142,3 +142,6 @@ pub const VERSION_EXACT_ARGUMENTS: u32 = 15;
 /// Raw writes cannot change the tables that the host manages, clearing or swapping databases deletes no kept rows, and a
 /// further bulk change deletes only those of a table that has newer ones.
 pub const VERSION_PROTECTED_ROWS: u32 = 15;
+
+/// Applications can be deployed, and the cluster records what each has declared.
+pub const VERSION_DEPLOYS: u32 = 15;

@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::deployment::{Deployment, Step};
 use crate::migration::{MigrationChange, MigrationVerdict};
 use crate::outbox::{Delivery, OutboxChange};
 use crate::rows::write::Write;
@@ -220,6 +221,13 @@ pub enum Command {
         /// How much of it does not run.
         part: Skipped,
     },
+    /// An admin deploys an application. Logged from cluster version 15 on.
+    Deploy {
+        /// Who asked.
+        principal: String,
+        /// What is changed.
+        deployment: Box<Deployment>,
+    },
 }
 
 /// How much of a command a [`Command::Skip`] leaves out.
@@ -249,6 +257,19 @@ impl Command {
             calls,
             seen,
         }
+    }
+
+    /// The command with the same effect as a step of a deploy, if there is one.
+    pub fn of_step(principal: &str, step: &Step) -> Option<Self> {
+        let principal = principal.to_owned();
+        Some(match step.clone() {
+            Step::Record(..) | Step::Conceal(..) => return None,
+            Step::Plugin(change) => Self::Plugin { principal, change },
+            Step::Migration(change) => Self::Migration { principal, change },
+            Step::Settings(change) => Self::Settings { principal, change },
+            Step::Policy(change) => Self::Policy { principal, change },
+            Step::Outbox(change) => Self::Outbox { principal, change },
+        })
     }
 
     /// If it begins a transaction: who asked, and the number of calls that belong to it.

@@ -16,6 +16,8 @@ pub mod codec;
 
 pub mod database;
 mod decoder;
+pub mod deploy;
+mod deployment;
 pub mod description;
 mod encoded;
 pub mod enroll;

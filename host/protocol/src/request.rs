@@ -257,6 +257,13 @@ pub enum Request {
     KeptRows,
     /// Takes a step in a change of whole tables. Answered by [`Response::Reply`]: a [`crate::rows::bulk::Stepped`].
     Bulk(Box<crate::rows::bulk::BulkChange>),
+    /// Plans a deploy, or applies one. Nodes with cluster version 15 or later know it.
+    Deploy {
+        /// What is asked for.
+        request: Box<crate::deploy::DeployRequest>,
+        /// How long the node may take before it answers `timeout`, in milliseconds.
+        timeout_ms: u32,
+    },
 }
 
 /// Work that reads the whole state.
@@ -276,6 +283,7 @@ impl Request {
             | Self::Plugin { timeout_ms, .. }
             | Self::Migration { timeout_ms, .. }
             | Self::CheckUpgrade { timeout_ms, .. }
+            | Self::Deploy { timeout_ms, .. }
             | Self::Verify { timeout_ms }
             | Self::ChangePolicy { timeout_ms, .. }
             | Self::Snapshot(SnapshotRequest::Now { timeout_ms }) => Some(timeout_ms),
@@ -425,4 +433,6 @@ pub enum Response {
     Trial(Box<crate::trial::Trial>),
     /// The rows that are kept beside tables.
     KeptRows(Vec<crate::rows::bulk::Kept>),
+    /// What a deploy would do.
+    Plan(Box<crate::deploy::Plan>),
 }

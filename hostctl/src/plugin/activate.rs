@@ -7,7 +7,9 @@ use std::time::Duration;
 use hostd_client::bulk::Kept;
 use hostd_client::{CallError, Client, MigrationReport};
 use hostd_protocol::backup::Target;
-use hostd_protocol::{Activated, Candidate, PluginChange, PluginDescription, RejectionCode, hex};
+use hostd_protocol::{
+    Activated, Candidate, PluginChange, PluginDescription, PluginInfo, RejectionCode, hex,
+};
 use serde_json::json;
 
 use super::check::Report;
@@ -132,8 +134,8 @@ async fn file(global: &Global, file: PathBuf, mut how: Activation) -> Result<(),
     connect::with(global, upload).await
 }
 
-/// Refuses to upgrade a plugin that the cluster does not have: the cluster or the file may be the wrong one. Warns about an
-/// upgrade that cannot be undone. Returns [`Activation::foreign_state`].
+/// Refuses to upgrade a plugin that the cluster does not have: the cluster or the file may be the wrong one. Then as
+/// [`check_state`].
 async fn check_upgrade(
     client: &Client,
     component: &[u8],
@@ -149,16 +151,20 @@ async fn check_upgrade(
         return Ok(None);
     };
     let (plugins, _) = client.plugins().await?;
-    let plugin = plugins.iter().find(|plugin| plugin.name == next.name);
-    let Some((plugin, present)) =
-        plugin.and_then(|plugin| Some((plugin, plugin.description.as_ref()?)))
-    else {
+    let mut running = plugins.iter().filter(|it| it.description.is_some());
+    let Some(plugin) = running.find(|plugin| plugin.name == next.name) else {
         return Err(Exit::invalid(format!(
             "the cluster has no plugin {} to upgrade; to add it: hostctl plugin install {}",
             next.name,
             file.display()
         )));
     };
+    Ok(check_state(plugin, &next))
+}
+
+/// Warns about an upgrade that cannot be undone. Returns [`Activation::foreign_state`].
+pub(crate) fn check_state(plugin: &PluginInfo, next: &PluginDescription) -> Option<u32> {
+    let present = plugin.description.as_ref()?;
     if plugin.keys > 0 && !can_use(present, next.state_version) {
         output::warn(&format!(
             "there is no rollback from {} {} to {}, which cannot read the new state; the way back is a snapshot from before \
@@ -166,7 +172,7 @@ async fn check_upgrade(
             next.name, next.version, present.version
         ));
     }
-    Ok(Some(plugin.state_version).filter(|state| plugin.keys > 0 && !can_use(&next, *state)))
+    Some(plugin.state_version).filter(|state| plugin.keys > 0 && !can_use(next, *state))
 }
 
 /// Whether a version of a plugin can run on a state of this version.
@@ -258,7 +264,7 @@ pub(super) async fn activate(
 }
 
 /// Names the kept rows that an upgrade has deleted.
-async fn warn_of_discarded(client: &Client, before: Vec<Kept>) {
+pub(crate) async fn warn_of_discarded(client: &Client, before: Vec<Kept>) {
     if !before.is_empty()
         && let Ok(after) = client.kept_rows().await
     {
@@ -284,7 +290,11 @@ async fn check_install(client: &Client, digest: [u8; 32]) -> Result<Option<Compa
 }
 
 /// Waits for the end of a migration.
-async fn follow(client: &Client, activation: &Activated, digest: [u8; 32]) -> Result<(), Exit> {
+pub(crate) async fn follow(
+    client: &Client,
+    activation: &Activated,
+    digest: [u8; 32],
+) -> Result<(), Exit> {
     let awaits = client.migration_awaits_verdict(&activation.plugin).await;
     if awaits.is_err_and(|error| error.code() == "unsupported") {
         output::note("this cluster is too old to check invariants on a migration's result");

@@ -27,7 +27,7 @@ const GROUPS: [(Severity, &str); 5] = [
 pub(crate) struct Consent {
     /// Go on although the version has breaking changes
     #[arg(long)]
-    pub(super) allow_breaking: bool,
+    pub(crate) allow_breaking: bool,
     /// Go on although the migration loses rows or values. Without --keep-old-values, erases what is left of a removed field or table whose name is used again
     #[arg(long)]
     allow_data_loss: bool,
@@ -50,10 +50,17 @@ impl Consent {
         options.skip_invariants = self.skip_invariants;
         options
     }
+
+    /// The same where it is not known whether the plugin has tables.
+    pub(crate) fn options_with_tables(self) -> UpgradeOptions {
+        let mut options = self.options(None);
+        options.check_renames = !self.allow_breaking;
+        options
+    }
 }
 
 /// The result of a check.
-pub(super) struct Compatibility(pub(super) UpgradeCheck<Report>);
+pub(crate) struct Compatibility(pub(crate) UpgradeCheck<Report>);
 
 impl Compatibility {
     /// Checks a version. Returns `None` if the nodes are too old for that.
@@ -67,13 +74,13 @@ impl Compatibility {
     }
 
     /// Whether the cluster itself refuses the version.
-    pub(super) fn misreads(&self) -> bool {
+    pub(crate) fn misreads(&self) -> bool {
         self.0.report.has(Severity::Misreads)
     }
 
     /// An error if the version must not run. `foreign_state` is the version of a state that it is not written for. The cluster's
     /// check leaves that out, and only the activation is refused for it.
-    pub(super) fn verdict(&self, consent: Consent, foreign_state: Option<u32>) -> Result<(), Exit> {
+    pub(crate) fn verdict(&self, consent: Consent, foreign_state: Option<u32>) -> Result<(), Exit> {
         let UpgradeCheck {
             plugin,
             version,
@@ -110,12 +117,12 @@ impl Compatibility {
     }
 
     /// The findings in groups, each followed by an empty line.
-    pub(super) fn page(&self, with_unchecked: bool) -> Page {
+    pub(crate) fn page(&self, with_unchecked: bool) -> Page {
         page(&self.0.report, with_unchecked)
     }
 
     /// All findings, worst first.
-    pub(super) fn to_json(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         let findings = GROUPS
             .iter()
             .flat_map(|(severity, _)| self.findings(*severity));
@@ -128,7 +135,7 @@ impl Compatibility {
     }
 
     /// Whether the check has found changes, and not only things that it cannot check.
-    pub(super) fn has_changes(&self) -> bool {
+    pub(crate) fn has_changes(&self) -> bool {
         let mut findings = self.0.report.findings.iter();
         findings.any(|finding| finding.severity != Severity::Unchecked)
     }
@@ -155,7 +162,7 @@ impl Compatibility {
 }
 
 /// The findings of a report in groups, each followed by an empty line.
-pub(super) fn page(report: &Report, with_unchecked: bool) -> Page {
+pub(crate) fn page(report: &Report, with_unchecked: bool) -> Page {
     let mut page = Page::default();
     for (severity, heading) in GROUPS {
         if !report.has(severity) || (severity == Severity::Unchecked && !with_unchecked) {

@@ -99,8 +99,7 @@ pub(super) async fn since(
     (source, since): (past::Source, Target),
     consent: Consent,
 ) -> Result<(), Exit> {
-    let (component, mut options) = (read(file)?, consent.options(None));
-    options.check_renames = !consent.allow_breaking;
+    let (component, options) = (read(file)?, consent.options_with_tables());
     let found = past::with(global, source, async |past| {
         Ok(past.dry_run(component, since, options).await?)
     })

@@ -64,7 +64,7 @@ fn own_fuel(own: &[(String, u64)]) -> Option<u64> {
 }
 
 /// The cluster's plugins, with the fuel of their commands. Plugins that have no more than the cluster's are missing.
-pub(super) async fn raised_fuel(client: &Client) -> BTreeMap<String, u64> {
+pub(crate) async fn raised_fuel(client: &Client) -> BTreeMap<String, u64> {
     let Ok((plugins, cluster)) = client.plugins().await else {
         return BTreeMap::new();
     };
@@ -76,7 +76,7 @@ pub(super) async fn raised_fuel(client: &Client) -> BTreeMap<String, u64> {
 }
 
 /// Says how long writes can wait, if a new version of a plugin has declared more fuel than it had `before`.
-pub(super) async fn note_declared_fuel(
+pub(crate) async fn note_declared_fuel(
     client: &Client,
     plugin: &str,
     before: &BTreeMap<String, u64>,

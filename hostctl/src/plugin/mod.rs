@@ -1,24 +1,24 @@
 //! `hostctl plugin`: its subcommands. Those for authors (`new`, `sdk`, `build`, `test`, `fuzz`, `check`, `world`) need no server.
 
-mod activate;
+pub(crate) mod activate;
 mod audit;
 mod blame;
 mod build;
 mod calls;
 mod check;
 mod client;
-mod compatibility;
+pub(crate) mod compatibility;
 mod coverage;
 mod dry_run;
 mod fuzz;
-mod limits;
+pub(crate) mod limits;
 mod list;
 mod logs;
 mod new;
-mod package;
+pub(crate) mod package;
 mod profile;
-mod remove;
-mod report;
+pub(crate) mod remove;
+pub(crate) mod report;
 mod schema;
 mod sdk;
 mod settings;
@@ -134,7 +134,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
 }
 
 /// The shortest deadline for changes of plugins. Nodes of hostd 0.2.0 and before report no progress while they compile.
-const TIMEOUT_MIN: Duration = Duration::from_mins(1);
+pub(crate) const TIMEOUT_MIN: Duration = Duration::from_mins(1);
 
 /// Bytes of a plugin's file. A component may have less; this leaves room for debug information, which is removed.
 const FILE_BYTES_MAX: u64 = 256 << 20;

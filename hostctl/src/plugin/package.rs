@@ -72,14 +72,14 @@ pub(super) fn from_here(path: &Path) -> PathBuf {
 }
 
 /// A plugin that is ready to be tested in this process.
-pub(super) struct Tested {
-    pub(super) component: Vec<u8>,
+pub(crate) struct Tested {
+    pub(crate) component: Vec<u8>,
     /// Kept, so that it is compiled only once.
-    pub(super) plugin: Arc<Plugin>,
+    pub(crate) plugin: Arc<Plugin>,
 }
 
 /// Reads this file, or else builds the directory. It prints all that is wrong with the component.
-pub(super) fn for_tests(
+pub(crate) fn for_tests(
     global: &Global,
     directory: &Path,
     file: Option<&Path>,

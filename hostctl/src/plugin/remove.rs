@@ -79,6 +79,16 @@ async fn check(client: &Client, plugins: &[PluginInfo], name: &str) -> Result<Re
     }
     let schemas = schemas_of(client, plugins, Consistency::Linearizable).await?;
     let mut report = Report::of_removal(&Vec::from_iter(&schemas), name);
+    check_outbox(client, name, &mut report).await?;
+    Ok(report)
+}
+
+/// Adds to a report the requests that a removal would leave without their handlers.
+pub(crate) async fn check_outbox(
+    client: &Client,
+    name: &str,
+    report: &mut Report,
+) -> Result<(), CallError> {
     for status in client.endpoints().await? {
         let endpoint = &status.endpoint.name;
         if status.pending + status.failed == 0 {
@@ -98,7 +108,7 @@ async fn check(client: &Client, plugins: &[PluginInfo], name: &str) -> Result<Re
             callers: Vec::new(),
         });
     }
-    Ok(report)
+    Ok(())
 }
 
 /// The number of a plugin's requests to an endpoint, and whether all were counted.

@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 use crate::output::{Page, Table};
 
 /// The report of a plugin's last migration. An older cluster has none, and it is never the reason for a command to fail.
-pub(super) async fn fetch(client: &Client, plugin: &str) -> Option<MigrationReport> {
+pub(crate) async fn fetch(client: &Client, plugin: &str) -> Option<MigrationReport> {
     client.migration_report(plugin).await.ok()?
 }
 
 /// Ends with an empty line.
-pub(super) fn page(report: &MigrationReport) -> Page {
+pub(crate) fn page(report: &MigrationReport) -> Page {
     let mut rows = Vec::new();
     for (name, table) in &report.tables {
         let mut notes = Vec::new();
@@ -103,7 +103,7 @@ fn row(name: String, counts: &Counts, changed: &str, mut notes: Vec<String>) -> 
     ]
 }
 
-pub(super) fn to_json(report: &MigrationReport) -> Value {
+pub(crate) fn to_json(report: &MigrationReport) -> Value {
     let counts = |counts: &Counts| {
         json!({
             "before": counts.before, "after": counts.after, "changed": counts.changed,

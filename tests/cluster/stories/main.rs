@@ -30,6 +30,7 @@ mod certificates;
 mod cli_replies;
 mod clock_and_chance;
 mod databases;
+mod deploy;
 mod dev_from;
 mod develop;
 mod disk_full;

@@ -180,6 +180,9 @@ impl Fixtures {
             let orders = self.orders.clone();
             plugins.extend([orders.first, orders.next, orders.broken, orders.lossy]);
         }
+        if load.contains(&Chosen::Deploys) {
+            plugins.extend_from_slice(&self.tallies);
+        }
         if load.contains(&Chosen::Tables) {
             plugins.push(Arc::clone(&self.purses_moved));
         }

@@ -179,6 +179,20 @@ runs! {
             ],
         )],
     };
+    deploys_neither_mix_nor_leave_anything: Run {
+        hint: 2,
+        faults: "kill,isolate-leader",
+        load: &[(
+            "deploys",
+            &[
+                at_least(5, "deploys done"),
+                at_least(1, "deploys refused"),
+                at_least(1, "deploys given up"),
+                at_least(5, "deployed rules checked"),
+                exactly(1, "last deploys checked"),
+            ],
+        )],
+    };
     endless_timers_hold_up_nobody: Run {
         hint: 1,
         faults: "transfer",

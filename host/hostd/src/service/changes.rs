@@ -103,6 +103,16 @@ impl Service {
         deadline: Instant,
     ) -> Result<Reply, CallError> {
         check_lines(&change)?;
+        self.check_first_rule(principal)?;
+        let command = Command::Policy {
+            principal: principal.to_owned(),
+            change,
+        };
+        Ok(self.replica.write(command, deadline).await??)
+    }
+
+    /// Refuses a cluster's first rule from a client without a name.
+    pub(super) fn check_first_rule(&self, principal: &str) -> Result<(), CallError> {
         if principal == DEFAULT_IDENTITY && !self.has_rules() {
             // The client that makes the first rule becomes administrator, and `default` is anybody without a name.
             return Err(failure(
@@ -111,11 +121,7 @@ impl Service {
                  `hostctl policy allow --help`",
             ));
         }
-        let command = Command::Policy {
-            principal: principal.to_owned(),
-            change,
-        };
-        Ok(self.replica.write(command, deadline).await??)
+        Ok(())
     }
 
     pub(super) async fn tokens(

@@ -4,6 +4,7 @@
 mod advice;
 mod changes;
 mod deduplicate;
+mod deploy;
 mod feed;
 mod frontend;
 mod invariants;

@@ -321,6 +321,13 @@ impl Service {
                 let check = self.check_upgrade(principal, candidate, deadline).await?;
                 Ok(Response::UpgradeCheck(Box::new(check)))
             }
+            Request::Deploy {
+                request,
+                timeout_ms,
+            } => {
+                let deadline = Instant::now() + timeout_of(timeout_ms);
+                self.deploy(principal, *request, deadline).await
+            }
             Request::Cluster => {
                 let identity = self.replica.cluster().unwrap_or_default();
                 Ok(Response::Reply(Reply::Text(identity)))

@@ -174,7 +174,7 @@ impl Machine {
     }
 
     /// Runs a command. `following` has the commands after it in its batch.
-    fn apply_command(
+    pub(crate) fn apply_command(
         &mut self,
         moment: &Moment<'_>,
         command: &Command,
@@ -187,6 +187,7 @@ impl Machine {
         if let Err(rejection) = self.check_declared(command) {
             return Ok(Err(rejection));
         }
+        self.count_change(moment, command)?;
         match command {
             Command::Call {
                 principal,
@@ -267,6 +268,10 @@ impl Machine {
             Command::CancelJobs { jobs, .. } => self.cancel_jobs(moment, jobs),
             Command::Outbox { change, .. } => self.change_outbox(moment, change, events),
             Command::Respond(delivery) => self.respond(moment, (**delivery).clone(), events),
+            Command::Deploy {
+                principal,
+                deployment,
+            } => self.deploy(moment, principal, deployment, events),
             Command::Skip { .. } => Ok(Ok(Reply::Ok)),
             Command::Dates { correction } => {
                 self.correct_dates(moment, *correction)?;

@@ -8,6 +8,6 @@ pub(crate) mod gate;
 pub(crate) mod invariants;
 pub(crate) mod logs;
 pub(crate) mod migrations;
-mod reads;
+pub(crate) mod reads;
 pub(crate) mod uploads;
 pub(crate) mod writers;

@@ -90,7 +90,7 @@ impl View {
 }
 
 /// Whether a plugin may call a command on some key. Which keys it will name is not known, so any path is enough.
-fn allows(policy: &Policy, caller: &str, plugin: &str, command: &Command) -> bool {
+pub(crate) fn allows(policy: &Policy, caller: &str, plugin: &str, command: &Command) -> bool {
     let identity = [policy::PLUGIN_PREFIX, caller].concat();
     let has_keys = !command.keys.is_empty() || command.arguments.iter().any(|one| one.key);
     let grants = [&identity, EVERYBODY].map(|name| policy.rules.get(name).filter(|_| has_keys));

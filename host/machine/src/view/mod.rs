@@ -281,6 +281,13 @@ impl View {
 
     /// What would change if this version took over now.
     pub fn check_upgrade(&self, plugin: &Plugin) -> Result<Report, Fault> {
+        let mut report = self.check_takeover(plugin)?;
+        self.with_plugins(|plugins| plugins.check(plugin.schema(), &mut report));
+        Ok(report)
+    }
+
+    /// [`Self::check_upgrade`] without the calls between plugins.
+    pub(crate) fn check_takeover(&self, plugin: &Plugin) -> Result<Report, Fault> {
         let next = plugin.description();
         let migrates = self.catalogue.record(&next.name).is_some_and(|record| {
             !record.is_read_by(next, &self.usage)
@@ -308,7 +315,6 @@ impl View {
             .findings
             .extend(self.endangered_by(plugin, migrates)?);
         report.findings.sort_by_key(|finding| finding.severity);
-        self.with_plugins(|plugins| plugins.check(plugin.schema(), &mut report));
         Ok(report)
     }
 

@@ -7,6 +7,7 @@ use super::Retry::{ChangeOnce, Idempotent, Read, ReadOnce};
 use super::Right::{Administer, Enter, Node, Observe};
 use super::{Feature, Operation, Text, declare};
 use crate::cluster_version as since;
+use crate::deploy::{DeployRequest, Deployment};
 use crate::migration::{MigrationChange, MigrationRequest};
 use crate::outbox::{Delivery, OutboxChange};
 use crate::past::Question;
@@ -134,6 +135,11 @@ pub const AUDITS: Feature = Feature {
     lack: "cannot check invariants",
 };
 
+const DEPLOYS: Feature = Feature {
+    version: since::VERSION_DEPLOYS,
+    lack: "cannot deploy applications",
+};
+
 impl Request {
     /// Its declaration.
     pub fn operation(&self) -> Operation {
@@ -231,6 +237,7 @@ impl Request {
                 .unaudited(),
             Self::Bulk(change) => bulk(change),
             Self::ChangeOutbox(change) => outbox(change),
+            Self::Deploy { request, .. } => deploy(request),
             Self::Migration { request, .. } => match &**request {
                 MigrationRequest::Change(change) => migration(change),
                 MigrationRequest::DryRun { .. } => dry_run().sent_since(MIGRATIONS),
@@ -260,6 +267,10 @@ impl Command {
             Self::Rows { principal, write } => (principal, rows(write)),
             Self::Bulk { principal, change } => (principal, bulk(change)),
             Self::Settings { principal, change } => (principal, settings(change)),
+            Self::Deploy {
+                principal,
+                deployment,
+            } => (principal, steps(deployment)),
             Self::Zones { principal, data } => match principal {
                 Some(principal) => (principal, zones(&data.version)),
                 None => ("", by_node("zones", data.version.clone()).since(ZONES)),
@@ -334,6 +345,47 @@ fn settings(change: &SettingsChange) -> Operation {
     declare(Administer, ChangeOnce, format!("plugin settings {details}"))
         .shown_as("settings", details)
         .since(SETTINGS)
+}
+
+/// With the confirmed items, but without their values.
+fn deploy(request: &DeployRequest) -> Operation {
+    let name = shortened(&request.application.name, 64);
+    let Some(confirmation) = &request.confirmation else {
+        return declare(Administer, Read, format!("deploy {name} (plan)")).since(DEPLOYS);
+    };
+    let changes = confirmation.changes.iter();
+    let changes: Vec<_> = changes
+        .map(|it| format!("{} {}", it.action.as_str(), it.item))
+        .collect();
+    let options = confirmation
+        .options
+        .skipping_invariants(confirmation.skip_invariants);
+    let words = format!("deploy {name}{}: {}", options.flags(), changes.join("; "));
+    declare(
+        Administer,
+        Idempotent,
+        shortened(&words, 4_096).into_owned(),
+    )
+    .since(DEPLOYS)
+}
+
+/// A repeated deployment is outdated, so it has no effect.
+fn steps(deployment: &Deployment) -> Operation {
+    let commands = deployment
+        .steps
+        .iter()
+        .filter_map(|it| Command::of_step("", it));
+    let shown = commands.filter_map(|it| it.operation().1.shown);
+    let shown: Vec<_> = shown
+        .map(|(kind, details)| format!("{kind} {details}"))
+        .collect();
+    let details = match &shown[..] {
+        [] => format!("{}: only its record", deployment.application),
+        steps => format!("{}: {}", deployment.application, steps.join(", ")),
+    };
+    declare(Administer, Idempotent, "deploy")
+        .shown_as("deploy", details)
+        .since(DEPLOYS)
 }
 
 fn past(question: &Question) -> Operation {

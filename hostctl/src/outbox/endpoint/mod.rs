@@ -2,7 +2,7 @@
 
 mod add;
 mod options;
-mod settings;
+pub(crate) mod settings;
 
 use hostd_client::Client;
 use hostd_protocol::json::of_endpoint;

@@ -44,7 +44,7 @@ pub(super) fn lines<'a>(
 }
 
 /// The settings that differ, each as `name: old -> new`.
-pub(super) fn differences(
+pub(crate) fn differences(
     old: (&Endpoint, &EndpointOptions),
     new: (&Endpoint, &EndpointOptions),
 ) -> Vec<String> {
@@ -66,6 +66,17 @@ pub(super) fn differences(
         }
     }
     differences
+}
+
+/// The settings that differ from the defaults, each as `name: value`.
+pub(crate) fn beyond_defaults(endpoint: &Endpoint, options: &EndpointOptions) -> Vec<String> {
+    let none = EndpointOptions::default();
+    let defaults = lines(&Endpoint::new(&endpoint.name, Vec::new()), &none);
+    let own = lines(endpoint, options)
+        .into_iter()
+        .filter(|line| !defaults.contains(line));
+    own.map(|(name, value)| format!("{name}: {value}"))
+        .collect()
 }
 
 /// How many certificates there are, with a hash by which people can tell two sets apart.

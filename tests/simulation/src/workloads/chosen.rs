@@ -8,10 +8,10 @@ use anyhow::Result;
 use clap::ValueEnum;
 
 use super::{
-    Workload, access, billing, calls, counters, databases, declared_limits, end_users, expiry,
-    floods, handovers, hostile, indexes, invariants, jobs, live, locks, mirrors, outbox, pipelines,
-    references, registers, resets, runaways, sets, settings, shares, sockets, streams, tables,
-    tallies, tickets, timers, tokens, transactions, triggers, watches,
+    Workload, access, billing, calls, counters, databases, declared_limits, deploys, end_users,
+    expiry, floods, handovers, hostile, indexes, invariants, jobs, live, locks, mirrors, outbox,
+    pipelines, references, registers, resets, runaways, sets, settings, shares, sockets, streams,
+    tables, tallies, tickets, timers, tokens, transactions, triggers, watches,
 };
 use crate::chance::Chance;
 use crate::faults::Fault as _;
@@ -95,6 +95,8 @@ pub(crate) enum Chosen {
     References,
     /// Partial indexes, and those that ignore case, beside a model and over upgrades
     Indexes,
+    /// Two deployers of one application, who give up some runs
+    Deploys,
 }
 
 impl Chosen {
@@ -226,6 +228,7 @@ impl Chosen {
             Self::EndUsers => of(end_users::EndUsers::new(ports), end_users::NUMBERS),
             Self::Timers => of(timers::Timers::default(), timers::NUMBERS),
             Self::Settings => of(settings::Settings::default(), settings::NUMBERS),
+            Self::Deploys => of(deploys::Deploys::new(world), deploys::NUMBERS),
             Self::Runaways => of(runaways::Runaways::default(), only(runaways::NUMBER)),
             Self::Tables => of(tables::Tables::new(world), tables::NUMBERS),
             Self::Triggers => of(triggers::Triggers::new(world), triggers::NUMBERS),

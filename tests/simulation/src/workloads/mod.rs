@@ -7,6 +7,7 @@ mod chosen;
 mod counters;
 mod databases;
 mod declared_limits;
+mod deploys;
 mod end_users;
 mod expiry;
 mod floods;

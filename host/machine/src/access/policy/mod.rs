@@ -305,6 +305,32 @@ fn lets_watch(grant: &Grant, plugin: &str) -> bool {
     grant.command().is_none_or(|called| called == (plugin, "*"))
 }
 
+/// Whether a policy allows all that a rule does, whatever the plugins are. It may miss that several rules do so together.
+pub(crate) fn implies(policy: &Policy, Rule { identity, grant }: &Rule) -> bool {
+    let includes = |own: &Grant| {
+        let has_keys = grant
+            .path()
+            .is_some_and(|path| has_key(own, path.as_bytes()))
+            && (grant.is_exact() || !own.is_exact());
+        let has_commands = match own {
+            Grant::Write(_) | Grant::ExactWrite(_) => true,
+            Grant::Read(_) | Grant::ExactRead(_) => {
+                matches!(grant, Grant::Read(_) | Grant::ExactRead(_))
+            }
+            _ => (own.command().zip(grant.command()))
+                .is_some_and(|(own, it)| own == it || own == (it.0, "*")),
+        };
+        own == grant || *own == Grant::Admin || (has_keys && has_commands)
+    };
+    let everybody = subject_of(policy, identity).is_none().then_some(EVERYBODY);
+    let names = everybody.into_iter().chain([identity.as_str()]);
+    is_unrestricted(policy, identity)
+        || names
+            .filter_map(|name| policy.rules.get(name))
+            .flatten()
+            .any(includes)
+}
+
 /// The user whose secret has this digest.
 pub fn user_of<'a>(policy: &'a Policy, digest: &[u8; 32]) -> Option<&'a str> {
     policy

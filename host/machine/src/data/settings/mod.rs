@@ -12,7 +12,7 @@ mod reads;
 
 use hostd_protocol::TimeNs;
 use hostd_schema::{Finding, Report, Setting, SettingType, Settings, Severity};
-use hostd_store::{Key, Layers, Span, Table, Writes, decode, decode_first, prefix_end};
+use hostd_store::{Key, Layers, Revision, Span, Table, Writes, decode, decode_first, prefix_end};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
@@ -71,6 +71,19 @@ pub(crate) fn stored(layers: &Layers, plugin: &str) -> Result<Vec<(String, Store
         all.push((name, decode(&row.value)?));
     }
     Ok(all)
+}
+
+/// Makes a stored value secret.
+pub(crate) fn conceal(
+    layers: &mut Layers,
+    (plugin, name): (&str, &str),
+    revision: Revision,
+) -> Result<(), Fault> {
+    if let Some(mut stored) = layers.value::<Stored>(&key(plugin, name))? {
+        stored.is_secret = true;
+        layers.set_value(key(plugin, name), &stored, revision);
+    }
+    Ok(())
 }
 
 /// Removes the values of a plugin that is purged.

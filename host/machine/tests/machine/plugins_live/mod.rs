@@ -2,6 +2,7 @@
 
 pub(crate) mod accounting;
 pub(crate) mod cluster;
+pub(crate) mod deploys;
 pub(crate) mod settings;
 pub(crate) mod stock;
 

@@ -1,5 +1,6 @@
 //! What a new recording contains. Each part takes the usual way and the ways that fail.
 
+mod deploys;
 mod refusals;
 
 use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
@@ -63,6 +64,7 @@ pub(super) fn record() -> Vec<Step> {
         cancelled_jobs,
         rate_limits,
         refusals::record,
+        deploys::record,
         access_rules,
     ] {
         part(&mut log);

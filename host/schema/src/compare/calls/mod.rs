@@ -110,6 +110,22 @@ impl Plugins<'_> {
         report
     }
 
+    /// The calls that work among these plugins, and would fail among those `after` a change of several plugins and rules.
+    pub fn broken_in(&self, after: &Plugins<'_>) -> Report {
+        let mut report = Report::default();
+        for call in after.calls() {
+            let is_made =
+                |caller: &Schema| caller.calls_to(call.plugin).any(|it| it == call.command);
+            if let Some(obstacle) = after.obstacle(call)
+                && self.get(call.caller).is_some_and(is_made)
+                && self.obstacle(call).is_none()
+            {
+                obstacle.add_to(&mut report, Severity::Breaks, call);
+            }
+        }
+        report
+    }
+
     fn get(&self, name: &str) -> Option<&Schema> {
         let mut schemas = self.schemas.iter().copied();
         schemas.find(|schema| schema.name == name)

@@ -1,0 +1,54 @@
+//! Deploys of applications, as `hostctl deploy` makes them. They are for admins, and need cluster version 15.
+//!
+//! Ask for a plan, upload the components of its versions, and apply it. The methods are hidden, because their types may still change.
+
+use hostd_protocol::deploy::{Application, Confirmation, DeployRequest, Plan};
+use hostd_protocol::{Activated, CallError, Reply, Request, Response};
+
+use crate::client::Client;
+use crate::failure;
+
+#[doc(hidden)]
+impl Client {
+    /// What a deploy would change. It logs nothing.
+    pub async fn plan_deploy(&self, application: Application) -> Result<Plan, CallError> {
+        match self.ask_deploy(application, None).await? {
+            Response::Plan(plan) => Ok(*plan),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    /// Applies what is left of a plan. If that begins a migration, it returns the activation: call it again when the migration
+    /// has ended. It can be repeated after any error.
+    pub async fn deploy(
+        &self,
+        application: Application,
+        confirmation: Confirmation,
+    ) -> Result<Option<Activated>, CallError> {
+        match self.ask_deploy(application, Some(confirmation)).await? {
+            Response::Reply(Reply::Ok) => Ok(None),
+            Response::Reply(reply) => Ok(Some(Activated::from(&reply))),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    async fn ask_deploy(
+        &self,
+        application: Application,
+        confirmation: Option<Confirmation>,
+    ) -> Result<Response, CallError> {
+        let request = Box::new(DeployRequest {
+            application,
+            confirmation,
+        });
+        let timeout_ms = 0;
+        self.ask_compiling(
+            Request::Deploy {
+                request,
+                timeout_ms,
+            },
+            |_| {},
+        )
+        .await
+    }
+}

@@ -1,0 +1,122 @@
+//! Plans deploys, and applies confirmed ones. The machine's view makes all decisions.
+
+use std::sync::Arc;
+
+use hostd_machine::{Fault, Plugin};
+use hostd_protocol::deploy::{DeployRequest, OUTDATED};
+use hostd_protocol::{
+    CallError, Candidate, Command, FailureCode, RejectionCode, Reply, Response, codec,
+};
+use tokio::time::Instant;
+
+use super::query::off_thread;
+use super::{Service, failure, unreadable};
+
+/// Size of the steps of a deploy in the log. Components are not among them.
+const STEPS_BYTES_MAX: usize = 4 << 20;
+
+impl Service {
+    pub(super) async fn deploy(
+        &self,
+        principal: &str,
+        request: DeployRequest,
+        deadline: Instant,
+    ) -> Result<Response, CallError> {
+        if !request.application.rules.is_empty() {
+            self.check_first_rule(principal)?;
+        }
+        let versions = self.compile_declared(principal, &request, deadline).await?;
+        let input = Arc::new((principal.to_owned(), request, versions));
+        loop {
+            let (view, input) = (self.current_view().await?, Arc::clone(&input));
+            let planned = off_thread(move || {
+                let (principal, request, versions) = &*input;
+                let application = &request.application;
+                let Some(confirmation) = &request.confirmation else {
+                    let plan = view.plan_deploy(principal, application, versions);
+                    return Ok(Next::Answer(Response::Plan(Box::new(plan.map_err(fault)?))));
+                };
+                let next = view.confirmed_deploy(principal, (application, versions), confirmation);
+                Ok(next
+                    .map_err(fault)??
+                    .map_or(Next::Answer(Response::Reply(Reply::Ok)), Next::Log))
+            });
+            let deployment = match planned.await? {
+                Next::Answer(response) => return Ok(response),
+                Next::Log(deployment) => Box::new(deployment),
+            };
+            if codec::encode(&deployment).len() > STEPS_BYTES_MAX {
+                let message = "a deploy changes at most 4 MiB of settings, rules and endpoints; keep large data in a table";
+                return Err(failure(FailureCode::TooLarge, message));
+            }
+            let (principal, has_steps) = (principal.to_owned(), !deployment.steps.is_empty());
+            let command = Command::Deploy {
+                principal,
+                deployment,
+            };
+            match self.replica.write(command, deadline).await? {
+                Err(it) if it.code == RejectionCode::Rejected(OUTDATED.into()) => {}
+                Ok(_) if !has_steps => {}
+                outcome => return Ok(Response::Reply(outcome?)),
+            }
+        }
+    }
+
+    /// Compiles the application's plugins: here for a plan, and on all nodes for a confirmed one.
+    async fn compile_declared(
+        &self,
+        principal: &str,
+        request: &DeployRequest,
+        deadline: Instant,
+    ) -> Result<Vec<Arc<Plugin>>, CallError> {
+        let (view, application) = (self.current_view().await?, &request.application);
+        let digests: Vec<_> = (application.plugins.iter())
+            .map(|plugin| match &plugin.component {
+                Candidate::Stored(digest) => *digest,
+                Candidate::Component(component) => *blake3::hash(component).as_bytes(),
+            })
+            .collect();
+        // A node keeps only a few compiled versions for the next request, so this one waits for all as long as it can.
+        let report_at = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
+        let mut versions = Vec::new();
+        for (plugin, &digest) in application.plugins.iter().zip(&digests) {
+            if let Some(running) = view.running_version(&plugin.name, &digest) {
+                versions.push(running);
+                continue;
+            }
+            if let Some(confirmation) = &request.confirmation {
+                let checked = view.check_run((application, &digests), confirmation);
+                checked.map_err(fault)??;
+            }
+            let compile = async || {
+                match (&plugin.component, &request.confirmation) {
+                    (_, Some(_)) => self.prepare(principal, digest, deadline).await?,
+                    (Candidate::Component(bytes), None) => self.replica.compile(bytes).await?,
+                    (Candidate::Stored(_), None) => {}
+                }
+                Ok::<_, CallError>(self.replica.compiled_plugin(digest).await?)
+            };
+            versions.push(loop {
+                match compile().await {
+                    Err(error) if error.is_still_compiling() && Instant::now() < report_at => {}
+                    Err(error) if error.code() == "invalid_argument" => {
+                        let message = format!("the plugin {}: {}", plugin.name, error.message());
+                        return Err(failure(FailureCode::InvalidArgument, &message));
+                    }
+                    compiled => break compiled?,
+                }
+            });
+        }
+        Ok(versions)
+    }
+}
+
+/// What a node does after it has planned.
+enum Next {
+    Answer(Response),
+    Log(hostd_protocol::deploy::Deployment),
+}
+
+fn fault(fault: Fault) -> CallError {
+    unreadable(fault, "the deploy cannot be planned")
+}

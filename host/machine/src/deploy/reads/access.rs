@@ -1,0 +1,150 @@
+//! Plans the users and the access rules.
+//!
+//! A rule such as `call shop.*` allows other things in each version of a plugin. So while a plugin still runs its old code, only
+//! what both the old and the new rules allow is allowed on it. New code only ever meets what the new rules allow.
+
+use std::collections::BTreeSet;
+
+use hostd_protocol::deploy::{Action, Item, Shown, Step};
+use hostd_protocol::{Grant, Policy, PolicyChange, Rule};
+
+use super::Planner;
+use crate::access::policy::{self, PLUGIN_PREFIX};
+
+/// The name in the certificate that every cluster makes for its operator.
+const OPERATOR: &str = "admin";
+
+/// The way from the old rules to the new ones.
+pub(super) struct Rules<'a> {
+    old: &'a Policy,
+    pub(super) new: Policy,
+    /// The rules after the steps so far.
+    in_force: BTreeSet<Rule>,
+}
+
+impl Rules<'_> {
+    /// The steps that come as close to the new rules as is safe while these plugins run their old code.
+    #[hostd_planted::site("deploy-allows-early")]
+    pub(super) fn steps(&mut self, outdated: &BTreeSet<&str>) -> Vec<Step> {
+        let concerns_old_code = |rule: &Rule| {
+            let caller = rule.identity.strip_prefix(PLUGIN_PREFIX);
+            let callee = match rule.grant.command() {
+                Some((plugin, _)) => outdated.contains(plugin),
+                None => rule.grant.path().is_some() && !outdated.is_empty(),
+            };
+            callee || caller.is_some_and(|it| outdated.contains(it))
+        };
+        let new = self.new.lines();
+        let mut next: BTreeSet<_> = new
+            .filter(|rule| !concerns_old_code(rule) || policy::implies(self.old, rule))
+            .collect();
+        // A rule that is replaced by a wider one stays until that is in force.
+        let old = self.old.lines();
+        next.extend(old.filter(|rule| concerns_old_code(rule) && policy::implies(&self.new, rule)));
+        let allowed: Vec<_> = next.difference(&self.in_force).cloned().collect();
+        let revoked: Vec<_> = self.in_force.difference(&next).cloned().collect();
+        self.in_force = next;
+        // No call runs between the two. In the other order, the deployer could lose its own right.
+        let changes = [
+            (!allowed.is_empty()).then_some(PolicyChange::Allow(allowed)),
+            (!revoked.is_empty()).then_some(PolicyChange::Revoke(revoked)),
+        ];
+        changes.into_iter().flatten().map(Step::Policy).collect()
+    }
+}
+
+impl<'a> Planner<'a> {
+    /// Takes old secrets away at once. Returns the steps that add users, which must wait for the new rules and code.
+    pub(super) fn plan_users(&mut self, dropped: &BTreeSet<Item>) -> Vec<Step> {
+        let mut policy = Policy::clone(&self.view.policy);
+        let (version, mut added) = (self.view.cluster_version(), Vec::new());
+        for item in dropped {
+            if let Item::User(name) = item
+                && self.remove(item, policy.users.remove(name).is_some(), None)
+            {
+                let name = name.clone();
+                let change = PolicyChange::RemoveUser { name };
+                self.steps.push(Step::Policy(change));
+            }
+        }
+        for (name, &secret) in &self.application.users {
+            let (item, found) = (Item::User(name.clone()), policy.users.get(name).copied());
+            let shown = found.map(|it| (Shown::Secret, it == secret));
+            if !self.declare(item.clone(), shown, Some(Shown::Secret)) {
+                continue;
+            }
+            let change = PolicyChange::PutUser {
+                name: name.clone(),
+                secret,
+            };
+            let tried = policy::check_not_reserved(name, version)
+                .and_then(|()| policy::change(&mut policy, version, "", change.clone(), 0));
+            let problem = tried.err().map(|it| it.message);
+            let problem = problem.or(hostd_protocol::check_new_identity(name).err());
+            (self.plan.problems).extend(problem.map(|it| format!("{item}: {it}")));
+            match found {
+                Some(_) => self.steps.push(Step::Policy(change)),
+                None => added.push(Step::Policy(change)),
+            }
+        }
+        added
+    }
+
+    pub(super) fn plan_rules(&mut self, dropped: &BTreeSet<Item>) -> Rules<'a> {
+        let old: &Policy = &self.view.policy;
+        let in_force: BTreeSet<_> = old.lines().collect();
+        let mut added = Vec::new();
+        for rule in &self.application.rules {
+            let found = in_force.contains(rule).then_some((Shown::Secret, true));
+            if self.declare(Item::Rule(rule.clone()), found, None) {
+                let problem = rule.check_line().err();
+                self.plan.problems.extend(problem.map(|it| it.to_string()));
+                added.push(rule.clone());
+            }
+        }
+        if in_force.is_empty() && !added.is_empty() {
+            self.keep_admins(&mut added);
+        }
+        let (mut new, version) = (old.clone(), self.view.cluster_version());
+        let allowed = policy::change(&mut new, version, "", PolicyChange::Allow(added), 0);
+        (self.plan.problems).extend(allowed.err().map(|it| it.message));
+        for item in dropped {
+            if let Item::Rule(rule) = item
+                && self.remove(item, in_force.contains(rule), None)
+                && let Some(grants) = new.rules.get_mut(&rule.identity)
+            {
+                grants.remove(&rule.grant);
+            }
+        }
+        new.rules.retain(|_, grants| !grants.is_empty());
+        // Without any rule, the cluster would be open to everybody.
+        let is_admin = policy::allows(&new, self.principal, policy::Action::Administer);
+        if !in_force.is_empty() && (new.rules.is_empty() || !is_admin) {
+            self.plan.problems.push(format!(
+                "this would take the right `admin` from {}, who deploys; keep that rule, or let another admin deploy",
+                self.principal
+            ));
+        }
+        Rules { old, new, in_force }
+    }
+
+    /// Adds to a cluster's first rules, so that they lock out neither the deployer nor the operator. A file that names admins
+    /// decides about the operator itself.
+    fn keep_admins(&mut self, rules: &mut Vec<Rule>) {
+        let warning = "the cluster has no access rules so far. With the first ones, every client may do only what a rule allows";
+        self.plan.warnings.push(warning.into());
+        let has_admins = rules.iter().any(|it| it.grant == Grant::Admin);
+        let operator = (!has_admins).then_some(OPERATOR);
+        for identity in operator.into_iter().chain([self.principal]) {
+            let rule = Rule {
+                identity: identity.to_owned(),
+                grant: Grant::Admin,
+            };
+            if !rules.contains(&rule) {
+                let change = self.show(Action::Add, Item::Rule(rule.clone()), None, None);
+                change.note = format!("so that {identity} is not locked out; no deploy removes it");
+                rules.push(rule);
+            }
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! Each kind of step of a deploy, one that is outdated, and those that end at a rejection or at a migration.
+
+use hostd_protocol::deploy::{Deployment, Item, Step};
+use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
+use hostd_protocol::outbox::{Endpoint, OutboxChange};
+use hostd_protocol::settings::{SettingValue, SettingsChange};
+use hostd_protocol::{Outcome, PluginChange, PolicyChange, RejectionCode};
+
+use super::Recorder;
+use crate::common::component;
+use crate::plugins_live::cluster::{digest, upload};
+use crate::plugins_live::deploys::command;
+use crate::plugins_live::settings::set;
+
+fn deploy(log: &mut Recorder, changes_seen: u64, steps: Vec<Step>) -> Outcome {
+    let application = "shop".into();
+    let deployment = Deployment {
+        application,
+        changes_seen,
+        steps,
+    };
+    log.one(command(deployment)).clone()
+}
+
+fn activate(log: &mut Recorder, fixture: &str) -> Step {
+    let component = component(&format!("tests/fixtures/{fixture}"));
+    log.batch(upload(&component));
+    Step::Migration(MigrationChange::activate(
+        digest(&component),
+        true,
+        UpgradeOptions::default(),
+    ))
+}
+
+fn fee(value: &str) -> Step {
+    Step::Settings(Box::new(SettingsChange {
+        plugin: "tariff".into(),
+        values: vec![("fee".into(), SettingValue::Text(value.into()))],
+    }))
+}
+
+pub(super) fn record(log: &mut Recorder) {
+    log.remove("tariff", true);
+    let endpoint = Endpoint::new("deployed", vec!["https://example.org".into()]);
+    let (plugin, name) = (Some("tariff".into()), "deployed".into());
+    let steps = vec![
+        Step::Record(7, [Item::Plugin("tariff".into())].into()),
+        activate(log, "tariff"),
+        fee("1"),
+        Step::Conceal("tariff".into(), "fee".into()),
+        Step::Plugin(PluginChange::Limit {
+            plugin,
+            values: vec![("keys_max".into(), Some(9))],
+        }),
+        Step::Outbox(Box::new(OutboxChange::SetEndpoint(endpoint))),
+        Step::Policy(PolicyChange::PutUser {
+            name,
+            secret: [1; 32],
+        }),
+    ];
+    deploy(log, 0, steps).unwrap();
+    log.calls("tariff.charge");
+    log.one(set("mode=open"));
+    deploy(log, 6, vec![fee("2")]).unwrap_err();
+    let rejected = deploy(log, 7, vec![fee("3"), fee("x"), fee("4")]);
+    assert_eq!(rejected.unwrap_err().code, RejectionCode::InvalidArgument);
+    let steps = vec![activate(log, "tariff-next"), fee("5")];
+    deploy(log, 10, steps).unwrap();
+    log.work();
+    log.remove("tariff", true);
+}

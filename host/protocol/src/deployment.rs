@@ -1,0 +1,85 @@
+//! The part of a [deploy](crate::deploy) that is in the log.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::migration::MigrationChange;
+use crate::outbox::OutboxChange;
+use crate::settings::SettingsChange;
+use crate::{PluginChange, PolicyChange, Rule};
+
+/// The code with which a [`Deployment`] is rejected if the cluster has changed since it was planned.
+pub const OUTDATED: &str = "outdated";
+
+/// The log's command for a deploy. No other command runs between its steps.
+///
+/// It ends at a step that is rejected, or that begins a migration, with the outcome of that step. The earlier steps stay in force.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Deployment {
+    /// The application's name.
+    pub application: String,
+    /// The number of changes of plugins, settings, rules, users and endpoints in the state for which it was planned. With any
+    /// other number, it is rejected as [`OUTDATED`].
+    pub changes_seen: u64,
+    /// The steps.
+    pub steps: Vec<Step>,
+}
+
+/// A step of a [`Deployment`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Step {
+    /// Records what the application declares, and the run that deploys it.
+    Record(u64, BTreeSet<Item>),
+    /// Makes the value of a setting secret. It has the names of the plugin and of the setting.
+    Conceal(String, String),
+    /// As [`Command::Plugin`](crate::Command::Plugin).
+    Plugin(PluginChange),
+    /// As [`Command::Migration`](crate::Command::Migration).
+    Migration(MigrationChange),
+    /// As [`Command::Settings`](crate::Command::Settings).
+    Settings(Box<SettingsChange>),
+    /// As [`Command::Policy`](crate::Command::Policy).
+    Policy(PolicyChange),
+    /// As [`Command::Outbox`](crate::Command::Outbox).
+    Outbox(Box<OutboxChange>),
+}
+
+/// Something that an application can declare, without its value. The state keeps it, so its encoding is fixed.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Item {
+    /// A plugin, by name.
+    Plugin(String),
+    /// A setting, by the names of its plugin and of itself.
+    Setting(String, String),
+    /// A limit, by the names of its plugin and of itself.
+    Limit(String, String),
+    /// An endpoint, by name.
+    Endpoint(String),
+    /// A user, by name.
+    User(String),
+    /// An access rule.
+    Rule(Rule),
+}
+
+impl Item {
+    /// Its kind and its name, such as `setting` and `shop.fee`.
+    pub fn words(&self) -> (&'static str, String) {
+        match self {
+            Self::Plugin(name) => ("plugin", name.clone()),
+            Self::Setting(plugin, name) => ("setting", format!("{plugin}.{name}")),
+            Self::Limit(plugin, name) => ("limit", format!("{plugin}.{name}")),
+            Self::Endpoint(name) => ("endpoint", name.clone()),
+            Self::User(name) => ("user", name.clone()),
+            Self::Rule(rule) => ("rule", rule.to_string()),
+        }
+    }
+}
+
+impl fmt::Display for Item {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (kind, name) = self.words();
+        write!(formatter, "{kind} {name}")
+    }
+}

@@ -1,0 +1,95 @@
+//! Makes what the cluster is asked for: builds the plugins, and reads the secrets.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use hostd_app::App;
+use hostd_data::DataError;
+use hostd_protocol::deploy::{Application, DeclaredPlugin};
+use hostd_protocol::{Candidate, PluginDescription};
+
+use crate::args::Global;
+use crate::exit::Exit;
+use crate::output::{self, progress::Terminal};
+use crate::plugin::package;
+
+/// An application that is ready to be deployed.
+pub(super) struct Built {
+    /// It names the components by their digests.
+    pub(super) application: Application,
+    pub(super) descriptions: Vec<PluginDescription>,
+    components: BTreeMap<[u8; 32], Vec<u8>>,
+}
+
+impl Built {
+    pub(super) fn of(global: &Global, app: &App) -> Result<Self, Exit> {
+        let mut application = Application {
+            name: app.name.clone(),
+            rules: app.rules.iter().map(|it| it.rule.clone()).collect(),
+            ..Application::default()
+        };
+        // A missing secret is found before the slow builds.
+        for user in &app.users {
+            (application.users).insert(user.name.clone(), user.digest().map_err(wrong)?);
+        }
+        for setting in app.plugins.iter().flat_map(|it| &it.settings) {
+            setting.read().map_err(wrong)?;
+        }
+        for endpoint in &app.endpoints {
+            let read_ca = |file: &Path| {
+                hostd_data::ca::read(file, &Terminal).map_err(|error| match error {
+                    DataError::Usage(why) => why,
+                    other => format!("{other:?}"),
+                })
+            };
+            application
+                .endpoints
+                .push(endpoint.resolve(read_ca).map_err(wrong)?);
+        }
+        let (mut descriptions, mut components) = (Vec::new(), BTreeMap::new());
+        for plugin in &app.plugins {
+            let made = match &plugin.path {
+                Some(directory) if directory.is_dir() => {
+                    package::for_tests(global, directory, None)
+                }
+                // With `./`, a missing file is never taken for a standard plugin.
+                Some(file) => package::for_tests(global, file, Some(&Path::new(".").join(file))),
+                None => package::for_tests(global, Path::new("."), Some(Path::new(&plugin.name))),
+            }?;
+            let component = hostd_machine::Plugin::component_bytes(&made.component);
+            let component = component.map_err(|it| wrong(plugin.place.error(it.to_string())))?;
+            let digest = *blake3::hash(&component).as_bytes();
+            let secrets = plugin.settings.iter().filter(|it| it.is_secret());
+            application.plugins.push(DeclaredPlugin {
+                settings: plugin
+                    .resolve(&made.plugin)
+                    .map_err(wrong)?
+                    .into_iter()
+                    .collect(),
+                secrets: secrets.map(|it| it.name.clone()).collect(),
+                limits: plugin.limits.iter().cloned().collect(),
+                ..DeclaredPlugin::new(&plugin.name, Candidate::Stored(digest))
+            });
+            descriptions.push(made.plugin.description().clone());
+            components.insert(digest, component);
+        }
+        for warning in app.warnings() {
+            output::warn(&warning.to_string());
+        }
+        Ok(Self {
+            application,
+            descriptions,
+            components,
+        })
+    }
+
+    /// The component with this digest; empty if it is none of the application's.
+    pub(super) fn component(&self, digest: &[u8; 32]) -> &[u8] {
+        self.components.get(digest).map_or(&[], Vec::as_slice)
+    }
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "it is for `map_err`")]
+pub(super) fn wrong(error: hostd_app::Error) -> Exit {
+    Exit::invalid(error.to_string())
+}
