@@ -79,6 +79,7 @@ tests! {
     socket
     import
     sql
+    app_file
     glob
     snapshot
     archive

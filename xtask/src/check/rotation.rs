@@ -56,7 +56,7 @@ pub(super) const ROTATING: &[Check] = &[
     check(&steps::MANUAL, "docs tests/conformance/tests/pages*"),
     check(
         &steps::FUZZ,
-        "host/protocol/src host/schema/src tests/fuzz tools/data/src/sql",
+        "host/protocol/src host/schema/src tests/fuzz tools/app/src tools/data/src/sql",
     ),
     check(
         &stories::ACCESS,

@@ -1,8 +1,8 @@
 //! `hostctl endpoint add`: makes an endpoint of the options, and adds it unless it exists.
 
-use std::net::IpAddr;
 use std::path::PathBuf;
 
+use hostd_app::endpoint::{check, check_signing_file, exposes_secrets, has_secret_path};
 use hostd_client::Client;
 use hostd_protocol::outbox::{Endpoint, EndpointOptions, Header};
 use hostd_protocol::text::size;
@@ -15,16 +15,6 @@ use crate::call::advice;
 use crate::exit::Exit;
 use crate::output::progress::Terminal;
 use crate::{connect, output};
-
-/// What the secret follows in the URLs of well-known webhooks.
-const BEFORE_SECRETS: [&str; 6] = [
-    "//hooks.slack.com/services/",
-    "//hooks.slack.com/triggers/",
-    "//discord.com/api/webhooks/",
-    ".webhook.office.com/webhookb2/",
-    "//api.telegram.org/bot",
-    "//hooks.zapier.com/hooks/catch/",
-];
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -189,44 +179,9 @@ async fn warn_of_missing_plugins(client: &Client, endpoint: &Endpoint) {
     }
 }
 
-/// A URL by which secrets would leave the node's machine without TLS.
-fn exposes_secrets<'a>(endpoint: &'a Endpoint, options: &'a EndpointOptions) -> Option<&'a str> {
-    let token_url = options.get(EndpointOptions::OAUTH_TOKEN_URL);
-    let has_secrets = !endpoint.secret_headers.is_empty()
-        || token_url.is_some()
-        || options.get(EndpointOptions::SECRET_URL).is_some();
-    let mut urls = endpoint.urls.iter().map(String::as_str).chain(token_url);
-    urls.find(|url| has_secrets && is_plain_and_remote(url))
-}
-
-fn has_secret_path(url: &str) -> bool {
-    BEFORE_SECRETS
-        .iter()
-        .any(|start| url.contains(start) && !url.ends_with(start))
-}
-
-fn is_plain_and_remote(url: &str) -> bool {
-    let Some(rest) = url.strip_prefix("http://") else {
-        return false;
-    };
-    let host = match rest.strip_prefix('[') {
-        Some(bracketed) => bracketed.split(']').next(),
-        None => rest.split([':', '/', '?']).next(),
-    };
-    let host = host.unwrap_or_default();
-    host != "localhost" && !host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
-}
-
 fn endpoint(add: Add) -> Result<(Endpoint, EndpointOptions), Exit> {
-    if add.urls.iter().any(|url| url.contains('?')) {
-        let message = "a URL's query often has a secret, so the cluster stores none: give the URL without it, put the whole URL \
-                       into a file in each node's --endpoint-secrets directory, and add --secret-url FILE";
-        return Err(Exit::invalid(message.to_owned()));
-    }
-    if (add.sign_with.as_ref()).is_some_and(|file| file.starts_with("whsec_")) {
-        let message = "--sign-with takes the name of a file, not the secret: put the secret into a file in the directory of \
-                       `hostd --endpoint-secrets`, on every node";
-        return Err(Exit::Usage(message.to_owned()));
+    if let Some(file) = &add.sign_with {
+        check_signing_file(file).map_err(Exit::Usage)?;
     }
     let read_ca = |file| hostd_data::ca::read(file, &Terminal);
     let default = Endpoint::new(add.name, add.urls);
@@ -248,7 +203,7 @@ fn endpoint(add: Add) -> Result<(Endpoint, EndpointOptions), Exit> {
         ..default
     };
     let options = add.options.into_options();
-    options.check(&endpoint).map_err(Exit::invalid)?;
+    check(&endpoint, &options).map_err(Exit::invalid)?;
     Ok((endpoint, options))
 }
 
@@ -345,17 +300,57 @@ mod tests {
     }
 
     #[test]
-    fn plain_http_is_safe_only_on_loopback() {
-        for (url, exposed) in [
-            ("https://example.org", false),
-            ("http://localhost:8080/a", false),
-            ("http://127.0.0.1", false),
-            ("http://[::1]:80", false),
-            ("http://example.org/localhost", true),
-            ("http://127.0.0.1.example.org", true),
-            ("http://[2001:db8::1]", true),
-        ] {
-            assert_eq!(is_plain_and_remote(url), exposed, "{url}");
+    fn app_file_has_every_option_with_the_same_meaning() {
+        let all = [
+            ("header", "X-B: 1", "{ X-B = '1' }"),
+            ("secret-header", "X-Key=key", "{ X-Key = 'key' }"),
+            ("sign-with", "signer", ""),
+            ("client-certificate", "client", ""),
+            ("secret-url", "url", ""),
+            ("idempotency-header", "X-Once", ""),
+            ("oauth-token-url", "https://example.org/token", ""),
+            ("oauth-client-id", "id", ""),
+            ("oauth-secret-file", "secret", ""),
+            ("oauth-auth", "post", ""),
+            ("oauth-scope", "pay", ""),
+            ("oauth-audience", "api", ""),
+            ("rate", "5/s", ""),
+            ("concurrency", "2", "2"),
+            ("attempt-timeout", "3s", ""),
+            ("attempts", "4", "4"),
+            ("retry-for", "5m", ""),
+            ("max-backoff", "6s", ""),
+            ("max-response", "7KiB", ""),
+            ("max-backlog", "8K", ""),
+            ("max-backlog-size", "9MiB", ""),
+        ];
+        let command = <Line as clap::CommandFactory>::command();
+        let flags = command.get_arguments().filter_map(clap::Arg::get_long);
+        let others: Vec<_> = flags
+            .filter(|flag| all.iter().all(|it| it.0 != *flag))
+            .collect();
+        assert_eq!(others, ["plugin", "replace", "ca"]);
+
+        let mut words = ["add", "hooks", "https://example.org", "--plugin=shop"]
+            .map(String::from)
+            .to_vec();
+        let mut lines = vec![
+            "name = 'a'\n[endpoints.hooks]\nurl = 'https://example.org'\nplugin = 'shop'"
+                .to_owned(),
+        ];
+        for (name, value, toml) in all {
+            words.push(format!("--{name}={value}"));
+            lines.push(match toml {
+                "" => format!("{name} = '{value}'"),
+                toml => format!("{name} = {toml}"),
+            });
         }
+        let file =
+            hostd_app::AppFile::parse("app.toml".as_ref(), lines.join("\n").as_bytes()).unwrap();
+        let declared = file.environment(None).unwrap().endpoints[0].resolve(|_| unreachable!());
+        assert_eq!(
+            declared.unwrap(),
+            endpoint(Line::parse_from(words).add).unwrap()
+        );
     }
 }

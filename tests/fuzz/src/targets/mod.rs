@@ -1,5 +1,6 @@
 //! The fuzz targets, one file for each.
 
+mod app_file;
 mod archive;
 mod arguments;
 mod calls;
@@ -69,6 +70,7 @@ pub const TARGETS: &[Target] = &[
     socket::TARGET,
     import::TARGET,
     sql::TARGET,
+    app_file::TARGET,
     glob::TARGET,
     snapshot::TARGET,
     archive::TARGET,
