@@ -46,11 +46,12 @@ pub use hostd_protocol::{FailedTimer, Limits, Outcome, Rejection, RejectionCode,
 pub use lookup::plugin;
 pub use script::{Transcript, run_script, run_scripts, scripts_in, transcribe};
 
-/// A [`Host`] with this crate's plugin, as `cargo test` sees the crate: built once in a process.
+/// A [`Host`] with this crate's plugin, as `cargo test` sees the crate: built once in a process. It has what the
+/// project's `app.toml` declares: see [`Host::of_project`].
 #[macro_export]
 macro_rules! host {
     () => {
-        $crate::Host::new(&$crate::component(::core::env!("CARGO_MANIFEST_DIR")))
+        $crate::Host::of_project(::core::env!("CARGO_MANIFEST_DIR"))
     };
 }
 

@@ -46,7 +46,7 @@ pub(crate) fn find(named: &str, base: &Path) -> Result<Arc<[u8]>, String> {
     })?)
 }
 
-fn load(path: &Path) -> Result<Arc<[u8]>, String> {
+pub(crate) fn load(path: &Path) -> Result<Arc<[u8]>, String> {
     if path.is_dir() {
         return built(path);
     }

@@ -35,7 +35,7 @@ and responses look like. It stops at the first finding, shrinks it, and saves it
 Exit codes: 0 nothing was found; 4 something was; 1 it was interrupted, or could not run.
 
 The JSON is {\"ok\", \"seed\", \"runs\", \"steps\", \"seconds\", \"invariants\", \"commands\": [{\"name\", \"runs\", \
-\"succeeded\", \"expected_failures\", \"rejection\"}], \"finding\": {\"message\", \"lines\", \"file\", \"reproduced\"}}.")]
+\"succeeded\", \"expected_failures\", \"rejection\"}], \"closed_commands\", \"finding\": {\"message\", \"lines\", \"file\", \"reproduced\"}}.")]
 pub(crate) struct Fuzz {
     /// Directory of the plugin
     #[arg(value_name = "DIR", default_value = ".")]
@@ -240,6 +240,12 @@ impl Searched {
                 ));
             }
         }
+        if !self.report.closed_commands.is_empty() {
+            let closed = self.report.closed_commands.join(", ");
+            page.line(&format!(
+                "by the rules of app.toml, only admins may call: {closed}"
+            ));
+        }
         self.add_gaps(&mut page);
         page
     }
@@ -300,6 +306,7 @@ impl Searched {
             "steps": progress.steps,
             "seconds": self.took.as_secs_f64(),
             "invariants": self.invariants,
+            "closed_commands": self.report.closed_commands,
             "commands": commands.collect::<Vec<_>>(),
             "finding": finding.as_ref().map(|it| {
                 json!({"message": it.message, "lines": it.lines, "file": file, "reproduced": it.is_reproduced})

@@ -1,6 +1,7 @@
 //! Turns steps that fail into a script test that fails.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use goldenscript::{Command, Context, Runner};
 use hostd_protocol::text::one_line;
@@ -8,6 +9,7 @@ use hostd_protocol::text::one_line;
 use super::learn::parse;
 use super::run::{Fault, Run, Shown};
 use super::shrink::shrink;
+use crate::host::Project;
 use crate::script::Line;
 use crate::script::story::Story;
 use crate::{Transcript, engine};
@@ -35,26 +37,33 @@ pub struct Finding {
 pub(super) struct Stage<'a> {
     component: &'a [u8],
     directory: &'a Path,
+    pub(super) project: Option<Arc<Project>>,
     pub(super) setup: Vec<String>,
 }
 
 impl<'a> Stage<'a> {
-    pub(super) fn new(component: &'a [u8], directory: &'a Path) -> Self {
-        Self {
+    pub(super) fn new(component: &'a [u8], directory: &'a Path) -> Result<Self, String> {
+        Ok(Self {
             component,
             directory,
+            project: Project::find(component, &Path::new(".").join(directory))?,
             setup: Vec::new(),
-        }
+        })
     }
 
-    fn blank(&self) -> Story {
+    fn blank(&self) -> Result<Story, String> {
         let base = Path::new(".").join(self.directory);
-        Story::new(engine().with_lasting_instances(), self.component, base)
+        Story::new(
+            engine().with_lasting_instances(),
+            self.component,
+            base,
+            self.project.clone(),
+        )
     }
 
     /// A host after the setup.
     pub(super) fn story(&self) -> Result<Story, String> {
-        let mut story = self.blank();
+        let mut story = self.blank()?;
         for line in &self.setup {
             let mut run =
                 || -> Line { story.host_line(&parse(format!("{line}\n---\n").as_bytes())?.0[0]) };
@@ -88,20 +97,20 @@ impl<'a> Stage<'a> {
     }
 
     /// Runs the lines as a script test does.
-    pub(super) fn finding(&self, fault: Fault, lines: Vec<String>) -> Finding {
+    pub(super) fn finding(&self, fault: Fault, lines: Vec<String>) -> Result<Finding, String> {
         let title = one_line(&fault.message);
         let text = format!(
             "# Found by the fuzzer: {title}\n{}\n---\n",
             lines.join("\n")
         );
         let mut rehearsal = Rehearsal {
-            story: self.blank(),
+            story: self.blank()?,
             left: lines.len(),
             last: String::new(),
         };
         let transcript = Transcript::of_bytes(&mut rehearsal, text.as_bytes());
         let reason = fault.message.split_once(": ").map_or("", |it| it.1);
-        Finding {
+        Ok(Finding {
             name: fault
                 .name
                 .replace(|c: char| !c.is_ascii_alphanumeric(), "_"),
@@ -110,7 +119,7 @@ impl<'a> Stage<'a> {
             script: transcript.map_or(text, |it| it.now),
             message: fault.message,
             lines,
-        }
+        })
     }
 }
 

@@ -223,6 +223,11 @@ impl Generator {
             *caller = filler.caller(&self.model.callers, Some(caller));
         }
         self.chosen = filler.chosen;
+        if let Act::Call(call) = &mut act
+            && percent > 0
+        {
+            super::callers::comply(run, random, &self.model.callers, call);
+        }
         Some(act)
     }
 

@@ -127,6 +127,7 @@ impl Learner<'_> {
                 });
             }
         }
+        super::callers::add_declared(&self.run, callers);
         self.model
     }
 

@@ -7,9 +7,11 @@
 //! | `run`, `world` | takes steps, judges them, and notes the rows, requests and replies |
 //! | `learn`, `dictionary`, `model` | what the author's scripts and source files tell about the inputs |
 //! | `generate`, `fill`, `values` | choose a step, and its values |
+//! | `callers` | chooses who calls, under the access rules of `app.toml` |
 //! | `search` | keeps the sequences that have shown something new, and goes on from them |
 //! | `shrink`, `finding` | make a short script of a sequence that fails |
 
+mod callers;
 mod dictionary;
 mod fill;
 mod finding;
@@ -82,19 +84,26 @@ pub struct Report {
     pub tallies: BTreeMap<String, Tally>,
     /// It ends at the first.
     pub finding: Option<Finding>,
+    /// The commands that the rules of `app.toml` allow to nobody but admins.
+    pub closed_commands: Vec<String>,
 }
 
 /// Fuzzes a plugin until it finds something, or `goes_on` returns false. That is asked before each run.
 ///
 /// # Errors
-/// If a component is no plugin, or a script cannot be read.
+/// If a component is no plugin, a script cannot be read, or `app.toml` has a mistake.
 pub fn fuzz(
     component: &[u8],
     options: &Options,
     goes_on: &mut dyn FnMut(Progress) -> bool,
 ) -> Result<Report, String> {
-    let schema = compile(component)?.schema().clone();
-    let mut stage = Stage::new(component, &options.directory);
+    let plugin = compile(component)?;
+    let schema = plugin.schema().clone();
+    let mut stage = Stage::new(component, &options.directory)?;
+    let closed = stage
+        .project
+        .as_ref()
+        .map(|it| it.app.closed_commands(&plugin));
     // The plugin's log is shown only for the script of a finding.
     let (mut report, shrunk) = with_default(NoSubscriber::new(), || {
         let mut search = prepare(&mut stage, &schema, options)?;
@@ -122,10 +131,13 @@ pub fn fuzz(
             progress: progress(&search),
             tallies: entry_points(&schema).map(tally).collect(),
             finding: None,
+            closed_commands: closed.unwrap_or_default(),
         };
         Ok::<_, String>((report, found.map(|fault| stage.shrink(search.run, fault))))
     })?;
-    report.finding = shrunk.map(|(fault, lines)| stage.finding(fault, lines));
+    report.finding = shrunk
+        .map(|(fault, lines)| stage.finding(fault, lines))
+        .transpose()?;
     Ok(report)
 }
 

@@ -139,6 +139,10 @@ impl Shrinker<'_> {
                 all.push(caller.clone());
             }
         }
+        if self.run.story.host.app().is_some() {
+            // That a client can cause a fault matters more than that an admin can.
+            all.remove(0);
+        }
         let fewer = |this: &mut Self, change: &dyn Fn(&mut Vec<Step>)| {
             let before = changes(&mut this.steps);
             this.edit(|steps| {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hostd_protocol::outbox::{Header, RequestId};
+use hostd_protocol::principal::JWT_PREFIX;
 use hostd_schema::route::Source;
 use hostd_schema::{Command, Route, Schema};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -237,6 +238,12 @@ impl Default for Caller {
 }
 
 impl Caller {
+    /// Its name in access rules.
+    pub(super) fn identity(&self) -> String {
+        let prefix = self.claims.as_ref().map_or("", |_| JWT_PREFIX);
+        format!("{prefix}{}", self.name)
+    }
+
     pub(super) fn line(&self) -> String {
         let start = if self.claims.is_some() {
             "end-user"

@@ -10,11 +10,12 @@ use super::Host;
 const OPEN_RULES: [&str; 2] = ["* admin", "jwt:* write /"];
 
 impl Host {
-    /// Sets the identity that the next calls come from. It is `test` until then.
+    /// Sets the identity that the next calls come from. It is `test` until then. A visitor who has not logged in is `default`.
     pub fn call_as(&mut self, identity: &str) {
         identity.clone_into(&mut self.caller);
         self.claims = None;
-        let Some(subject) = identity.strip_prefix(JWT_PREFIX) else {
+        let subject = identity.strip_prefix(JWT_PREFIX);
+        let Some(subject) = subject.filter(|_| self.project.is_none()) else {
             return;
         };
         if self.view().policy().rules.is_empty() {
@@ -42,7 +43,8 @@ impl Host {
     }
 
     /// Makes the next calls come from an end user, whose token has this subject and these claims. A claim's value is the
-    /// text that the plugin gets, such as `ada@example.com`, `true` or `["staff"]`. The end user may call every command.
+    /// text that the plugin gets, such as `ada@example.com`, `true` or `["staff"]`. Without an `app.toml`, the end user may call
+    /// every command.
     pub fn call_as_end_user(&mut self, subject: &str, claims: &[(&str, &str)]) {
         self.call_as(&format!("{JWT_PREFIX}{subject}"));
         let claims: serde_json::Value = claims.iter().copied().collect();

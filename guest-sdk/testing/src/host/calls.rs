@@ -49,12 +49,21 @@ impl Call {
 
 impl Host {
     /// Installs another plugin, such as [`plugin("ticket")`](crate::plugin). [`Host::call`] reaches its commands by their
-    /// names, or as `plugin.command`. It may use all endpoints.
+    /// names, or as `plugin.command`. It may use all endpoints that `app.toml` does not declare. If the file declares the
+    /// plugin, this component takes its place.
     ///
     /// # Errors
     /// The reason why it was refused.
     pub fn install(&mut self, component: &[u8]) -> Result<(), String> {
-        self.prepare(component)?;
+        let plugin = self.prepare(component)?;
+        let name = &plugin.description().name;
+        if (self.app()).is_some_and(|app| app.plugins.iter().any(|it| it.name == *name)) {
+            let running = self.view().catalogue().plugin(name).map(|it| it.digest());
+            if running == Some(plugin.digest()) {
+                return Ok(());
+            }
+            return self.upgrade(component);
+        }
         let install = Command::Install {
             principal: "test".into(),
             component: component.to_vec(),

@@ -23,7 +23,7 @@ impl Host {
     /// Runs a read as a live query, and returns when it would run again.
     ///
     /// # Errors
-    /// The plugins have no such read command, or it takes other arguments.
+    /// The plugins have no such read command, it takes other arguments, or the access rules refuse it.
     pub fn reruns(
         &mut self,
         command: &str,
@@ -42,7 +42,7 @@ impl Host {
         let ran = self.view().query_tracked(query, Budget::Full);
         let (outcome, _, dependencies) = ran.expect("a query on memory has no faults");
         if let Err(rejection) = outcome
-            && ends_live_query(&rejection.code)
+            && (ends_live_query(&rejection.code) || !self.allows(&self.caller, command, &arguments))
         {
             return Err(rejection);
         }

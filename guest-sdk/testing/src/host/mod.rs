@@ -4,6 +4,7 @@ mod caller;
 mod calls;
 mod live;
 mod outbox;
+mod project;
 mod rewind;
 mod routes;
 mod settings;
@@ -33,6 +34,7 @@ pub use calls::Call;
 pub use hostd_machine::Event;
 pub use live::Reruns;
 pub use outbox::Request;
+pub(crate) use project::Project;
 pub use routes::HttpAnswer;
 
 /// The time at which a test begins: 2025-01-01T00:00:00Z.
@@ -71,6 +73,7 @@ pub struct Host {
     handled: Option<Outcome>,
     /// Where [`Host::rewind`] returns to.
     mark: Option<rewind::Mark>,
+    project: Option<Arc<Project>>,
 }
 
 type Records = Arc<Mutex<Vec<CallRecord>>>;
@@ -125,6 +128,7 @@ impl Host {
             calls_seen: 0,
             handled: None,
             mark: None,
+            project: None,
         };
         let founding = Command::Bootstrap {
             cluster: "test".into(),

@@ -31,11 +31,14 @@ pub struct Request {
 }
 
 impl Host {
-    /// Adds an endpoint that all plugins may use.
+    /// Adds an endpoint that all plugins may use. One that `app.toml` declares stays as it is.
     ///
     /// # Errors
     /// The reason why its name was refused.
     pub fn add_endpoint(&mut self, name: &str) -> Result<(), String> {
+        if (self.app()).is_some_and(|app| app.endpoints.iter().any(|it| it.name == name)) {
+            return Ok(());
+        }
         let mut endpoint = Endpoint::new(name, vec![URL.to_owned()]);
         let plugins = self.view().descriptions().into_iter();
         endpoint.plugins = plugins.map(|plugin| plugin.name).collect();

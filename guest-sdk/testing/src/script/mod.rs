@@ -19,14 +19,15 @@ use similar::TextDiff;
 use tracing::subscriber::NoSubscriber;
 
 use crate::engine::engine;
-use crate::host::compile;
+use crate::host::{Project, compile};
 use story::Story;
 pub use transcript::Transcript;
 
 /// The output of a line, or why it cannot be run.
 pub(crate) type Line<T = String> = Result<T, Box<dyn Error>>;
 
-/// Runs every golden script (`*.script`) in a directory, each on a host of its own.
+/// Runs every golden script (`*.script`) in a directory, each on a host of its own. If the project has an `app.toml`,
+/// each host begins with what that [declares](crate::Host::of_project).
 ///
 /// A script is a story, named after what happens in it. A line that begins with `>` is a call, as a
 /// user would type it. Other lines are for the host:
@@ -110,12 +111,11 @@ pub fn run_script(component: &[u8], script: impl AsRef<Path>) -> io::Result<Tran
 /// As [`run_script`]. If `is_blessed`, the caller accepts new outcomes, so it is an error if they hide a failure.
 #[doc(hidden)]
 pub fn transcribe(component: &[u8], script: &Path, is_blessed: bool) -> io::Result<Transcript> {
+    let base = story::base_of(script);
+    let project = Project::find(component, &base).map_err(io::Error::other)?;
     let run = |engine| {
-        run_story(
-            Story::new(engine, component, story::base_of(script)),
-            script,
-            is_blessed,
-        )
+        let story = Story::new(engine, component, base.clone(), project.clone());
+        run_story(story.map_err(io::Error::other)?, script, is_blessed)
     };
     if !compile(component).is_ok_and(|plugin| plugin.keeps_memory(u32::MAX)) {
         return run(Engine::clone(&engine()));

@@ -12,7 +12,7 @@ use hostd_protocol::{Limits, Outcome, Rejection, RejectionCode, Reply, show, sho
 
 use super::invariants::Guard;
 use super::{Line, http, outbox, settings, words};
-use crate::host::compile;
+use crate::host::{Project, compile};
 use crate::{Call, Host, lookup};
 
 const LINES: &str = "advance, outage, schedules, http, caller, end-user, live, settings, restart, events, failed, retry, install, from, upgrade, invariants, calls, endpoint, requests, respond, fail, timeout, or `> call`";
@@ -23,6 +23,7 @@ pub(crate) struct Story {
     /// The plugin under test, and its directory.
     component: Arc<[u8]>,
     base: PathBuf,
+    project: Option<Arc<Project>>,
     /// The lines of `failed` for all timers, jobs and schedules that have failed so far.
     failures: BTreeSet<String>,
     pub(crate) guard: Guard,
@@ -48,7 +49,15 @@ impl Runner for Story {
         };
         self.has_begun = true;
         if let Some(line) = self.missing_line(&output) {
-            output = format!("{output}\n(hint) add the line `{line}` to the script");
+            output = match line.split_once(' ').filter(|_| self.project.is_some()) {
+                Some(("install", name)) => {
+                    format!("{output}\n(hint) add [plugins.{name}] to app.toml")
+                }
+                Some((_, name)) => format!(
+                    "{output}\n(hint) declare [endpoints.{name}] for this plugin in app.toml"
+                ),
+                None => format!("{output}\n(hint) add the line `{line}` to the script"),
+            };
         }
         self.guard.check(&self.host)?;
         Ok(output)
@@ -79,17 +88,25 @@ pub(crate) fn missing_endpoint(rejection: &Rejection) -> Option<&str> {
 }
 
 impl Story {
-    pub(crate) fn new(engine: Engine, component: &[u8], base: PathBuf) -> Self {
+    pub(crate) fn new(
+        engine: Engine,
+        component: &[u8],
+        base: PathBuf,
+        project: Option<Arc<Project>>,
+    ) -> Result<Self, String> {
         let engine = Arc::new(engine);
-        Self {
-            host: Host::on(Arc::clone(&engine), component, Limits::default()),
+        let mut host = Host::on(Arc::clone(&engine), component, Limits::default());
+        host.set_up(project.clone())?;
+        Ok(Self {
+            host,
             engine,
             component: component.into(),
             base,
+            project,
             failures: BTreeSet::new(),
             guard: Guard::default(),
             has_begun: false,
-        }
+        })
     }
 
     pub(crate) fn is_for_host(&self, command: &Command) -> bool {
@@ -114,7 +131,9 @@ impl Story {
 
     /// Upgrades to the version under test.
     pub(crate) fn upgrade(&mut self) -> Result<(), String> {
-        self.upgrade_to(&Arc::clone(&self.component))
+        self.upgrade_to(&Arc::clone(&self.component))?;
+        self.host.set_declared_settings();
+        Ok(())
     }
 
     fn upgrade_to(&mut self, component: &[u8]) -> Result<(), String> {
@@ -170,6 +189,7 @@ impl Story {
                     .into());
                 }
                 *host = Host::on(Arc::clone(&self.engine), &old, Limits::default());
+                host.set_up(self.project.clone())?;
                 self.guard.is_old = true;
                 String::new()
             }

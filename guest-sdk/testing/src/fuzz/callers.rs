@@ -1,0 +1,86 @@
+//! Makes calls come from the identities of `app.toml`, with keys that their rules allow. A refused call shows nothing of the plugin.
+
+use hostd_machine::policy::JWT_PREFIX;
+
+use super::random::Random;
+use super::run::Run;
+use super::step::{Call, Caller, Word};
+
+/// How many percent of the admin's calls another identity makes instead, if one may.
+const HANDED_OVER_PERCENT: usize = 70;
+
+/// Adds the declared identities that the scripts do not use.
+pub(super) fn add_declared(run: &Run, callers: &mut Vec<Caller>) {
+    for identity in run.story.host.app().iter().flat_map(|app| app.clients()) {
+        if callers.iter().all(|known| known.identity() != identity) {
+            let subject = identity.strip_prefix(JWT_PREFIX);
+            callers.push(Caller {
+                name: subject.unwrap_or(&identity).to_owned(),
+                claims: subject.map(|_| Vec::new()),
+            });
+        }
+    }
+}
+
+/// Chooses another caller for a call that the rules refuse, and for most calls of the admin `test`. The admin makes a call
+/// that nobody else may make.
+pub(super) fn comply(run: &Run, random: &mut Random, callers: &[Caller], call: &mut Call) {
+    let (Some(_), Some(chosen)) = (run.story.host.app(), &call.caller) else {
+        return;
+    };
+    let admin = Caller::default();
+    let keeps = *chosen != admin || !random.percent(HANDED_OVER_PERCENT);
+    if keeps && is_allowed(run, call) {
+        return;
+    }
+    let by = |caller: &Caller| Call {
+        caller: Some(caller.clone()),
+        ..call.clone()
+    };
+    let others = callers.iter().filter(|it| **it != admin);
+    let mut allowed: Vec<_> = others
+        .clone()
+        .map(by)
+        .filter(|it| is_allowed(run, it))
+        .collect();
+    if allowed.is_empty() {
+        let own = others.map(|caller| with_own_keys(run, by(caller), &caller.name));
+        allowed.extend(own.filter(|it| is_allowed(run, it)));
+    }
+    *call = random.pick(&allowed).cloned().unwrap_or_else(|| by(&admin));
+}
+
+fn is_allowed(run: &Run, call: &Call) -> bool {
+    let identity = call
+        .caller
+        .as_ref()
+        .map(Caller::identity)
+        .unwrap_or_default();
+    run.story
+        .host
+        .allows(&identity, &call.command, &call.arguments())
+}
+
+/// The call with its caller's name as each key, which is what a rule with `{subject}` allows.
+fn with_own_keys(run: &Run, mut call: Call, name: &str) -> Call {
+    let view = run.story.host.view();
+    let described = view
+        .catalogue()
+        .described(Some(&run.schema.name), &call.command);
+    let arguments = described.map_or(&[][..], |(_, command)| &command.arguments);
+    for word in &mut call.words {
+        if let Word::Value(argument, input) = word
+            && arguments
+                .iter()
+                .any(|it| it.is_key && it.name == **argument)
+        {
+            let mut leaves = Vec::new();
+            input.add_leaves(&mut leaves);
+            for leaf in leaves {
+                leaf.link = None;
+                leaf.set(name);
+            }
+        }
+    }
+    call
+}
