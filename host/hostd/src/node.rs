@@ -27,7 +27,7 @@ use crate::environment::{self, Environment};
 use crate::memory::{self, Budget};
 use crate::plugins::PluginFile;
 use crate::reload::{Hangup, Reload};
-use crate::service::{ReadSink, Service, Serving};
+use crate::service::{ReadSink, RefusalSink, Service, Serving};
 use crate::start_error::StartError;
 use crate::starting::Progress;
 use crate::webhook_secrets::{self, WebhookSecrets};
@@ -56,6 +56,7 @@ pub(crate) struct Extras {
     pub(crate) transport: Option<Arc<dyn Transport>>,
     pub(crate) backup: Option<Backup>,
     pub(crate) reads: Option<ReadSink>,
+    pub(crate) refusals: Option<RefusalSink>,
     /// The state is a private copy of another cluster's: see [`policy::take_over`].
     pub(crate) is_copy: bool,
     pub(crate) progress: Progress,
@@ -309,6 +310,7 @@ impl Node {
         if let Some(sink) = extras.reads {
             service = service.with_read_sink(sink);
         }
+        service.refusal_sink = extras.refusals;
         if extras.is_copy {
             service.serve(Serving::Nobody);
         }

@@ -6,6 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use cluster_tests::resp::Resp;
 use cluster_tests::{Artifacts, Hostctl, Signal, WAIT_TIMEOUT, free_address};
 
 /// A terminal in which `hostd dev` runs.
@@ -16,7 +17,12 @@ pub(crate) struct Terminal {
 
 impl Terminal {
     pub(crate) fn open(artifacts: &Artifacts, words: &[&str]) -> Result<Self> {
+        Self::open_in(artifacts, Path::new("."), words)
+    }
+
+    fn open_in(artifacts: &Artifacts, directory: &Path, words: &[&str]) -> Result<Self> {
         let mut process = Command::new(&artifacts.hostd)
+            .current_dir(directory)
             .arg("dev")
             .args(words)
             .stdout(Stdio::piped())
@@ -167,5 +173,88 @@ fn an_author_sees_routes_schedules_and_their_runs() -> Result<()> {
     ensure!(run.contains("Z  =>  OK"), "{run}");
     replace(&artifacts.plugin("beat-next")?, &plugin)?;
     terminal.wait_for("schedule: every 5s  ->  beat.changed")?;
+    terminal.stop()
+}
+
+const APP: &str = r#"name = "shop"
+rules = [
+    "backend call tariff.quote",
+    "backend call tariff.charge", # goes first
+    "backend call tariff.total", # goes later
+    "backend call tariff.qoute",
+]
+users.backend.secret.env = "NOT_SET"
+endpoints.payments = { url = "https://pay.invalid", plugin = "tariff" }
+plugins.tariff.path = "tariff.wasm"
+plugins.tariff.settings.api_key.env = "NOT_SET"
+plugins.tariff.settings.fee = 7 # goes first
+plugins.tariff.limits.keys_max = 99 # goes later
+"#;
+
+#[test]
+fn app_file_is_applied_again_when_it_changes() -> Result<()> {
+    let (artifacts, directory) = (Artifacts::locate()?, tempfile::tempdir()?);
+    let (directory, address) = (directory.path(), free_address()?.to_string());
+    std::fs::copy(artifacts.plugin("tariff")?, directory.join("tariff.wasm"))?;
+    let write = |without: &str| {
+        let lines: Vec<_> = APP.lines().filter(|it| !it.contains(without)).collect();
+        std::fs::write(directory.join("app.toml"), lines.join("\n"))
+    };
+    write("nothing")?;
+    let terminal = Terminal::open_in(&artifacts, directory, &["-a", &address])?;
+    terminal.wait_for("app.toml:6: unknown command of tariff: `qoute`; did you mean `quote`?")?;
+    let line = terminal.wait_for("user backend, with the secret")?;
+    let log_in = || {
+        let mut client = Resp::connect(&address)?;
+        let answer = client.ask(&[
+            "auth",
+            "backend",
+            line.rsplit(' ').next().unwrap_or_default(),
+        ])?;
+        ensure!(answer == "+OK", "{answer}");
+        Ok(client)
+    };
+    terminal.wait_for("ready on")?;
+    let hostctl = Hostctl::new(
+        &artifacts.hostctl,
+        vec![address.clone()],
+        &directory.join("target/hostd-dev/pki"),
+    );
+    let endpoint = &hostctl.json(&["endpoint", "list"])?[0];
+    ensure!(
+        endpoint["paused"] == "operator" && !endpoint.to_string().contains("pay.invalid"),
+        "{endpoint}"
+    );
+    let limits = || hostctl.ok(["plugin", "limits", "-p", "tariff"]);
+    ensure!(limits()?.contains(" 99 "));
+    let mut backend = log_in()?;
+    ensure!(backend.ask(&["charge"])?.contains(":7"));
+    hostctl.ok(["policy", "allow", "by-hand", "observe"])?;
+
+    std::fs::write(directory.join("app.toml"), format!("{APP}rule = 1"))?;
+    terminal.wait_for("stays in force")?;
+    // A misspelt name removes the plugin, which comes back with the right one.
+    std::fs::write(
+        directory.join("app.toml"),
+        APP.replace("plugins.tariff", "plugins.tarif"),
+    )?;
+    terminal.wait_for("removed plugin tariff")?;
+    write("nothing")?;
+    terminal.wait_for("setting tariff.fee")?;
+    ensure!(backend.ask(&["total"])? == ":7");
+    write("goes first")?;
+    terminal.wait_for("removed rule backend call tariff.charge")?;
+    ensure!(backend.ask(&["quote"])?.contains(":250"));
+    ensure!(backend.ask(&["charge"])?.starts_with('-'));
+    terminal.wait_for(r#"the rule "backend call tariff.charge" would allow it"#)?;
+    terminal.stop()?;
+
+    // What was deleted meanwhile goes at the next start, and the user keeps its secret.
+    write("goes")?;
+    let terminal = Terminal::open_in(&artifacts, directory, &["-a", &address])?;
+    terminal.wait_for("ready on")?;
+    ensure!(log_in()?.ask(&["total"])?.starts_with('-'));
+    ensure!(!limits()?.contains(" 99 "));
+    ensure!(hostctl.ok(["policy", "show"])?.contains("by-hand"));
     terminal.stop()
 }

@@ -31,7 +31,7 @@ const REPORT_EVERY: Duration = Duration::from_secs(2);
 pub(super) struct CopyOptions {
     /// Run a private copy of the cluster that has this --backup-to: a directory, or s3://BUCKET/PREFIX
     #[arg(long, value_name = "ARCHIVE", conflicts_with_all = ["fresh", "endpoint_secrets"])]
-    from: Option<String>,
+    pub(super) from: Option<String>,
 
     /// The moment to copy: a revision, a time such as 2027-01-31T09:30:00Z, or "10m ago" [default: the latest]
     #[arg(long, value_name = "TIME|REVISION", requires = "from")]

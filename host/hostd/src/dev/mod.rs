@@ -9,6 +9,7 @@ mod invariants;
 mod migrations;
 mod outline;
 mod print;
+mod project;
 mod source;
 mod triggers;
 
@@ -39,6 +40,7 @@ use crate::starting::PROGRESS_EVERY;
 use changes::Changes;
 use copy::{CopyOptions, PrivateCopy};
 use migrations::Migrations;
+use project::Project;
 use source::Source;
 use triggers::Triggers;
 
@@ -55,6 +57,7 @@ const SETTLE: Duration = Duration::from_millis(50);
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
+  hostd dev                              all that app.toml in this directory declares
   hostd dev --plugin ~/votes             the directory of a plugin, built when it changes
   hostd dev --plugin votes.wasm          a component, activated again when the file changes
   hostd dev --plugin . --plugin ticket   with a plugin that it calls
@@ -69,7 +72,8 @@ started again, in target/hostd-dev of the plugin; --fresh deletes it.
 A copy sends nothing, archives nothing, holds its clock, prints calls without their data, and is removed at the end.")]
 pub struct DevOptions {
     /// The directory of a plugin in Rust, Go or TypeScript, a component, or the name of one that comes with hostd; repeatable
-    #[arg(long, value_name = "PATH", required_unless_present_any = ["from", "clock"])]
+    /// [default: those of app.toml]
+    #[arg(long, value_name = "PATH")]
     plugin: Vec<PathBuf>,
 
     /// Address to listen on
@@ -143,7 +147,7 @@ pub fn run(
 }
 
 async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Result<(), StartError> {
-    let sources: Vec<Source> = options
+    let named: Vec<Source> = options
         .plugin
         .iter()
         .map(|path| Source::new(path))
@@ -156,6 +160,12 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     if let Some(order) = options.clock {
         return clock::tell(&data, order).await;
     }
+    // A copy keeps the rules and the settings of its cluster.
+    let mut project = match options.copy.from {
+        Some(_) => None,
+        None => Project::find(&options.plugin)?,
+    };
+    let declared = project.as_ref().map_or(Ok(Vec::new()), Project::sources)?;
     let cors = browsers::origins(&options.cors)?;
     let jwt = browsers::jwt(
         options.jwt_issuer,
@@ -207,14 +217,18 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     let environment =
         Environment::of_system(&config, engine, credentials.into(), doors, &directory).await?;
     let (views, is_copy) = (environment.machine.views(), copy.is_some());
-    let node = Box::pin(start(config.clone(), environment, is_copy)).await?;
+    let node = Box::pin(start(
+        config.clone(),
+        environment,
+        is_copy,
+        project.is_some(),
+    ))
+    .await?;
     let mut migrations = Migrations::default();
-    let mut watched: Vec<_> = sources
-        .iter()
-        .map(|source| (source, Changes::default()))
-        .collect();
-    for (source, changes) in &mut watched {
-        take_up_and_watch(&node, source, changes, &mut migrations, is_copy).await;
+    let sources = [declared, named.clone()].concat();
+    let mut watched = take_up_all(&node, sources, &mut migrations, is_copy).await;
+    if let Some(project) = &mut project {
+        project.apply(&node.replica, &data).await?;
     }
     warn_of_plugins(&views.latest());
     let mut triggers = Triggers::default();
@@ -224,7 +238,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
         tasks.spawn(clock::listen(&config.data, node.replica.clone()).await?);
         print::about_copy(&data, &copy.password_file());
     }
-    print::ready(node.address(), &config.data, !sources.is_empty());
+    print::ready(node.address(), &config.data, !watched.is_empty());
     tasks.spawn(invariants::report(node.replica.clone(), is_copy));
     loop {
         tokio::select! {
@@ -245,6 +259,19 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
                 warn_of_plugins(&views.latest());
             }
         }
+        let Some(project) = &mut project else {
+            continue;
+        };
+        if project.reload().await {
+            match project.sources() {
+                Ok(declared) => {
+                    let sources = [declared, named.clone()].concat();
+                    watched = take_up_all(&node, sources, &mut migrations, is_copy).await;
+                }
+                Err(error) => print::say(&error.to_string()),
+            }
+        }
+        project.apply(&node.replica, &data).await?;
     }
     tasks.shutdown().await;
     node.shutdown().await;
@@ -256,6 +283,7 @@ async fn start(
     config: ExtendedConfig,
     mut environment: Environment,
     is_copy: bool,
+    has_project: bool,
 ) -> Result<Node, StartError> {
     let views = environment.machine.views();
     let mut extras = Extras {
@@ -269,11 +297,32 @@ async fn start(
         extras.reads = Some(Arc::new(outline::read));
         extras.transport = Some(Arc::new(Offline));
     } else {
+        if has_project {
+            extras.refusals = Some(print::refusal);
+        }
         let sink = move |record| print::call(&record, &views.latest());
         environment.machine.record(Box::new(sink));
         extras.reads = Some(Arc::new(print::read));
     }
     Node::start_with(config, Vec::new(), environment, extras).await
+}
+
+/// Builds and activates each source once, and returns what to watch.
+async fn take_up_all(
+    node: &Node,
+    sources: Vec<Source>,
+    migrations: &mut Migrations,
+    is_copy: bool,
+) -> Vec<(Source, Changes)> {
+    let mut watched: Vec<(Source, Changes)> = Vec::new();
+    for source in sources {
+        if watched.iter().all(|(it, _)| it.path() != source.path()) {
+            let mut changes = Changes::default();
+            take_up_and_watch(node, &source, &mut changes, migrations, is_copy).await;
+            watched.push((source, changes));
+        }
+    }
+    watched
 }
 
 /// Builds and activates the plugin, and tells `changes` which files the build has read.
@@ -332,7 +381,8 @@ async fn take_up(node: &Node, source: &Source, is_copy: bool) -> Option<Activate
     // An author who takes a field out and puts it back has no flag to give, and expects its values. A copy shows what
     // the real cluster would do to its data.
     (options.keep_old_values, options.check_renames) = (!is_copy, is_copy);
-    let principal = if is_copy {
+    let has_rules = !node.replica.views().latest().policy().rules.is_empty();
+    let principal = if is_copy || has_rules {
         hostd_pki::ADMIN
     } else {
         "developer"

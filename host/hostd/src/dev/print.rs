@@ -5,16 +5,18 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, UNIX_EPOCH};
 
+use hostd_app::{FILE, access};
 use hostd_backup::{ArchiveProgress, RestoredMoment};
 use hostd_machine::{CallRecord, Called, Change, NestedCall, RequestRecord, Subject, View};
 use hostd_protocol::migration::UNREADABLE_STATE;
 use hostd_protocol::rows::write::has_code;
 use hostd_protocol::text::{one_line, shortened, terminal};
 use hostd_protocol::{Activated, Call, CallError, Outcome, TimeNs, show, show_bytes};
-use hostd_schema::{Dates, Finding, Schema, Zone};
+use hostd_schema::{CommandSpec, Dates, Finding, ResolvedCall, Schema, Zone};
 
 /// Characters of a value that are shown.
 const SHOWN_CHARS: usize = 100;
@@ -102,6 +104,24 @@ pub(super) fn read(_principal: &str, call: &Call, came_to: &Outcome, fuel: u64) 
         "{called}  =>  {}  ({fuel} fuel, a read)",
         outcome(came_to)
     ));
+}
+
+/// A call that was refused before it ran, if the access rules are the reason.
+pub(super) fn refusal(identity: &str, call: &ResolvedCall, view: &View) {
+    let (command, arguments) = (&call.call.command, &call.call.arguments);
+    let is_refused =
+        |spec: &&Arc<CommandSpec>| !access::allows(view.policy(), identity, spec, arguments);
+    if let Some(spec) = call.spec().filter(is_refused) {
+        let refusal = format!(
+            "refused to {identity}; in {FILE}, {}",
+            access::advice(identity, spec, arguments)
+        );
+        say(&format!(
+            "{}  =>  {}",
+            words(command, arguments),
+            one_line(&refusal)
+        ));
+    }
 }
 
 pub(super) fn ready(address: SocketAddr, data: &Path, has_sources: bool) {

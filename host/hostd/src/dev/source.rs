@@ -27,21 +27,27 @@ enum Origin {
 impl Source {
     pub(super) fn new(path: &Path) -> Result<Self, ConfigError> {
         // A directory comes before a shipped plugin of the same name.
-        let location = if path.exists() {
-            Location::File(path.to_owned())
+        if path.exists() {
+            Self::at(path)
         } else {
-            locate_plugin(path).map_err(|error| ConfigError::plugin(path, error))?
-        };
-        let path = match location {
-            Location::File(path) => path,
+            Self::shipped(path)
+        }
+    }
+
+    pub(super) fn shipped(name: &Path) -> Result<Self, ConfigError> {
+        match locate_plugin(name).map_err(|error| ConfigError::plugin(name, error))? {
+            Location::File(path) => Self::at(&path),
             Location::BuiltIn(component) => {
-                let (path, origin) = (path.to_owned(), Origin::BuiltIn(component));
-                return Ok(Self { path, origin });
+                let (path, origin) = (name.to_owned(), Origin::BuiltIn(component));
+                Ok(Self { path, origin })
             }
-        };
+        }
+    }
+
+    fn at(path: &Path) -> Result<Self, ConfigError> {
         let path = path
             .canonicalize()
-            .map_err(|error| ConfigError::plugin(&path, error))?;
+            .map_err(|error| ConfigError::plugin(path, error))?;
         let language = path.is_dir().then(|| Language::of(&path)).transpose();
         let language = language
             .map_err(|error| ConfigError::plugin(&path, format!("the directory {error}")))?;

@@ -103,6 +103,7 @@ pub(crate) struct Service {
     sessions: Arc<sessions::Sessions>,
     /// Is told of each read, for `hostd dev`.
     read_sink: Option<ReadSink>,
+    pub(crate) refusal_sink: Option<RefusalSink>,
 }
 
 /// The clients that a node serves.
@@ -118,6 +119,9 @@ pub(crate) enum Serving {
 
 /// Is called for each read with its caller, its outcome and the fuel that it used.
 pub(crate) type ReadSink = Arc<dyn Fn(&str, &Call, &Outcome, u64) + Send + Sync>;
+
+/// Gets each call that is refused before it runs, with the identity of its caller.
+pub(crate) type RefusalSink = fn(&str, &hostd_schema::ResolvedCall, &View);
 
 impl Service {
     pub(crate) fn new(
@@ -179,6 +183,7 @@ impl Service {
             outbox,
             sessions: Arc::default(),
             read_sink: None,
+            refusal_sink: None,
         }
     }
 

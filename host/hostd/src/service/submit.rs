@@ -140,6 +140,9 @@ impl Service {
             self.resolve_again(call);
             checked = check(&self.views.latest(), call, submission);
         }
+        if let (Err(_), Some(sink)) = (&checked, self.refusal_sink) {
+            sink(&submission.caller.identity, call, &self.views.latest());
+        }
         let checked = checked.map_err(|error| self.with_hint(call, error));
         if let Err(CallError::Rejected(rejection)) = &checked
             && let Some(Credential::Signature(..)) = submission.caller.credential
