@@ -204,7 +204,7 @@ fn a_new_plugin_builds_and_passes_its_tests() {
     let tested = author.done(&["plugin", "test", "page-votes"]);
     assert_eq!(
         tested,
-        "passed   pages_are_forgotten\npassed   visits_are_counted\n2 passed, 0 failed\n"
+        "passed   pages_are_forgotten\npassed   visitors_cannot_forget\npassed   visits_are_counted\n3 passed, 0 failed\n"
     );
     assert_eq!(
         author.done(&["plugin", "check", file.to_str().unwrap()]),
@@ -240,8 +240,8 @@ fn a_new_plugin_builds_and_passes_its_tests() {
     assert!(said.out.contains("FAILED   visits_are_counted\n--- "));
     assert!(said.out.contains(difference), "{}", said.out);
     assert!(said.out.contains("\n+(integer) 2\n+(integer) 12\n"));
-    assert!(said.out.ends_with("1 passed, 1 failed\n"), "{}", said.out);
-    assert!(said.error.contains("\nfailed: 1 of 2 scripts"));
+    assert!(said.out.ends_with("1 passed, 2 failed\n"), "{}", said.out);
+    assert!(said.error.contains("\nfailed: 2 of 3 scripts"));
     let one = ["plugin", "test", "page-votes", "pages_are_forgotten"];
     assert!(author.done(&one).ends_with("\n1 passed, 0 failed\n"));
     let blessed = author.done(&["plugin", "test", "page-votes", "--bless"]);
@@ -251,7 +251,7 @@ fn a_new_plugin_builds_and_passes_its_tests() {
     assert!(
         author
             .shell("cd page-votes; ../golden")
-            .contains("\n2 passed, 0 failed\n")
+            .contains("\n3 passed, 0 failed\n")
     );
     let out = ["--out", "votes.wasm", "-o", "json"];
     let built = author.done(&[&["plugin", "build", "page-votes"], out.as_slice()].concat());

@@ -83,6 +83,11 @@ impl Project {
         let source = fs::read_to_string(paths::bench().join(example))?;
         let file = plugin.join(file);
         fs::write(&file, &source)?;
+        // The sample's access rules would refuse the calls.
+        fs::write(
+            plugin.join("app.toml"),
+            "name = 'bank'\nplugins.bank.path = '.'\n",
+        )?;
 
         let address = free_address()?;
         let mut dev = Command::new(&binaries.hostd);

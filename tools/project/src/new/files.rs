@@ -42,8 +42,10 @@ const TYPESCRIPT: &[Template] = templates! {
 /// The files that are the same in every language.
 const COMMON: &[Template] = templates! {
     "AGENTS.md": "AGENTS.md.in",
+    "app.toml": "app.toml.in",
     "tests/scripts/visits_are_counted.script": "plugin/visits_are_counted.script",
     "tests/scripts/pages_are_forgotten.script": "plugin/pages_are_forgotten.script",
+    "tests/scripts/visitors_cannot_forget.script": "plugin/visitors_cannot_forget.script.in",
 };
 
 /// The end of `Cargo.toml`, for a crate that is no member of a workspace.

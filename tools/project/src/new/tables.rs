@@ -73,6 +73,7 @@ impl Tables<'_> {
             match *path {
                 "src/lib.rs" | "main.go" | "src/plugin.ts" => *text = fill(commands),
                 "README.md" => *text = fill(template!("README.md.in")),
+                "app.toml" => *text = fill(template!("app.toml.in")),
                 "Cargo.toml" if declared.has_uuids => {
                     *text = text.replace(" }\n", ", features = [\"uuid\"] }\n");
                 }
@@ -94,6 +95,10 @@ impl Tables<'_> {
         files.push((
             "tests/scripts/tables_begin_empty.script",
             template!("tables_begin_empty.script").into(),
+        ));
+        files.push((
+            "tests/scripts/visitors_see_nothing.script",
+            fill(template!("visitors_see_nothing.script.in")),
         ));
     }
 }
