@@ -26,7 +26,7 @@ const UNARY: [Unary; 20] = [
     ("acos", f64::acos),
     ("acosh", f64::acosh),
     ("asin", f64::asin),
-    ("asinh", f64::asinh),
+    ("asinh", asinh),
     ("atan", f64::atan),
     ("atanh", f64::atanh),
     ("cos", f64::cos),
@@ -108,6 +108,19 @@ fn sign(number: Number) -> Option<Ordering> {
         Number::Decimal(number) => Some(number.units.cmp(&0)),
         _ => number.real().partial_cmp(&0.0),
     }
+}
+
+/// `f64::asinh` calls `hypot`, with which a program that is linked on Debian 12 needs glibc 2.35. RHEL 9 has 2.34.
+fn asinh(x: f64) -> f64 {
+    let size = x.abs();
+    // Both are ln(x + √(x² + 1)). The first form cannot overflow, and the second keeps the digits of a small x.
+    let result = if size > 1e9 {
+        size.ln() + std::f64::consts::LN_2
+    } else {
+        let square = size * size;
+        (size + square / (1.0 + (1.0 + square).sqrt())).ln_1p()
+    };
+    result.copysign(x)
 }
 
 /// NaN outside of a function's domain.

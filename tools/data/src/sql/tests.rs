@@ -534,6 +534,10 @@ fn mathematical_functions_are_there() {
         ),
         ("pow(NULL, 0), log(0.5, 4)", ",-2.0"),
         (
+            "asinh(0) = 0, asinh(1e-300) = 1e-300, abs(asinh(sinh(-2)) + 2) < 1e-15, abs(asinh(sinh(700)) - 700) < 1e-12",
+            "1,1,1,1",
+        ),
+        (
             "floor(9007199254740993), mod(9007199254740993, 2) = 1",
             "9007199254740993,1",
         ),
