@@ -37,6 +37,10 @@ jobs:
         with:
           go-version-file: bench/etcd/go.mod
           cache: false
+      # Tools that Debian lacks, and an old glibc, come from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       # The checkout belongs to another user than the container's.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/cache@v4

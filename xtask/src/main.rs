@@ -1,4 +1,5 @@
-//! hostd's chores: `cargo xtask demo`, `box-office`, `tracker`, `test`, `compat`, `build`, `install`, `plugins`, `sim`, `nemesis`, `fuzz`, `bench`.
+//! hostd's chores: `cargo xtask demo`, `box-office`, `tracker`, `test`, `compat`, `build`, `install`, `package`, `release`,
+//! `plugins`, `sim`, `nemesis`, `fuzz`, `bench`.
 
 #![forbid(unsafe_code)]
 
@@ -13,6 +14,7 @@ mod install;
 mod nemesis;
 mod package;
 mod plugins;
+mod release;
 mod run;
 mod sim;
 
@@ -46,6 +48,9 @@ enum Chore {
     Install(install::Options),
     /// Makes an archive and a Debian package with tuned programs and the plugins
     Package(package::Options),
+    /// Runs one of the other steps of the release workflow. None of them publishes anything
+    #[command(subcommand)]
+    Release(release::Step),
     /// Builds plugins/ into target/plugins/NAME.wasm
     Plugins(plugins::Options),
     /// Simulates clusters: passes its arguments to the simulator
@@ -72,6 +77,7 @@ fn main() -> ExitCode {
         Chore::Build => build::release(),
         Chore::Install(options) => install::run(&options),
         Chore::Package(options) => package::run(&options),
+        Chore::Release(step) => release::run(&step),
         Chore::Plugins(options) => plugins::run(&options),
         Chore::Sim(options) => sim::run(&options),
         Chore::Bench(options) => bench::run(&options),

@@ -30,6 +30,7 @@ macro_rules! tools {
 }
 
 tools! {
+    ACTIONLINT: "actionlint", "command -v actionlint", "micromamba install -c conda-forge actionlint";
     CARGO_DENY: "cargo-deny", "cargo deny --version", "cargo install --locked cargo-deny";
     CHROMIUM: "Chromium", "command -v chromium", "apt-get install chromium";
     CLANG: "clang-19 for WebAssembly",
@@ -42,10 +43,12 @@ tools! {
     HAPROXY: "haproxy", "PATH=$PATH:/usr/sbin; command -v haproxy", "apt-get install haproxy";
     IP: "ip or iptables", "command -v ip && command -v iptables", "apt-get install iproute2 iptables";
     JAVA: "Java with Maven", "javac -version && command -v mvn", "apt-get install default-jdk-headless maven";
+    MICROMAMBA: "micromamba", "command -v micromamba", "see https://mamba.readthedocs.io";
     NGINX: "nginx", "PATH=$PATH:/usr/sbin; command -v nginx", "apt-get install nginx";
     NODE: "Node.js 20 or later with npm",
         "node -e 'process.exit(+(parseInt(process.versions.node) < 20))' && command -v npm",
         "see https://nodejs.org";
+    OLD_GLIBC: "glibc 2.34 to 2.36, with which releases are linked", "getconf GNU_LIBC_VERSION | grep ' 2.3[4-6]$'", "use Debian 12";
     OPENSSL: "openssl", "command -v openssl", "apt-get install openssl";
     PGBOUNCER: "PgBouncer", "PATH=$PATH:/usr/sbin; command -v pgbouncer", "apt-get install pgbouncer";
     POSTGRESQL: "PostgreSQL", "command -v initdb || ls /usr/lib/postgresql/*/bin/initdb", "apt-get install postgresql";

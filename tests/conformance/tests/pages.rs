@@ -98,6 +98,10 @@ fn follow_all(name: &str, pages: &[&str], reader: &str) -> Result<()> {
         let text = text.replace("~/hostd/", &format!("{}/", source.display()));
         do_steps(&mut shell, page, steps(&for_reader(&text, reader)))?;
     }
+    if pages == &GUIDE[..1] {
+        // As the chapter's last paragraph says. Dropping the shell would end no node in a container or on macOS.
+        shell.type_in("kill $node1; wait $node1; echo $?", &["0".into()])?;
+    }
     Ok(())
 }
 
@@ -142,6 +146,12 @@ fn do_steps(shell: &mut Shell, page: &str, steps: Vec<(usize, Step)>) -> Result<
     }
     ensure!(typed > 0, "{page} has no commands");
     Ok(())
+}
+
+/// `cargo xtask release` runs this test with the programs that it has packed.
+#[test]
+fn first_chapter() -> Result<()> {
+    follow(GUIDE[0])
 }
 
 #[test]

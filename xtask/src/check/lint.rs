@@ -29,6 +29,8 @@ pub(super) fn check() -> Result<Outcome> {
     let place = tempfile::Builder::new().prefix("hostd-lint-").tempdir()?;
     let outcomes = [
         with(Tool::SHELLCHECK, shell),
+        // It finds all workflows, and gives their scripts to shellcheck.
+        with(Tool::ACTIONLINT, || passes(&mut command("actionlint", &[]))),
         with(Tool::PYTHON, || python(place.path())),
         with(Tool::NODE, || javascript(place.path())),
         with(Tool::GO, go),

@@ -86,7 +86,7 @@ pub(super) const ROTATING: &[Check] = &[
     check(&planted("planted-5"), PLANTED),
     check(
         &steps::PACKAGE,
-        "Cargo.lock host/install packaging xtask/src/package",
+        "Cargo.lock host/install packaging xtask/src/package xtask/src/release",
     ),
     check(
         &steps::PLUGIN_CRATES,
@@ -112,6 +112,10 @@ pub(super) const ROTATING: &[Check] = &[
          plugins/orset plugins/recipes plugins/secrets plugins/ticket plugins/timeseries",
     ),
     check(&planted("planted-7"), PLANTED),
+    check(
+        &steps::PACKS,
+        "client/python client/typescript tests/conformance/packs xtask/src/release/clients.rs",
+    ),
     check(
         &steps::NEMESIS,
         "host/replica/src tests/cluster/nemesis tests/history",

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::build::{self, Build};
 use crate::package::{self, Compression};
-use crate::{compat, demo, run, sim};
+use crate::{compat, demo, release, run, sim};
 
 /// `cargo xtask test`. It needs only Rust, and builds only what it runs.
 pub(super) const SHORT: &[&Step] = &[
@@ -350,10 +350,21 @@ pub(super) const INSTALL: Step = Step {
 
 pub(super) const PACKAGE: Step = Step {
     name: "package",
-    what: "archive and Debian package install, run as a service, and upgrade",
+    what: "archive and Debian package install, run as a service, upgrade, and run with the oldest promised glibc",
+    lane: Lane::Nodes,
+    targets: &["--test=pages"],
+    run: |_, build| with(Tool::DPKG, || package(build)),
+};
+
+pub(super) const PACKS: Step = Step {
+    name: "packs",
+    what: "the clients for TypeScript and Python are packed, and work when they are installed from these files",
     lane: Lane::Nodes,
     targets: &["--bin=hostd"],
-    run: |_, _| with(Tool::DPKG, package),
+    run: |_, _| {
+        let check = || passed(release::clients(&build::quick_directory()));
+        with(Tool::NODE, || with(Tool::PYTHON, check))
+    },
 };
 
 pub(super) const NEMESIS: Step = Step {
@@ -563,7 +574,7 @@ pub(super) const fn planted(name: &'static str) -> Step {
 /// It reads the directories in which `sdks` and `client-libraries` install and build, so it has the same lane.
 const LINT: Step = Step {
     name: "lint",
-    what: "no lints in Python, JavaScript, TypeScript, Go, Ruby and shell scripts",
+    what: "no lints in Python, JavaScript, TypeScript, Go, Ruby, shell scripts and workflows",
     lane: Lane::Nodes,
     targets: &[],
     run: |_, _| lint::check(),
@@ -598,12 +609,15 @@ fn tests(build: Build, targets: &[&str], arguments: &[&str]) -> Result<Outcome> 
 }
 
 /// With the binaries that are built: tuned ones take an hour.
-fn package() -> Result<Outcome> {
-    let [archive, package] = package::pack_built(&build::quick_directory(), Compression::None)?;
+fn package(build: Build) -> Result<Outcome> {
+    let files = package::pack_built(&build::quick_directory(), Compression::None)?;
     // If the package cannot be installed here, the test writes the reason there.
     let skipped = tempfile::NamedTempFile::new()?;
     let mut test = Command::new(workspace_root().join("packaging/test"));
-    passes(test.args([archive, package]).arg(skipped.path()))?;
+    passes(test.args(&files).arg(skipped.path()))?;
+    if has(&[Tool::CURL, Tool::MICROMAMBA, Tool::OLD_GLIBC]) {
+        release::try_packed(&files, build)?;
+    }
     match std::fs::read_to_string(skipped.path())?.trim() {
         "" => Ok(Outcome::Passed),
         why => {

@@ -1,5 +1,6 @@
 //! The Debian package: the tree below `/usr`, a configuration, and what runs when it is installed.
 
+use std::env::consts::ARCH;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,6 +9,7 @@ use anyhow::{Result, bail};
 use cluster_tests::workspace_root;
 
 use super::VERSION;
+use super::glibc::Glibc;
 use super::tree::open_to_all;
 use crate::install::copy;
 use crate::run;
@@ -49,7 +51,7 @@ pub(super) fn package(tree: &Path, directory: &Path, compression: Compression) -
     fs::write(about.join("control"), control(tree)?)?;
     open_to_all(&root)?;
 
-    let package = directory.join(format!("hostd_{VERSION}_{}.deb", architecture()?));
+    let package = directory.join(name(ARCH)?);
     let mut pack = Command::new("dpkg-deb");
     let compression = match compression {
         Compression::None => "-Znone",
@@ -62,55 +64,32 @@ pub(super) fn package(tree: &Path, directory: &Path, compression: Compression) -
 }
 
 fn control(tree: &Path) -> Result<String> {
-    let mut c_library = (0, 0);
-    for program in fs::read_dir(tree.join("bin"))? {
-        c_library = c_library.max(newest_symbol(&fs::read(program?.path())?));
-    }
-    let (major, minor) = c_library;
+    let glibc = Glibc::needed_by(tree)?;
     Ok(format!(
         "Package: hostd\n\
          Version: {VERSION}\n\
          Architecture: {}\n\
          Maintainer: hostd <hostd@localhost>\n\
-         Depends: libc6 (>= {major}.{minor}), libgcc-s1, systemd | systemd-standalone-sysusers\n\
+         Depends: libc6 (>= {glibc}), libgcc-s1, systemd | systemd-standalone-sysusers\n\
          Section: database\n\
          Priority: optional\n\
          Description: application logic as a replicated state machine\n \
          Runs WebAssembly components on several machines, with the same result on each, and\n \
          survives the loss of a minority of them. Clients use hostctl, HTTP or Redis's protocol.\n",
-        architecture()?
+        architecture(ARCH)?
     ))
 }
 
-/// Debian's name of this machine's architecture.
-fn architecture() -> Result<&'static str> {
-    match std::env::consts::ARCH {
+/// The name of the package's file.
+pub(crate) fn name(processor: &str) -> Result<String> {
+    Ok(format!("hostd_{VERSION}_{}.deb", architecture(processor)?))
+}
+
+/// Debian's name of a processor.
+fn architecture(processor: &str) -> Result<&'static str> {
+    match processor {
         "x86_64" => Ok("amd64"),
         "aarch64" => Ok("arm64"),
         other => bail!("Debian's name of {other} is not known here"),
-    }
-}
-
-/// The newest version of the C library that a program has symbols of.
-fn newest_symbol(program: &[u8]) -> (u32, u32) {
-    const MARK: &[u8] = b"GLIBC_";
-    let versions = program.windows(MARK.len() + 5).filter_map(|window| {
-        let version = window.strip_prefix(MARK)?;
-        let end = version.iter().position(|byte| *byte == 0);
-        let version = std::str::from_utf8(&version[..end.unwrap_or(version.len())]).ok()?;
-        let (major, minor) = version.split_once('.')?;
-        Some((major.parse().ok()?, minor.parse().ok()?))
-    });
-    versions.max().unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_newest_symbol_counts() {
-        let program = b"\0GLIBC_2.2.5\0GLIBC_2.34\0GLIBC_2.9\0GLIBC_PRIVATE\0";
-        assert_eq!(newest_symbol(program), (2, 34));
     }
 }

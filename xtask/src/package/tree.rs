@@ -1,10 +1,11 @@
 //! The files of a package, as they lie below `/usr` or `/usr/local`.
 
+use std::env::consts::OS;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use cluster_tests::workspace_root;
 
 use super::notices;
@@ -12,22 +13,26 @@ use crate::install::{PROGRAMS, copy, copy_programs};
 use crate::run;
 
 /// Files of the repository, and where they go.
-const FILES: [(&str, &str); 9] = [
+const FILES: [(&str, &str); 5] = [
     ("LICENSE-APACHE", "share/doc/hostd/LICENSE-APACHE"),
     ("LICENSE-MIT", "share/doc/hostd/LICENSE-MIT"),
+    ("packaging/hostd.toml", "share/hostd/hostd.toml"),
+    ("packaging/alerts.yml", "share/hostd/alerts.yml"),
+    ("packaging/dashboard.json", "share/hostd/dashboard.json"),
+];
+
+/// The same for files that are of use only beside programs for Linux.
+const LINUX_FILES: [(&str, &str); 4] = [
     (
         "packaging/hostd.service",
         "lib/systemd/system/hostd.service",
     ),
     ("packaging/hostd.sysusers", "lib/sysusers.d/hostd.conf"),
-    ("packaging/hostd.toml", "share/hostd/hostd.toml"),
     (
         "packaging/hostctl-pull.service",
         "share/hostd/hostctl-pull.service",
     ),
     ("packaging/Containerfile", "share/hostd/Containerfile"),
-    ("packaging/alerts.yml", "share/hostd/alerts.yml"),
-    ("packaging/dashboard.json", "share/hostd/dashboard.json"),
 ];
 
 /// The SDK, and the real machine for its tests. Crates that hostctl 0.2.0 made depend on them by their installed path.
@@ -56,7 +61,8 @@ pub(super) fn lay_out(binaries: &Path, tree: &Path) -> Result<()> {
         // What `strip = true` leaves of a profile is nothing; other builds carry their symbols.
         run::run(Command::new("strip").arg(tree.join("bin").join(program)))?;
     }
-    for (from, to) in FILES {
+    let for_linux = LINUX_FILES.into_iter().filter(|_| OS == "linux");
+    for (from, to) in FILES.into_iter().chain(for_linux) {
         copy(&workspace_root().join(from), &tree.join(to))?;
     }
     copy_manual(&tree.join("share/doc/hostd"))?;
@@ -66,7 +72,7 @@ pub(super) fn lay_out(binaries: &Path, tree: &Path) -> Result<()> {
 }
 
 /// Lets every user read a tree and only its owner change it, whatever the umask was when it was made.
-pub(super) fn open_to_all(tree: &Path) -> Result<()> {
+pub(crate) fn open_to_all(tree: &Path) -> Result<()> {
     let modes = ["-R", "u+rwX,go+rX,go-w"];
     run::run(Command::new("chmod").args(modes).arg(tree))
 }
@@ -114,12 +120,10 @@ fn copy_sdk(to: &Path) -> Result<()> {
 }
 
 /// The files that git tracks below these paths, and so no build results.
-fn tracked(paths: &[&str]) -> Result<Vec<String>> {
+pub(crate) fn tracked(paths: &[&str]) -> Result<Vec<String>> {
     let mut list = Command::new("git");
     list.current_dir(workspace_root()).args(["ls-files", "--"]);
-    list.args(paths);
-    let listed = list.output().context("git does not start")?;
-    let names = String::from_utf8(listed.stdout)?;
+    let names = run::output(list.args(paths))?;
     Ok(names.lines().map(str::to_owned).collect())
 }
 

@@ -19,6 +19,10 @@ const PROFILE: &str = "dist";
 /// Builds hostd and hostctl below a directory, and returns where they are.
 pub(super) fn build(directory: &Path) -> Result<PathBuf> {
     let compiler = Compiler::ask()?;
+    if std::env::consts::OS != "linux" {
+        // The benchmark, which is a part of the load, reads `/proc`.
+        return compiler.build(&directory.join("untuned"), "");
+    }
     let merge = compiler.profile_merger()?;
     let counts = directory.join("counts");
     if counts.exists() {
@@ -75,7 +79,8 @@ impl Compiler {
     /// Builds with these flags for all that becomes part of the binaries, and not for what only runs while building.
     fn build(&self, target_directory: &Path, flags: &str) -> Result<PathBuf> {
         let mut cargo = run::cargo(&["build", "--profile", PROFILE, "--target", &self.host]);
-        cargo.args(["-p", "hostd", "-p", "hostctl", "--bins", "--target-dir"]);
+        cargo.args(["--locked", "-p", "hostd", "-p", "hostctl", "--bins"]);
+        cargo.arg("--target-dir");
         cargo.arg(target_directory).env("RUSTFLAGS", flags);
         run::run(&mut cargo)?;
         Ok(target_directory.join(&self.host).join(PROFILE))
