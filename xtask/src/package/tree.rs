@@ -36,15 +36,17 @@ const LINUX_FILES: [(&str, &str); 4] = [
 ];
 
 /// The SDK, and the real machine for its tests. Crates that hostctl 0.2.0 made depend on them by their installed path.
-const SDK: [&str; 9] = [
+const SDK: [&str; 11] = [
     "Cargo.toml",
     "Cargo.lock",
     "guest-sdk",
+    "host/files",
     "host/machine",
     "host/planted",
     "host/protocol",
     "host/schema",
     "host/store",
+    "tools/app",
     "wit",
 ];
 
@@ -138,6 +140,23 @@ mod tests {
         let sdk = tempfile::tempdir().unwrap();
         copy_sdk(sdk.path()).unwrap();
         assert!(sdk.path().join("guest-sdk/lua/Cargo.toml").is_file());
+    }
+
+    #[test]
+    fn installed_sdk_has_all_crates_that_it_depends_on() {
+        let place = tempfile::tempdir().unwrap();
+        copy_sdk(&place.path().join("sdk")).unwrap();
+        let user = place.path().join("user");
+        copy(
+            &workspace_root().join("Cargo.lock"),
+            &user.join("Cargo.lock"),
+        )
+        .unwrap();
+        let manifest = "package.name = 'user'\npackage.edition = '2024'\nlib.path = 'lib.rs'\n\
+                        dependencies.hostd-sdk.path = '../sdk/guest-sdk'\n\
+                        dependencies.hostd-testing.path = '../sdk/guest-sdk/testing'";
+        fs::write(user.join("Cargo.toml"), manifest).unwrap();
+        run::output(run::cargo(&["tree", "--offline"]).current_dir(user)).unwrap();
     }
 
     #[test]
