@@ -91,6 +91,11 @@ fn call_that_panics_on_all_nodes_is_named_and_skipped() {
         let snapshot = cluster.directory().join("before").display().to_string();
         recover_entry(cluster, leader, &["--snapshot", &snapshot])?.ok()?;
 
+        let never = format!("{snapshot}-0");
+        let too_early = ["--snapshot", &never, "--before", "0-0"];
+        refused(cluster, leader, &too_early, "before")?;
+        ensure!(!std::path::Path::new(&never).exists());
+
         let skip = ["--skip", &revision, "--yes"];
         refused(
             cluster,

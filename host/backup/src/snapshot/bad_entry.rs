@@ -271,3 +271,36 @@ fn skip_in(entry: &mut LogEntry, Place { revision, timer }: Place) -> io::Result
     entry.payload = EntryPayload::Normal(Payload::new(changed));
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use hostd_protocol::entry::CheckpointDigest;
+
+    use super::*;
+
+    /// What the skip of entry 7 makes of the checkpoint at `index`, which has the digest of the one at `previous`.
+    fn skipped(index: u64, previous: u64) -> Entry {
+        let previous = Some(CheckpointDigest {
+            index: previous,
+            digest: [1; 32],
+        });
+        let mut entry = LogEntry {
+            log_id: hostd_replica::types::LogId::new(Default::default(), index),
+            payload: EntryPayload::Normal(Payload::new(Entry::Checkpoint { time: 9, previous })),
+        };
+        let revision = Revision::start_of(7);
+        skip_in(&mut entry, Place { revision, timer: 0 }).unwrap();
+        let Content::Entry(entry) = content(&entry).unwrap() else {
+            panic!("it is an entry of the machine");
+        };
+        entry
+    }
+
+    #[test]
+    fn a_skipped_checkpoint_keeps_its_time_and_later_ones_lose_its_digest() {
+        assert!(matches!(skipped(7, 3), Entry::Batch(Batch { time: 9, .. })));
+        let has_digest = |entry| matches!(entry, Entry::Checkpoint { previous: Some(_), .. });
+        assert!(!has_digest(skipped(9, 7)));
+        assert!(has_digest(skipped(9, 3)));
+    }
+}

@@ -2,7 +2,7 @@
 
 use hostd_protocol::entry::CheckpointDigest;
 use hostd_protocol::{
-    Batch, Command, EngineIdentity, Entry, Limits, Once, Revision, SeenKey, TokenChange,
+    Batch, Command, EngineIdentity, Entry, Limits, Once, Revision, SeenKey, Skipped, TokenChange,
 };
 
 use super::{Target, decoded_as, round_trip, seed};
@@ -92,6 +92,10 @@ fn seeds() -> Vec<Vec<u8>> {
             }],
         },
         Command::Wake,
+        Command::Skip {
+            position: 3,
+            part: Skipped::Timer(2),
+        },
         Command::Dates {
             correction: -2_592_000_000_000_000,
         },

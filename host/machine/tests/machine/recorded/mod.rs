@@ -7,11 +7,12 @@
 pub(crate) mod instructions;
 mod scenario;
 
+use std::collections::BTreeSet;
 use std::io::Read as _;
 use std::sync::Arc;
 
 use hostd_machine::Engine;
-use hostd_protocol::{Command, Entry, Outcome, codec, hex, show};
+use hostd_protocol::{Command, Entry, Outcome, RejectionCode, Skipped, codec, hex, show};
 use serde::{Deserialize, Serialize};
 
 use crate::common::{Disk, Rig, compilers, engine};
@@ -95,6 +96,35 @@ fn released_logs_replay_on_other_compilers() {
     for (name, engine) in compilers::others() {
         println!("{name}");
         replay(&engine, 1);
+    }
+}
+
+/// Before each command of a recording, the same command is applied with a skip. The machine must get through the whole log.
+#[test]
+fn skipped_commands_of_every_kind_run_no_code_and_are_rejected() {
+    let mut node = open(&engine(), Disk::default());
+    let mut rejected = BTreeSet::new();
+    for recorded in read("5e85c3a") {
+        if let Entry::Batch(batch) = &recorded.entry
+            && let [command] = &batch.commands[..]
+            // A skipped step ends its migration, and later parts of the recording need the new version.
+            && !matches!(command, Command::Work | Command::Bootstrap { .. })
+        {
+            let (mut batch, part) = (batch.clone(), Skipped::Work);
+            batch.commands.push(Command::Skip { position: 0, part });
+            let applied = node.apply(&Entry::Batch(batch));
+            let what = recorded.describe();
+            assert_eq!((applied.fuel[0], applied.events.len()), (0, 0), "{what}");
+            let skipped = RejectionCode::Rejected("skipped".into());
+            if applied.outcomes[0].as_ref().is_err_and(|it| it.code == skipped) {
+                let text = format!("{command:?}");
+                rejected.extend(text.split([' ', '(']).next().map(str::to_owned));
+            }
+        }
+        node.apply(&recorded.entry);
+    }
+    for kind in ["Bulk", "Call", "Migration", "Outbox", "Plugin", "Policy", "Respond", "Rows", "Settings", "Wake"] {
+        assert!(rejected.contains(kind), "{kind} is not in {rejected:?}");
     }
 }
 
