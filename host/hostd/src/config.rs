@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use hostd_gateway::{IpNetwork, Limits, Origin, Proxies, PublicUrl, Require};
 use hostd_pki::{
-    CA_FILE, Credentials, PkiError, ServerNames, certificate_file, key_file, node_stem,
+    CA_FILE, ClusterSecret, Credentials, PkiError, ServerNames, certificate_file, key_file,
+    node_stem,
 };
 use hostd_protocol::text::{check_address, one_line};
 use hostd_protocol::{NodeId, Rule};
@@ -101,11 +102,59 @@ pub struct ExtendedConfig {
     pub perf_map: bool,
     /// How often this node checks the invariants of all plugins. `None`: never.
     pub audit_every: Option<Duration>,
+    /// All nodes. With them, a node finds its place in the cluster by itself, and [`Config::formation`] only names others to ask.
+    pub peers: Option<Peers>,
+    /// The secret from which the CA in [`Pki::Directory`] is derived.
+    pub(crate) cluster_secret: Option<ClusterSecret>,
+    /// All of the state is verified at the start, however large it is.
+    pub(crate) is_suspect: bool,
     /// `--watch-history` is given, so it counts even if it equals the default.
     pub(crate) is_watch_history_set: bool,
 }
 
+/// The nodes of a cluster that all have the same flags.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Peers {
+    /// `host:port` of every node, or one DNS name with a record for each.
+    pub addresses: Vec<String>,
+    /// The least number of nodes that bootstrap a cluster.
+    pub expect: usize,
+}
+
+impl Peers {
+    /// Peers that bootstrap a cluster once all of a list have met, or three behind one name.
+    pub fn new(addresses: Vec<String>) -> Self {
+        let expect = match &addresses[..] {
+            [name] if name.parse::<SocketAddr>().is_err() => 3,
+            all => all.len(),
+        };
+        Self { addresses, expect }
+    }
+}
+
 impl ExtendedConfig {
+    /// Whether this node sets data aside that it cannot use, and takes the place of its earlier directory.
+    pub(crate) fn heals(&self) -> bool {
+        self.recover || self.peers.is_some()
+    }
+
+    /// Whether the start verifies all of the state. To recover, a node must find the damage that has stopped it.
+    pub(crate) fn verifies(&self) -> bool {
+        self.recover || self.is_suspect
+    }
+
+    /// Makes or renews the certificates that hostd issues for this node.
+    pub(crate) fn provision(&self) -> Result<(), PkiError> {
+        let Pki::Directory(directory) = &self.pki else {
+            return Ok(());
+        };
+        if let Some(secret) = &self.cluster_secret {
+            secret.provide_authority(directory, Some(self.node_id))?;
+        }
+        hostd_pki::provision(directory, self.node_id, &self.server_names()).map(drop)
+    }
+
     pub(crate) fn proxies(&self) -> Proxies {
         Proxies {
             public_urls: self.public_urls.clone(),
@@ -135,6 +184,9 @@ impl From<Config> for ExtendedConfig {
             webhook_secrets: None,
             perf_map: false,
             audit_every: None,
+            peers: None,
+            cluster_secret: None,
+            is_suspect: false,
             is_watch_history_set: false,
         }
     }

@@ -15,7 +15,7 @@ use hostd_replica::{
 };
 
 use crate::audit::AuditLog;
-use crate::config::{Config, ExtendedConfig, Pki};
+use crate::config::ExtendedConfig;
 use crate::data_dir::{DataDir, STATE_FILE};
 use crate::memory::Budget;
 use crate::start_error::StartError;
@@ -66,7 +66,7 @@ impl Environment {
             );
         }
         let state_file = data.file(STATE_FILE);
-        let unusable = |error| state_error(&state_file, &error, config.recover);
+        let unusable = |error| state_error(&state_file, &error, config.verifies());
         let backend = once_free(|| open_database(&state_file, config.sync, STATE_GROWTH_BYTES))
             .await
             .map_err(|error| unusable(OpenError::Storage(error.to_string())))?;
@@ -118,10 +118,8 @@ fn state_error(path: &Path, error: &OpenError, is_verified: bool) -> StartError 
 }
 
 /// Loads the node's own certificate, and makes or renews it first if hostd issues it.
-pub(crate) fn credentials(config: &Config) -> Result<Credentials, StartError> {
-    if let Pki::Directory(directory) = &config.pki {
-        hostd_pki::provision(directory, config.node_id, &config.server_names())?;
-    }
+pub(crate) fn credentials(config: &ExtendedConfig) -> Result<Credentials, StartError> {
+    config.provision()?;
     let credentials = config.certificate_files().load()?;
     for warning in credentials.warnings() {
         tracing::warn!("{warning}");

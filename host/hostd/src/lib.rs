@@ -30,8 +30,10 @@ mod metrics;
 mod node;
 pub mod open_files;
 pub mod options;
+mod peers;
 mod plugins;
 mod policy;
+mod readiness;
 mod recover;
 pub mod recover_cluster;
 pub mod recover_entry;
@@ -53,7 +55,8 @@ mod write_buffer;
 
 pub use audit::AuditLog;
 pub use config::{
-    CertificateFiles, Config, ConfigError, DEFAULT_IDENTITY, ExtendedConfig, Formation, Pki, Secret,
+    CertificateFiles, Config, ConfigError, DEFAULT_IDENTITY, ExtendedConfig, Formation, Peers, Pki,
+    Secret,
 };
 pub use environment::Environment;
 pub use hostd_gateway::{Connector, IpNetwork, Listeners, Origin, PublicUrl, Require, TcpFrontend};

@@ -18,7 +18,7 @@ use hostd_protocol::{
 use hostd_replica::{Backup, JOURNAL_FILE, WriterMode};
 use hostd_schema::ResolvedCall;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::certificates::{self, Upkeep};
 use crate::config::{Config, ExtendedConfig};
@@ -26,12 +26,16 @@ use crate::data_dir::{self, DataDir};
 use crate::environment::{self, Environment};
 use crate::memory::{self, Budget};
 use crate::plugins::PluginFile;
+use crate::readiness::Readiness;
 use crate::reload::{Hangup, Reload};
 use crate::service::{ReadSink, RefusalSink, Service, Serving};
 use crate::start_error::StartError;
 use crate::starting::Progress;
 use crate::webhook_secrets::{self, WebhookSecrets};
-use crate::{backup, endpoint_secrets, enroll, plugins, policy, recover, replication, restore};
+use crate::{
+    backup, endpoint_secrets, enroll, peers, plugins, policy, readiness, recover, replication,
+    restore,
+};
 
 /// How long a node that stops waits for its checkpoint.
 const STOP_CHECKPOINT: Duration = Duration::from_secs(2);
@@ -45,6 +49,9 @@ const STOP_GRACE: Duration = Duration::from_secs(5);
 /// How long a node that starts tries to reach a majority before it looks again, and the pause between two attempts.
 const SERVING_LOOK: Duration = Duration::from_secs(5);
 const SERVING_PAUSE: Duration = Duration::from_millis(100);
+
+/// See [`readiness::problem`]. On slow links, the election timeout counts.
+const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(1);
 
 /// How long an embedded call may take.
 const CALL_TIMEOUT_MS: u32 = 10_000;
@@ -70,8 +77,8 @@ pub struct Node {
     service: Service,
     gateway: Gateway,
     outbox: Dispatcher,
-    /// The task of `--audit-every`.
-    audits: JoinSet<()>,
+    /// The tasks that finish the start, and that of `--audit-every`.
+    tasks: JoinSet<()>,
     pub(crate) replica: hostd_replica::Replica,
     endpoint: quinn::Endpoint,
     /// Reads certificates again when they change on disk.
@@ -79,7 +86,9 @@ pub struct Node {
     /// Renews certificates.
     _upkeep: Option<Upkeep>,
     /// Locked as long as the node runs.
-    _data: Option<DataDir>,
+    data: Option<DataDir>,
+    /// It was started with `--peers`.
+    has_peers: bool,
 }
 
 impl Node {
@@ -172,18 +181,21 @@ impl Node {
                 ..node
             })
         };
-        config.base = recover::resume(config.base, &data)?;
+        let (base, data) = recover::leave_duplicate(config.base, data)?;
+        config.base = recover::resume(base, &data)?;
+        config.is_suspect = config.peers.is_some() && !recover::take_stop_note(&data);
         let mut started = start(&config, &data).await;
-        if config.recover
+        if config.heals()
             && let Err(reason @ (StartError::State { .. } | StartError::Log { .. })) = &started
             && reason.calls_for_recovery()
         {
             // One read can return wrong bytes of a good file.
             tracing::warn!(%reason, "reading the files again, to confirm the damage");
+            config.is_suspect = true;
             started = start(&config, &data).await;
         }
         let (started, data) = match started {
-            Err(error) if config.recover && StartError::calls_for_recovery(&error) => {
+            Err(error) if config.heals() && StartError::calls_for_recovery(&error) => {
                 let (base, data) = recover::set_aside(config.base, data, &error)?;
                 config.base = base;
                 (start(&config, &data).await, data)
@@ -192,7 +204,7 @@ impl Node {
         };
         Ok(Self {
             _reload: Some(reload),
-            _data: Some(data),
+            data: Some(data),
             ..started?
         })
     }
@@ -284,12 +296,15 @@ impl Node {
         let replica =
             replication::open(config, environment, address, extras.backup.clone()).await?;
         extras.progress.wait("waiting for other nodes");
-        if config.recover && replica.is_initialized() {
+        let was_empty = !replica.is_initialized();
+        if config.heals() && !was_empty {
             if let Some(outdated) = replication::outdated(config, &replica).await {
                 replica.shutdown().await;
                 return Err(outdated);
             }
-            tracing::info!("--recover: this node's data is good, so nothing is set aside");
+            if config.recover {
+                tracing::info!("--recover: this node's data is good, so nothing is set aside");
+            }
         }
         let budget = Budget::of(config);
         budget.log();
@@ -333,7 +348,16 @@ impl Node {
             Arc::new(move |id, connection| peers.accept_peer(id, connection)),
         );
         let formed = async {
-            let starts_cluster = replication::form(config, &replica, address).await?;
+            let starts_cluster = replication::form(
+                config,
+                &replica,
+                address,
+                (extras.backup.as_ref(), &service.readiness),
+            )
+            .await?;
+            service
+                .readiness
+                .wait_for("this node is waiting for a majority, or installing its plugins");
             // Before that, no rules of the machine apply, and features that need newer ones are refused.
             let cluster = replica.bootstrapped().await;
             if extras.is_copy {
@@ -343,16 +367,36 @@ impl Node {
             }
             policy::bootstrap(&service, &config.policy, starts_cluster).await?;
             plugins::install(&replica, files).await;
-            Ok::<_, StartError>(cluster)
+            Ok::<_, StartError>((cluster, starts_cluster))
         };
-        let cluster = tokio::select! {
+        let (cluster, starts_cluster) = tokio::select! {
             formed = formed => formed?,
             reason = replica.fault() => return Err(StartError::Fault(reason)),
         };
-        let mut audits = JoinSet::new();
+        let mut tasks = JoinSet::new();
+        // Nothing asks a simulated node whether it is ready, unless the simulator plays an orchestrator.
+        if matches!(mode, WriterMode::Thread) || config.peers.is_some() {
+            tasks.spawn(finish_start(
+                config.clone(),
+                replica.clone(),
+                service.readiness.clone(),
+            ));
+            if let Some(backup) = extras
+                .backup
+                .filter(|_| was_empty && starts_cluster && !config.heals())
+            {
+                tasks.spawn(peers::warn_of_archive(backup, cluster.clone()));
+            }
+            // A program that embeds a single node may probe it at once.
+            if replica.is_leader() {
+                drop(timeout(SERVING_LOOK, service.readiness.until_finished(|_| {})).await);
+            }
+        } else {
+            service.readiness.finish();
+        }
         if let Some(period) = config.audit_every {
             let regular = service.regular_audits.clone();
-            audits.spawn(regular.run(replica.clone(), mode, period));
+            tasks.spawn(regular.run(replica.clone(), mode, period));
         }
         Ok(Self {
             id: config.node_id,
@@ -361,12 +405,13 @@ impl Node {
             service,
             gateway,
             outbox,
-            audits,
+            tasks,
             replica,
             endpoint,
             _reload: None,
             _upkeep: None,
-            _data: None,
+            data: None,
+            has_peers: config.peers.is_some(),
         })
     }
 
@@ -473,8 +518,10 @@ impl Node {
     }
 
     /// Waits until this node answers reads and writes: a majority follows a leader, and this node has applied all that was
-    /// acknowledged before. `waiting` is told the reason whenever that changes.
+    /// acknowledged before. A node that is meant to vote also waits until it does. `waiting` is told the reason whenever that
+    /// changes.
     pub async fn until_serving(&self, mut waiting: impl FnMut(&str)) {
+        self.service.readiness.until_finished(&mut waiting).await;
         let mut told = String::new();
         loop {
             let deadline = Instant::now() + SERVING_LOOK;
@@ -487,6 +534,11 @@ impl Node {
             }
             tokio::time::sleep(SERVING_PAUSE).await;
         }
+    }
+
+    /// Whether this node has finished its start, as `/readyz` requires: it has caught up, and votes if it is meant to.
+    pub fn has_started(&self) -> bool {
+        self.service.readiness.problem().is_none()
     }
 
     /// Logs it if RESP and HTTP are closed, or open to everybody who can connect. Call it after [`Node::until_serving`], when
@@ -530,7 +582,7 @@ impl Node {
     }
 
     async fn stop(mut self) {
-        self.audits.shutdown().await;
+        self.tasks.shutdown().await;
         self.outbox.shutdown().await;
         // Before the handover: if all nodes stop at once, there is no next leader to log it.
         self.replica.checkpoint_before_stop(STOP_CHECKPOINT).await;
@@ -540,7 +592,35 @@ impl Node {
         self.replica.archive_before_stop(STOP_BACKUP).await;
         self.service.audit.report_omitted();
         self.replica.shutdown().await;
+        if let Some(data) = self.data.as_ref().filter(|_| self.has_peers) {
+            recover::note_stop(data);
+        }
         self.endpoint.close(0u32.into(), b"the node stops");
-        let _ = tokio::time::timeout(Duration::from_secs(1), self.endpoint.wait_idle()).await;
+        let _ = timeout(Duration::from_secs(1), self.endpoint.wait_idle()).await;
     }
+}
+
+/// Waits until the cluster can rely on this node.
+async fn finish_start(
+    config: ExtendedConfig,
+    replica: hostd_replica::Replica,
+    readiness: Readiness,
+) {
+    while let Some(problem) =
+        readiness::problem(&replica, config.election_timeout.max(CAUGHT_UP_WITHIN)).await
+    {
+        readiness.wait_for(&problem);
+        // The others may have been down when this node started. One that has heard from a leader was removed on purpose.
+        if config.peers.is_some()
+            && replica.raft_info().last_contact_ms.is_none()
+            && let Some(reason) = replication::outdated(&config, &replica).await
+        {
+            let reason =
+                format!("{reason}. At its next start, it sets its data aside and joins again");
+            return replica.give_up(reason).await;
+        }
+        tokio::time::sleep(SERVING_PAUSE).await;
+    }
+    policy::compare(replica.views().latest().policy(), &config.policy);
+    readiness.finish();
 }

@@ -5,13 +5,14 @@
 //!
 //! It must not know how rules are checked.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
 use hostd_pki::ADMIN;
 use hostd_protocol::operation::EXACT_RULES;
 use hostd_protocol::{
-    CallError, Command, Failure, FailureCode, Grant, PolicyChange, RULES_FILE_BYTES_MAX,
+    CallError, Command, Failure, FailureCode, Grant, Policy, PolicyChange, RULES_FILE_BYTES_MAX,
     RejectionCode, Rule, TokenChange, read_rules,
 };
 use hostd_replica::Replica;
@@ -83,6 +84,31 @@ pub(crate) async fn bootstrap(
     }
     service.serve(Serving::Everybody);
     Ok(())
+}
+
+/// Warns if the cluster's rules are not those of the file, which only a new cluster gets.
+pub(crate) fn compare(policy: &Policy, rules: &[Rule]) {
+    let is_in_force = |rule: &&Rule| {
+        policy
+            .rules
+            .get(&rule.identity)
+            .is_some_and(|it| it.contains(&rule.grant))
+    };
+    let in_force: BTreeSet<_> = rules
+        .iter()
+        .filter(is_in_force)
+        .map(|it| (&it.identity, &it.grant))
+        .collect();
+    let only_in_file = rules.iter().filter(|it| !is_in_force(it)).count();
+    let only_in_cluster = policy.rules.values().map(BTreeSet::len).sum::<usize>() - in_force.len();
+    if !rules.is_empty() && only_in_file + only_in_cluster > 0 {
+        tracing::warn!(
+            only_in_file,
+            only_in_cluster,
+            "--policy: the file is only for a new cluster, and other access rules are in force. See `hostctl policy show`, and \
+             change them with `hostctl deploy` or `hostctl policy`"
+        );
+    }
 }
 
 /// Makes a private copy's own certificate and password its admins, before it serves clients. The other rules stay. The

@@ -9,11 +9,11 @@
 use std::fmt::Write as _;
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use hostd_files::replace_file;
 use hostd_protocol::NodeId;
-use hostd_replica::{Replica, types::StoredMembership};
+use hostd_replica::{DUPLICATE_FILE, Replica, advice, types::StoredMembership};
 
 use crate::config::{Config, ConfigError, Formation};
 use crate::data_dir::DataDir;
@@ -23,6 +23,8 @@ use crate::start_error::StartError;
 const MEMBERS_FILE: &str = "members";
 /// Exists during a recovery: addresses to join through, one a line.
 const RECOVERING_FILE: &str = "recovering";
+/// Exists while a node with `--peers` is stopped, if it has stopped in order.
+const STOPPED_FILE: &str = "stopped";
 
 /// The directory is closed to other users already.
 const FILE_MODE: u32 = 0o600;
@@ -67,6 +69,55 @@ pub(crate) fn resume(config: Config, data: &DataDir) -> Result<Config, StartErro
         },
         Err(_) => Ok(config),
     }
+}
+
+/// A directory below `--data` of a node that is or was a member of a cluster, also one that is set aside.
+pub(crate) fn former_member(data: &Path) -> Option<PathBuf> {
+    let directories = fs::read_dir(data).ok()?.flatten().map(|entry| entry.path());
+    let of_member = |path: &PathBuf| {
+        [MEMBERS_FILE, RECOVERING_FILE]
+            .iter()
+            .any(|name| path.join(name).exists())
+    };
+    directories.filter(of_member).max()
+}
+
+/// Notes that the node has stopped in order. If that fails, its next start only takes longer.
+pub(crate) fn note_stop(data: &DataDir) {
+    drop(replace_file(&data.file(STOPPED_FILE), "", FILE_MODE));
+}
+
+/// Whether the last process has stopped in order. Otherwise damage may have ended it.
+pub(crate) fn take_stop_note(data: &DataDir) -> bool {
+    fs::remove_file(data.file(STOPPED_FILE)).is_ok()
+}
+
+/// Refuses to start a node that has stopped as a duplicate. With `--recover`, its data is set aside instead.
+pub(crate) fn leave_duplicate(
+    config: Config,
+    data: DataDir,
+) -> Result<(Config, DataDir), StartError> {
+    let path = data.file(DUPLICATE_FILE);
+    let others: Vec<String> = match fs::read_to_string(&path) {
+        Ok(text) => text.lines().map(str::to_owned).collect(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((config, data)),
+        Err(error) => return Err(failed(&path, &error)),
+    };
+    if !config.recover {
+        return Err(StartError::Formation(advice::duplicate(
+            &others.join(", "),
+            &path,
+        )));
+    }
+    let reason = StartError::Outdated("its cluster is a duplicate of an older one".into());
+    begin_again(
+        Config {
+            formation: Formation::Join(others),
+            ..config
+        },
+        data,
+        &reason,
+    )
 }
 
 /// The configuration of a node that joins again, through the members in --join and these ones.
@@ -120,12 +171,21 @@ pub(crate) fn set_aside(
         let others = others.into_iter().map(|member| member.address.clone());
         rejoining(config, others)
     };
-    let through = config.formation.members().to_vec();
-    if through.is_empty() {
+    if config.formation.members().is_empty() {
         return refuse(
             "this node does not know the other members; add --join with the address of one",
         );
     }
+    begin_again(config, data, reason)
+}
+
+/// Sets the directory aside. The new one lists the members of `config` to join through.
+fn begin_again(
+    config: Config,
+    data: DataDir,
+    reason: &StartError,
+) -> Result<(Config, DataDir), StartError> {
+    let through = config.formation.members().to_vec();
     let path = data.path().to_owned();
     let begin = |directory: &Path| {
         let file = directory.join(RECOVERING_FILE);

@@ -20,6 +20,8 @@ use crate::config::{self, Config, ExtendedConfig, Pki};
 use crate::data_dir::{SNAPSHOT_DIRECTORY, SPOOL_DIRECTORY, STATE_FILE};
 use crate::environment::Environment;
 use crate::memory::Budget;
+use crate::peers;
+use crate::readiness::Readiness;
 use crate::start_error::StartError;
 
 /// Election timeouts that a call waits for a leader and a majority. An election takes less.
@@ -62,7 +64,7 @@ pub(crate) async fn open(
         snapshots: directory.join(SNAPSHOT_DIRECTORY),
         state_file: directory.join(STATE_FILE),
         log_file: directory.join(LOG_FILE),
-        replaces: config.recover,
+        replaces: config.heals(),
         watch_bytes: Budget::of(config).watch,
         unavailable_after: timing.election_timeout() * UNAVAILABLE_AFTER,
     };
@@ -91,7 +93,7 @@ pub(crate) async fn open(
 const SUPERSEDED_LOOKS: u32 = 5;
 
 /// Why a node must not use its data any more, although the data is not damaged; `None` if it can.
-pub(crate) async fn outdated(config: &Config, replica: &Replica) -> Option<StartError> {
+pub(crate) async fn outdated(config: &ExtendedConfig, replica: &Replica) -> Option<StartError> {
     let outdated = |reason: &str| Some(StartError::Outdated(reason.to_owned()));
     if replica.quarantined() {
         return outdated("this node's state differs from that of the majority");
@@ -103,17 +105,22 @@ pub(crate) async fn outdated(config: &Config, replica: &Replica) -> Option<Start
     if replica.is_removed(told.clone()).await {
         return outdated("this node was removed from its cluster");
     }
-    let mut others = replica.superseded_by(told.clone()).await;
+    // Without an operator's --recover, a node follows only a cluster that can be restored from its own.
+    let superseded_by = || replica.superseded_by(told.clone(), !config.recover);
+    let mut others = superseded_by().await;
     for _ in 0..SUPERSEDED_LOOKS {
         if others.is_empty() {
             return None;
         }
         // After a power cut the members of its own cluster may still be starting.
         tokio::time::sleep(Duration::from_secs(1)).await;
-        others = replica.superseded_by(told.clone()).await;
+        others = superseded_by().await;
     }
     (!others.is_empty()).then_some(StartError::Superseded { others })
 }
+
+/// How long a node that `--join` tells to bootstrap waits for members that call it. They try twice a second.
+const CLAIMS_WITHIN: Duration = Duration::from_secs(3);
 
 /// After this time a new node says what else can be wrong than that the others are not up yet.
 const HINT_AFTER: Duration = Duration::from_secs(20);
@@ -121,29 +128,73 @@ const HINT_AFTER: Duration = Duration::from_secs(20);
 /// Makes the node a member of a cluster, if it is not one. Waits for as long as it takes. `bound` is the address that the node
 /// listens on. Returns whether the node is one that starts the cluster, alone or with others, and does not join one.
 pub(crate) async fn form(
+    config: &ExtendedConfig,
+    replica: &Replica,
+    bound: SocketAddr,
+    (backup, readiness): (Option<&Backup>, &Readiness),
+) -> Result<bool, StartError> {
+    let formed = match &config.peers {
+        Some(all) => peers::form(all, &config.data, backup, replica, readiness)
+            .await
+            .map(|()| true),
+        None => form_by_flags(config, replica, bound).await,
+    };
+    match formed {
+        Ok(starts_cluster) => Ok(starts_cluster),
+        Err(FormError::Stopped) => Err(StartError::Fault(replica.fault().await)),
+        Err(FormError::Refused(error)) => {
+            let advice = advice(config, &error).unwrap_or_default();
+            Err(StartError::Formation(format!("{error}{advice}")))
+        }
+    }
+}
+
+/// What a node does whose `--join` names only itself, as it does if all nodes join through the first.
+async fn formation_of_first(config: &Config, replica: &Replica) -> Result<Formation, FormError> {
+    if config.recover && !replica.has_joined() {
+        tracing::info!(
+            "still waiting: --join names only this node, so it waits for a member of its cluster to call"
+        );
+        let through = tokio::select! {
+            members = replica.until_claimed() => members,
+            // The leader has added it before it was restarted.
+            _ = replica.until_joined() => Vec::new(),
+        };
+        let learner = false;
+        return Ok(Formation::Join { through, learner });
+    }
+    if !replica.is_initialized() {
+        if let Ok(members) = tokio::time::timeout(CLAIMS_WITHIN, replica.until_claimed()).await {
+            return Err(FormError::Refused(format!(
+                "this node has no data, but the cluster of {} has a member with its number and address. Start it with --recover, \
+                 which copies the data from there. Nodes with --peers do that by themselves",
+                members.join(", ")
+            )));
+        }
+        tracing::warn!(
+            "--join names only this node, so it starts a new, empty cluster. If it was a member of a cluster and has \
+             lost its data: stop it, remove its new data, and start it with --recover and another member in --join"
+        );
+    }
+    Ok(Formation::Alone)
+}
+
+async fn form_by_flags(
     config: &Config,
     replica: &Replica,
     bound: SocketAddr,
-) -> Result<bool, StartError> {
+) -> Result<bool, FormError> {
     let formation = match config.formation.clone() {
         config::Formation::Found => Formation::Alone,
-        config::Formation::Join(through) => {
-            // All nodes can have the same flags: the one that the others join through starts the cluster.
-            if !config.recover && are_own(&through, &config.address(bound), bound).await {
-                if !replica.is_initialized() {
-                    tracing::warn!(
-                        "--join names only this node, so it starts a new, empty cluster. If it was a member of a cluster and has \
-                         lost its data: stop it, remove its new data, and start it with --recover and another member in --join"
-                    );
-                }
-                Formation::Alone
-            } else {
-                Formation::Join {
-                    through,
-                    learner: false,
-                }
-            }
+        config::Formation::Join(through)
+            if are_own(&through, &config.address(bound), bound).await =>
+        {
+            formation_of_first(config, replica).await?
         }
+        config::Formation::Join(through) => Formation::Join {
+            through,
+            learner: false,
+        },
         config::Formation::Expect { members, expect } => Formation::Expect {
             through: members,
             count: expect,
@@ -157,14 +208,7 @@ pub(crate) async fn form(
         formed = replica.form(formation) => formed,
         never = hint_at_bootstrap(), if can_be_all_new => match never {},
     };
-    match formed {
-        Ok(()) => Ok(starts_cluster),
-        Err(FormError::Stopped) => Err(StartError::Fault(replica.fault().await)),
-        Err(FormError::Refused(error)) => {
-            let advice = advice(config, &error).unwrap_or_default();
-            Err(StartError::Formation(format!("{error}{advice}")))
-        }
-    }
+    formed.map(|()| starts_cluster)
 }
 
 /// Whether all addresses lead to this node, which others dial at `own`. Names are looked up: `own` can be a name and the others

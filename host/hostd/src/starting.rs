@@ -11,7 +11,7 @@ use hostd_gateway::{StartingNode, StartingPort};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::config::{Config, ExtendedConfig, Pki};
+use crate::config::ExtendedConfig;
 use crate::open_files;
 
 /// Time between two reports.
@@ -68,12 +68,12 @@ impl Progress {
         if config.listen.port() == 0 {
             return None;
         }
-        let (base, step) = (config.base.clone(), Arc::clone(&self.0));
+        let (own, step) = (config.clone(), Arc::clone(&self.0));
         let node = StartingNode {
             require: config.require,
             proxies: config.proxies(),
             connections_max: open_files::connections_max(),
-            credentials: Box::new(move || early_credentials(&base)),
+            credentials: Box::new(move || early_credentials(&own)),
             activity: Box::new(move || step.lock().as_ref().map_or("starting", |it| it.activity)),
         };
         StartingPort::bind(config.listen, node).ok()
@@ -81,10 +81,10 @@ impl Progress {
 }
 
 /// The certificates, if the node can have them without another node. The start reports their errors when it gets to them.
-fn early_credentials(config: &Config) -> Option<hostd_pki::Credentials> {
+fn early_credentials(config: &ExtendedConfig) -> Option<hostd_pki::Credentials> {
     hostd_pki::check_clock().ok()?;
-    if let (Pki::Directory(directory), None) = (&config.pki, &config.token) {
-        hostd_pki::provision(directory, config.node_id, &config.server_names()).ok()?;
+    if config.token.is_none() {
+        config.provision().ok()?;
     }
     config.certificate_files().load().ok()
 }

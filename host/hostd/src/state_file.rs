@@ -14,7 +14,7 @@ use redb::{Builder, Database, DatabaseError};
 use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 
-use crate::config::Config;
+use crate::config::ExtendedConfig;
 use crate::write_buffer::WriteBuffer;
 
 /// The steps in which the file grows.
@@ -33,10 +33,9 @@ struct InFileSystem {
 }
 
 /// How a node opens the file at this path. `buffer_bytes` is for the [`WriteBuffer`] of a copy.
-pub(crate) fn options(config: &Config, path: &Path, buffer_bytes: usize) -> StoreOptions {
+pub(crate) fn options(config: &ExtendedConfig, path: &Path, buffer_bytes: usize) -> StoreOptions {
     let mut options = StoreOptions::default();
-    // To recover, a node must find the damage that has stopped it.
-    if !config.recover {
+    if !config.verifies() {
         options.verify_bytes_max = VERIFY_BYTES_MAX;
     }
     // A link to another disk stays one.

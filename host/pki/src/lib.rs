@@ -52,6 +52,8 @@ mod issued;
 mod names;
 mod renewal;
 mod rotation;
+#[cfg(feature = "secret")]
+mod secret;
 mod tls;
 mod validity;
 mod verifier;
@@ -69,6 +71,8 @@ pub use info::{CertificateInfo, show};
 pub use issued::issued_at;
 pub use names::ServerNames;
 pub use renewal::is_renewal;
+#[cfg(feature = "secret")]
+pub use secret::ClusterSecret;
 pub use validity::Validity;
 pub use verifier::{Expected, Trusted, Verifier, provider};
 

@@ -76,7 +76,7 @@ impl CertificateAuthority {
 }
 
 /// The certificates of a PEM file, each with its text.
-fn authorities(pem: &str) -> impl Iterator<Item = (&str, CertificateDer<'static>)> {
+pub(crate) fn authorities(pem: &str) -> impl Iterator<Item = (&str, CertificateDer<'static>)> {
     pem.split_inclusive("-----END CERTIFICATE-----")
         .filter_map(|part| {
             let text = &part[part.find("-----BEGIN CERTIFICATE-----")?..];

@@ -33,3 +33,13 @@ pub(crate) fn bad_entry(command: &str) -> String {
          See \"All nodes stop at one entry\" in docs/reference/backup.md"
     )
 }
+
+/// Why a new node stops that the member of an older cluster at `caller` knows. `file` keeps it from starting again.
+pub fn duplicate(caller: &str, file: &Path) -> String {
+    format!(
+        "this node has bootstrapped a new cluster, but the node at {caller} belongs to an older one that has a member with this \
+         number and address. So this node has lost its data, and stops serving. To bring it back into the older cluster, start it \
+         with --recover, which sets the new data aside. To keep the new cluster instead, stop the older nodes, and remove {}",
+        file.display()
+    )
+}

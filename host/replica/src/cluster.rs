@@ -4,6 +4,7 @@
 //! safe. This module must not know what is requested.
 
 use std::{
+    collections::BTreeSet,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -26,13 +27,16 @@ use crate::{
     observe,
     peers::Peers,
     raft::{Raft, backlog::Backlog},
-    refusal::{no_leader, no_quorum},
+    refusal::{no_leader, no_quorum, removed},
     state::State,
     types::{LogId, Membership, Node, Nodes, Standing, StoredMembership, TypeConfig, Vote},
 };
 
 /// Time limit for asking a node for its identity or status.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Addresses of other clusters' nodes that are kept until they are asked.
+const CALLERS_MAX: usize = 16;
 
 /// The cluster as this node sees it, and the way to its other members.
 pub(crate) struct Cluster {
@@ -43,6 +47,12 @@ pub(crate) struct Cluster {
     state: Arc<State>,
     /// This node is or was a member of its cluster.
     joined: AtomicBool,
+    /// Another member has said that this node is removed.
+    removed: AtomicBool,
+    /// This node is new, and knows no reason against bootstrapping a cluster.
+    may_bootstrap: AtomicBool,
+    /// Addresses of nodes that have greeted this one, and belong to a cluster that it does not belong to.
+    callers: watch::Sender<BTreeSet<String>>,
     leadership: watch::Sender<Leadership>,
     /// The moment of the leader's last message.
     leader_contact: Mutex<Option<Instant>>,
@@ -67,6 +77,9 @@ impl Cluster {
             peers,
             state: Arc::clone(state),
             joined: AtomicBool::new(joined),
+            removed: AtomicBool::new(false),
+            may_bootstrap: AtomicBool::new(false),
+            callers: watch::Sender::default(),
             leadership: watch::Sender::new(Leadership::default()),
             leader_contact: Mutex::default(),
             stepped_down: AtomicU64::new(0),
@@ -132,6 +145,49 @@ impl Cluster {
     /// Whether this node replaces a member that had its number.
     pub(crate) fn replaces(&self) -> bool {
         self.config.replaces
+    }
+
+    /// Says whether this node takes part in bootstrapping a cluster, although it would replace a member of an existing one.
+    pub(crate) fn offer_bootstrap(&self, is_offered: bool) {
+        self.may_bootstrap.store(is_offered, Ordering::Relaxed);
+    }
+
+    /// Whether other nodes must not count this one as new. A node that has set its data aside is empty, but not new.
+    pub(crate) fn forbids_bootstrap(&self) -> bool {
+        self.is_initialized() || (self.replaces() && !self.may_bootstrap.load(Ordering::Relaxed))
+    }
+
+    /// Saves the address of a node that belongs to a cluster which this one does not belong to.
+    pub(crate) fn note_caller(&self, address: &str) {
+        let add = |all: &mut BTreeSet<_>| all.len() < CALLERS_MAX && all.insert(address.to_owned());
+        self.callers.send_if_modified(add);
+    }
+
+    /// Waits for such addresses, and forgets them.
+    pub(crate) async fn take_callers(&self) -> BTreeSet<String> {
+        drop(
+            self.callers
+                .subscribe()
+                .wait_for(|all| !all.is_empty())
+                .await,
+        );
+        self.callers.send_replace(BTreeSet::new())
+    }
+
+    /// Saves that another member has said that this node is removed.
+    pub(crate) fn note_removal(&self) {
+        self.removed.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether this node is meant to vote, and does not count for the majority yet.
+    pub(crate) fn awaits_vote(&self) -> bool {
+        let applied = self.state.applied_membership();
+        let standing = applied
+            .membership()
+            .get_node(&self.id())
+            .map(|it| it.standing);
+        !(self.is_in(&applied)
+            && (standing == Some(Standing::Learner) || self.state.counts(self.id())))
     }
 
     /// Log index of the newest membership that this node knows, committed or not.
@@ -232,6 +288,9 @@ impl Cluster {
 
     /// The leader, if it is another node, and `None` if this node leads. An error if no leader is known.
     pub(crate) fn other_leader(&self) -> Result<Option<Leader>, Refusal> {
+        if self.removed.load(Ordering::Relaxed) {
+            return Err(Refusal::untouched(removed()));
+        }
         let server = self.raft.server();
         if server.state == ServerState::Leader {
             return Ok(None);
@@ -319,11 +378,7 @@ impl Cluster {
             return Some(no_quorum());
         }
         let message = match (self.leader_silence(), self.has_joined()) {
-            _ if self.knows_of_removal() => {
-                "this node was removed from its cluster. Stop it; to bring it back, start it \
-                 with --recover"
-                    .to_owned()
-            }
+            _ if self.knows_of_removal() => return Some(removed()),
             // A removed learner does not learn of its removal.
             (Some(since), true) => format!(
                 "this node has not heard from a leader for {} s. If it was removed from its cluster, stop it \
@@ -339,7 +394,8 @@ impl Cluster {
     /// reason.
     pub(crate) fn knows_of_removal(&self) -> bool {
         let own = self.member(self.id());
-        own.is_some_and(|own| own.standing == Standing::Leaving) && self.heard_leader().is_none()
+        let is_leaving = own.is_some_and(|own| own.standing == Standing::Leaving);
+        self.removed.load(Ordering::Relaxed) || (is_leaving && self.heard_leader().is_none())
     }
 
     /// Index of the first entry that is still in this node's log.
@@ -390,7 +446,17 @@ impl Cluster {
     }
 
     pub(crate) async fn identify(&self, address: &str) -> Result<NodeInfo, Failure> {
-        let destination = Destination::Address(address.to_owned());
+        self.identify_at(Destination::Address(address.to_owned()))
+            .await
+    }
+
+    /// As [`Self::identify`], also for a node of another cluster.
+    pub(crate) async fn identify_foreign(&self, address: &str) -> Result<NodeInfo, Failure> {
+        self.identify_at(Destination::Foreign(address.to_owned()))
+            .await
+    }
+
+    async fn identify_at(&self, destination: Destination) -> Result<NodeInfo, Failure> {
         match self
             .ask(destination, PeerRequest::Identify, REQUEST_TIMEOUT)
             .await

@@ -85,7 +85,7 @@ pub use files::{
     open_database,
 };
 pub use measure::{Distribution, Measures};
-pub use membership::{FormError, Formation};
+pub use membership::{DUPLICATE_FILE, FormError, Formation};
 pub use messages::{Issuers, OutboxAnswer, OutboxQuestion, Tried};
 pub use network::quic::QuicTransport;
 pub use open::OpenError;

@@ -377,6 +377,21 @@ pub enum Destination {
     Member(NodeId, Node),
     /// The node that listens at an address.
     Address(String),
+    /// The same, of any cluster. This node introduces itself as one without a cluster.
+    Foreign(String),
+}
+
+impl Hello {
+    /// The introduction for [`Destination::Foreign`].
+    #[must_use]
+    pub fn without_cluster(self) -> Self {
+        Self {
+            cluster: None,
+            member_as_of: None,
+            replaces: true,
+            ..self
+        }
+    }
 }
 
 /// The largest response to a [`PeerRequest`]: the replies of all commands that were passed on together, which the machine
@@ -482,7 +497,7 @@ pub struct NodeInfo {
     pub id: NodeId,
     /// What a membership would say about it.
     pub node: Node,
-    /// It has the beginning of a cluster's log, so it belongs to a cluster or is about to.
+    /// It has the beginning of a cluster's log, or knows in another way that a cluster exists. So none must be bootstrapped.
     pub initialized: bool,
     /// It is or was a member of a cluster.
     pub joined: bool,

@@ -362,6 +362,8 @@ fn start_tasks(
     if matches!(parts.cluster.config().mode, WriterMode::Thread) {
         running.spawn(tasks::slow_commands::watch(cluster(), measures()));
     }
+    let (_, is_empty) = parts.log.beginning();
+    running.spawn(membership::stop_if_duplicate(cluster(), faults(), is_empty));
 }
 
 /// What to tell the operator, if the previous process has ended in a command without a word.

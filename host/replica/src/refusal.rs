@@ -43,6 +43,12 @@ pub(crate) fn no_leader() -> Failure {
     Failure::new(FailureCode::NoLeader, NO_LEADER)
 }
 
+/// The error of a node that knows of its removal.
+pub(crate) fn removed() -> Failure {
+    let message = "this node was removed from its cluster. Stop it; to bring it back, start it with --recover";
+    Failure::new(FailureCode::NoLeader, message)
+}
+
 /// The error of a node that is not a working leader, or is one no longer.
 pub(crate) fn not_leader(forward: &ForwardToLeader<TypeConfig>) -> Failure {
     let (code, message) = match forward.reason {

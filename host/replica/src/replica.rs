@@ -612,11 +612,54 @@ impl Replica {
         Box::pin(membership::is_removed(&self.inner.cluster, addresses))
     }
 
-    /// Addresses where nodes of another cluster answer. Empty if any node of this one answers. Asks the known members,
-    /// and the nodes at `addresses`.
+    /// As [`Replica::form`], for a node that may be new, or back with an empty directory. `peers` has all nodes, or one DNS name
+    /// with a record for each. At least `count` new nodes bootstrap a cluster, while none of them has an `obstacle`. `waiting` gets
+    /// each reason for waiting.
     #[inline(never)]
-    pub fn superseded_by(&self, addresses: Vec<String>) -> BoxFuture<'_, Vec<String>> {
-        Box::pin(membership::superseded_by(&self.inner.cluster, addresses))
+    pub fn discover<'a>(
+        &'a self,
+        (peers, count): (&'a [String], usize),
+        obstacle: watch::Receiver<Option<String>>,
+        waiting: &'a (dyn Fn(&str) + Sync),
+    ) -> BoxFuture<'a, Result<(), FormError>> {
+        Box::pin(membership::discover(
+            &self.inner.cluster,
+            (peers, count),
+            obstacle,
+            waiting,
+        ))
+    }
+
+    /// Waits until members of a cluster call this new node as one of theirs, and returns their addresses.
+    #[inline(never)]
+    pub fn until_claimed(&self) -> BoxFuture<'_, Vec<String>> {
+        Box::pin(membership::until_claimed(&self.inner.cluster))
+    }
+
+    /// Addresses where nodes of a restored cluster answer. Empty if any member of this one answers. Asks the known members, and
+    /// the nodes at `addresses`. With `only_later`, a cluster counts only if it can be restored from this one.
+    #[inline(never)]
+    pub fn superseded_by(
+        &self,
+        addresses: Vec<String>,
+        only_later: bool,
+    ) -> BoxFuture<'_, Vec<String>> {
+        Box::pin(membership::superseded_by(
+            &self.inner.cluster,
+            addresses,
+            only_later,
+        ))
+    }
+
+    /// Whether this node is meant to vote, and does not count for the majority yet.
+    pub fn awaits_vote(&self) -> bool {
+        self.inner.cluster.awaits_vote()
+    }
+
+    /// Stops this node. [`Replica::fault`] returns the reason.
+    #[inline(never)]
+    pub fn give_up(&self, reason: String) -> BoxFuture<'_, ()> {
+        Box::pin(async move { self.inner.faults.give_up(&reason).await })
     }
 
     /// Hands leadership to another voter, if this node has it, and waits until another leads or

@@ -2,8 +2,8 @@
 //! (`revocation`).
 
 use hostd_pki::{
-    CA_FILE, CertificateAuthority, CertificateInfo, Existing, PkiError, ServerNames, Subject,
-    key_file, show,
+    CA_FILE, CertificateAuthority, CertificateInfo, ClusterSecret, Existing, PkiError, ServerNames,
+    Subject, key_file, show,
 };
 use hostd_protocol::NodeId;
 
@@ -26,7 +26,16 @@ The files are in the directory --pki. The first node of a cluster makes it when 
 another machine needs ca.pem, node-N.pem and node-N-key.pem from there, or a join token (`hostctl token`).")]
 pub(crate) enum Command {
     /// Make a certificate authority and the admin's certificate
-    Init,
+    Init {
+        /// Make those of a cluster whose nodes have this --cluster-secret; @FILE reads it from a file
+        #[arg(
+            long,
+            value_name = "SECRET",
+            env = "HOSTD_CLUSTER_SECRET",
+            hide_env_values = true
+        )]
+        cluster_secret: Option<String>,
+    },
     /// Issue a certificate for a client or a node
     Issue {
         /// Name of the client; a node needs none, its files are named node-ID
@@ -72,8 +81,17 @@ if its key was stolen, replace the authority (`hostctl pki rotate`).")]
 
 pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
     match command {
-        Command::Init => {
-            CertificateAuthority::init(&global.pki).map_err(Exit::Pki)?;
+        Command::Init { cluster_secret } => {
+            let made = match cluster_secret {
+                Some(given) => {
+                    let secret = ClusterSecret::read(&given);
+                    let secret =
+                        secret.map_err(|why| Exit::Usage(format!("--cluster-secret: {why}")))?;
+                    secret.provide_authority(&global.pki, None)
+                }
+                None => CertificateAuthority::init(&global.pki).map(drop),
+            };
+            made.map_err(Exit::Pki)?;
             list(global)
         }
         Command::Issue {

@@ -4,8 +4,11 @@ use std::fs::{self, OpenOptions};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use hostd_backup::{OUTBOX_PAUSED, Restoration, UNFINISHED_RESTORE_FILE, announce_restore};
+use hostd_backup::{
+    OUTBOX_PAUSED, Restoration, Survivor, UNFINISHED_RESTORE_FILE, announce_restore,
+};
 use hostd_machine::Engine;
 use hostd_protocol::{DEFAULT_ADDRESS, NodeId, hex};
 use rustix::fs::OFlags;
@@ -55,6 +58,7 @@ impl NewNode {
             .take_while(|it| !it.exists())
             .collect();
         let is_new = !self.data.exists();
+        self.remove_if_unused(&directory, &engine)?;
         let _lock = lock(&directory)?;
         announce_restore(&directory)?;
         let path = directory.clone();
@@ -79,6 +83,23 @@ impl NewNode {
             let _ = made.into_iter().try_for_each(fs::remove_dir);
         }
         restored
+    }
+
+    /// Removes the files of a node that has only waited for its cluster: it has never listed members, and its log and state are
+    /// empty.
+    fn remove_if_unused(&self, directory: &Path, engine: &Engine) -> Result<(), Exit> {
+        if !directory.join(LOCK_FILE).exists() || directory.join("members").exists() {
+            return Ok(());
+        }
+        let _lock = lock(directory)?;
+        if Survivor::is_empty(directory, self.node, Arc::new(engine.clone())) {
+            // Renamed first, so that an interruption leaves no part of it in place.
+            let unused = directory.with_extension("unused");
+            let _ = fs::remove_dir_all(&unused);
+            fs::rename(directory, &unused)?;
+            fs::remove_dir_all(unused)?;
+        }
+        Ok(())
     }
 
     /// Prints the result and the next command. The JSON also gets the fields of `more`.

@@ -45,11 +45,11 @@ pub(crate) enum Command {
         #[arg(value_parser = node_id)]
         id: NodeId,
     },
-    /// Remove a node; `hostd --recover` brings it back
+    /// Remove nodes; `hostd --recover` brings one back
     Remove {
-        /// Number of the node
-        #[arg(value_parser = node_id)]
-        id: NodeId,
+        /// Numbers of the nodes
+        #[arg(value_parser = node_id, value_name = "ID", required = true)]
+        ids: Vec<NodeId>,
     },
     /// Make another node the leader
     Transfer {
@@ -77,26 +77,27 @@ pub(crate) async fn run(global: &Global, client: &Client, command: Command) -> R
         },
         Command::Promote { id } => MemberChange::Promote(id),
         Command::Demote { id } => MemberChange::Demote(id),
-        Command::Remove { id } => MemberChange::Remove(id),
+        Command::Remove { ids } => return remove(global, client, ids).await,
         Command::Transfer { id } => MemberChange::Transfer(id),
     };
-    let unknown_member = unknown_member(client, &change).await;
     client.change_member(change).await?;
-    if let Some(id) = unknown_member {
-        // Not an error: a removal may be repeated.
-        output::note(&format!("node {id} is not a member; nothing to do"));
-    }
     Ok(output::result(global.output, &"OK", "OK")?)
 }
 
-/// The number of the node to remove if it is not a member, perhaps because it was mistyped.
-async fn unknown_member(client: &Client, change: &MemberChange) -> Option<NodeId> {
-    let MemberChange::Remove(id) = *change else {
-        return None;
-    };
-    let members = client.members().await.ok()?;
-    let known = members.iter().any(|member| member.id == id);
-    (!known).then_some(id)
+/// Removes nodes one after the other.
+async fn remove(global: &Global, client: &Client, ids: Vec<NodeId>) -> Result<(), Exit> {
+    let members = client.members().await.ok();
+    for id in ids {
+        client.change_member(MemberChange::Remove(id)).await?;
+        // Perhaps it was mistyped. That is not an error, because a removal may be repeated.
+        if members
+            .as_ref()
+            .is_some_and(|all| all.iter().all(|it| it.id != id))
+        {
+            output::note(&format!("node {id} is not a member; nothing to do"));
+        }
+    }
+    Ok(output::result(global.output, &"OK", "OK")?)
 }
 
 /// The number of the node that answers if it was removed. It knows no leader, and lists itself as a learner.

@@ -293,31 +293,6 @@ fn an_old_id_with_an_empty_directory_is_refused() {
 }
 
 #[test]
-fn an_old_id_with_an_empty_directory_and_without_join_founds_a_new_cluster() {
-    // The node cannot know better. The others do not take part in the new cluster.
-    story(3, |cluster| {
-        let forgetful = 1;
-        let node = cluster.node(forgetful)?;
-        node.kill()?;
-        let launch = node.launch.clone();
-        ensure!(launch.join.is_empty());
-        std::fs::remove_dir_all(launch.directory())?;
-        cluster.hostctl().timeout("30s").call(&["set", "k", "v"])?;
-        let others: Vec<u64> = cluster
-            .ids()
-            .into_iter()
-            .filter(|id| *id != forgetful)
-            .collect();
-        cluster.spawn(launch)?;
-        for id in others {
-            let hostctl = cluster.hostctl_at(id)?.timeout("20s");
-            ensure!(hostctl.call(&["get", "k"])? == "v");
-        }
-        Ok(())
-    });
-}
-
-#[test]
 fn the_data_of_another_cluster_is_refused() {
     story(2, |cluster| {
         // A second cluster with the same certificates.

@@ -66,6 +66,7 @@ mod other_systems;
 mod outbox;
 mod partitions;
 mod past;
+mod peers;
 mod plugin_logs;
 mod plugin_profile;
 mod postgresql;

@@ -56,6 +56,8 @@ pub(crate) struct SimNode {
     pub(crate) speed_ppm: u64,
     /// How it joins or forms a cluster.
     pub(crate) formation: Formation,
+    /// Its `--peers`.
+    pub(crate) peers: Option<hostd::Peers>,
     /// If set, it writes one wrong row at its next checkpoint. The number decides which.
     pub(crate) wrong_row: Option<u64>,
     /// Whether it is started with `--recover`.
@@ -164,6 +166,7 @@ impl SimNode {
             boot: BootClock::default(),
             speed_ppm: 1_000_000,
             formation,
+            peers: None,
             wrong_row: None,
             recover: false,
             older: false,
@@ -210,6 +213,13 @@ impl SimNode {
         running.is_some_and(|running| lock(&running.report).node.is_some())
     }
 
+    /// The cluster of its process, once `/readyz` no longer waits for the start.
+    pub(crate) fn started_in(&self) -> Option<String> {
+        let report = lock(&self.running.as_ref()?.report);
+        let node = report.node.as_ref().filter(|node| node.has_started())?;
+        Some(node.cluster().to_owned())
+    }
+
     /// Starts a process. It must be off.
     pub(crate) fn start(&mut self, fixtures: &Fixtures, net: &Net) -> std::io::Result<()> {
         assert!(self.running.is_none(), "node {} runs already", self.id);
@@ -238,6 +248,7 @@ impl SimNode {
             id: self.id,
             address: self.address(),
             formation: self.formation.clone(),
+            peers: self.peers.clone(),
             recover: self.recover,
             older: self.older.then_some(self.older_release),
             checkpoint: self.checkpoint,
@@ -404,6 +415,7 @@ struct Begin {
     id: u64,
     address: SocketAddr,
     formation: Formation,
+    peers: Option<hostd::Peers>,
     recover: bool,
     older: Option<usize>,
     checkpoint: CheckpointPolicy,
@@ -499,6 +511,7 @@ impl Begin {
             ..Config::new(PathBuf::new())
         };
         let mut config = hostd::ExtendedConfig::from(config);
+        config.peers = self.peers;
         config
             .webhook_secrets
             .clone_from(&self.fixtures.webhook_secrets);

@@ -35,6 +35,8 @@ pub(crate) struct Plan {
     pub(crate) nodes: u64,
     /// Whether the nodes join one by one. Otherwise they have a list of each other, and form the cluster together.
     pub(crate) one_by_one: bool,
+    /// Whether the nodes are started with `--peers`.
+    pub(crate) has_peers: bool,
     /// A founder that is the only node at first. The others join it one by one.
     pub(crate) alone: Option<Alone>,
     /// When checkpoints are made.
@@ -103,6 +105,7 @@ impl Plan {
             seed,
             nodes,
             one_by_one: one_by_one || alone.is_some(),
+            has_peers: false,
             alone,
             checkpoint: alone
                 .and_then(|alone| alone.checkpoint)

@@ -314,6 +314,11 @@ impl Store for Connection {
     }
 
     fn folders(&self) -> Pending<Vec<String>> {
-        unreachable!("a node looks only into the folder of its own cluster")
+        self.request(None, |inner| {
+            let folders = inner.objects.keys().filter_map(|path| path.split_once('/'));
+            let mut folders: Vec<_> = folders.map(|(folder, _)| folder.to_owned()).collect();
+            folders.dedup();
+            folders
+        })
     }
 }

@@ -212,6 +212,7 @@ impl World {
             world.add_node(id, plan.formation(id));
             if let Some(node) = world.nodes.get_mut(&id) {
                 node.older = operations::begins_old(plan);
+                node.peers = plan.has_peers.then(|| hostd::Peers::new(plan.addresses()));
             }
             if id == 1 || plan.alone.is_none() {
                 world.start(id);

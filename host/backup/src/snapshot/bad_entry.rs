@@ -299,7 +299,15 @@ mod tests {
     #[test]
     fn a_skipped_checkpoint_keeps_its_time_and_later_ones_lose_its_digest() {
         assert!(matches!(skipped(7, 3), Entry::Batch(Batch { time: 9, .. })));
-        let has_digest = |entry| matches!(entry, Entry::Checkpoint { previous: Some(_), .. });
+        let has_digest = |entry| {
+            matches!(
+                entry,
+                Entry::Checkpoint {
+                    previous: Some(_),
+                    ..
+                }
+            )
+        };
         assert!(!has_digest(skipped(9, 7)));
         assert!(has_digest(skipped(9, 3)));
     }

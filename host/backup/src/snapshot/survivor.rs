@@ -104,6 +104,16 @@ impl Survivor {
         })
     }
 
+    /// Whether the files of a node that does not run can be read, and have neither a state nor a command.
+    pub fn is_empty(directory: &Path, node: NodeId, engine: Arc<Engine>) -> bool {
+        let Ok(state) = Untouched::open(&directory.join(STATE_FILE)) else {
+            return false;
+        };
+        open(state, directory, node, engine).is_ok_and(|history| {
+            history.last() == 0 && history.machine().is_ok_and(|it| it.position().is_none())
+        })
+    }
+
     /// The newest moment of the cluster's timeline, if that has entries which this node lacks. Indexes alone do not show it:
     /// a node that has lost its leadership can have a longer log, with entries that were never committed.
     pub fn lacks(&self, timeline: &Timeline) -> Option<Point> {

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer};
 
-use super::{Options, sources};
+use super::{Options, peers, sources};
 use crate::config::{ConfigError, ExtendedConfig};
 use crate::recover_entry::RecoverEntryOptions;
 use crate::{browsers, memory, values, webhook_secrets};
@@ -18,6 +18,22 @@ const RECOVER_ENTRY: &str = "recover-entry";
 #[derive(Debug, Args, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 struct AddedOptions {
+    /// All nodes, or one DNS name with a record for each. With it, all nodes keep the same flags: they bootstrap a cluster once,
+    /// and one that has lost its data copies it from the others. The host name hostd-0 makes node 1
+    #[arg(long, value_name = "ADDR", env = "HOSTD_PEERS", value_delimiter = ',')]
+    #[serde(default, deserialize_with = "values::de::list")]
+    peers: Vec<String>,
+
+    /// Secret of 32 or more random characters, from which each node makes its certificate; @FILE reads it from a file. Anybody
+    /// who has it is an admin
+    #[arg(
+        long,
+        value_name = "SECRET",
+        env = "HOSTD_CLUSTER_SECRET",
+        hide_env_values = true
+    )]
+    cluster_secret: Option<String>,
+
     /// URL at which clients reach this node through a proxy, such as `https://example.com/shop`; repeatable. With it, clients on this machine get no more than others
     #[arg(
         long,
@@ -105,6 +121,8 @@ struct AddedOptions {
 impl AddedOptions {
     fn or(self, file: Self) -> Self {
         Self {
+            peers: sources::list(self.peers, file.peers),
+            cluster_secret: self.cluster_secret.or(file.cluster_secret),
             public_url: sources::list(self.public_url, file.public_url),
             trusted_proxy: sources::list(self.trusted_proxy, file.trusted_proxy),
             jwt_provider: sources::list(self.jwt_provider, file.jwt_provider),
@@ -278,11 +296,17 @@ impl ExtendedOptions {
     ///
     /// # Errors
     /// Names the flag and what to do about it.
-    pub fn into_config(self) -> Result<ExtendedConfig, ConfigError> {
+    pub fn into_config(mut self) -> Result<ExtendedConfig, ConfigError> {
         if let Some(secrets) = &self.added.webhook_secrets {
             webhook_secrets::check_without(secrets, self.base.password_files())?;
         }
+        let webhooks = self.added.webhook_secrets.as_deref();
+        let secret = self.added.cluster_secret.as_deref();
         let mut config = ExtendedConfig {
+            cluster_secret: secret
+                .map(|it| peers::secret(it, &self.base, webhooks))
+                .transpose()?,
+            peers: peers::resolve(&self.added.peers, &mut self.base, &peers::host_name())?,
             is_watch_history_set: self.base.watch_history.is_some(),
             ..self.base.into_config()?.into()
         };

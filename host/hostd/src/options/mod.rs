@@ -5,6 +5,7 @@
 mod added;
 mod address;
 mod other_systems;
+mod peers;
 mod sources;
 mod validate;
 
@@ -79,7 +80,8 @@ pub struct Options {
     #[serde(default, deserialize_with = "values::de::list")]
     pub join: Vec<String>,
 
-    /// Start a new cluster of N new nodes once all have met; needs the same --join list on every node
+    /// Start a new cluster of N new nodes once all have met; needs the same --join list on every node. With one name in
+    /// --peers, the default is 3
     #[arg(long, value_name = "N", env = "HOSTD_BOOTSTRAP_EXPECT")]
     pub bootstrap_expect: Option<usize>,
 

@@ -136,7 +136,7 @@ pub(super) fn read_file<T>(
 const PASSWORD: &str = "HOSTD_AUTH";
 
 /// Variables that say who may connect. If one is empty, the node must not start open to others.
-const PROTECTING: [&str; 2] = [PASSWORD, "HOSTD_POLICY"];
+const PROTECTING: [&str; 3] = [PASSWORD, "HOSTD_POLICY", "HOSTD_CLUSTER_SECRET"];
 
 /// Corrects what clap reads from the environment:
 ///

@@ -140,6 +140,10 @@ impl hostd_gateway::Service for Service {
     fn checks(&self) -> Vec<Check> {
         let mut checks = health::checks(&self.replica, &self.credentials);
         checks.extend(health::jwt_keys(&self.end_users.key_status()));
+        if let problem @ Some(_) = self.readiness.problem() {
+            let name = "started";
+            checks.push(Check { name, problem });
+        }
         if let Err(closed) = self.refuse_while_unguarded() {
             checks.push(Check {
                 name: "policy",

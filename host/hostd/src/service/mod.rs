@@ -48,6 +48,7 @@ use crate::enroll::Issuer;
 use crate::invariants::regular::RegularAudits;
 use crate::memory::Budget;
 use crate::metrics::Calls;
+use crate::readiness::Readiness;
 use crate::visibility::Visibility;
 use crate::webhook_secrets::WebhookSecrets;
 
@@ -80,6 +81,7 @@ pub(crate) struct Service {
     credentials: CurrentCredentials,
     room: MeasureDiskSpace,
     pub(crate) audit: AuditLog,
+    pub(crate) readiness: Readiness,
     /// A [`Serving`].
     serving: Arc<AtomicU8>,
     long_queries: query::LongQueries,
@@ -163,6 +165,7 @@ impl Service {
             credentials,
             room,
             audit,
+            readiness: Readiness::default(),
             serving: Arc::new(AtomicU8::new(if config.policy.is_empty() {
                 Serving::Everybody as u8
             } else {

@@ -1,6 +1,6 @@
 //! How a new node starts: it bootstraps a cluster alone or with others, or joins one.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use hostd_protocol::FailureCode;
@@ -11,14 +11,14 @@ use tokio::time::Instant;
 use super::propose::{CHECK_INTERVAL, OWN_CHANGE_TIMEOUT};
 use crate::{
     cluster::{Cluster, REQUEST_TIMEOUT},
-    messages::{Destination, HelloRejection, Joiner, PeerRequest},
+    messages::{Destination, Joiner, PeerRequest},
     observe,
     raft::log_store::{Fact, LogStore},
     types::{Node, Nodes, Standing},
 };
 
 /// Pause between two attempts to join.
-const JOIN_PAUSE: Duration = Duration::from_millis(500);
+pub(super) const JOIN_PAUSE: Duration = Duration::from_millis(500);
 /// How long to wait before asking again, after the answer was that this node is a member.
 const ASK_AGAIN: Duration = Duration::from_secs(5);
 
@@ -81,8 +81,8 @@ pub(crate) async fn form(cluster: &Cluster, formation: Formation) -> Result<(), 
     }
 }
 
-/// Makes sure that a node which belongs to a cluster is not told to join another one. If no node answers, that is
-/// no error: all of them may be starting.
+/// Refuses if a node that is a cluster of its own is told to join another one. A node with other members stays with them,
+/// whichever node answers at these addresses. If none answers, that is no error: all of them may be starting.
 async fn confirm(cluster: &Cluster, through: &[String]) -> Result<(), FormError> {
     // The cluster's identity may still have to be read from the log.
     let mut applied = cluster.state().progress().applied_next.clone();
@@ -96,10 +96,16 @@ async fn confirm(cluster: &Cluster, through: &[String]) -> Result<(), FormError>
         match answer {
             Ok(info) if info.id != cluster.id() => return Ok(()),
             Err(failure) if failure.code == FailureCode::InvalidArgument => {
-                return Err(FormError::Refused(format!(
-                    "this node cannot join through {address}: {}",
-                    failure.message
-                )));
+                let reason = failure.message;
+                if cluster.other_nodes().is_empty() {
+                    let refusal = format!("this node cannot join through {address}: {reason}");
+                    return Err(FormError::Refused(refusal));
+                }
+                tracing::warn!(
+                    address,
+                    reason,
+                    "this node stays in its cluster, and ignores an address of --join"
+                );
             }
             Ok(_) | Err(_) => {}
         }
@@ -107,7 +113,7 @@ async fn confirm(cluster: &Cluster, through: &[String]) -> Result<(), FormError>
     Ok(())
 }
 
-async fn initialize(cluster: &Cluster, nodes: Nodes) -> Result<(), FormError> {
+pub(super) async fn initialize(cluster: &Cluster, nodes: Nodes) -> Result<(), FormError> {
     match cluster.raft().initialize(nodes).await {
         // Not allowed: another node has bootstrapped the cluster meanwhile.
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
@@ -117,6 +123,20 @@ async fn initialize(cluster: &Cluster, nodes: Nodes) -> Result<(), FormError> {
 }
 
 async fn join(cluster: &Cluster, through: Vec<String>, learner: bool) -> Result<(), FormError> {
+    let mut complaints = Complaints::new();
+    while let Some(reason) = try_join(cluster, &through, learner).await? {
+        complaints.complain("joining", &reason);
+        tokio::time::sleep(JOIN_PAUSE).await;
+    }
+    Ok(())
+}
+
+/// Asks the nodes at these addresses, and the leaders that they name. Returns why this node is not a member yet.
+pub(super) async fn try_join(
+    cluster: &Cluster,
+    through: &[String],
+    learner: bool,
+) -> Result<Option<String>, FormError> {
     let joiner = Joiner {
         id: cluster.id(),
         node: Node {
@@ -130,60 +150,50 @@ async fn join(cluster: &Cluster, through: Vec<String>, learner: bool) -> Result<
         replaces: cluster.replaces(),
         honours: cluster.state().supported_versions(),
     };
-    let mut complaints = Complaints::new();
-    let mut addresses = through.clone();
-    let mut hints: Vec<String> = Vec::new();
-    loop {
+    let mut addresses = VecDeque::from(through.to_vec());
+    let mut leaders: Vec<String> = Vec::new();
+    let mut reason = String::new();
+    while let Some(address) = addresses.pop_front() {
         if cluster.has_joined() {
-            return Ok(());
+            return Ok(None);
         }
-        let mut reason = String::new();
-        let tried = std::mem::take(&mut hints);
-        for address in std::mem::take(&mut addresses) {
-            let asked = cluster
-                .ask(
-                    Destination::Address(address.clone()),
-                    PeerRequest::Join(joiner.clone()),
-                    OWN_CHANGE_TIMEOUT,
-                )
-                .await;
-            match asked {
-                Ok(_) => match tokio::time::timeout(ASK_AGAIN, until_joined(cluster)).await {
-                    Ok(joined) => return joined,
-                    Err(_) => reason = "the log has not arrived yet".into(),
-                },
-                Err(refusal)
-                    if matches!(
-                        refusal.failure.code,
-                        FailureCode::InvalidArgument | FailureCode::PermissionDenied
-                    ) =>
+        let (whom, request) = (
+            Destination::Address(address.clone()),
+            PeerRequest::Join(joiner.clone()),
+        );
+        match cluster.ask(whom, request, OWN_CHANGE_TIMEOUT).await {
+            Ok(_) => match tokio::time::timeout(ASK_AGAIN, until_joined(cluster)).await {
+                Ok(joined) => return joined.map(|()| None),
+                Err(_) => reason = "the log has not arrived yet".into(),
+            },
+            Err(refusal)
+                if matches!(
+                    refusal.failure.code,
+                    FailureCode::InvalidArgument | FailureCode::PermissionDenied
+                ) =>
+            {
+                return Err(FormError::Refused(refusal.failure.message));
+            }
+            Err(refusal) => {
+                // A member that is not the leader knows the leader's address.
+                if let Some((_, leader)) = refusal.failure.leader
+                    && !leader.is_empty()
+                    && !leaders.contains(&leader)
                 {
-                    return Err(FormError::Refused(refusal.failure.message));
+                    leaders.push(leader.clone());
+                    addresses.push_back(leader);
                 }
-                Err(refusal) => {
-                    // A member that is not the leader knows the leader's address.
-                    if let Some((_, leader)) = refusal.failure.leader
-                        && !leader.is_empty()
-                        && !hints.contains(&leader)
-                    {
-                        hints.push(leader);
-                    }
-                    reason = format!("{address}: {}", refusal.failure.message);
-                }
+                reason = format!("{address}: {}", refusal.failure.message);
             }
         }
-        if cluster.committed_index() > cluster.state().applied_index() {
-            reason += "; this node is catching up";
-        } else if cluster.replaces() {
-            reason += "; a node that comes back with an empty directory needs a majority of the voters without itself";
-        }
-        complaints.complain("joining", &reason);
-        // A leader that was just named is asked at once. If it was asked already, there is a pause.
-        if hints.iter().all(|hint| tried.contains(hint)) {
-            tokio::time::sleep(JOIN_PAUSE).await;
-        }
-        addresses.extend(hints.iter().chain(&through).cloned());
     }
+    if cluster.committed_index() > cluster.state().applied_index() {
+        reason += "; this node is catching up";
+    } else if cluster.replaces() {
+        reason += "; a node that comes back with an empty directory needs a majority of the voters without itself. If that is \
+                   lost for good, see `hostd recover-cluster --help`";
+    }
+    Ok(Some(reason))
 }
 
 /// Waits until this node has applied a membership that names it.
@@ -205,30 +215,18 @@ pub(crate) async fn is_removed(cluster: &Cluster, mut addresses: Vec<String>) ->
     addresses.dedup();
     let answers = addresses.iter().map(|address| cluster.identify(address));
     let answers = futures_util::future::join_all(answers).await;
-    answers.into_iter().flatten().any(|info| {
+    let is_removed = answers.into_iter().flatten().any(|info| {
         let member = info.members.get(&cluster.id());
         info.id != cluster.id()
-            && info.membership.is_some()
+            // The first members may be those of another cluster, which has no identity yet.
+            && info.membership > Some(0)
             && info.membership >= cluster.membership_index()
             && member.is_none_or(|member| member.incarnation != cluster.incarnation())
-    })
-}
-
-/// Addresses where nodes of another cluster answer.
-pub(crate) async fn superseded_by(cluster: &Cluster, mut addresses: Vec<String>) -> Vec<String> {
-    addresses.extend(cluster.nodes().into_values().map(|node| node.address));
-    addresses.sort();
-    addresses.dedup();
-    addresses.retain(|address| *address != cluster.node().address);
-    let answers = addresses.iter().map(|address| cluster.identify(address));
-    let answers = futures_util::future::join_all(answers).await;
-    if answers.iter().any(Result::is_ok) {
-        return Vec::new();
+    });
+    if is_removed {
+        cluster.note_removal();
     }
-    let other = HelloRejection::is_other_cluster;
-    let answers = addresses.into_iter().zip(answers);
-    let others = answers.filter(|(_, answer)| answer.as_ref().is_err_and(other));
-    others.map(|(address, _)| address).collect()
+    is_removed
 }
 
 /// Of the nodes that meet, the one with the lowest number bootstraps the cluster, with all of them as members.
@@ -237,6 +235,7 @@ pub(crate) async fn superseded_by(cluster: &Cluster, mut addresses: Vec<String>)
 /// or one with two histories.
 async fn expect(cluster: &Cluster, through: Vec<String>, count: usize) -> Result<(), FormError> {
     let mut complaints = Complaints::new();
+    cluster.offer_bootstrap(true);
     loop {
         let mut met = Nodes::from([(cluster.id(), cluster.node().clone())]);
         let mut begun = false;
@@ -319,7 +318,7 @@ pub(crate) async fn trace_votes(cluster: Arc<Cluster>) {
 }
 
 /// Logs why a node waits: at once, and then every few seconds at most.
-struct Complaints {
+pub(super) struct Complaints {
     next: Instant,
     last: String,
 }
@@ -327,14 +326,14 @@ struct Complaints {
 impl Complaints {
     const PERIOD: Duration = Duration::from_secs(5);
 
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self {
             next: Instant::now(),
             last: String::new(),
         }
     }
 
-    fn complain(&mut self, what: &str, reason: &str) {
+    pub(super) fn complain(&mut self, what: &str, reason: &str) {
         let text = format!("{what}; {reason}");
         let now = Instant::now();
         if text == self.last && now < self.next {

@@ -7,23 +7,30 @@
 //! This module must not know what the members replicate.
 
 mod change;
+mod discover;
 mod elections;
 mod join;
 mod keep;
 mod majority;
 mod members;
+mod other_clusters;
 mod propose;
 mod replace;
 mod transfer;
 
-pub use self::join::{FormError, Formation};
 pub(crate) use self::{
     change::MemberChanges,
+    discover::discover,
     elections::keep_elections,
-    join::{form, is_removed, note_joined, superseded_by, trace_votes, until_joined},
+    join::{form, is_removed, note_joined, trace_votes, until_joined},
     keep::keep,
     majority::keep_majority,
     members::caught_up_voter,
+    other_clusters::{stop_if_duplicate, superseded_by, until_claimed},
     replace::number_in_use,
     transfer::Handover,
+};
+pub use self::{
+    join::{FormError, Formation},
+    other_clusters::DUPLICATE_FILE,
 };

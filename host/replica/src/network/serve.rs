@@ -131,7 +131,7 @@ impl ReplicaInner {
         NodeInfo {
             id: self.cluster.id(),
             node: self.cluster.node().clone(),
-            initialized: self.cluster.is_initialized(),
+            initialized: self.cluster.forbids_bootstrap(),
             joined: self.cluster.has_joined(),
             members: nodes.map(|(id, node)| (*id, node.clone())).collect(),
             membership: applied.log_id().as_ref().map(openraft::LogId::index),

@@ -99,10 +99,12 @@ impl PeerService {
             )));
         }
         let replica = self.replica().map_err(HelloRejection::temporary)?;
-        if let (Some(own), Some(other)) = (replica.state.cluster_id(), &hello.cluster)
-            && own != *other
-        {
-            return Err(HelloRejection::other_cluster(other, &own));
+        let own = replica.state.cluster_id();
+        if let Some(other) = hello.cluster.as_ref().filter(|it| own.as_ref() != Some(it)) {
+            replica.cluster.note_caller(&hello.identity.address);
+            if let Some(own) = own {
+                return Err(HelloRejection::other_cluster(other, &own));
+            }
         }
         // A node that replaces a member is not known here before the leader has added it.
         if hello.replaces || hello.member_as_of > replica.cluster.membership_index() {

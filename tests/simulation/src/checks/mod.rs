@@ -157,6 +157,11 @@ impl Invariants {
         self.all.retain(|invariant| invariant.name() != name);
     }
 
+    /// Ends all checks, because a script starts a second cluster.
+    pub(crate) fn end_all(&mut self) {
+        self.all.clear();
+    }
+
     /// A node writes a wrong row at its next checkpoint.
     pub(crate) fn computed_wrongly(&mut self, node: u64) {
         for invariant in &mut self.all {

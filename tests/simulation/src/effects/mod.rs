@@ -26,7 +26,7 @@ use crate::world::World;
 fn each_script_passes_without_a_planted_bug() {
     for &script in Script::value_variants() {
         println!("{script:?}");
-        scene(1, move |scene| script.play(scene).unwrap());
+        scene_of(script.plan(1), move |scene| script.play(scene).unwrap());
     }
 }
 

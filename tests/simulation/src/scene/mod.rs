@@ -4,6 +4,7 @@
 
 mod bad_entry;
 mod scripts;
+mod template;
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -48,6 +49,7 @@ pub(crate) fn quiet(seed: u64) -> Plan {
         seed,
         nodes: NODES,
         one_by_one: false,
+        has_peers: false,
         alone: None,
         checkpoint: CheckpointPolicy {
             bytes: 256 << 10,

@@ -7,13 +7,14 @@ use clap::ValueEnum;
 use futures_util::future::join_all;
 use hostd_client::{CallError, Client, PolicyChange, Reply};
 
-use super::{CALLERS, NODES, Scene, WAIT_TIMEOUT, bad_entry, quiet};
+use super::{CALLERS, NODES, Scene, WAIT_TIMEOUT, bad_entry, quiet, template};
 use crate::faults::partition::{self, host};
 use crate::fixtures::Fixtures;
 use crate::net::{client_address, node_address};
 use crate::node::Death;
 use crate::operations::session_limits;
 use crate::operator::Dialing;
+use crate::plan::Plan;
 use crate::process::Process;
 use crate::run::{self, Outcome};
 use crate::workloads::CallResult;
@@ -25,6 +26,8 @@ use crate::world::{Violation, World};
 pub(crate) enum Script {
     /// A call panics on every node, and an operator skips it while its client still retries
     BadEntry,
+    /// A node without `--peers` loses its disk, and bootstraps a second cluster at its old address
+    Duplicate,
     /// A follower repeats a write at the next leader, and the write's session has expired by then
     ExpiredSession,
     /// A deposed leader gets a read, and then answers to messages that it had sent before
@@ -39,6 +42,8 @@ pub(crate) enum Script {
     RevokedRule,
     /// The leader logs a checkpoint at the same time as an entry with many commands, each of which advances the clock
     SameTime,
+    /// Nodes with `--peers` are restarted with and without their disks, until too many disks are lost
+    Template,
     /// All computers are off for a moment, and the wall clock of one is far ahead
     WrongClock,
 }
@@ -47,11 +52,21 @@ impl Script {
     /// Plays it in a new cluster.
     pub(crate) fn run(self, seed: u64, loud: bool, fixtures: Fixtures) -> Outcome {
         run::or_exit(run::simulating(seed, loud, move |trace| {
-            let mut scene = Scene::begin(&quiet(seed), fixtures, trace);
+            let mut scene = Scene::begin(&self.plan(seed), fixtures, trace);
             let violation = self.play(&mut scene).err();
             let world = &scene.world;
             Outcome::new(seed, violation, trace, &world.counters, world.now_ms())
         }))
+    }
+
+    /// How its cluster begins.
+    pub(crate) fn plan(self, seed: u64) -> Plan {
+        let has_peers = matches!(self, Self::Template);
+        Plan {
+            has_peers,
+            has_backup: has_peers,
+            ..quiet(seed)
+        }
     }
 
     /// Plays it in a scene that has just begun.
@@ -60,6 +75,8 @@ impl Script {
             Self::BadEntry => bad_entry::skip_everywhere(scene),
             Self::LoneSkip => bad_entry::skip_on_one(scene),
             Self::PassedEntry => bad_entry::skip_on_two(scene),
+            Self::Duplicate => template::duplicate(scene),
+            Self::Template => template::restarts(scene),
             Self::ExpiredSession => expired_session(scene),
             Self::LateAnswers => late_answers(scene),
             Self::LostAnswer => lost_answer(scene),

@@ -116,14 +116,28 @@ fn skipped_commands_of_every_kind_run_no_code_and_are_rejected() {
             let what = recorded.describe();
             assert_eq!((applied.fuel[0], applied.events.len()), (0, 0), "{what}");
             let skipped = RejectionCode::Rejected("skipped".into());
-            if applied.outcomes[0].as_ref().is_err_and(|it| it.code == skipped) {
+            if applied.outcomes[0]
+                .as_ref()
+                .is_err_and(|it| it.code == skipped)
+            {
                 let text = format!("{command:?}");
                 rejected.extend(text.split([' ', '(']).next().map(str::to_owned));
             }
         }
         node.apply(&recorded.entry);
     }
-    for kind in ["Bulk", "Call", "Migration", "Outbox", "Plugin", "Policy", "Respond", "Rows", "Settings", "Wake"] {
+    for kind in [
+        "Bulk",
+        "Call",
+        "Migration",
+        "Outbox",
+        "Plugin",
+        "Policy",
+        "Respond",
+        "Rows",
+        "Settings",
+        "Wake",
+    ] {
         assert!(rejected.contains(kind), "{kind} is not in {rejected:?}");
     }
 }

@@ -115,6 +115,7 @@ impl Peers for QuicTransport {
             let peer = match &whom {
                 Destination::Member(id, node) => pool.member(*id, node),
                 Destination::Address(address) => pool.peer(Target::Address(address.clone())),
+                Destination::Foreign(address) => pool.peer(Target::Foreign(address.clone())),
             };
             let deadline = tokio::time::Instant::now() + within;
             // The connection may turn out to lead to an earlier process of the peer. These requests change nothing, and
@@ -147,7 +148,7 @@ impl Peers for QuicTransport {
         let mut peers = self.0.peers.lock();
         peers.retain(|target, peer| match target {
             // Such connections were only needed to find the members.
-            Target::Address(_) => {
+            Target::Address(_) | Target::Foreign(_) => {
                 peer.close("the members are known");
                 false
             }

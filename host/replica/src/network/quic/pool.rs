@@ -114,6 +114,8 @@ pub(super) enum Target {
     Member(NodeId),
     /// The node that listens at this address.
     Address(String),
+    /// See [`crate::messages::Destination::Foreign`].
+    Foreign(String),
 }
 
 /// A node that this one talks to.
@@ -341,7 +343,7 @@ impl Peer {
         let (id, address) = match (&self.target, &expected) {
             (Target::Member(id), Some(node)) => (Some(*id), node.address.as_str()),
             (Target::Member(_), None) => return Err(unreachable("its address is not known")),
-            (Target::Address(address), _) => (None, address.as_str()),
+            (Target::Address(address) | Target::Foreign(address), _) => (None, address.as_str()),
         };
         let own = pool.endpoint.local_addr();
         let own = own.map_err(|error| unreachable(&error.to_string()))?;
@@ -379,7 +381,13 @@ impl Peer {
         let connection = hostd_quic::connect(endpoint, config, address).await;
         let connection = connection.map_err(refused)?;
         let closing = ClosingOnError(Some(connection.clone()));
-        let opening = Opening::Control(service.hello().map_err(PeerError::Unreachable)?);
+        let is_foreign = matches!(self.target, Target::Foreign(_));
+        let own = service.hello().map_err(PeerError::Unreachable)?;
+        let opening = Opening::Control(if is_foreign {
+            own.without_cluster()
+        } else {
+            own
+        });
         let mut control = open(&connection, priority::CONTROL, &opening).await?;
         let greeting = control.read::<Result<Hello, HelloRejection>>().await;
         let greeting = greeting.map_err(|ended| PeerError::Unreachable(ended.into()))?;
@@ -394,7 +402,7 @@ impl Peer {
             }
             _ => Ok(()),
         });
-        if let Err(rejection) = wanted {
+        if !is_foreign && let Err(rejection) = wanted {
             let reason = &rejection.reason;
             tracing::debug!(peer = ?self.target, %address, reason, "another node answers at a peer's address");
             return Err(lost(REFUSED_HERE, rejection));

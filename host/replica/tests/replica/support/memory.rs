@@ -296,7 +296,7 @@ impl Peers for MemoryTransport {
         Box::pin(async move {
             let to = match &whom {
                 Destination::Member(id, _) => Some(*id),
-                Destination::Address(address) => {
+                Destination::Address(address) | Destination::Foreign(address) => {
                     let ether = hub.0.lock().unwrap();
                     let found = ether.nodes.iter().find(|(_, (known, _))| known == address);
                     found.map(|(id, _)| *id)
@@ -310,7 +310,10 @@ impl Peers for MemoryTransport {
                 return Err(Refusal::unreached("nobody is there"));
             };
             // Two nodes exchange these messages when they connect.
-            let hello = own.hello().map_err(|reason| Refusal::unreached(&reason))?;
+            let mut hello = own.hello().map_err(|reason| Refusal::unreached(&reason))?;
+            if matches!(whom, Destination::Foreign(_)) {
+                hello = hello.without_cluster();
+            }
             if let Err(rejection) = service.admit(&hello, Some(from)) {
                 return Err(Refusal::untouched(Failure::new(
                     FailureCode::InvalidArgument,

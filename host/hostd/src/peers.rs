@@ -1,0 +1,84 @@
+//! `--peers`: finds the evidence of an earlier cluster that keeps new nodes from bootstrapping an empty one. It must not know how
+//! nodes meet.
+
+use std::convert::Infallible;
+use std::path::Path;
+use std::time::Duration;
+
+use hostd_archive::Archive;
+use hostd_replica::{Backup, FormError, Replica};
+use tokio::sync::watch;
+
+use crate::config::Peers;
+use crate::readiness::Readiness;
+use crate::recover;
+
+/// The pause before the evidence is looked at again.
+const PAUSE: Duration = Duration::from_secs(2);
+
+/// Makes the node a member of the cluster of its peers, or of a new one. `data` is the directory of `--data`.
+pub(crate) async fn form(
+    peers: &Peers,
+    data: &Path,
+    backup: Option<&Backup>,
+    replica: &Replica,
+    readiness: &Readiness,
+) -> Result<(), FormError> {
+    let unknown = "this node checks that the archive of --backup-to is empty";
+    let (obstacle, obstacles) = watch::channel(Some(unknown.to_owned()));
+    let look = async {
+        while let Some(found) = earlier_cluster(data, backup).await {
+            obstacle.send_replace(Some(found));
+            tokio::time::sleep(PAUSE).await;
+        }
+        obstacle.send_replace(None);
+        std::future::pending::<Infallible>().await
+    };
+    let waiting = |reason: &str| readiness.wait_for(reason);
+    tokio::select! {
+        biased;
+        never = look => match never {},
+        formed = replica.discover((&peers.addresses, peers.expect), obstacles, &waiting) => formed,
+    }
+}
+
+/// Why an empty cluster must not start here.
+#[hostd_planted::site("bootstrap-beside-archive")]
+async fn earlier_cluster(data: &Path, backup: Option<&Backup>) -> Option<String> {
+    if let Some(directory) = recover::former_member(data) {
+        return Some(format!(
+            "no member of the cluster answers, and {} shows that there was one, so no empty cluster starts. Start the members, or \
+             restore a backup. To start without data, remove that directory",
+            directory.display()
+        ));
+    }
+    let store = &backup?.store;
+    match Archive::all_in(store).await {
+        Ok(all) => all.first().map(|archive| {
+            format!(
+                "no member of the cluster answers, and the archive of --backup-to has the cluster {}, so no empty cluster starts. \
+                 Start the members. If all have lost their data, stop them, and run `hostctl backup restore` on the data of one. To \
+                 start without data, choose another --backup-to",
+                archive.cluster
+            )
+        }),
+        Err(error) => {
+            // The reason is also shown by /readyz, which needs no login.
+            tracing::warn!(%store, %error, "cannot list the archive");
+            Some("no cluster starts before the archive of --backup-to is known to be empty, and it cannot be listed".into())
+        }
+    }
+}
+
+/// Warns a node without `--peers` that it has bootstrapped an empty cluster beside the archive of another one.
+pub(crate) async fn warn_of_archive(backup: Backup, own: String) {
+    let all = Archive::all_in(&backup.store).await.unwrap_or_default();
+    if let Some(other) = all.iter().find(|archive| *archive.cluster != *own) {
+        let store = &backup.store;
+        tracing::warn!(
+            cluster = &*other.cluster,
+            "this is a new, empty cluster, and its archive has an earlier one. If the nodes have lost their data: stop them, and \
+             run `hostctl backup restore {store}`"
+        );
+    }
+}
