@@ -37,7 +37,7 @@ use args::Global;
 use backup::snapshot;
 use call::{bench, commands, follow, watch};
 use cli::{Arguments, Command, command_line, completion};
-use cluster::{member, status, timer, verify, zones};
+use cluster::{member, ready, status, timer, verify, zones};
 use data::{redis, rows, sql, table};
 use exit::Exit;
 use outbox::endpoint;
@@ -64,6 +64,7 @@ pub fn run(version: &'static str) -> ExitCode {
         Command::Table(command) => run_beside(table::run(&global, command)),
         Command::History(history) => run_here(history::run(&global, history)),
         Command::Status(status) => run_connected(&global, status::run, status),
+        Command::Ready => ready::run(&global),
         Command::Verify => run_here(verify::run(&global)),
         Command::Watch(watch) => run_here(watch::run(&global, watch)),
         Command::Follow(follow) => run_here(follow::run(&global, follow)),

@@ -54,14 +54,13 @@ async fn earlier_cluster(data: &Path, backup: Option<&Backup>) -> Option<String>
     }
     let store = &backup?.store;
     match Archive::all_in(store).await {
-        Ok(all) => all.first().map(|archive| {
-            format!(
-                "no member of the cluster answers, and the archive of --backup-to has the cluster {}, so no empty cluster starts. \
-                 Start the members. If all have lost their data, stop them, and run `hostctl backup restore` on the data of one. To \
-                 start without data, choose another --backup-to",
-                archive.cluster
-            )
-        }),
+        Ok(all) if all.is_empty() => None,
+        Ok(_) => Some(
+            "no member of the cluster answers, and the archive of --backup-to shows that there was one, so no empty cluster starts. \
+             If a node still has its data, start it. If none has, stop all, and run `hostctl backup restore` on the data of one. To \
+             start without data, choose another --backup-to"
+                .into(),
+        ),
         Err(error) => {
             // The reason is also shown by /readyz, which needs no login.
             tracing::warn!(%store, %error, "cannot list the archive");
@@ -73,10 +72,9 @@ async fn earlier_cluster(data: &Path, backup: Option<&Backup>) -> Option<String>
 /// Warns a node without `--peers` that it has bootstrapped an empty cluster beside the archive of another one.
 pub(crate) async fn warn_of_archive(backup: Backup, own: String) {
     let all = Archive::all_in(&backup.store).await.unwrap_or_default();
-    if let Some(other) = all.iter().find(|archive| *archive.cluster != *own) {
+    if all.iter().any(|archive| *archive.cluster != *own) {
         let store = &backup.store;
         tracing::warn!(
-            cluster = &*other.cluster,
             "this is a new, empty cluster, and its archive has an earlier one. If the nodes have lost their data: stop them, and \
              run `hostctl backup restore {store}`"
         );

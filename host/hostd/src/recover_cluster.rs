@@ -153,7 +153,8 @@ pub async fn run(options: RecoverClusterOptions) -> Result<(), RecoverClusterErr
     let (aside, _) = data.replace(make).map_err(unusable)?;
     say(&format!(
         "\n{} has the first node of the new cluster {}.\nThe old directory is {}. You can delete it once everything \
-         works.\n\nNow start node {node} as before. Start each other node with --recover --join {}\n",
+         works.\n\nNow start node {node} as before. Start each other node with --recover --join {}\n\
+         Nodes with --peers need no other flags.\n",
         path.display(),
         restoration.cluster,
         aside.display(),

@@ -93,6 +93,11 @@ impl Credentials {
         self.dialling_config(&[ALPN_CLIENT_2, ALPN_CLIENT], None)
     }
 
+    /// For a client of HTTP/1.1 on a node's TCP port. The server must be any node of the cluster.
+    pub fn http_client_config(&self) -> Result<ClientConfig, PkiError> {
+        self.dialling_config(&[b"http/1.1", ALPN_NODE_CERTIFICATE], None)
+    }
+
     /// For a node that dials another. The server must be a node of the cluster, and the `expected` one if that is known.
     pub fn peer_config(&self, expected: Option<NodeId>) -> Result<ClientConfig, PkiError> {
         self.dialling_config(&[ALPN_PEER], expected)

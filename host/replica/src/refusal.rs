@@ -45,7 +45,7 @@ pub(crate) fn no_leader() -> Failure {
 
 /// The error of a node that knows of its removal.
 pub(crate) fn removed() -> Failure {
-    let message = "this node was removed from its cluster. Stop it; to bring it back, start it with --recover";
+    let message = "this node was removed from its cluster. Stop it; to bring it back, start it with --recover, or again with --peers";
     Failure::new(FailureCode::NoLeader, message)
 }
 

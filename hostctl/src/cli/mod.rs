@@ -62,6 +62,14 @@ pub(crate) enum Command {
     History(history::History),
     /// Show the members and their health
     Status(status::Status),
+    /// Check that nodes are ready, and show what they wait for
+    #[command(after_help = "\
+Examples:
+  hostctl ready                       as the health check of a container
+  hostctl -s db-0,db-1,db-2 ready
+
+Asks /readyz of each node in --server. Exit codes: 0 all are ready; 7 some are not, or do not answer.")]
+    Ready,
     /// Compare the states of all nodes, and show which keys differ
     #[command(after_help = "\
 Examples:

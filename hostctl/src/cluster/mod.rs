@@ -1,6 +1,7 @@
 //! Commands that show and change the cluster itself: its members, their health and states, its timers and time zones.
 
 pub(crate) mod member;
+pub(crate) mod ready;
 pub(crate) mod status;
 pub(crate) mod timer;
 pub(crate) mod verify;

@@ -184,7 +184,7 @@ pub(crate) fn is_removed(node: &NodeStatus) -> bool {
 fn removed(rows: &[NodeStatus]) -> Option<String> {
     let removed = rows.iter().find(|row| is_removed(row))?;
     Some(format!(
-        "{} was removed from the cluster: stop hostd there; to bring it back, start it with --recover",
+        "{} was removed from the cluster: stop hostd there; to bring it back, start it with --recover, or again with --peers",
         nodes(&[removed])
     ))
 }

@@ -129,6 +129,11 @@ fn empty_nodes_wait_beside_an_archive_until_it_is_restored() {
             }
         }
         until_unready_for(cluster, 1, "hostctl backup restore")?;
+        let asked = cluster.hostctl_at(1)?.run(["ready"])?;
+        ensure!(
+            asked.code == Some(7) && asked.stdout.contains("[-]started"),
+            "{asked:?}"
+        );
         let node = cluster.node(1)?;
         node.kill()?;
         let data = node.launch.data.display().to_string();
@@ -139,6 +144,7 @@ fn empty_nodes_wait_beside_an_archive_until_it_is_restored() {
         cluster.restart(1)?;
         cluster.restart(2)?;
         until_ready(cluster, 3)?;
+        cluster.hostctl().ok(["ready"])?;
         ensure_ticket(cluster, 2, 2)
     });
 }

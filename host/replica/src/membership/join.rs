@@ -183,7 +183,7 @@ pub(super) async fn try_join(
                     leaders.push(leader.clone());
                     addresses.push_back(leader);
                 }
-                reason = format!("{address}: {}", refusal.failure.message);
+                reason = format!("asking {address} gives \"{}\"", refusal.failure.message);
             }
         }
     }
@@ -213,6 +213,7 @@ pub(crate) async fn is_removed(cluster: &Cluster, mut addresses: Vec<String>) ->
     addresses.extend(cluster.nodes().into_values().map(|node| node.address));
     addresses.sort();
     addresses.dedup();
+    addresses.retain(|address| *address != cluster.node().address);
     let answers = addresses.iter().map(|address| cluster.identify(address));
     let answers = futures_util::future::join_all(answers).await;
     let is_removed = answers.into_iter().flatten().any(|info| {

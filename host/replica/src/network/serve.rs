@@ -62,7 +62,7 @@ impl ReplicaInner {
                     FailureCode::NoLeader,
                     format!(
                         "node {from} was removed from its cluster: ask another node. \
-                         To bring it back, start it with --recover"
+                         To bring it back, start it with --recover, or again with --peers"
                     ),
                 )));
             }

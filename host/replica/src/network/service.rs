@@ -251,11 +251,21 @@ impl PeerService {
     ///
     /// # Errors
     /// Why there is no answer, and whether anything was started.
-    pub async fn ask(&self, from: NodeId, request: PeerRequest) -> Result<PeerResponse, Refusal> {
+    pub async fn ask(&self, from: &Hello, request: PeerRequest) -> Result<PeerResponse, Refusal> {
         let replica = self
             .replica()
             .map_err(|reason| Refusal::untouched(Failure::new(FailureCode::NoLeader, reason)))?;
-        replica.serve(from, request).await
+        // This node may have joined another cluster since the connection was made.
+        if let Some(other) = &from.cluster
+            && let Some(own) = replica.state.latest().cluster().filter(|own| own != other)
+        {
+            let reason = HelloRejection::other_cluster(other, own).reason;
+            return Err(Refusal::untouched(Failure::new(
+                FailureCode::InvalidArgument,
+                reason,
+            )));
+        }
+        replica.serve(from.node, request).await
     }
 
     /// Begins to receive a snapshot. `from` is how the sending node introduced itself.

@@ -149,12 +149,12 @@ async fn stream_of(
         Opening::Forward => {
             drop(stream.send.set_priority(priority::FORWARD));
             let ended = serve_stream(stream, FuturesUnordered::new(), |request| {
-                let (service, node) = (service.clone(), from.node);
+                let (service, from) = (service.clone(), Arc::clone(&from));
                 async move {
                     let RequestFrame { id, body, .. }: RequestFrame<PeerRequest> = request;
                     ResponseFrame {
                         id,
-                        body: Ok(service.ask(node, body).await),
+                        body: Ok(service.ask(&from, body).await),
                     }
                 }
             });

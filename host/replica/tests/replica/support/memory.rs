@@ -320,7 +320,7 @@ impl Peers for MemoryTransport {
                     rejection.reason,
                 )));
             }
-            let answer = tokio::time::timeout(within, service.ask(from, carry(&request))).await;
+            let answer = tokio::time::timeout(within, service.ask(&hello, carry(&request))).await;
             let lost =
                 || Refusal::unknown(Failure::new(FailureCode::Timeout, "the answer was lost"));
             let answer = answer.map_err(|_| lost())?;
