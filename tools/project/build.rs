@@ -6,11 +6,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// `hostd-sdk`, `hostd-testing`, and all crates of this workspace that they depend on.
-const CRATES: [&str; 11] = [
+const CRATES: [&str; 12] = [
     "guest-sdk",
     "guest-sdk/build",
     "guest-sdk/macros",
     "guest-sdk/testing",
+    "host/files",
     "host/machine",
     "host/planted",
     "host/planted/macros",
