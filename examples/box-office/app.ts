@@ -1,7 +1,6 @@
 // Starts all parts on this machine: three nodes, the page, and the mocks.
 
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { build } from "esbuild";
 import { type Cluster, createCluster } from "./cluster.js";
 import { startLogin } from "./mocks/login.js";
@@ -25,12 +24,7 @@ export interface App extends Cluster {
 /** Starts the box office. It ends with this process, and leaves nothing behind. */
 export async function start(say: (step: string) => void, { publicUrl, network }: Options = {}): Promise<App> {
   const cluster = createCluster("box-office");
-  const { directory, nodes, hostctl } = cluster;
-
-  say("Building the plugin and its typed client");
-  const shop = join(directory, "shop.wasm");
-  await hostctl("plugin", "build", "shop", "--out", shop);
-  await hostctl("plugin", "client", shop, "--lang", "typescript", "--out", "web");
+  const { nodes, hostctl } = cluster;
 
   const [issuer, payments, crm] = await Promise.all([startLogin("box-office"), startService(), startService()]);
   const prefix = publicUrl ? new URL(publicUrl).pathname : "/";
@@ -38,11 +32,13 @@ export async function start(say: (step: string) => void, { publicUrl, network }:
   const url = await serveFiles(files);
 
   say("Starting three nodes");
-  const flags = ["--policy", "rules", "--jwt-issuer", issuer, "--jwt-audience", "box-office", "--jwt-claim", "email"];
-  await cluster.startNodes([shop, "ticket", "log"], (id) => [...flags, ...(network?.(id) ?? ["--listen", "127.0.0.1:0", "--cors", url])]);
-  for (const [name, service] of Object.entries({ payments, crm })) {
-    await hostctl("endpoint", "add", name, service.url, "--plugin", "shop", "--attempt-timeout", "2s");
-  }
+  const flags = ["--jwt-issuer", issuer, "--jwt-audience", "box-office", "--jwt-claim", "email"];
+  await cluster.startNodes((id) => [...flags, ...(network?.(id) ?? ["--listen", "127.0.0.1:0", "--cors", url])]);
+
+  say("Deploying app.toml, and making the typed client");
+  Object.assign(process.env, { PAYMENTS_URL: payments.url, CRM_URL: crm.url });
+  await hostctl("deploy", "--yes");
+  await hostctl("plugin", "client", "shop", "--lang", "typescript", "--out", "web");
 
   const define = { SETTINGS: JSON.stringify({ issuer, servers: publicUrl ? [`${publicUrl}api`] : [...nodes.keys()] }) };
   const bundle = await build({ entryPoints: ["web/main.ts"], bundle: true, format: "esm", define, write: false });

@@ -13,7 +13,7 @@ export interface Cluster {
   /** The nodes' data and logs. */
   directory: string;
   hostctl(...words: string[]): Promise<string>;
-  startNodes(plugins: string[], flagsOf: (id: number) => string[]): Promise<void>;
+  startNodes(flagsOf: (id: number) => string[]): Promise<void>;
 }
 
 /** The cluster ends with this process, and leaves nothing behind. */
@@ -41,8 +41,8 @@ export function createCluster(name: string): Cluster {
     return address;
   }
 
-  async function startNodes(plugins: string[], flagsOf: (id: number) => string[]): Promise<void> {
-    const first = await startNode(1, [...flagsOf(1), ...plugins.flatMap((plugin) => ["--plugin", plugin])]);
+  async function startNodes(flagsOf: (id: number) => string[]): Promise<void> {
+    const first = await startNode(1, flagsOf(1));
     for (const id of [2, 3]) await startNode(id, [...flagsOf(id), "--join", first]);
   }
 

@@ -18,11 +18,6 @@ export interface App extends Cluster {
 export async function start(): Promise<App> {
   const cluster = createCluster("tracker");
 
-  console.log("Building the plugin and its typed client");
-  const plugin = join(cluster.directory, "tracker.wasm");
-  await cluster.hostctl("plugin", "build", "plugin", "--out", plugin);
-  await cluster.hostctl("plugin", "client", plugin, "--lang", "typescript", "--out", "web");
-
   const files = new Map([["/", { type: "text/html", text: readFileSync("web/index.html", "utf8") }]]);
   const [url, issuer] = await Promise.all([serveFiles(files), startLogin("tracker")]);
 
@@ -32,8 +27,12 @@ export async function start(): Promise<App> {
   writeFileSync(join(secrets, "github"), githubSecret);
 
   console.log("Starting three nodes");
-  const flags = ["--listen", "127.0.0.1:0", "--cors", url, "--policy", "rules", "--webhook-secrets", secrets];
-  await cluster.startNodes([plugin], () => [...flags, "--jwt-issuer", issuer, "--jwt-audience", "tracker"]);
+  const flags = ["--listen", "127.0.0.1:0", "--cors", url, "--webhook-secrets", secrets];
+  await cluster.startNodes(() => [...flags, "--jwt-issuer", issuer, "--jwt-audience", "tracker"]);
+
+  console.log("Deploying app.toml, and making the typed client");
+  await cluster.hostctl("deploy", "--yes");
+  await cluster.hostctl("plugin", "client", "tracker", "--lang", "typescript", "--out", "web");
 
   const define = { SETTINGS: JSON.stringify({ issuer, servers: [...cluster.nodes.keys()] }) };
   const bundle = await build({ entryPoints: ["web/main.tsx"], bundle: true, format: "esm", define, write: false });
