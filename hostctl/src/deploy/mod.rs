@@ -9,7 +9,7 @@ mod review;
 
 use std::path::PathBuf;
 
-use hostd_app::{App, AppFile};
+use hostd_app::{App, AppFile, FILE};
 use hostd_client::Client;
 use hostd_protocol::deploy::{Confirmation, Plan};
 
@@ -53,6 +53,12 @@ pub(crate) struct Deploy {
 }
 
 pub(crate) fn run(global: &Global, deploy: &Deploy) -> Result<(), Exit> {
+    if let Ok(false) = deploy.directory.join(FILE).try_exists() {
+        return Err(Exit::Usage(format!(
+            "there is no {FILE} in {}; name the project's directory, or write the file as docs/reference/app-file.md describes",
+            deploy.directory.display()
+        )));
+    }
     let file = AppFile::read(&deploy.directory).map_err(build::wrong)?;
     let app = (file.environment(deploy.env.as_deref())).map_err(build::wrong)?;
     let built = Built::of(global, app)?;

@@ -109,7 +109,8 @@ pub(super) const ROTATING: &[Check] = &[
     check(
         &stories::PLUGINS,
         "host/hostd/src/dev host/machine/src/plugins host/machine/src/sandbox host/machine/src/time plugins/log \
-         plugins/orset plugins/recipes plugins/secrets plugins/ticket plugins/timeseries",
+         plugins/orset plugins/recipes plugins/secrets plugins/ticket plugins/timeseries host/machine/src/deploy \
+         host/hostd/src/service/deploy.rs hostctl/src/deploy",
     ),
     check(&planted("planted-7"), PLANTED),
     check(

@@ -235,7 +235,8 @@ impl<'a> Planner<'a> {
         if exists {
             self.show(Action::Remove, item.clone(), before, None);
         } else {
-            self.show(Action::Release, item.clone(), None, None).note = "is gone already".into();
+            self.show(Action::Release, item.clone(), None, None).note =
+                "no longer declared, and not in the cluster".into();
         }
         exists
     }
