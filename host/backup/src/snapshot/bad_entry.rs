@@ -275,6 +275,7 @@ fn skip_in(entry: &mut LogEntry, Place { revision, timer }: Place) -> io::Result
 #[cfg(test)]
 mod tests {
     use hostd_protocol::entry::CheckpointDigest;
+    use hostd_replica::types::{CommittedLeaderId, LogId};
 
     use super::*;
 
@@ -285,7 +286,7 @@ mod tests {
             digest: [1; 32],
         });
         let mut entry = LogEntry {
-            log_id: hostd_replica::types::LogId::new(Default::default(), index),
+            log_id: LogId::new(CommittedLeaderId::new(1), index),
             payload: EntryPayload::Normal(Payload::new(Entry::Checkpoint { time: 9, previous })),
         };
         let revision = Revision::start_of(7);

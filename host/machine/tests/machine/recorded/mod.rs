@@ -106,7 +106,8 @@ fn skipped_commands_of_every_kind_run_no_code_and_are_rejected() {
     let mut rejected = BTreeSet::new();
     for recorded in read("5e85c3a") {
         if let Entry::Batch(batch) = &recorded.entry
-            && let [command] = &batch.commands[..]
+            // A write of rows comes with its retry.
+            && let [command] | [command @ Command::Rows { .. }, _] = &batch.commands[..]
             // A skipped step ends its migration, and later parts of the recording need the new version.
             && !matches!(command, Command::Work | Command::Bootstrap { .. })
         {
@@ -116,10 +117,13 @@ fn skipped_commands_of_every_kind_run_no_code_and_are_rejected() {
             let what = recorded.describe();
             assert_eq!((applied.fuel[0], applied.events.len()), (0, 0), "{what}");
             let skipped = RejectionCode::Rejected("skipped".into());
-            if applied.outcomes[0]
-                .as_ref()
-                .is_err_and(|it| it.code == skipped)
-            {
+            let outcomes = &applied.outcomes[..applied.outcomes.len() - 1];
+            let is_skipped = |it: &Outcome| it.as_ref().is_err_and(|it| it.code == skipped);
+            // A response is taken, and its request is kept as failed.
+            let is_taken = matches!(command, Command::Respond(_))
+                && recorded.fuel[0] > 0
+                && outcomes[0] == recorded.outcomes[0];
+            if is_taken || outcomes.iter().all(is_skipped) {
                 let text = format!("{command:?}");
                 rejected.extend(text.split([' ', '(']).next().map(str::to_owned));
             }

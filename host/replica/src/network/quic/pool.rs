@@ -396,7 +396,7 @@ impl Peer {
             // The member may have returned with another directory, and this node may not know it yet.
             Some(node) if node.incarnation != hello.identity.incarnation => {
                 Err(HelloRejection::temporary(format!(
-                    "node {} has another data directory than the member of that number",
+                    "node {} has a newer or older data directory than this node's log names so far",
                     hello.node
                 )))
             }
