@@ -43,6 +43,9 @@ tools! {
     HAPROXY: "haproxy", "PATH=$PATH:/usr/sbin; command -v haproxy", "apt-get install haproxy";
     IP: "ip or iptables", "command -v ip && command -v iptables", "apt-get install iproute2 iptables";
     JAVA: "Java with Maven", "javac -version && command -v mvn", "apt-get install default-jdk-headless maven";
+    KUBERNETES: "Kubernetes with etcd, Helm and Compose",
+        "for it in kube-apiserver kubectl etcd helm docker-compose ip openssl pgrep python3; do command -v $it || exit; done",
+        "micromamba install -c conda-forge kubernetes-server kubernetes-client etcd kubernetes-helm docker-compose";
     MICROMAMBA: "micromamba", "command -v micromamba", "see https://mamba.readthedocs.io";
     NGINX: "nginx", "PATH=$PATH:/usr/sbin; command -v nginx", "apt-get install nginx";
     NODE: "Node.js 20 or later with npm",

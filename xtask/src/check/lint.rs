@@ -88,6 +88,7 @@ fn python(place: &Path) -> Result<Outcome> {
     ];
     let mypy = || installed("mypy", &settings);
     passes(mypy().current_dir(workspace_root().join(PYTHON_CLIENT)))?;
+    passes(mypy().arg("tests/containers"))?;
     let programs = [PYTHON_PLUGIN, "bench/clients/python"];
     passes(mypy().args(programs).env("MYPYPATH", bindings))
 }

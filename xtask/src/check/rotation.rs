@@ -153,6 +153,10 @@ pub(super) const ROTATING: &[Check] = &[
          tests/conformance/tests/clients.rs tests/conformance/tests/libraries* tests/conformance/tests/redis_suite*",
     ),
     check(
+        &steps::CONTAINERS,
+        ".dockerignore packaging/Containerfile* packaging/compose.yaml packaging/helm tests/containers",
+    ),
+    check(
         &steps::COMPILERS,
         "Cargo.lock host/machine/src/sandbox/engine.rs host/machine/src/sandbox/legacy.rs host/machine/src/sandbox/meter \
          host/machine/tests/machine/meter.rs host/machine/tests/machine/recorded tests/modules",

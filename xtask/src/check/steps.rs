@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use cluster_tests::{Tool, has, skip, workspace_root};
+use cluster_tests::{Tool, has, skip, target_directory, workspace_root};
 
 use super::lanes::Lane;
 use super::rotation::ROTATING;
@@ -367,6 +367,14 @@ pub(super) const PACKS: Step = Step {
     },
 };
 
+pub(super) const CONTAINERS: Step = Step {
+    name: "containers",
+    what: "the Helm chart and the Compose file keep every write through rollouts, lost volumes and scaling",
+    lane: Lane::Nodes,
+    targets: &["--bin=hostd"],
+    run: |_, _| with(Tool::KUBERNETES, containers),
+};
+
 pub(super) const NEMESIS: Step = Step {
     name: "nemesis",
     what: "real processes under injected faults, for a fixed time",
@@ -625,6 +633,18 @@ fn package(build: Build) -> Result<Outcome> {
             Ok(Outcome::Skipped)
         }
     }
+}
+
+fn containers() -> Result<Outcome> {
+    let mut namespaces = Command::new("unshare");
+    namespaces.args(["--net", "--mount", "--pid", "--fork", "true"]);
+    if run::output(&mut namespaces).is_err() {
+        skip("containers need root and namespaces");
+        return Ok(Outcome::Skipped);
+    }
+    let mut test = Command::new("python3");
+    test.arg(workspace_root().join("tests/containers/main.py"));
+    passes(test.args([build::quick_directory(), target_directory().join("plugins")]))
 }
 
 #[cfg(test)]
