@@ -121,8 +121,12 @@ impl NewNode {
             return output::json(&more);
         }
         let data = shlex::try_quote(&data).map_err(io::Error::other)?;
+        let next = match std::env::var_os("HOSTD_PEERS") {
+            Some(_) => "start all nodes as before".to_owned(),
+            None => format!("start it with: hostd -n {node} -d {data}"),
+        };
         output::line(&format!(
-            "restored as cluster {cluster} at entry {index}; start it with: hostd -n {node} -d {data}"
+            "restored as cluster {cluster} at entry {index}; {next}"
         ))?;
         if is_outbox_paused {
             output::line(OUTBOX_PAUSED)?;

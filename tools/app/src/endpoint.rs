@@ -120,7 +120,7 @@ impl Endpoint {
                 self.ca = Some((
                     node.place.directory().join(node.text()?),
                     node.place.clone(),
-                ))
+                ));
             }
             "concurrency" => settings.concurrency = count()?,
             "attempts" => settings.attempts_max = Some(count()?),

@@ -58,7 +58,11 @@ impl Host {
         let plugin = self.prepare(component)?;
         let name = &plugin.description().name;
         if (self.app()).is_some_and(|app| app.plugins.iter().any(|it| it.name == *name)) {
-            let running = self.view().catalogue().plugin(name).map(|it| it.digest());
+            let running = self
+                .view()
+                .catalogue()
+                .plugin(name)
+                .map(hostd_machine::Plugin::digest);
             if running == Some(plugin.digest()) {
                 return Ok(());
             }

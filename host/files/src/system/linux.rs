@@ -67,6 +67,11 @@ pub fn io_bytes() -> Option<[u64; 2]> {
     Some([count("rchar")?, count("wchar")?])
 }
 
+/// The kernel's name for this machine; empty if it is unknown.
+pub fn host_name() -> String {
+    read("/proc/sys/kernel/hostname")
+}
+
 /// The highest soft limit of open files that this hard limit allows. `None` is unlimited.
 pub fn open_files_max(hard: Option<u64>) -> Option<u64> {
     hard

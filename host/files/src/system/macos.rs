@@ -59,6 +59,11 @@ pub fn io_bytes() -> Option<[u64; 2]> {
     None
 }
 
+/// The kernel's name for this machine; empty if it is unknown.
+pub fn host_name() -> String {
+    sysctl("kern.hostname")
+}
+
 /// The highest soft limit of open files. The hard limit is usually unlimited, but the kernel has a limit of its own.
 #[allow(clippy::unnecessary_wraps, reason = "Linux's can be unlimited")]
 pub fn open_files_max(hard: Option<u64>) -> Option<u64> {

@@ -11,8 +11,8 @@ use crate::{endpoint_secrets, webhook_secrets};
 /// This machine's host name, without its domain.
 pub(super) fn host_name() -> String {
     let given = std::env::var("HOSTNAME").ok().filter(|it| !it.is_empty());
-    let name = given.or_else(|| std::fs::read_to_string("/proc/sys/kernel/hostname").ok());
-    first_label(name.unwrap_or_default().trim()).to_ascii_lowercase()
+    let name = given.unwrap_or_else(hostd_files::system::host_name);
+    first_label(name.trim()).to_ascii_lowercase()
 }
 
 fn first_label(address: &str) -> &str {

@@ -95,7 +95,7 @@ impl Survey {
             match answer {
                 Ok(info) if info.node.incarnation == cluster.incarnation() => {}
                 Ok(info) if info.joined || info.membership.is_some() => {
-                    survey.members.push(address)
+                    survey.members.push(address);
                 }
                 Ok(info) if info.initialized => {
                     let doubt = format!(
