@@ -439,23 +439,15 @@ fn the_machine_is_copied_only_while_a_crate_depends_on_hostd_testing() {
 }
 
 #[test]
-fn hints_and_ignored_files_fit_a_workspace() {
+fn ignored_files_fit_a_workspace() {
     let author = Author::new();
     author.write("Cargo.toml", "[workspace]\nresolver = '3'\n");
     author.write("package.json", r#"{"workspaces": ["web"]}"#);
-    let hint = author.shell("CARGO_TARGET_DIR=out hostctl plugin new plugins/votes");
-    assert!(
-        hint.contains("--plugin ../../out/plugins/votes.wasm\n"),
-        "{hint}"
-    );
+    author.done(&["plugin", "new", "plugins/votes"]);
     assert_eq!(author.read(".gitignore"), "/target\n");
 
     author.write(".gitignore", "target/\r\n*.log");
-    let hint = author.shell("CARGO_TARGET_DIR='/my cache' hostctl plugin new likes");
-    assert!(
-        hint.contains("--plugin '/my cache/plugins/likes.wasm'\n"),
-        "{hint}"
-    );
+    author.done(&["plugin", "new", "likes"]);
     author.done(&["plugin", "new", "web", "--lang", "typescript"]);
     assert_eq!(
         author.read(".gitignore"),

@@ -214,11 +214,10 @@ fn next_steps(directory: &Path, project: &Project, last_step: &str) -> String {
     format!(
         "made the plugin {name} in {shown}:\n{files}{sdk}\n\nnext:\n{enter}\
          \x20 hostctl plugin test       build it, and run tests/scripts in the real machine\n\
-         \x20 hostctl plugin build      build it into {built}\n\
-         \x20 hostd --plugin {built}\n\
-         \x20 hostctl {last_step}   from another terminal, in this directory",
+         \x20 hostd dev                 run it, and build it again after each change\n\
+         \x20 hostctl {last_step}   from another terminal, with the HOSTCTL_PKI that hostd dev prints\n\
+         \x20 hostctl deploy            give a cluster what app.toml declares",
         files = files.concat(),
-        built = quoted(&project.component),
     )
 }
 

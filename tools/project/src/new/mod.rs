@@ -22,8 +22,6 @@ pub struct Project {
     pub sdk: Sdk,
     /// Its files, seen from its directory.
     pub files: Vec<&'static str>,
-    /// The file that a build writes, seen from its directory.
-    pub component: PathBuf,
     /// The root of the workspace that it has joined.
     pub workspace: Option<PathBuf>,
     /// What could not be changed in that workspace.
@@ -64,22 +62,9 @@ impl Project {
             sdk,
             files,
             warnings: joined.transpose()?.unwrap_or_default(),
-            component: plugins_directory(&canonical, root.unwrap_or(&canonical), language)
-                .join(format!("{name}.wasm")),
             workspace: root.map(Path::to_owned),
         })
     }
-}
-
-/// Where `plugin build` writes, seen from the plugin's directory.
-fn plugins_directory(directory: &Path, root: &Path, language: Language) -> PathBuf {
-    let default = Path::new("target/plugins");
-    if language != Language::Rust {
-        return default.into();
-    }
-    // Cargo may not be installed yet.
-    let found = hostd_plugin_build::plugins_directory(directory).unwrap_or_else(|_| default.into());
-    workspace::way_up(directory, root).join(found.strip_prefix(root).unwrap_or(&found))
 }
 
 /// Checks that no existing file would be overwritten.
