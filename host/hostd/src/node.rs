@@ -74,7 +74,7 @@ pub struct Node {
     id: NodeId,
     address: SocketAddr,
     cluster: String,
-    service: Service,
+    pub(crate) service: Service,
     gateway: Gateway,
     outbox: Dispatcher,
     /// The tasks that finish the start, and that of `--audit-every`.

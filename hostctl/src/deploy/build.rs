@@ -23,28 +23,16 @@ pub(super) struct Built {
 
 impl Built {
     pub(super) fn of(global: &Global, app: &App) -> Result<Self, Exit> {
-        let mut application = Application {
-            name: app.name.clone(),
-            rules: app.rules.iter().map(|it| it.rule.clone()).collect(),
-            ..Application::default()
+        let read_ca = |file: &Path| {
+            hostd_data::ca::read(file, &Terminal).map_err(|error| match error {
+                DataError::Usage(why) => why,
+                other => format!("{other:?}"),
+            })
         };
         // A missing secret is found before the slow builds.
-        for user in &app.users {
-            (application.users).insert(user.name.clone(), user.digest().map_err(wrong)?);
-        }
+        let mut application = app.application(read_ca).map_err(wrong)?;
         for setting in app.plugins.iter().flat_map(|it| &it.settings) {
             setting.read().map_err(wrong)?;
-        }
-        for endpoint in &app.endpoints {
-            let read_ca = |file: &Path| {
-                hostd_data::ca::read(file, &Terminal).map_err(|error| match error {
-                    DataError::Usage(why) => why,
-                    other => format!("{other:?}"),
-                })
-            };
-            application
-                .endpoints
-                .push(endpoint.resolve(read_ca).map_err(wrong)?);
         }
         let (mut descriptions, mut components) = (Vec::new(), BTreeMap::new());
         for plugin in &app.plugins {
@@ -59,16 +47,9 @@ impl Built {
             let component = hostd_machine::Plugin::component_bytes(&made.component);
             let component = component.map_err(|it| wrong(plugin.place.error(it.to_string())))?;
             let digest = *blake3::hash(&component).as_bytes();
-            let secrets = plugin.settings.iter().filter(|it| it.is_secret());
             application.plugins.push(DeclaredPlugin {
-                settings: plugin
-                    .resolve(&made.plugin)
-                    .map_err(wrong)?
-                    .into_iter()
-                    .collect(),
-                secrets: secrets.map(|it| it.name.clone()).collect(),
-                limits: plugin.limits.iter().cloned().collect(),
-                ..DeclaredPlugin::new(&plugin.name, Candidate::Stored(digest))
+                component: Candidate::Stored(digest),
+                ..plugin.declared(&made.plugin).map_err(wrong)?
             });
             descriptions.push(made.plugin.description().clone());
             components.insert(digest, component);

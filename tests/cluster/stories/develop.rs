@@ -233,6 +233,8 @@ fn app_file_is_applied_again_when_it_changes() -> Result<()> {
 
     std::fs::write(directory.join("app.toml"), format!("{APP}rule = 1"))?;
     terminal.wait_for("stays in force")?;
+    std::fs::write(directory.join("app.toml"), APP.replace("= 7", "= true"))?;
+    terminal.wait_for("warning: cannot apply app.toml: ")?;
     // A misspelt name removes the plugin, which comes back with the right one.
     std::fs::write(
         directory.join("app.toml"),
@@ -240,8 +242,10 @@ fn app_file_is_applied_again_when_it_changes() -> Result<()> {
     )?;
     terminal.wait_for("removed plugin tariff")?;
     write("nothing")?;
-    terminal.wait_for("setting tariff.fee")?;
+    terminal.wait_for("setting tariff.fee = 7")?;
     ensure!(backend.ask(&["total"])? == ":7");
+    // A plugin that does not build stays, and the file is still applied.
+    std::fs::write(directory.join("tariff.wasm"), "no component")?;
     write("goes first")?;
     terminal.wait_for("removed rule backend call tariff.charge")?;
     ensure!(backend.ask(&["quote"])?.contains(":250"));
@@ -256,5 +260,27 @@ fn app_file_is_applied_again_when_it_changes() -> Result<()> {
     ensure!(log_in()?.ask(&["total"])?.starts_with('-'));
     ensure!(!limits()?.contains(" 99 "));
     ensure!(hostctl.ok(["policy", "show"])?.contains("by-hand"));
+    terminal.stop()
+}
+
+#[test]
+fn app_file_waits_for_a_migration() -> Result<()> {
+    let (artifacts, directory) = (Artifacts::locate()?, tempfile::tempdir()?);
+    let (directory, address) = (directory.path(), free_address()?.to_string());
+    let write = |plugin: &str, keys_max: u32| -> Result<()> {
+        let path = artifacts.plugin(plugin)?.canonicalize()?;
+        let path = path.display();
+        let text =
+            format!("name = 'a'\n[plugins.tally]\npath = '{path}'\nlimits.keys_max = {keys_max}");
+        Ok(std::fs::write(directory.join("app.toml"), text)?)
+    };
+    write("tally", 1000)?;
+    let terminal = Terminal::open_in(&artifacts, directory, &["-a", &address])?;
+    terminal.wait_for("ready on")?;
+    let mut client = Resp::connect(&address)?;
+    client.ask(&["fill", "slow", "0", "100"])?;
+    write("tally-keys", 2000)?;
+    terminal.wait_for("the migration has ended: tally 2.0.0 runs")?;
+    terminal.wait_for("limit tally.keys_max = 2000")?;
     terminal.stop()
 }

@@ -1,9 +1,11 @@
 //! What the file declares for one environment.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use hostd_machine::policy;
 use hostd_protocol::cluster_version::VERSION_LATEST;
+use hostd_protocol::deploy::Application;
 use hostd_protocol::{PluginDescription, RulesFileError, check_new_identity, read_rules};
 
 use crate::endpoint::{Endpoint, exposes_secrets};
@@ -71,6 +73,24 @@ impl App {
             rules,
             endpoints: section(root, "endpoints", environment, Endpoint::parse)?,
             users: section(root, "users", environment, User::parse)?,
+        })
+    }
+
+    /// What a cluster is asked for, with the secrets read. It lacks the users without a secret, and the plugins, which
+    /// [`Plugin::declared`] makes once they are built. `read_ca` is as in [`Endpoint::resolve`].
+    pub fn application(
+        &self,
+        read_ca: impl Fn(&Path) -> Result<String, String>,
+    ) -> Result<Application, Error> {
+        let users = self.users.iter().filter(|it| it.secret.is_some());
+        let users = users.map(|it| Ok((it.name.clone(), it.digest()?)));
+        let endpoints = self.endpoints.iter().map(|it| it.resolve(&read_ca));
+        Ok(Application {
+            name: self.name.clone(),
+            plugins: Vec::new(),
+            rules: self.rules.iter().map(|it| it.rule.clone()).collect(),
+            users: users.collect::<Result<_, Error>>()?,
+            endpoints: endpoints.collect::<Result<_, _>>()?,
         })
     }
 

@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
-use hostd_protocol::Limits;
 use hostd_protocol::cluster_version::VERSION_LATEST;
+use hostd_protocol::deploy::DeclaredPlugin;
 use hostd_protocol::settings::SettingValue;
+use hostd_protocol::{Candidate, Limits};
 use hostd_schema::Settings;
 
 use crate::error::{Error, Place};
@@ -82,6 +83,17 @@ impl Plugin {
             return Err(self.place.error(message));
         }
         self.values(compiled.settings())
+    }
+
+    /// What a cluster is asked for. It names the compiled plugin by its digest. The errors are those of [`Self::resolve`].
+    pub fn declared(&self, compiled: &hostd_machine::Plugin) -> Result<DeclaredPlugin, Error> {
+        let secrets = self.settings.iter().filter(|it| it.is_secret());
+        Ok(DeclaredPlugin {
+            settings: self.resolve(compiled)?.into_iter().collect(),
+            secrets: secrets.map(|it| it.name.clone()).collect(),
+            limits: self.limits.iter().cloned().collect(),
+            ..DeclaredPlugin::new(&self.name, Candidate::Stored(compiled.digest()))
+        })
     }
 
     pub(crate) fn values(&self, declared: &Settings) -> Result<Vec<(String, SettingValue)>, Error> {

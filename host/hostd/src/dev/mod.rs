@@ -228,7 +228,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     let sources = [declared, named.clone()].concat();
     let mut watched = take_up_all(&node, sources, &mut migrations, is_copy).await;
     if let Some(project) = &mut project {
-        project.apply(&node.replica, &data).await?;
+        project.apply(&node, &data).await?;
     }
     warn_of_plugins(&views.latest());
     let mut triggers = Triggers::default();
@@ -271,7 +271,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
                 Err(error) => print::say(&error.to_string()),
             }
         }
-        project.apply(&node.replica, &data).await?;
+        project.apply(&node, &data).await?;
     }
     tasks.shutdown().await;
     node.shutdown().await;

@@ -16,7 +16,7 @@ use super::{Service, failure, unreadable};
 const STEPS_BYTES_MAX: usize = 4 << 20;
 
 impl Service {
-    pub(super) async fn deploy(
+    pub(crate) async fn deploy(
         &self,
         principal: &str,
         request: DeployRequest,
