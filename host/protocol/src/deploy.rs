@@ -18,6 +18,8 @@ use crate::{Candidate, PluginDescription, Rule};
 pub struct Application {
     /// The name under which the cluster records what it has declared.
     pub name: String,
+    /// The environment whose values these are.
+    pub environment: Option<String>,
     /// Its plugins.
     pub plugins: Vec<DeclaredPlugin>,
     /// Its access rules.
@@ -113,7 +115,7 @@ pub struct Change {
     pub note: String,
 }
 
-/// What a deploy would do. It contains no secret.
+/// What a deploy would do. It contains no secret, apart from the URLs of endpoints, which admins can list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
     /// The run that has changed the application last; 0 if none has.

@@ -49,6 +49,8 @@ pub enum Step {
 /// Something that an application can declare, without its value. The state keeps it, so its encoding is fixed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Item {
+    /// The environment whose values the application has, by name. It exists only in the application's record.
+    Environment(String),
     /// A plugin, by name.
     Plugin(String),
     /// A setting, by the names of its plugin and of itself.
@@ -67,6 +69,7 @@ impl Item {
     /// Its kind and its name, such as `setting` and `shop.fee`.
     pub fn words(&self) -> (&'static str, String) {
         match self {
+            Self::Environment(name) => ("environment", name.clone()),
             Self::Plugin(name) => ("plugin", name.clone()),
             Self::Setting(plugin, name) => ("setting", format!("{plugin}.{name}")),
             Self::Limit(plugin, name) => ("limit", format!("{plugin}.{name}")),

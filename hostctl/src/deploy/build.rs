@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use hostd_app::App;
+use hostd_app::{App, AppFile};
 use hostd_data::DataError;
 use hostd_protocol::deploy::{Application, DeclaredPlugin};
 use hostd_protocol::{Candidate, PluginDescription};
@@ -22,18 +22,16 @@ pub(super) struct Built {
 }
 
 impl Built {
-    pub(super) fn of(global: &Global, app: &App) -> Result<Self, Exit> {
+    pub(super) fn of(global: &Global, file: &AppFile, app: &App) -> Result<Self, Exit> {
         let read_ca = |file: &Path| {
             hostd_data::ca::read(file, &Terminal).map_err(|error| match error {
                 DataError::Usage(why) => why,
                 other => format!("{other:?}"),
             })
         };
-        // A missing secret is found before the slow builds.
+        // These are found before the slow builds.
+        refuse([unknown_plugins(file), app.missing_secrets()].concat())?;
         let mut application = app.application(read_ca).map_err(wrong)?;
-        for setting in app.plugins.iter().flat_map(|it| &it.settings) {
-            setting.read().map_err(wrong)?;
-        }
         let (mut descriptions, mut components) = (Vec::new(), BTreeMap::new());
         for plugin in &app.plugins {
             let made = match &plugin.path {
@@ -44,6 +42,7 @@ impl Built {
                 Some(file) => package::for_tests(global, file, Some(&Path::new(".").join(file))),
                 None => package::for_tests(global, Path::new("."), Some(Path::new(&plugin.name))),
             }?;
+            refuse(file.mistakes(plugin, &made.plugin))?;
             let component = hostd_machine::Plugin::component_bytes(&made.component);
             let component = component.map_err(|it| wrong(plugin.place.error(it.to_string())))?;
             let digest = *blake3::hash(&component).as_bytes();
@@ -67,6 +66,33 @@ impl Built {
     /// The component with this digest; empty if it is none of the application's.
     pub(super) fn component(&self, digest: &[u8; 32]) -> &[u8] {
         self.components.get(digest).map_or(&[], Vec::as_slice)
+    }
+}
+
+/// The plugins of any environment that have no path, and are no standard plugins.
+fn unknown_plugins(file: &AppFile) -> Vec<hostd_app::Error> {
+    let plugins = file.all().flat_map(|it| &it.plugins);
+    let unknown = plugins.filter(|it| it.path.is_none()).filter_map(|it| {
+        let why = hostd_install::locate_plugin(Path::new(&it.name)).err()?;
+        Some(
+            it.place
+                .error(format!("`{}` has no `path`: {why}", it.name)),
+        )
+    });
+    unknown.collect()
+}
+
+/// Fails with all these errors, if there are any. Environments repeat those of the common values, so each is shown once.
+pub(super) fn refuse(mut errors: Vec<hostd_app::Error>) -> Result<(), Exit> {
+    errors.sort_by_key(|it| (it.place.line, it.message.clone()));
+    errors.dedup();
+    match &errors[..] {
+        [] => Ok(()),
+        [one] => Err(Exit::invalid(one.to_string())),
+        all => Err(Exit::Invalid(
+            "nothing was changed, for these reasons".into(),
+            all.iter().map(ToString::to_string).collect(),
+        )),
     }
 }
 

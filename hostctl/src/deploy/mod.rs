@@ -42,6 +42,9 @@ pub(crate) struct Deploy {
     /// Take the values of this environment of the file
     #[arg(long, value_name = "NAME")]
     env: Option<String>,
+    /// Go on although the application's last deploy to this cluster had another environment
+    #[arg(long)]
+    switch_env: bool,
     /// Change nothing: only check the plan and show it
     #[arg(long)]
     dry_run: bool,
@@ -61,7 +64,7 @@ pub(crate) fn run(global: &Global, deploy: &Deploy) -> Result<(), Exit> {
     }
     let file = AppFile::read(&deploy.directory).map_err(build::wrong)?;
     let app = (file.environment(deploy.env.as_deref())).map_err(build::wrong)?;
-    let built = Built::of(global, app)?;
+    let built = Built::of(global, &file, app)?;
     let global = &global.with_timeout(TIMEOUT_MIN);
     let requests = async |client: &Client| deploy.run(global, client, app, &built).await;
     run_beside(connect::with(global, requests))
@@ -83,7 +86,7 @@ impl Deploy {
             Format::Json if !self.yes && !self.dry_run => page.note(),
             Format::Json => {}
         }
-        let (result, done) = match review.verdict(self.consent) {
+        let (result, done) = match review.verdict(self.consent, self.switch_env) {
             Err(refused) => ("refused", Err(refused)),
             Ok(()) if plan.is_empty() => ("unchanged", Ok(())),
             Ok(()) if self.dry_run => ("planned", Ok(())),

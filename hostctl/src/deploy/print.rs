@@ -123,8 +123,14 @@ fn differences(app: &App, change: &Change) -> Vec<String> {
         settings::beyond_defaults(&new.0, &new.1)
     };
     let mut declared = app.endpoints.iter();
-    if declared.any(|it| it.name == *name && it.has_hidden_url()) {
-        for line in lines.iter_mut().filter(|it| it.starts_with("url: ")) {
+    let is_hidden = declared.any(|it| it.name == *name && it.has_hidden_url());
+    let urls = new.0.urls.join(", ");
+    let urls = if is_hidden { SECRET } else { &urls };
+    for line in lines.iter_mut().filter(|it| it.starts_with("url: ")) {
+        if change.before.is_some() {
+            // The cluster does not know whether the old URL came from a variable or a file.
+            *line = format!("url: (not shown) -> {urls}");
+        } else if is_hidden {
             *line = format!("url: {SECRET}");
         }
     }

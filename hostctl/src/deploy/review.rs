@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use hostd_app::App;
+use hostd_app::{App, FILE};
 use hostd_client::{Client, MigrationReport};
 use hostd_protocol::codec::FRAME_BYTES_MAX;
 use hostd_protocol::deploy::{Action, Application, Item, Plan, Version};
-use hostd_protocol::{Candidate, PluginInfo, RejectionCode, UpgradeCheck, hex};
+use hostd_protocol::{CallError, Candidate, PluginInfo, RejectionCode, UpgradeCheck, hex};
 use hostd_schema::{Report, Severity};
 
-use super::build::Built;
+use super::build::{Built, refuse};
 use crate::args::Global;
 use crate::connect;
 use crate::exit::Exit;
@@ -51,7 +51,7 @@ impl Review {
         (app, built): (&App, &Built),
         consent: Consent,
     ) -> Result<Self, Exit> {
-        let (plugins, limits) = client.plugins().await?;
+        let (plugins, limits) = client.plugins().await.map_err(advise_admin)?;
         let application = with_new_components(built, &plugins, limits.uploads_max)?;
         let progress = Progress::start("the cluster checks the plugins");
         let mut plan = client.plan_deploy(application).await?;
@@ -93,13 +93,24 @@ impl Review {
     }
 
     /// An error if the plan must not be applied.
-    pub(super) fn verdict(&self, consent: Consent) -> Result<(), Exit> {
+    pub(super) fn verdict(&self, consent: Consent, may_switch: bool) -> Result<(), Exit> {
         let refused = |code: &str, message| {
             Err(Exit::rejected(
                 RejectionCode::Rejected(code.into()),
                 message,
             ))
         };
+        for change in &self.plan.changes {
+            if let (Action::Remove, Item::Environment(last), false) =
+                (change.action, &change.item, may_switch)
+            {
+                let message = format!(
+                    "in this cluster, the application has the environment {last}, so nothing was changed; check --server and --env, \
+                     or add --switch-env"
+                );
+                return refused("other_environment", message);
+            }
+        }
         if !self.plan.problems.is_empty() {
             let problems = self.plan.problems.join(". Also, ");
             return refused("refused", format!("nothing was changed: {problems}"));
@@ -166,6 +177,17 @@ impl Checked {
     }
 }
 
+/// The first request of a deploy needs only the right `observe`, so its refusal advises too little.
+fn advise_admin(error: CallError) -> Exit {
+    match error.message().strip_suffix(" observe") {
+        Some(start) if error.code() == "permission_denied" => Exit::rejected(
+            RejectionCode::PermissionDenied,
+            format!("a deploy needs the right `admin`, and {start} admin"),
+        ),
+        _ => error.into(),
+    }
+}
+
 /// Refuses rules and endpoints for plugins and commands that the cluster would not have.
 fn check_names(
     (app, built): (&App, &Built),
@@ -179,15 +201,7 @@ fn check_names(
             && removed.all(|it| it.item != Item::Plugin(name.clone()))
     };
     let others = running.filter(|it| stays(&it.name));
-    let unknown = app.unknown_names(&built.descriptions.iter().chain(others).collect::<Vec<_>>());
-    match &unknown[..] {
-        [] => Ok(()),
-        [one] => Err(Exit::invalid(one.to_string())),
-        all => Err(Exit::Invalid(
-            "neither the file nor the cluster has these names".into(),
-            all.iter().map(ToString::to_string).collect(),
-        )),
-    }
+    refuse(app.unknown_names(&built.descriptions.iter().chain(others).collect::<Vec<_>>()))
 }
 
 /// The application with the components that the cluster lacks. A plan uploads nothing, because that would be logged.
@@ -233,6 +247,12 @@ fn report(json: &str) -> Result<Report, Exit> {
         // The plan has ended at a problem.
         return Ok(Report::default());
     }
-    serde_json::from_str(json)
-        .map_err(|error| Exit::Failed(format!("the cluster's plan cannot be read: {error}")))
+    let mut report: Report = serde_json::from_str(json)
+        .map_err(|error| Exit::Failed(format!("the cluster's plan cannot be read: {error}")))?;
+    for finding in &mut report.findings {
+        if let Some(rule) = finding.advice.strip_prefix("hostctl policy allow ") {
+            finding.advice = format!("add \"{rule}\" to `rules` in {FILE}");
+        }
+    }
+    Ok(report)
 }

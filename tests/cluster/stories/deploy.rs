@@ -154,6 +154,93 @@ fn an_upgrade_that_loses_data_is_refused_before_anything_changes() {
     });
 }
 
+#[test]
+fn another_environment_needs_a_flag_and_sees_no_old_url() {
+    story_with(&["ticket"], 1, |cluster| {
+        let hostctl = cluster.hostctl();
+        let start = "endpoints.sms.plugin = 'ticket'\nenv.production.endpoints.sms.url.file = 'secret'\n\
+                     env.staging.endpoints.sms.url = 'http://127.0.0.1:1/staging'";
+        let project = Project::new(cluster, "both", start, &[])?;
+        std::fs::write(project.0.join("secret"), "http://127.0.0.1:1/hunter2")?;
+        let mut shown = hostctl.ok(project.words("--env production --yes"))?;
+        let refused = hostctl.run(project.words("--env staging --yes -o json"))?;
+        shown += &refused.stdout;
+        ensure!(
+            refused
+                .refused(4, "rejected")?
+                .contains("has the environment production")
+        );
+        std::fs::write(project.0.join("secret"), "http://127.0.0.1:1/hunter2-next")?;
+        shown += &hostctl.ok(project.words("--env production --yes"))?;
+        let none = Project::new(cluster, "none", "", &[])?;
+        for flags in ["--switch-env --dry-run", "--switch-env --dry-run -o json"] {
+            shown += &hostctl.ok(none.words(flags))?;
+        }
+        shown += &hostctl.ok(project.words("--env staging --yes --switch-env"))?;
+        let has_new = shown.contains("    url: (not shown) -> http://127.0.0.1:1/staging");
+        ensure!(has_new && !shown.contains("hunter2"), "{shown}");
+        ensure!(
+            hostctl
+                .ok(project.words("--env staging"))?
+                .contains("up to date")
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn mistakes_in_any_environment_are_refused_with_advice() {
+    story_with(&["tally"], 1, |cluster| {
+        let hostctl = cluster.hostctl();
+        let run = |staging: &str, values| {
+            let start = format!("[env.production]\n[env.staging]\n{staging}");
+            let project = Project::new(cluster, "typos", &start, &[["tariff", "tariff", values]])?;
+            hostctl.run(project.words("--env production --dry-run"))
+        };
+        for (staging, why) in [
+            ("plugins.tariff.settings.fees = 1", "unknown setting `fees`"),
+            (
+                "plugins.tariff.settings.fees.file = 'none'",
+                "unknown setting `fees`",
+            ),
+            ("plugins.tarif.settings.fee = 1", "`tarif` has no `path`"),
+            (
+                "rules = ['default call tariff.chrage']",
+                "unknown command of tariff: `chrage`",
+            ),
+        ] {
+            let refusal = run(staging, "")?.refused(3, "invalid_argument")?;
+            ensure!(refusal.contains(&format!("app.toml:4: {why}")), "{refusal}");
+        }
+        run(
+            "plugins.tariff.settings.api_key.file = 'none'\nrules = ['ann call other.get']",
+            "",
+        )?
+        .ok()?;
+        let unset = "settings.api_key.env = 'UNSET_A'\n[users.ann]\nsecret.env = 'UNSET_B'\n\
+                     [endpoints.sms]\nplugin = 'tariff'\nurl.env = 'UNSET_C'";
+        let refusal = run("", unset)?.refused(3, "invalid_argument")?;
+        ensure!(refusal.matches("is not set").count() == 3, "{refusal}");
+
+        let caller = |rules| Project::new(cluster, "caller", rules, &[["relay-x", "caller", ""]]);
+        hostctl
+            .ok(caller("rules = ['plugin:relay-x call tally.*', 'ci read /']")?.words("--yes"))?;
+        let project = caller("")?;
+        let plan = hostctl.run(project.words("--dry-run"))?.stdout;
+        ensure!(
+            plan.contains("to do: add \"plugin:relay-x call tally.")
+                && !plan.contains("policy allow"),
+            "{plan}"
+        );
+        hostctl.ok(["pki", "issue", "ci"])?;
+        let refusal = hostctl
+            .run(project.words("--identity ci"))?
+            .refused(5, "permission_denied")?;
+        ensure!(refusal.contains("policy allow ci admin"), "{refusal}");
+        Ok(())
+    });
+}
+
 /// Starts a deploy of `tally` with a slow migration, and returns after its first steps.
 fn begin_migration(cluster: &Cluster, rule: &str) -> Result<(Project, Child)> {
     let hostctl = cluster.hostctl();

@@ -87,6 +87,7 @@ impl App {
         let endpoints = self.endpoints.iter().map(|it| it.resolve(&read_ca));
         Ok(Application {
             name: self.name.clone(),
+            environment: self.environment.clone().filter(|it| it != DEV),
             plugins: Vec::new(),
             rules: self.rules.iter().map(|it| it.rule.clone()).collect(),
             users: users.collect::<Result<_, Error>>()?,
@@ -102,25 +103,14 @@ impl App {
             found.ok_or_else(|| place.unknown("plugin", name, known))
         };
         let mut errors = Vec::new();
-        for Rule { rule, place } in &self.rules {
+        for declared @ Rule { rule, place } in &self.rules {
             if let Some(caller) = rule.identity.strip_prefix(policy::PLUGIN_PREFIX) {
                 errors.extend(find(caller, place).err());
             }
-            let Some((plugin, command)) = rule.grant.command() else {
-                continue;
-            };
-            match find(plugin, place) {
-                Ok(found) => {
-                    let known = found.commands.iter().map(|known| known.name.as_str());
-                    if command != "*" && !known.clone().any(|name| name == command) {
-                        errors.push(place.unknown(
-                            &format!("command of {plugin}:"),
-                            command,
-                            known,
-                        ));
-                    }
-                }
-                Err(error) => errors.push(error),
+            if let Some((plugin, _)) = rule.grant.command() {
+                errors.extend(
+                    find(plugin, place).map_or_else(Some, |it| declared.unknown_command(it)),
+                );
             }
         }
         for endpoint in &self.endpoints {
@@ -128,6 +118,21 @@ impl App {
             errors.extend(named.filter_map(|name| find(name, &endpoint.place).err()));
         }
         errors
+    }
+
+    /// An error for each value from a variable or a file that cannot be read.
+    pub fn missing_secrets(&self) -> Vec<Error> {
+        let settings = self.plugins.iter().flat_map(|it| &it.settings);
+        let urls = self
+            .endpoints
+            .iter()
+            .filter_map(|it| it.hidden_url.as_ref());
+        let users = self.users.iter().filter_map(|it| it.secret.as_ref());
+        let others = urls.chain(users).filter_map(|it| it.read().err());
+        settings
+            .filter_map(|it| it.read().err())
+            .chain(others)
+            .collect()
     }
 
     /// What is allowed, but probably not meant.
@@ -166,6 +171,18 @@ impl Rule {
         };
         policy::check_new_rule(VERSION_LATEST, &rule).map_err(|why| place.error(why))?;
         Ok(Self { rule, place })
+    }
+
+    /// An error if the rule is for this plugin, and names a command that it lacks.
+    pub(crate) fn unknown_command(&self, plugin: &PluginDescription) -> Option<Error> {
+        let (name, command) = self.rule.grant.command()?;
+        let known = plugin.commands.iter().map(|known| known.name.as_str());
+        let is_unknown =
+            name == plugin.name && command != "*" && !known.clone().any(|it| it == command);
+        is_unknown.then(|| {
+            self.place
+                .unknown(&format!("command of {name}:"), command, known)
+        })
     }
 }
 

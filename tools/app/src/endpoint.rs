@@ -63,7 +63,7 @@ pub struct Endpoint {
     /// All settings but `ca` and a URL from a variable or a file.
     settings: outbox::Endpoint,
     options: EndpointOptions,
-    hidden_url: Option<Secret>,
+    pub(crate) hidden_url: Option<Secret>,
     ca: Option<(PathBuf, Place)>,
 }
 

@@ -110,6 +110,38 @@ impl AppFile {
         &self.dev
     }
 
+    /// The application in each environment, also in `dev`.
+    pub fn all(&self) -> impl Iterator<Item = &App> {
+        self.deployed.iter().chain([&self.dev])
+    }
+
+    /// Checks settings and rules against a compiled plugin, in each environment that has it from the same path. It reads no secret.
+    pub fn mistakes(
+        &self,
+        declared: &plugin::Plugin,
+        compiled: &hostd_machine::Plugin,
+    ) -> Vec<Error> {
+        let mut errors = Vec::new();
+        for app in self.all() {
+            let mut plugins = app.plugins.iter();
+            if let Some(same) =
+                plugins.find(|it| it.name == declared.name && it.path == declared.path)
+            {
+                let mut same = same.clone();
+                // An unknown setting is refused before its value is read.
+                same.settings
+                    .retain(|it| !it.is_secret() || compiled.settings().get(&it.name).is_none());
+                errors.extend(same.resolve(compiled).err());
+                errors.extend(
+                    app.rules
+                        .iter()
+                        .filter_map(|it| it.unknown_command(compiled.description())),
+                );
+            }
+        }
+        errors
+    }
+
     /// The application to deploy, for the value of `--env`.
     ///
     /// # Errors

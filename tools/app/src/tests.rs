@@ -390,3 +390,23 @@ fn file_above_a_plugin_is_found_if_it_declares_the_plugin() {
     write("app.toml", "name = 'x'\nplugin.a.path = 'plugins/a'");
     assert!(find("plugins/a", None).is_err());
 }
+
+#[test]
+fn typographic_quotes_are_named() {
+    for line in [
+        "rules = [\n“a admin”]",
+        "plugins.p.path = ‘hunter2’",
+        "users.„u“.secret.env = 'A'",
+    ] {
+        let error = parse(&format!("name = 'a'\n{line}")).unwrap_err();
+        assert!(
+            error.contains("typographic quote") && !error.contains("hunter2"),
+            "{error}"
+        );
+    }
+    assert!(
+        !parse("# “a”\nname = a")
+            .unwrap_err()
+            .contains("typographic")
+    );
+}

@@ -43,7 +43,15 @@ pub(crate) fn parse(whole: &Place, text: &str) -> Result<Node, Error> {
     // The parser's own display quotes the line, which may have a secret.
     let table = DeTable::parse(text).map_err(|error| {
         let place = error.span().map(|span| lines.place(span.start));
-        place.as_ref().unwrap_or(whole).error(error.message())
+        let place = place.as_ref().unwrap_or(whole);
+        let line = place.line.and_then(|line| text.lines().nth(line - 1));
+        let advice = match line.and_then(|it| it.chars().find(|it| ('‘'..='‟').contains(it))) {
+            Some(quote) => format!(
+                "; the line has the typographic quote {quote}, and TOML takes only \" and '"
+            ),
+            None => String::new(),
+        };
+        place.error(format!("{}{advice}", error.message()))
     })?;
     Ok(Node {
         key: String::new(),

@@ -81,6 +81,7 @@ impl Deploys {
         secret[..8].copy_from_slice(&run.to_le_bytes());
         let application = Application {
             name: "shop".into(),
+            environment: None,
             plugins: vec![DeclaredPlugin::new(PLUGIN, Candidate::Stored(digest))],
             rules: rule.into_iter().collect(),
             endpoints: vec![(endpoint, EndpointOptions::default())],

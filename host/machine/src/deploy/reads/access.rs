@@ -51,6 +51,20 @@ impl Rules<'_> {
         ];
         changes.into_iter().flatten().map(Step::Policy).collect()
     }
+
+    /// A warning if old rules have ended, and new ones still wait for new code.
+    pub(super) fn gap(&self) -> Option<String> {
+        let absent = |policy: &Policy| {
+            let rules = policy.lines().filter(|it| !self.in_force.contains(it));
+            let rules: Vec<_> = rules.map(|it| format!("`{it}`")).collect();
+            (!rules.is_empty()).then(|| rules.join(", "))
+        };
+        let (ended, waiting) = (absent(self.old)?, absent(&self.new)?);
+        Some(format!(
+            "if an upgrade needs a migration, neither the old {ended} nor the new {waiting} is in force until that ends. To lock \
+             nobody out, change the rules in a deploy of their own"
+        ))
+    }
 }
 
 impl<'a> Planner<'a> {
@@ -117,6 +131,13 @@ impl<'a> Planner<'a> {
             }
         }
         new.rules.retain(|_, grants| !grants.is_empty());
+        for user in self.application.users.keys() {
+            if !new.rules.is_empty() && !new.rules.contains_key(user) {
+                let warning =
+                    format!("no rule names the user {user}, who may do only what everybody may");
+                self.plan.warnings.push(warning);
+            }
+        }
         // Without any rule, the cluster would be open to everybody.
         let is_admin = policy::allows(&new, self.principal, policy::Action::Administer);
         if !in_force.is_empty() && (new.rules.is_empty() || !is_admin) {

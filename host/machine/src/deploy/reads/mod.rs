@@ -137,6 +137,7 @@ impl<'a> Planner<'a> {
         let record = others.remove(&application.name).unwrap_or_default();
         let foreign = others.into_iter().flat_map(|(name, other)| {
             let items = other.items.into_iter();
+            let items = items.filter(|it| !matches!(it, Item::Environment(_)));
             items.map(move |item| (item, name.clone()))
         });
         let mut planner = Self {
@@ -164,6 +165,7 @@ impl<'a> Planner<'a> {
         let run = self.confirmation.run;
         let both = &self.record.items | &self.declared;
         let dropped = self.dropped();
+        self.plan_environment();
         self.cancel_migrations(versions);
         self.steps.push(Step::Record(run, both));
         let new_users = self.plan_users(&dropped);
@@ -174,6 +176,19 @@ impl<'a> Planner<'a> {
         self.remove_endpoints(&dropped)?;
         self.steps.push(Step::Record(run, self.declared.clone()));
         Ok(())
+    }
+
+    /// Shows another environment as a change, so that it needs a confirmation even if all values are the same.
+    fn plan_environment(&mut self) {
+        for item in &self.record.items ^ &self.declared {
+            match item {
+                Item::Environment(_) if self.declared.contains(&item) => {
+                    self.show(Action::Add, item, None, None)
+                }
+                Item::Environment(_) => self.show(Action::Remove, item, None, None),
+                _ => continue,
+            };
+        }
     }
 
     /// The items that only this application has declared, and no longer does.
@@ -212,8 +227,11 @@ impl<'a> Planner<'a> {
             None => drop(self.show(Action::Add, item, None, after)),
             Some((_, true)) => {
                 if !self.record.items.contains(&item) {
-                    let note = "exists already; the application manages it from now on";
-                    self.show(Action::Adopt, item, None, None).note = note.into();
+                    let note = match self.foreign.get(&item) {
+                        Some(other) => format!("the application {other} declares it too"),
+                        None => "exists already; the application manages it from now on".into(),
+                    };
+                    self.show(Action::Adopt, item, None, None).note = note;
                 }
                 return false;
             }
@@ -317,6 +335,7 @@ impl<'a> Planner<'a> {
 
 fn items_of(application: &Application) -> BTreeSet<Item> {
     let mut items: BTreeSet<_> = application.rules.iter().cloned().map(Item::Rule).collect();
+    items.extend(application.environment.clone().map(Item::Environment));
     items.extend(application.users.keys().cloned().map(Item::User));
     let endpoints = application.endpoints.iter();
     items.extend(endpoints.map(|(it, _)| Item::Endpoint(it.name.clone())));

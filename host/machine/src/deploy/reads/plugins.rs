@@ -80,6 +80,9 @@ impl<'a> Planner<'a> {
         }
         self.check_calls(&schemas, &rules.new);
         self.steps.extend(rules.steps(&outdated));
+        if left.iter().any(|it| outdated.contains(&*it.0.name)) {
+            self.plan.warnings.extend(rules.gap());
+        }
         while !left.is_empty() {
             let (declared, version) = left.remove(self.next_of(&left));
             let mut around = self.plan_settings(declared, version, dropped)?;
@@ -293,6 +296,8 @@ impl<'a> Planner<'a> {
     /// Limits are set before an upgrade, because its migration may need them.
     fn plan_limits(&mut self, declared: &DeclaredPlugin, around: &mut Around) {
         let (plugin, mut values) = (&declared.name, Vec::new());
+        let record = self.view.catalogue.record(plugin);
+        let usage = record.map(|it| it.usage(&self.view.usage));
         for (name, &value) in &declared.limits {
             let item = Item::Limit(plugin.clone(), name.clone());
             let problem = match Limits::info(name) {
@@ -302,12 +307,22 @@ impl<'a> Planner<'a> {
                 _ => Limits::default().set(name, value).err(),
             };
             (self.plan.problems).extend(problem.map(|it| format!("{item}: {it}")));
+            let used = match (name.as_str(), &usage) {
+                ("keys_max", Some(usage)) => usage.keys,
+                ("data_bytes_max", Some(usage)) => usage.bytes,
+                _ => 0,
+            };
+            if value < used {
+                self.plan.warnings.push(format!(
+                    "the {item} is {value}, and the plugin has {used} already, so writes that add to that are refused"
+                ));
+            }
             let found = self.limit(plugin, name).map(|it| (number(it), it == value));
             if self.declare(item, found, Some(number(value))) {
                 values.push((name.clone(), Some(value)));
             }
         }
-        let steps = match self.view.catalogue.record(plugin) {
+        let steps = match record {
             Some(_) => &mut around.before,
             None => &mut around.after,
         };
@@ -352,7 +367,7 @@ impl<'a> Planner<'a> {
                             .push(Step::Plugin(PluginChange::Limit { plugin, values }));
                     }
                 }
-                Item::Endpoint(_) | Item::User(_) | Item::Rule(_) => {}
+                Item::Environment(_) | Item::Endpoint(_) | Item::User(_) | Item::Rule(_) => {}
             }
         }
         Ok(())

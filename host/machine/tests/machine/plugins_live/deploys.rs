@@ -240,6 +240,10 @@ fn an_item_of_two_applications_goes_with_the_last_and_has_one_value() {
         ["adopt plugin tally", "adopt rule ann read a"]
     );
     one.deploy(&mut cluster);
+    assert_eq!(
+        two.plan(&cluster).changes[0].note,
+        "the application one declares it too"
+    );
     two.deploy(&mut cluster);
     let newer = App::new("two", "ann read a").with(tally_again("1.1.0"), "");
     assert!(newer.plan(&cluster).problems[0].contains("the application one declares it too"));
@@ -523,4 +527,58 @@ fn deploys_need_an_admin_and_cluster_version_15() {
         cluster.one(empty()).unwrap_err().code,
         RejectionCode::PermissionDenied
     );
+}
+
+#[test]
+fn each_application_has_its_own_environment() {
+    let mut cluster = Cluster::new(Vec::new());
+    let app = |name, environment: &str| {
+        let mut app = App::new(name, "");
+        app.declared.environment = Some(environment.into());
+        app
+    };
+    let (production, staging) = (app("shop", "production"), app("shop", "staging"));
+    app("other", "production").deploy(&mut cluster);
+    assert_eq!(production.lines(&cluster), ["add environment production"]);
+    production.deploy(&mut cluster);
+    assert_eq!(
+        staging.lines(&cluster),
+        ["remove environment production", "add environment staging"]
+    );
+    staging.deploy(&mut cluster);
+}
+
+#[test]
+fn a_plan_warns_of_what_is_probably_not_meant() {
+    let cluster = with_tally("ann call tally.total");
+    let warnings = |app: App| app.plan(&cluster).warnings.join("\n");
+    let app = |rules, component, values| App::new("shop", rules).with(component, values);
+    for (app, expected) in [
+        (
+            app("bakend read /", tally(), "").with_user("backend", 1),
+            "no rule names the user backend",
+        ),
+        (
+            app("", tally(), "keys_max=0"),
+            "tally.keys_max is 0, and the plugin has",
+        ),
+        (
+            app("", tally(), "data_bytes_max=1"),
+            "tally.data_bytes_max is 1, and the plugin has",
+        ),
+        (
+            app("ann call tally.count", tally_keys(), ""),
+            "neither the old `ann call tally.total /` nor the new `ann call tally.count /`",
+        ),
+    ] {
+        let found = warnings(app);
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
+    let wider = app(
+        "ann call tally.*",
+        tally_keys(),
+        "keys_max=9 data_bytes_max=9999",
+    );
+    assert_eq!(warnings(wider.with_user("ann", 1)), "");
+    assert_eq!(warnings(app("ann call tally.count", tally(), "")), "");
 }
