@@ -29,6 +29,9 @@ use crate::session::{Sessions, SpareSessions, Ticket};
 use crate::subscriptions::Subscriptions;
 use crate::watch_connections::WatchConnections;
 
+/// The pause before a node that is joining its cluster is asked again.
+const JOINING_PAUSE: Duration = Duration::from_millis(200);
+
 /// The most bytes that the arguments of a call may have together. A cluster's own limit, `arguments_bytes_max`, is 16 MiB
 /// unless it was changed, and never higher than this.
 pub const ARGUMENTS_BYTES_MAX: usize = 32 << 20;
@@ -505,17 +508,32 @@ impl Client {
             return Ok(());
         }
         let deadline = Instant::now() + self.inner.timeout;
-        let status = self.ask_until(Request::Status { all: false }, deadline);
-        let Response::Status(nodes) = status.await? else {
-            return Err(failure::unexpected());
-        };
-        let engines = nodes.iter().filter_map(|node| node.engine.as_ref());
-        let version = engines.map(|engine| engine.rules).max().unwrap_or(0);
-        known.fetch_max(version, Ordering::Relaxed);
-        if version < feature.version {
-            return Err(feature.unsupported().into());
+        loop {
+            let status = self.ask_until(Request::Status { all: false }, deadline);
+            let Response::Status(nodes) = status.await? else {
+                return Err(failure::unexpected());
+            };
+            let engines = nodes.iter().filter_map(|node| node.engine.as_ref());
+            let version = engines.map(|engine| engine.rules).max();
+            known.fetch_max(version.unwrap_or(0), Ordering::Relaxed);
+            if version >= Some(feature.version) {
+                return Ok(());
+            }
+            if version.is_some() {
+                return Err(feature.unsupported().into());
+            }
+            // A node that has just joined knows no version before it has the state.
+            if Instant::now() + JOINING_PAUSE >= deadline {
+                let message =
+                    "this node has not got the cluster's data yet; try again, or ask another node";
+                return Err(hostd_protocol::Failure::new(
+                    hostd_protocol::FailureCode::NoLeader,
+                    message,
+                )
+                .into());
+            }
+            sleep(JOINING_PAUSE).await;
         }
-        Ok(())
     }
 
     /// Sends a request that needs no check of the cluster version.

@@ -144,17 +144,6 @@ impl ExtendedConfig {
         self.recover || self.is_suspect
     }
 
-    /// Makes or renews the certificates that hostd issues for this node.
-    pub(crate) fn provision(&self) -> Result<(), PkiError> {
-        let Pki::Directory(directory) = &self.pki else {
-            return Ok(());
-        };
-        if let Some(secret) = &self.cluster_secret {
-            secret.provide_authority(directory, Some(self.node_id))?;
-        }
-        hostd_pki::provision(directory, self.node_id, &self.server_names()).map(drop)
-    }
-
     pub(crate) fn proxies(&self) -> Proxies {
         Proxies {
             public_urls: self.public_urls.clone(),

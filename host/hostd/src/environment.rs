@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use hostd_gateway::Listeners;
 use hostd_machine::{Engine, Fault, Machine, OpenError, set_row_cache_bytes};
-use hostd_pki::{Credentials, CurrentCredentials, Identity};
+use hostd_pki::{Credentials, CurrentCredentials, Identity, PkiError};
 use hostd_protocol::TimeNs;
 use hostd_replica::{
     CheckpointPolicy, Clock, Entropy, LogDisk, MeasureDiskSpace, Uptime, WriterMode, advice,
@@ -15,13 +15,13 @@ use hostd_replica::{
 };
 
 use crate::audit::AuditLog;
-use crate::config::ExtendedConfig;
+use crate::config::{ExtendedConfig, Pki};
 use crate::data_dir::{DataDir, STATE_FILE};
 use crate::memory::Budget;
 use crate::start_error::StartError;
 use crate::state_file::{self, STATE_GROWTH_BYTES};
-use crate::uptime;
 use crate::write_buffer::WriteBuffer;
+use crate::{recover, uptime};
 
 /// Disk, network, clock, entropy and threads of a node.
 pub struct Environment {
@@ -117,9 +117,21 @@ fn state_error(path: &Path, error: &OpenError, is_verified: bool) -> StartError 
     }
 }
 
+/// Makes or renews the certificates that hostd issues for this node.
+pub(crate) fn provision(config: &ExtendedConfig) -> Result<(), PkiError> {
+    let Pki::Directory(directory) = &config.pki else {
+        return Ok(());
+    };
+    if let Some(secret) = &config.cluster_secret {
+        let is_unused = recover::former_member(&config.data).is_none();
+        secret.provide_authority(directory, Some(config.node_id), is_unused)?;
+    }
+    hostd_pki::provision(directory, config.node_id, &config.server_names()).map(drop)
+}
+
 /// Loads the node's own certificate, and makes or renews it first if hostd issues it.
 pub(crate) fn credentials(config: &ExtendedConfig) -> Result<Credentials, StartError> {
-    config.provision()?;
+    provision(config)?;
     let credentials = config.certificate_files().load()?;
     for warning in credentials.warnings() {
         tracing::warn!("{warning}");

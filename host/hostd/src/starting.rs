@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::config::ExtendedConfig;
-use crate::open_files;
+use crate::{environment, open_files};
 
 /// Time between two reports.
 pub(crate) const PROGRESS_EVERY: Duration = Duration::from_secs(5);
@@ -84,7 +84,7 @@ impl Progress {
 fn early_credentials(config: &ExtendedConfig) -> Option<hostd_pki::Credentials> {
     hostd_pki::check_clock().ok()?;
     if config.token.is_none() {
-        config.provision().ok()?;
+        environment::provision(config).ok()?;
     }
     config.certificate_files().load().ok()
 }

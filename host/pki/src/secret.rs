@@ -17,6 +17,7 @@ use time::{Duration, OffsetDateTime};
 
 use crate::ca::{CERTIFICATE_MODE, KEY_MODE, self_signed};
 use crate::credentials::parse;
+use crate::identity::cluster_of_authority;
 use crate::rotation::authorities;
 use crate::{
     ADMIN, CA_FILE, CA_KEY_FILE, CertificateAuthority, Existing, LEAF_VALIDITY_DAYS, PkiError,
@@ -79,11 +80,13 @@ impl ClusterSecret {
     /// `node` is removed, so that [`provision`](crate::provision) issues it again, and [`ADMIN`] gets a new one.
     ///
     /// # Errors
-    /// [`PkiError::Exists`] if the directory has a CA, but of none of the secrets. Nothing is changed then.
+    /// [`PkiError::Exists`] if the directory has a CA, but of none of the secrets. Nothing is changed then. With `is_unused`, a CA
+    /// from another secret is replaced instead, so that a mistyped secret can be corrected.
     pub fn provide_authority(
         &self,
         directory: &Path,
         node: Option<NodeId>,
+        is_unused: bool,
     ) -> Result<(), PkiError> {
         files::create_directory(directory)?;
         let lock = files::lock(directory)?;
@@ -101,6 +104,8 @@ impl ClusterSecret {
             let mut kept = None;
             for (text, der) in authorities(present.as_deref().unwrap_or_default()) {
                 let certificate = parse(&der, &ca_path)?;
+                is_known |=
+                    is_unused && cluster_of_authority(&certificate).as_deref() == Some(NAME);
                 if certificate.public_key().subject_public_key.data.as_ref() == key.public_key_raw()
                 {
                     is_known = true;
@@ -187,7 +192,7 @@ mod tests {
 
     fn start(directory: &Path, id: NodeId, secrets: &[&str]) -> Result<Credentials, PkiError> {
         let secret = ClusterSecret::read(&secrets.join("\r\n")).unwrap();
-        secret.provide_authority(directory, Some(id))?;
+        secret.provide_authority(directory, Some(id), false)?;
         provision(directory, id, &ServerNames::default())
     }
 
@@ -241,6 +246,20 @@ mod tests {
         );
         start(directory.path(), 1, &[OLD]).unwrap();
         assert_eq!(files(), before);
+    }
+
+    #[test]
+    fn a_node_that_never_joined_can_correct_its_secret_but_keeps_a_random_authority() {
+        let root = tempfile::tempdir().unwrap();
+        let [typo, right, random] = ["typo", "right", "random"].map(|name| root.path().join(name));
+        start(&typo, 1, &[OLD]).unwrap();
+        start(&right, 2, &[NEW]).unwrap();
+        CertificateAuthority::init(&random).unwrap();
+        let secret = ClusterSecret::read(NEW).unwrap();
+        secret.provide_authority(&typo, Some(1), true).unwrap();
+        start(&typo, 1, &[NEW]).unwrap();
+        assert!(trusts(&right, &typo, 1));
+        assert!(secret.provide_authority(&random, Some(1), true).is_err());
     }
 
     #[test]

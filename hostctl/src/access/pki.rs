@@ -87,7 +87,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
                     let secret = ClusterSecret::read(&given);
                     let secret =
                         secret.map_err(|why| Exit::Usage(format!("--cluster-secret: {why}")))?;
-                    secret.provide_authority(&global.pki, None)
+                    secret.provide_authority(&global.pki, None, false)
                 }
                 None => CertificateAuthority::init(&global.pki).map(drop),
             };

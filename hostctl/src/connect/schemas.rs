@@ -47,7 +47,8 @@ pub(crate) async fn are_supported(client: &Client) -> Result<Option<bool>, CallE
         engine.is_some_and(|engine| engine.rules >= SCHEMAS.version)
     };
     match client.node_status().await {
-        Ok(node) if follows(&node) => Ok(Some(true)),
+        // A node that is joining knows no version yet, and the request waits for it.
+        Ok(node) if follows(&node) || node.engine.is_none() => Ok(Some(true)),
         // The node that answers may be behind the others.
         Ok(_) => Ok(Some(client.status().await?.iter().any(follows))),
         Err(error) if error.code() == "permission_denied" => Ok(None),

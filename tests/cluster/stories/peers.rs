@@ -134,6 +134,14 @@ fn empty_nodes_wait_beside_an_archive_until_it_is_restored() {
             asked.code == Some(7) && asked.stdout.contains("[-]started"),
             "{asked:?}"
         );
+        let early = cluster
+            .hostctl_directly_at(1)?
+            .timeout("1s")
+            .run(["sql", "SELECT * FROM a.b"])?;
+        ensure!(
+            early.code != Some(0) && !early.stderr.contains("older hostd"),
+            "{early:?}"
+        );
         let node = cluster.node(1)?;
         node.kill()?;
         let data = node.launch.data.display().to_string();

@@ -30,6 +30,10 @@ pub(super) fn resolve(
     if addresses.is_empty() {
         return Ok(None);
     }
+    let given = texts.iter().flat_map(|text| text.split([',', ' ']));
+    if given.filter(|it| !it.trim().is_empty()).count() > addresses.len() {
+        return Err(bad("has an address twice; list each node once"));
+    }
     if !options.join.is_empty() {
         return Err(bad("takes the place of --join; remove that"));
     }
@@ -166,6 +170,7 @@ mod tests {
             ),
             ("db-0", "db", "--bootstrap-expect 0", "1 or more"),
             ("db-0", "db", "--join db-0", "remove that"),
+            ("db-0", "db-0,db-1,db-1:11001", "", "twice"),
         ] {
             let error = derived(host, peers, flags).unwrap_err();
             assert!(error.contains(advice), "{error}");

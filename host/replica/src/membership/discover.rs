@@ -119,9 +119,14 @@ impl Survey {
                         && !families.is_empty()
                         && !families.contains(&is_ipv6(&address)) => {}
                 Err(failure) => {
+                    let advice = if hostd_quic::Ended::is_other_authority(&failure.message) {
+                        "; all nodes need the same --cluster-secret, or certificates of one CA"
+                    } else {
+                        ""
+                    };
                     survey
                         .doubt
-                        .get_or_insert(format!("{address}: {}", failure.message));
+                        .get_or_insert(format!("{address}: {}{advice}", failure.message));
                 }
             }
         }
@@ -134,7 +139,7 @@ impl Survey {
         let met = format!("{} of {count} nodes have met", self.new.len().min(count));
         if let Some(doubt) = &self.doubt {
             return Some(format!(
-                "{met}, and a new cluster needs an answer from all; {doubt}"
+                "{met}, and a new cluster needs an answer from every address of --peers; {doubt}"
             ));
         }
         // Nodes can get different answers from DNS. Fixed numbers keep two groups from bootstrapping.
