@@ -367,9 +367,9 @@ impl Node {
             }
             policy::bootstrap(&service, &config.policy, starts_cluster).await?;
             plugins::install(&replica, files).await;
-            Ok::<_, StartError>((cluster, starts_cluster))
+            Ok::<_, StartError>(cluster)
         };
-        let (cluster, starts_cluster) = tokio::select! {
+        let cluster = tokio::select! {
             formed = formed => formed?,
             reason = replica.fault() => return Err(StartError::Fault(reason)),
         };
@@ -381,10 +381,13 @@ impl Node {
                 replica.clone(),
                 service.readiness.clone(),
             ));
-            if let Some(backup) = extras
-                .backup
-                .filter(|_| was_empty && starts_cluster && !config.heals())
-            {
+            // Only the nodes that have bootstrapped a cluster are in its first membership.
+            let first = replica
+                .membership()
+                .borrow()
+                .log_id()
+                .is_some_and(|it| it.index() == 0);
+            if let Some(backup) = extras.backup.filter(|_| was_empty && first) {
                 tasks.spawn(peers::warn_of_archive(backup, cluster.clone()));
             }
             // A program that embeds a single node may probe it at once.

@@ -69,7 +69,7 @@ async fn earlier_cluster(data: &Path, backup: Option<&Backup>) -> Option<String>
     }
 }
 
-/// Warns a node without `--peers` that it has bootstrapped an empty cluster beside the archive of another one.
+/// Warns if a new, empty cluster has the archive of another one, which only happens without `--peers`.
 pub(crate) async fn warn_of_archive(backup: Backup, own: String) {
     let all = Archive::all_in(&backup.store).await.unwrap_or_default();
     if all.iter().any(|archive| *archive.cluster != *own) {

@@ -82,7 +82,7 @@ impl Deploy {
         let (plan, page) = (&review.plan, print::page(app, &review));
         match global.output {
             Format::Text => page.print()?,
-            // Whoever is asked must see the plan.
+            // The operator must see the plan before the question.
             Format::Json if !self.yes && !self.dry_run => page.note(),
             Format::Json => {}
         }

@@ -247,3 +247,19 @@ fn a_node_says_that_it_was_removed_and_that_its_policy_file_is_not_in_force() {
         until_unready_for(cluster, 3, "this node was removed from its cluster")
     });
 }
+
+#[test]
+fn a_node_without_peers_warns_when_it_starts_empty_beside_an_archive() {
+    story_with(&["ticket"], 0, |cluster| {
+        let archive = cluster.directory().join("archive");
+        fs::create_dir_all(archive.join("0123456789abcdef/log"))?;
+        let mut launch = cluster.launch(1)?;
+        launch.flags = vec!["--backup-to".into(), archive.display().to_string()];
+        let node = cluster.spawn(launch)?;
+        wait_for("it warns", WAIT_TIMEOUT, || {
+            node.log_since_start()
+                .contains("its archive has an earlier one")
+        })
+        .map(drop)
+    });
+}

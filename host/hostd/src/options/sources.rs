@@ -129,7 +129,32 @@ pub(super) fn read_file<T>(
     };
     let file = hostd_files::read(path, TEXT_BYTES_MAX).map_err(|error| bad(error.to_string()))?;
     let text = decode(&file).map_err(|error| bad(error.to_string()))?;
-    options(&with_dashes(&text)).map_err(bad)
+    options(&with_dashes(&text)).map_err(|error| bad(without_secrets(&error)))
+}
+
+/// An error of the TOML parser. If the line that it quotes can have a secret, only the line's key stays.
+fn without_secrets(error: &str) -> String {
+    let mut quoted = error.lines().filter_map(|line| line.split_once(" | "));
+    let key = quoted
+        .next()
+        .and_then(|(_, line)| line.trim_start().split([' ', '=', ':']).next());
+    let is_secret = |key: &&str| {
+        let key = key.to_ascii_lowercase();
+        ["auth", "cluster", "pass", "token"]
+            .iter()
+            .any(|word| key.contains(word))
+    };
+    let Some(key) = key.filter(is_secret) else {
+        return error.to_owned();
+    };
+    let place = error.lines().next().unwrap_or_default();
+    match error.trim_end().lines().last().unwrap_or_default() {
+        // This message repeats the value.
+        why if why.starts_with("invalid type") => {
+            format!("{place}: {key} takes one text in quotes")
+        }
+        why => format!("{place}, at {key}: {why}"),
+    }
 }
 
 /// The variable of the password, which can have any characters, also quotes at both ends.
@@ -221,6 +246,24 @@ mod tests {
     use super::*;
     use crate::config::Formation;
     use crate::options::{LogFormat, LogLevel, RequireOption};
+
+    #[test]
+    fn an_error_in_the_file_shows_no_secret() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (line, key) in [
+            ("auth = s31415", "auth"),
+            ("auth = 31415", "auth"),
+            ("token: 31415", "token"),
+            ("cluster_secret = ['31415']", "cluster-secret"),
+            ("cluster-secrets = '31415'", "unknown field"),
+        ] {
+            std::fs::write(&file, format!("data = 'a'\n{line}\n")).unwrap();
+            let read = read_file(file.path(), crate::options::ExtendedOptions::from_toml);
+            let error = read.unwrap_err().to_string();
+            let is_useful = error.contains("line 2") && error.contains(key);
+            assert!(is_useful && !error.contains("31415"), "{error}");
+        }
+    }
 
     #[test]
     fn flags_win_over_the_file() {
