@@ -8,6 +8,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Redirect, Response};
+use hostd_protocol::cause::NotAllowed;
 use hostd_protocol::{Call, Consistency, Response as NodeResponse};
 use hostd_schema::route::{self, Matched, Source, Unmatched};
 use hostd_schema::{Argument, Route, Schema};
@@ -239,12 +240,13 @@ impl<S: Service> Exchange<'_, S> {
         Ok(response)
     }
 
-    /// Whether the access rules have refused the visitor of a site. Refusals of a webhook, or of a call that the plugin makes, name
-    /// another identity.
+    /// Whether the access rules have refused the visitor of a site. The refusal of a call that the plugin makes names another identity.
     fn needs_login(&self, refused: &Refused) -> bool {
+        let caller = &self.client.caller;
         self.is_on_site
+            && caller.credential.is_none()
             && refused.status == StatusCode::FORBIDDEN
-            && refused.message.starts_with("'default' may not ")
+            && NotAllowed::of(&refused.message).is_some_and(|it| it.identity == &*caller.identity)
     }
 
     /// The error for a path without a route. Only a client that may list commands learns what there is.

@@ -432,3 +432,26 @@ impl From<Throttled> for Failure {
         )
     }
 }
+
+/// The cause of `permission_denied` if the access rules know an identity, but do not allow what it asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NotAllowed<'a> {
+    /// Who was refused. In a nested call, that is not the client.
+    pub identity: &'a str,
+    /// What was refused, such as `call kv.get on /a`. Advice may follow.
+    pub action: &'a str,
+}
+
+impl<'a> NotAllowed<'a> {
+    /// Reads the message of an error with the code `permission_denied`.
+    pub fn of(message: &'a str) -> Option<Self> {
+        let (identity, action) = message.strip_prefix('\'')?.split_once("' may not ")?;
+        Some(Self { identity, action })
+    }
+}
+
+impl fmt::Display for NotAllowed<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "'{}' may not {}", self.identity, self.action)
+    }
+}

@@ -166,3 +166,15 @@ fn reasons_of_migrations_keep_their_wording_and_are_read_back() {
         assert_eq!(MigrationFailure::of(&of_plugin.to_string()), None);
     }
 }
+
+#[test]
+fn a_refusal_by_the_rules_keeps_its_wording_and_names_who_was_refused() {
+    let cause = NotAllowed {
+        identity: "plugin:shop",
+        action: "call kv.get on /'default' may not go",
+    };
+    let released = "'plugin:shop' may not call kv.get on /'default' may not go";
+    assert_eq!(cause.to_string(), released);
+    assert_eq!(NotAllowed::of(released), Some(cause));
+    assert_eq!(NotAllowed::of(&format!("so {released}")), None);
+}

@@ -5,6 +5,7 @@
 use std::fmt::Write as _;
 
 use hostd_protocol::ROOT;
+use hostd_protocol::cause::NotAllowed;
 use hostd_protocol::text::one_line;
 
 use super::{Action, EVERY_END_USER, EVERY_PLUGIN, JWT_PREFIX, SUBJECT, covers};
@@ -65,7 +66,8 @@ impl Refusal<'_> {
                 }
             }
         };
-        format!("'{name}' may not {what}")
+        let (identity, action) = (&*name, &*what);
+        NotAllowed { identity, action }.to_string()
     }
 
     /// `None` if no rule that can be typed is narrow enough.
