@@ -29,7 +29,7 @@ pub use self::{
     },
     history::{
         ArchivedPast, ArchivedTrial, Blame, BlameQuery, Cause, Compared, Covered, History,
-        HistoryError, NodePast, Replays,
+        HistoryError, NodePast, Replays, stores_secret, without_secrets,
     },
     snapshot::{
         BadCommand, Checked, Diagnosis, OUTBOX_PAUSED, Restored, RestoredMoment, SnapshotError,

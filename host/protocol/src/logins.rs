@@ -58,11 +58,7 @@ pub fn issuer_and_user(identity: &str) -> Option<(&str, &str)> {
 /// Replaces the digits of each token in a reply by asterisks.
 pub fn hide_tokens(reply: &mut Reply) {
     match reply {
-        Reply::Text(text) if text.contains(TOKEN_PREFIX) => {
-            let mut bytes = std::mem::take(text).into_bytes();
-            hide_in(&mut bytes);
-            *text = String::from_utf8(bytes).expect("only ASCII was replaced");
-        }
+        Reply::Text(text) if text.contains(TOKEN_PREFIX) => *text = without_tokens(text),
         Reply::Bytes(bytes) => hide_in(bytes),
         Reply::Array(items) => items.iter_mut().for_each(hide_tokens),
         Reply::Map(pairs) => {
@@ -73,6 +69,13 @@ pub fn hide_tokens(reply: &mut Reply) {
         }
         _ => {}
     }
+}
+
+/// A text with asterisks for the digits of each token, also of one that is cut short.
+pub fn without_tokens(text: &str) -> String {
+    let mut bytes = text.as_bytes().to_vec();
+    hide_in(&mut bytes);
+    String::from_utf8(bytes).expect("only ASCII was replaced")
 }
 
 fn hide_in(mut bytes: &mut [u8]) {

@@ -4,10 +4,11 @@ use std::net::TcpStream;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for};
+use cluster_tests::{Artifacts, Cluster, Hostctl, WAIT_TIMEOUT, free_address, wait_for};
 use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite;
 
+use crate::develop::Terminal;
 use crate::support::http::{HttpResponse, ask, call, get};
 use crate::support::{Resp, story_with};
 
@@ -296,4 +297,44 @@ fn a_retry_is_recognised_and_guesses_are_slowed_down_for_any_account() {
         );
         Ok(())
     });
+}
+
+#[test]
+fn hostd_dev_prints_neither_a_hash_nor_a_token() -> Result<()> {
+    let (artifacts, data) = (Artifacts::locate()?, tempfile::tempdir()?);
+    let address = free_address()?.to_string();
+    let flag = |name| anyhow::Ok(format!("--plugin={}", artifacts.plugin(name)?.display()));
+    let words = [
+        "--listen",
+        &address,
+        "--data",
+        &data.path().to_string_lossy(),
+        &flag("passwords")?,
+        &flag("accounts")?,
+    ];
+    let terminal = Terminal::open(&artifacts, &words)?;
+    terminal.wait_for("ready on")?;
+    let hostctl = Hostctl::new(
+        &artifacts.hostctl,
+        vec![address.clone()],
+        &data.path().join("pki"),
+    );
+
+    let body = json!({"id": 1, "email": VISIBLE, "password": SECRET});
+    hostctl.call(&["sign-up", &body.to_string()])?;
+    let line = terminal.wait_for("=>")?;
+    ensure!(line.contains("sign-up (secret)  =>  OK"), "{line}");
+    let row = terminal.wait_for(VISIBLE)?;
+    ensure!(!row.contains("argon2"), "{row}");
+
+    hostctl.call(&["enter", "42", "600"])?;
+    let line = terminal.wait_for("enter 42 600  =>")?;
+    ensure!(line.contains("hostd_login_***"), "{line}");
+    hostctl.call(&["me", "hostd_login_0123abcd"])?;
+    let line = terminal.wait_for("a read")?;
+    ensure!(
+        line.contains("me (secret)  =>") && !line.contains("0123abcd"),
+        "{line}"
+    );
+    Ok(())
 }

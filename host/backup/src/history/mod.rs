@@ -33,6 +33,7 @@ use crate::{archive::ArchiveError, entry::content};
 
 pub use effects::Compared;
 pub use past::{ArchivedPast, ArchivedTrial, Blame, BlameQuery, Cause, Covered, NodePast};
+pub use secrets::{stores_secret, without_secrets};
 
 /// Bytes of entries that are read at once.
 const READ_BYTES: usize = 1 << 20;

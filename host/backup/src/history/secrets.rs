@@ -13,7 +13,7 @@ pub(super) const HIDDEN: &str = "(not shown: it may contain a secret)";
 const CURSOR: &str = "next";
 
 /// An outcome without its reply if that is secret, and otherwise without the secret fields of its records.
-pub(super) fn without_secrets(
+pub fn without_secrets(
     plugins: &Catalogue,
     plugin: Option<&str>,
     command: &str,
@@ -60,7 +60,7 @@ pub(super) fn handles_secret(schema: &Schema, called: &Called) -> bool {
 }
 
 /// Whether the value at a key outside of the tables can have a secret field. hostd cannot decode it to leave that out.
-pub(super) fn stores_secret(schema: &Schema, key: &[u8]) -> bool {
+pub fn stores_secret(schema: &Schema, key: &[u8]) -> bool {
     !matches!(key, [COUNTER_TAG | SEQUENCE_TAG, ..])
         && schema.has_secret(job_state(schema, key).unwrap_or(&Type::Any))
 }

@@ -323,7 +323,10 @@ async fn start(
         }
         let sink = move |record| print::call(&record, &views.latest());
         environment.machine.record(Box::new(sink));
-        extras.reads = Some(Arc::new(print::read));
+        let views = environment.machine.views();
+        extras.reads = Some(Arc::new(move |_, call, outcome, fuel| {
+            print::read(call, outcome, fuel, &views.latest());
+        }));
     }
     Node::start_with(config, Vec::new(), environment, extras).await
 }

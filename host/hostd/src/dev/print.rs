@@ -1,4 +1,4 @@
-//! Prints each call on a line, with its changes, its nested calls and its requests below.
+//! Prints each call on a line, with its changes, its nested calls and its requests below. It leaves out what is declared secret.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -10,13 +10,15 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, UNIX_EPOCH};
 
 use hostd_app::{FILE, access};
-use hostd_backup::{ArchiveProgress, RestoredMoment};
+use hostd_backup::{ArchiveProgress, RestoredMoment, stores_secret, without_secrets};
 use hostd_machine::{CallRecord, Called, Change, NestedCall, RequestRecord, Subject, View};
+use hostd_protocol::logins::without_tokens;
 use hostd_protocol::migration::UNREADABLE_STATE;
 use hostd_protocol::rows::write::has_code;
 use hostd_protocol::text::{one_line, shortened, terminal};
 use hostd_protocol::{Activated, Call, CallError, Outcome, TimeNs, show, show_bytes};
 use hostd_schema::{CommandSpec, Dates, Finding, ResolvedCall, Schema, Zone};
+use serde_bytes::ByteBuf;
 
 /// Characters of a value that are shown.
 const SHOWN_CHARS: usize = 100;
@@ -24,12 +26,17 @@ const SHOWN_CHARS: usize = 100;
 /// Characters of a row that are shown. It has several values, and their names.
 const SHOWN_ROW_CHARS: usize = 400;
 
+/// Stands for an argument or a value.
+const SECRET: &str = "(secret)";
+
 /// A command, or the handler of a timer or of a response.
 pub(super) fn call(record: &CallRecord, view: &View) {
     let plugin = record.plugin.as_deref().unwrap_or_default();
+    // A name with a dot has its plugin.
+    let scope = |name: &str| record.plugin.as_deref().filter(|_| !name.contains('.'));
     let mut text = match &record.called {
         Called::Schedule { name, due } => format!("[schedule] {name} {}", Zone::UTC.show(*due)),
-        Called::Command { name, arguments } => words(name, arguments),
+        Called::Command { name, arguments } => words(name, arguments, scope(name), view),
         Called::Handler {
             name,
             endpoint,
@@ -42,12 +49,11 @@ pub(super) fn call(record: &CallRecord, view: &View) {
         Called::Rows { verb, subject } => format!("[table {verb}] {subject}"),
         Called::Timer(id) => format!("[timer] {}", timer(id, plugin, view)),
     };
-    let _ = write!(
-        text,
-        "  =>  {}  ({} fuel)",
-        outcome(&record.outcome),
-        record.fuel
-    );
+    let ended = match &record.called {
+        Called::Command { name, .. } => reply(name, &record.outcome, scope(name), view),
+        _ => outcome(&record.outcome),
+    };
+    let _ = write!(text, "  =>  {ended}  ({} fuel)", record.fuel);
     for change in written(&record.writes, plugin, view) {
         let _ = write!(text, "\n      {change}");
     }
@@ -63,11 +69,9 @@ pub(super) fn call(record: &CallRecord, view: &View) {
 /// Adds a nested call and its changes, indented by its depth.
 fn add_nested(text: &mut String, call: &NestedCall, view: &View) {
     let new_line = format!("\n{}", "      ".repeat(call.depth));
-    let called = words(
-        &format!("{}.{}", call.plugin, call.command),
-        &call.arguments,
-    );
-    let ended = outcome(&call.outcome).replace('\n', &new_line);
+    let name = format!("{}.{}", call.plugin, call.command);
+    let called = words(&name, &call.arguments, None, view);
+    let ended = reply(&name, &call.outcome, None, view).replace('\n', &new_line);
     let is_dropped = call.outcome.is_ok() && !call.took_effect;
     let dropped = if is_dropped { ", rolled back" } else { "" };
     let _ = write!(
@@ -98,12 +102,11 @@ fn requested(request: &RequestRecord) -> String {
 }
 
 /// A read.
-pub(super) fn read(_principal: &str, call: &Call, came_to: &Outcome, fuel: u64) {
-    let called = words(&call.command, &call.arguments);
-    say(&format!(
-        "{called}  =>  {}  ({fuel} fuel, a read)",
-        outcome(came_to)
-    ));
+pub(super) fn read(call: &Call, came_to: &Outcome, fuel: u64, view: &View) {
+    let plugin = call.plugin.as_deref();
+    let called = words(&call.command, &call.arguments, plugin, view);
+    let ended = reply(&call.command, came_to, plugin, view);
+    say(&format!("{called}  =>  {ended}  ({fuel} fuel, a read)"));
 }
 
 /// A call that was refused before it ran, if the access rules are the reason.
@@ -123,7 +126,7 @@ pub(super) fn refusal(identity: &str, call: &ResolvedCall, view: &View) {
         };
         say(&format!(
             "{}  =>  {}",
-            words(command, shown),
+            words(command, shown, call.call.plugin.as_deref(), view),
             one_line(&refusal)
         ));
     }
@@ -251,13 +254,31 @@ pub(super) fn not_taken_up(error: &CallError, is_copy: bool) {
     ));
 }
 
-pub(super) fn words(command: &str, arguments: &[serde_bytes::ByteBuf]) -> String {
+/// A call. If no plugin describes the command, any argument may be secret.
+fn words(command: &str, arguments: &[ByteBuf], plugin: Option<&str>, view: &View) -> String {
+    let described = view.catalogue().described(plugin, command);
+    let secrets =
+        described.map_or_else(|| vec![true; arguments.len()], |it| it.1.secrets(arguments));
     let mut text = one_line(command).into_owned();
-    for argument in arguments {
+    for (argument, is_secret) in arguments.iter().zip(secrets) {
         text.push(' ');
-        text.push_str(&bytes(argument));
+        text.push_str(&if is_secret {
+            SECRET.into()
+        } else {
+            bytes(argument)
+        });
     }
     text
+}
+
+/// The outcome of a command, without a secret reply and secret fields.
+fn reply(command: &str, came_to: &Outcome, plugin: Option<&str>, view: &View) -> String {
+    outcome(&without_secrets(
+        view.catalogue(),
+        plugin,
+        command,
+        came_to.clone(),
+    ))
 }
 
 /// An outcome, its lines below each other.
@@ -308,7 +329,11 @@ fn row(change: &Change, schema: &Schema, dates: Dates) -> Option<String> {
 
 fn untyped(change: &Change, plugin: &str, view: &View) -> String {
     let key = &change.key;
+    let schema = view.catalogue().schema(plugin);
     match (change.subject, &change.value) {
+        (Subject::Key, Some(_)) if schema.is_some_and(|it| stores_secret(it, key)) => {
+            format!("{} = {SECRET}", bytes(key))
+        }
         (Subject::Key, Some(value)) => format!("{} = {}", bytes(key), bytes(value)),
         (Subject::Key, None) => format!("{} removed", bytes(key)),
         (Subject::Timer, Some(_)) => format!("timer {} set", timer(key, plugin, view)),
@@ -337,7 +362,8 @@ fn cut(text: &str) -> String {
 }
 
 pub(super) fn say(text: &str) {
+    let text = without_tokens(text);
     // The output may be closed. That is no reason to stop.
     let mut out = std::io::stdout().lock();
-    let _ = writeln!(out, "{}", terminal(text)).and_then(|()| out.flush());
+    let _ = writeln!(out, "{}", terminal(&text)).and_then(|()| out.flush());
 }
