@@ -6,8 +6,8 @@ use crate::zone::bundled_zones_version;
 use crate::{Schema, Type};
 
 impl Schema {
-    /// One sentence for each table that stores a `time`, at any depth, for each schedule whose zone this build lacks, for
-    /// each route that is likely a mistake, and for each write that would log a password.
+    /// One sentence for each table that stores a `time` other than a deadline, at any depth, for each schedule whose zone this
+    /// build lacks, for each route that is likely a mistake, and for each write that would log a password.
     pub fn warnings(&self) -> Vec<String> {
         let named = types_containing(&self.types, |ty| *ty == Type::Time);
         let is_time = |ty: &Type| match ty {
@@ -19,14 +19,15 @@ impl Schema {
             let Type::Record(fields) = self.resolve(&table.row) else {
                 continue;
             };
-            let timed = fields
-                .iter()
-                .filter(|field| field.ty.descendants().any(is_time));
+            let timed = fields.iter().filter(|field| {
+                field.ty.descendants().any(is_time) && !names_deadline(&field.name)
+            });
             let names: Vec<_> = timed.map(|field| format!("`{}`", field.name)).collect();
             if !names.is_empty() {
                 warnings.push(format!(
                     "table {} stores a time in {}, whose date moves when the cluster's clock is corrected; unless it is a \
-                     deadline, make it a timestamp, and the upgrade converts the rows",
+                     deadline, make it a timestamp, and the upgrade converts the rows. A name with `expire` or `deadline` marks a \
+                     deadline",
                     table.name,
                     names.join(", ")
                 ));
@@ -73,6 +74,12 @@ impl Schema {
     }
 }
 
+/// Whether the name of a field says that it is a deadline, for which a `time` is right.
+fn names_deadline(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    name.contains("expire") || name.contains("deadline")
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -111,7 +118,7 @@ mod tests {
         let at = json!({"name": "at", "type": "timestamp"});
         let schema = json!({
             "tables": [
-                {"name": "slots", "row": {"record": [at]}},
+                {"name": "slots", "row": {"record": [at, {"name": "expires", "type": "time"}, {"name": "payDeadline", "type": "time"}]}},
                 {"name": "orders", "row": {"record": [
                     at, {"name": "paid", "type": {"option": "time"}}, {"name": "steps", "type": {"ref": "Steps"}},
                 ]}},

@@ -29,11 +29,11 @@ export const forgotPassword = write({
     const [user] = ctx.table(users).index("by_email").eq(body.email);
     if (!user) return;
     const links = () => ctx.table(resets).index("by_user").eq(user.id).toArray();
-    for (const link of links()) if (link.expires < ctx.timestamp()) ctx.table(resets).delete(link.digest);
+    for (const link of links()) if (ctx.hasPassed(link.expires)) ctx.table(resets).delete(link.digest);
     if (links().length >= LINKS_MAX) return;
 
     const token = randomBytes(32).toString("hex");
-    ctx.table(resets).insert({ digest: digestOf(token), user: user.id, expires: ctx.timestamp().add(duration(`${LINK_MINUTES}m`)) });
+    ctx.table(resets).insert({ digest: digestOf(token), user: user.id, expires: ctx.now() + duration(`${LINK_MINUTES}m`) });
     // Browsers send a URL's fragment to no server, so the token stays out of access logs and `Referer`.
     const link = `${ctx.setting(url)}/#reset=${token}`;
     const text = `Choose a new password within ${LINK_MINUTES} minutes:\n\n${link}\n\nIf you did not ask for this, ignore this mail.`;
@@ -49,7 +49,7 @@ export const resetPassword = write({
   rejects: { expired: { status: 410 } },
   run(ctx, { body }) {
     const link = ctx.table(resets).get(digestOf(body.token));
-    const user = link && link.expires > ctx.timestamp() && ctx.table(users).get(link.user);
+    const user = link && !ctx.hasPassed(link.expires) && ctx.table(users).get(link.user);
     if (!user) throw ctx.reject("expired", "This link has expired or was used. Ask for a new one.");
     setPassword(ctx, user.id, body.password);
     mail(ctx, user.email, "Your password was reset", "If that was not you, secure your mailbox, and then reset the password again.");

@@ -9,7 +9,7 @@ export const users = table("users", User, {
 // Rows that refer to a user with `cascade` are deleted with the account.
 
 /** A link that resets a password. The row has only a digest of the link's token, so reading it gives no access. */
-const Reset = t.record("Reset", { digest: t.text, user: t.u64, expires: t.timestamp });
+const Reset = t.record("Reset", { digest: t.text, user: t.u64, expires: t.time });
 export const resets = table("resets", Reset, {
   key: ["digest"],
   indexes: { by_user: ["user"] },
