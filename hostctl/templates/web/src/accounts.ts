@@ -26,8 +26,9 @@ export function setPassword(ctx: Context<string>, id: bigint, password: Password
   for (const reset of ctx.table(resets).index("by_user").eq(id).toArray()) ctx.table(resets).delete(reset.digest);
 }
 
-/** The response that gives the browser its cookie. */
+/** The response that gives the browser its cookie. The login in its old cookie ends, because no logout could reach it later. */
 function loggedIn(ctx: Context<string>, id: bigint) {
+  ctx.logOut();
   return HttpResponse.typed(undefined, { login: ctx.logIn(String(id), { lifetime: "30d" }) });
 }
 
