@@ -58,7 +58,10 @@ impl Built {
         let mut pieces = Pieces::default();
         for plugin in &mut application.plugins {
             if let Some(declared) = app.site.as_ref().filter(|it| it.plugin == plugin.name) {
-                plugin.site = Some(site::build(declared, &mut pieces)?);
+                let Candidate::Stored(digest) = &plugin.component else {
+                    unreachable!("each component is named by its digest above");
+                };
+                plugin.site = Some(site::build(declared, &components[digest], &mut pieces)?);
             }
         }
         for warning in app.warnings() {

@@ -54,11 +54,15 @@ impl Pieces {
     }
 }
 
-/// Runs the site's command, and reads its folder.
-pub(super) fn build(declared: &hostd_app::Site, pieces: &mut Pieces) -> Result<Site, Exit> {
+/// Runs the site's command, and reads its folder. `component` is the site's plugin.
+pub(super) fn build(
+    declared: &hostd_app::Site,
+    component: &[u8],
+    pieces: &mut Pieces,
+) -> Result<Site, Exit> {
     let wrong = |problem: String| Exit::invalid(declared.place.error(problem).to_string());
     if let Some((command, directory)) = &declared.build {
-        run(command, directory).map_err(wrong)?;
+        run(command, directory, component).map_err(wrong)?;
     }
     let mut site = Site::new(&declared.api);
     let Some(path) = &declared.path else {
@@ -110,9 +114,16 @@ pub(super) fn build(declared: &hostd_app::Site, pieces: &mut Pieces) -> Result<S
     clippy::disallowed_methods,
     reason = "the user's own command writes to the user's terminal"
 )]
-fn run(command: &str, directory: &Path) -> Result<(), String> {
+fn run(command: &str, directory: &Path, component: &[u8]) -> Result<(), String> {
     output::note(&format!("building the pages: {command}"));
+    // The command can generate a client from this file, and need not build the plugin again.
+    let file = tempfile::NamedTempFile::with_suffix(".wasm")
+        .and_then(|mut file| file.write_all(component).map(|()| file))
+        .map_err(|error| {
+            format!("a temporary file for the command `build` cannot be written: {error}")
+        })?;
     let mut shell = Command::new("sh");
+    shell.env("HOSTCTL_BUILT_PLUGIN", file.path());
     shell.args(["-c", command]).current_dir(directory);
     match shell.stdin(Stdio::null()).stdout(io::stderr()).status() {
         Ok(status) if status.success() => Ok(()),

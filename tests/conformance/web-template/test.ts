@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { homedir } from "node:os";
 import { join } from "node:path";
@@ -58,6 +58,7 @@ for (const [old, own] of [["https://api.resend.com", await startMail("test-key",
 }
 writeFileSync(join(project, "app.toml"), app);
 await hostctl("deploy", project, "--yes");
+assert.ok(!existsSync(join(project, "target/plugin.wasm")), "the build of the pages has built the plugin again");
 
 const leader = (await ask("status")).find((node: { leader: boolean }) => node.leader);
 const position = [...nodes.keys()].indexOf(leader.address);
