@@ -24,6 +24,8 @@ pub(crate) struct TcpClient {
     pub(crate) is_forwarded: bool,
     /// Whether it asks for a site: at the port of sites, or by the host name of one.
     pub(crate) is_site: bool,
+    /// Whether its own TLS ends at this node, and not at a proxy.
+    pub(crate) has_direct_tls: bool,
     /// The names in the node's certificates when the client connected.
     pub(crate) server_names: Arc<ServerNames>,
 }

@@ -189,7 +189,11 @@ async fn announce(node: &Node) -> Infallible {
     .await;
     node.log_access();
     let (id, address, cluster) = (node.id(), node.address(), node.cluster());
-    let line = format!("ready node={id} listen={address} cluster={cluster}");
+    let site = node
+        .site_address()
+        .map(|it| format!(" site={it}"))
+        .unwrap_or_default();
+    let line = format!("ready node={id} listen={address} cluster={cluster}{site}");
     // On a thread of its own: standard output can be closed, or a pipe that nobody reads, and the node serves all the same.
     let write = move || {
         // The log lines about the start are written first.

@@ -73,6 +73,7 @@ pub(crate) struct Extras {
 pub struct Node {
     id: NodeId,
     address: SocketAddr,
+    site_address: Option<SocketAddr>,
     cluster: String,
     pub(crate) service: Service,
     gateway: Gateway,
@@ -148,7 +149,8 @@ impl Node {
             Some(port) => port.into_listeners(&credentials)?,
             None => Listeners::bind(config.listen, &credentials, config.require).await?,
         };
-        if let Some(address) = crate::browsers::open_site_port(&config, &mut doors)? {
+        let site_address = crate::browsers::open_site_port(&config, &mut doors)?;
+        if let Some(address) = site_address {
             tracing::info!(%address, "sites are served on a port of their own");
         }
         let credentials = CurrentCredentials::from(credentials);
@@ -206,6 +208,7 @@ impl Node {
             started => (started, data),
         };
         Ok(Self {
+            site_address,
             _reload: Some(reload),
             data: Some(data),
             ..started?
@@ -413,6 +416,7 @@ impl Node {
         Ok(Self {
             id: config.node_id,
             address,
+            site_address: None,
             cluster,
             service,
             gateway,
@@ -435,6 +439,11 @@ impl Node {
     /// The address that this node listens on.
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// The address of the port of `--site-listen`, if this node has opened one.
+    pub fn site_address(&self) -> Option<SocketAddr> {
+        self.site_address
     }
 
     /// The cluster's identity.

@@ -20,7 +20,7 @@ fn project(directory: &Path, rules: &str) -> Result<PathBuf> {
         directory.join("project"),
         Artifacts::locate()?.plugin("web")?,
     );
-    let site = "[site]\npath = 'dist'\nbuild = 'rm -rf dist && cp -R src dist && echo built'";
+    let site = "[site]\npath = 'dist'\nbuild = 'rm -rf dist && cp -R src dist && cp \"$HOSTCTL_BUILT_PLUGIN\" plugin.wasm && echo built'";
     let file = format!(
         "name = 'web'\n{rules}\nplugins.web.path = '{}'\n{site}",
         web.display()
@@ -49,7 +49,8 @@ fn start(cluster: &mut Cluster, nodes: u64) -> Result<Vec<String>> {
             format!("--site-listen={}", site.port()),
             "--site-host=web=web.test".into(),
         ];
-        cluster.start(launch)?;
+        let ready = cluster.start(launch)?;
+        ensure!(ready.ends_with(&format!(" site={site}")), "{ready}");
         sites.push(site.to_string());
     }
     cluster.wait_voters(sites.len())?;
@@ -122,6 +123,14 @@ fn every_node_serves_the_deployed_pages_and_old_pages_find_their_files() {
         ensure!(
             printed.contains("+ site web: 9 files") && printed.matches("is left out").count() == 6,
             "{printed}"
+        );
+        let built = project.join("plugin.wasm");
+        let schema = cluster
+            .hostctl()
+            .ok(["plugin", "schema", &built.to_string_lossy()])?;
+        ensure!(
+            schema.contains("post-answer"),
+            "the build did not get the plugin: {schema}"
         );
         wait_for_page(&sites, "first")?;
         files_are_served(&sites[1], &script)?;
@@ -367,6 +376,55 @@ fn a_login_becomes_a_cookie(site: &str, node: &str) -> Result<()> {
         }
     }
     Ok(())
+}
+
+#[test]
+fn a_cookie_lasts_as_long_as_its_login_and_an_invalid_one_is_audited() {
+    story_with(&["accounts"], 0, |cluster| {
+        let (site, node) = (&start(cluster, 1)?[0], &cluster.address(1)?);
+        let rules = "rules = ['default call web.*', 'default call accounts.*']";
+        let project = project(cluster.directory(), rules)?;
+        write(&project, "/src/index.html", "page")?;
+        deploy(cluster, &project)?;
+
+        let token = send(
+            node,
+            200,
+            "POST /app/accounts/enter?user=42&seconds=3600",
+            &[],
+        )?
+        .json()?;
+        let token = token.as_str().context("no token")?;
+        let line = format!("POST /api/answer?status=204&name=hostd-login&value={token}");
+        let answer = send(site, 204, &line, &[])?;
+        let cookie = answer.header("set-cookie").context("no cookie")?;
+        let age = cookie
+            .split("; ")
+            .find_map(|it| it.strip_prefix("Max-Age="));
+        ensure!(
+            (3_000..=3_602).contains(&age.context("no age")?.parse::<u32>()?),
+            "{cookie}"
+        );
+
+        let name = cookie.split('=').next().unwrap_or_default();
+        let invalid = format!("{name}=hostd_login_0123abcd");
+        let answer = send(site, 200, "GET /api/count", &[("Cookie", &invalid)])?;
+        ensure!(answer.header("set-cookie").is_none());
+        let file = cluster.data().join("node-1/refused.log");
+        let refused = || std::fs::read_to_string(&file).unwrap_or_default();
+        wait_for("the line", WAIT_TIMEOUT, || {
+            refused().contains("the cookie is ignored")
+        })?;
+        ensure!(!refused().contains("0123abcd"));
+
+        for answer in [answer, get(node, "/app/web/count")?] {
+            let lines = answer.headers.iter().filter(|it| it.0 == "vary");
+            let varies: Vec<_> = lines.flat_map(|it| it.1.split(", ")).collect();
+            let needed = ["Origin", "Sec-Fetch-Site", "Sec-Fetch-Dest"];
+            ensure!(needed.iter().all(|it| varies.contains(it)), "{varies:?}");
+        }
+        Ok(())
+    });
 }
 
 fn only_the_plugin_is_on_the_socket(site: &str) -> Result<()> {

@@ -24,6 +24,7 @@ pub(super) fn find_client<B>(
         let peer = &mut Arc::make_mut(connection).peer;
         let lines = headers.get_all(X_FORWARDED_FOR).into_iter();
         let client = proxies.client_address(peer.from, lines.map(HeaderValue::as_bytes));
+        peer.has_direct_tls = false;
         peer.forward_for(client, request.version() < Version::HTTP_2);
     }
 }

@@ -118,6 +118,7 @@ impl<S: Service> Router<S> {
             let source = EventSource::of(&request);
             let is_of_plugin = request.uri().path().starts_with(APP);
             let is_head = request.method() == Method::HEAD;
+            let hsts = site::hsts(&connection.peer, &request);
 
             let mut response = match Admission::of(&self.shared.limits, &connection, &request) {
                 Ok(admission) => {
@@ -155,8 +156,10 @@ impl<S: Service> Router<S> {
             response
                 .headers_mut()
                 .insert(X_CONTENT_TYPE_OPTIONS, NO_SNIFF);
+            response.headers_mut().extend(hsts);
             if let Some(visit) = &visit {
-                visit.complete(response.headers_mut());
+                let (service, peer) = (&self.shared.service, &connection.peer);
+                visit.complete(service, peer, response.headers_mut()).await;
             }
             if is_of_plugin {
                 response.headers_mut().remove(LOGIN);

@@ -1,6 +1,6 @@
 //! Keeps what plugins serve out of the node's origin, where the dashboard has an admin's login.
 
-use hyper::header::{CONTENT_SECURITY_POLICY, HeaderMap, HeaderValue, REFERRER_POLICY};
+use hyper::header::{CONTENT_SECURITY_POLICY, HeaderMap, HeaderValue, REFERRER_POLICY, VARY};
 
 use crate::refused::Refused;
 
@@ -18,6 +18,11 @@ pub(super) fn confine(answer: &mut HeaderMap) {
     answer.insert(CONTENT_SECURITY_POLICY, POLICY);
     // The URL of an attachment is often all that protects it.
     answer.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
+    // A route may let caches keep its answer. These headers decide whether a login counts, and whether a script is refused.
+    answer.append(
+        VARY,
+        HeaderValue::from_static("Origin, Sec-Fetch-Site, Sec-Fetch-Dest"),
+    );
 }
 
 /// Refuses to serve code to a page of the node's origin. A script runs under the policy of the page that loads it, and the

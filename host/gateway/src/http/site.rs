@@ -1,11 +1,13 @@
 //! The origin of a site. It decides by a list what a request reaches there: the routes and calls of one plugin, the WebSocket, and
 //! the health checks. Every other path is that of a page, so no other route of the node can be reached.
 
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use axum::extract::Request;
 use axum::response::{IntoResponse, Redirect, Response};
 use hostd_protocol::site::{Site, below};
+use hyper::header::{HeaderName, HeaderValue, STRICT_TRANSPORT_SECURITY};
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode, Uri};
 use serde_json::{Value, json};
@@ -19,7 +21,8 @@ use super::{answer, health, identity, openapi, pages, schemas};
 use crate::Service;
 use crate::context::Shared;
 use crate::refused::Refused;
-use crate::sites::is_own_plugin;
+use crate::sites::{host_of, is_loopback, is_own_plugin};
+use crate::tcp_client::TcpClient;
 
 /// How long a node that lacks a file waits for the newest deploy, which another node may serve already.
 const CATCH_UP_MS: u32 = 1_000;
@@ -83,6 +86,23 @@ pub(super) fn enter<S: Service>(
     }
     let visit = (path == OPENAPI && !site.files.contains_key(OPENAPI)).then(|| visit(request));
     (Target::Site(Box::new(found)), visit.flatten())
+}
+
+/// Tells a browser to use only HTTPS for a year (RFC 6797). That binds all ports of the host name, so a site on another port
+/// than 443 does not ask for it: it may share its name with programs that have no TLS.
+pub(super) fn hsts(peer: &TcpClient, request: &Request) -> Option<(HeaderName, HeaderValue)> {
+    if !(peer.is_site && peer.has_direct_tls) {
+        return None;
+    }
+    let host = host_of(request);
+    let name = host
+        .strip_suffix(":443")
+        .unwrap_or(host)
+        .trim_end_matches('.');
+    // What has a colon is another port, or an IPv6 address.
+    let is_name = !name.is_empty() && !name.contains(':') && name.parse::<Ipv4Addr>().is_err();
+    let year = HeaderValue::from_static("max-age=31536000");
+    (is_name && !is_loopback(name)).then_some((STRICT_TRANSPORT_SECURITY, year))
 }
 
 fn with_path(uri: &Uri, path: &str) -> Option<Uri> {

@@ -7,6 +7,7 @@
 //! - A read from another origin has the cookie only if it opens a new document, as a link in an email does.
 
 use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::extract::Request;
 use hostd_protocol::site::below;
@@ -25,7 +26,7 @@ use crate::login::{HostName, Login, Sent, by_token};
 use crate::refused::Refused;
 use crate::sites::{host_of, is_loopback};
 use crate::tcp_client::TcpClient;
-use crate::{Caller, Service};
+use crate::{Caller, Credential, Service};
 
 /// The header in which a plugin answers with a token for the cookie, or with nothing to clear it. No client gets it.
 pub(super) const LOGIN: HeaderName = HeaderName::from_static(LOGIN_HEADER);
@@ -33,8 +34,11 @@ pub(super) const LOGIN: HeaderName = HeaderName::from_static(LOGIN_HEADER);
 /// With this prefix, browsers take a cookie only over HTTPS, and only from the host itself.
 const SECURE_PREFIX: &str = "__Host-";
 
-/// 400 days, which is the most that browsers allow. The login itself expires earlier.
-const AGE_SECONDS: u32 = 400 * 24 * 60 * 60;
+/// 400 days, which is the most that browsers allow, and the longest lifetime of a login.
+const AGE_SECONDS_MAX: u64 = 400 * 24 * 60 * 60;
+
+/// How long a follower waits to apply the login that it has just answered.
+const CATCH_UP_MS: u32 = 1_000;
 
 /// The page that has made a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -176,18 +180,32 @@ impl Visit {
             Some(Ok(caller)) => Ok(Some((caller, Sent::Ambient))),
             // This node cannot tell at present.
             Some(Err(refused)) if refused.retry || refused.status.is_server_error() => Err(refused),
-            // A cookie whose login has ended is not cleared, because a slow answer would delete that of a newer login.
-            None | Some(Err(_)) => Ok(None),
+            // The cookie is not cleared, because a slow answer would delete that of a newer login.
+            Some(Err(refused)) => {
+                let reason = format!("the cookie is ignored: {}", refused.message);
+                audit_wrong_secret(service, peer.from, None, &reason);
+                Ok(None)
+            }
+            None => Ok(None),
         }
     }
 
     /// Sets or clears the cookie, and lets links to the plugin's routes lead to where the site has them.
-    pub(super) fn complete(&self, answer: &mut HeaderMap) {
+    pub(super) async fn complete<S: Service>(
+        &self,
+        service: &S,
+        peer: &TcpClient,
+        answer: &mut HeaderMap,
+    ) {
         answer.append(VARY, HeaderValue::from_static("Cookie"));
         let login = answer.get(LOGIN).and_then(|it| it.to_str().ok());
         let login = login.filter(|_| matches!(self.source, Source::Own | Source::Unknown));
         if let Some(token) = login {
-            let age = if token.is_empty() { 0 } else { AGE_SECONDS };
+            let age = match token {
+                "" => 0,
+                // Boxed because it is large, and all other requests would pay for it.
+                _ => Box::pin(seconds_left(service, peer, token)).await,
+            };
             let secure = if self.name.starts_with(SECURE_PREFIX) {
                 "; Secure"
             } else {
@@ -216,6 +234,18 @@ impl Visit {
             }
         }
     }
+}
+
+/// The time until a new login expires. If this node cannot tell, the cookie must not end before the login.
+async fn seconds_left<S: Service>(service: &S, peer: &TcpClient, token: &str) -> u64 {
+    drop(service.catch_up(CATCH_UP_MS).await);
+    let caller = by_token(service, peer.from, token.as_bytes());
+    let Ok(Some(Credential::Token(expires))) = caller.map(|it| it.credential) else {
+        return AGE_SECONDS_MAX;
+    };
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    let left = expires.saturating_sub(now.as_ref().map_or(0, Duration::as_secs));
+    left.min(AGE_SECONDS_MAX)
 }
 
 /// The value of the first cookie with this name. Other cookies may have any bytes.

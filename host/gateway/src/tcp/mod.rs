@@ -283,6 +283,7 @@ async fn serve<S: Service>(
         permit: Arc::clone(&permit),
         is_forwarded: false,
         is_site,
+        has_direct_tls: false,
         server_names: Arc::clone(&tls.names),
     };
     let visit = async {
@@ -389,6 +390,7 @@ async fn after_handshake<S: Service>(
         }
         return None;
     }
+    peer.has_direct_tls = true;
     peer.certificate = certified(&stream, from)
         .inspect_err(|reason| note(reason))
         .ok()?;

@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use futures_util::stream::BoxStream;
 use hostd_gateway::{
-    AnonymousAccess, Authenticator, Caller, Catalogue, Credential, Gateway, Limits, Require,
-    Service, Settings,
+    AnonymousAccess, Authenticator, Caller, Catalogue, Credential, Gateway, Limits, Listeners,
+    Require, Service, Settings,
 };
+use hostd_pki::Credentials;
 use hostd_protocol::site::Site;
 use hostd_protocol::{CallError, Failure, FailureCode, Request, Response, Watch, WatchItem};
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
 
 use crate::support::open;
 use crate::support::socket::Socket;
@@ -74,7 +76,11 @@ impl Service for Blog {
 
 /// The node's address, and that of the port of sites.
 async fn start() -> (SocketAddr, SocketAddr, Gateway) {
-    let (_pki, cluster, mut listeners) = open(Require::Nothing).await;
+    let (_pki, cluster, listeners) = open(Require::Nothing).await;
+    serve(cluster, listeners)
+}
+
+fn serve(cluster: String, mut listeners: Listeners) -> (SocketAddr, SocketAddr, Gateway) {
     let node = listeners.quic.local_addr().unwrap();
     let site = listeners
         .tcp
@@ -213,4 +219,41 @@ async fn renew_takes_no_secret_for_an_admins() {
             .any(|it| it["id"] == 1 && it["result"].is_object()),
         "{answers:?}"
     );
+}
+
+#[tokio::test]
+async fn only_a_site_with_its_own_tls_and_name_on_port_443_asks_for_https() {
+    const HSTS: &str = "strict-transport-security: max-age=31536000\r\n";
+    let (pki, cluster, listeners) = open(Require::Nothing).await;
+    let (node, site, _gateway) = serve(cluster, listeners);
+    let mut config = Credentials::from_dir_client(pki.path(), "admin")
+        .unwrap()
+        .client_config()
+        .unwrap();
+    config.alpn_protocols = vec![b"http/1.1".to_vec()];
+    let connector = TlsConnector::from(Arc::new(config));
+    for (address, host, expected) in [
+        (site, "blog.test", true),
+        (site, "blog.test:443", true),
+        (node, "blog.test", false),
+        (site, "blog.test:8443", false),
+        (site, "blog.test\r\nX-Forwarded-For: 192.0.2.1", false),
+        (site, "localhost", false),
+        (site, "blog.localhost.:443", false),
+        (site, "192.0.2.1", false),
+        (site, "[2001:db8::1]:443", false),
+    ] {
+        let stream = TcpStream::connect(address).await.unwrap();
+        let name = hostd_quic::SERVER_NAME.try_into().unwrap();
+        let mut stream = connector.connect(name, stream).await.unwrap();
+        let request = format!("GET / HTTP/1.1\r\nConnection: close\r\nHost: {host}\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let mut answer = String::new();
+        // The node may end TLS without `close_notify`.
+        let _ = stream.read_to_string(&mut answer).await;
+        assert!(answer.starts_with("HTTP/1.1 "), "{host}: {answer}");
+        assert_eq!(answer.contains(HSTS), expected, "{host}: {answer}");
+    }
+    let plain = ask(site, "GET /", "Host: blog.test|X-Forwarded-Proto: https").await;
+    assert!(!plain.contains(HSTS) && !ask(site, "GET /", "Host: blog.test").await.contains(HSTS));
 }
