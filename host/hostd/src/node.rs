@@ -31,7 +31,7 @@ use crate::reload::{Hangup, Reload};
 use crate::service::{ReadSink, RefusalSink, Service, Serving};
 use crate::start_error::StartError;
 use crate::starting::Progress;
-use crate::webhook_secrets::{self, WebhookSecrets};
+use crate::webhook_secrets;
 use crate::{
     backup, endpoint_secrets, enroll, peers, plugins, policy, readiness, recover, replication,
     restore,
@@ -289,7 +289,6 @@ impl Node {
         });
         let entropy = Arc::clone(&environment.entropy);
         let mode = environment.mode.clone();
-        let webhook_secrets = WebhookSecrets::new(config, mode.clone());
         let (doors, audit) = (environment.doors.clone(), environment.audit.clone());
         let (current, room) = (
             environment.credentials.clone(),
@@ -329,7 +328,7 @@ impl Node {
             current,
             room,
             outbox.outbox(),
-            webhook_secrets,
+            &mode,
         );
         if let Some(sink) = extras.reads {
             service = service.with_read_sink(sink);

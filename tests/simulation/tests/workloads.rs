@@ -271,6 +271,12 @@ runs! {
                 at_least(10, "calls with a login"),
                 at_least(3, "logouts"),
                 at_least(3, "calls after a logout"),
+                at_least(1, "right passwords"),
+                at_least(1, "old passwords"),
+                at_least(1, "wrong passwords"),
+                at_least(1, "attempts overtaken by a change"),
+                at_least(1, "passwords set after a failure"),
+                at_least(1, "changes of passwords repeated"),
             ],
         )],
     };

@@ -13,14 +13,13 @@ use hostd_gateway::{ClientKey, ConnectionPermit, MemoryPermit};
 use hostd_machine::{HashCost, PasswordTask};
 use hostd_protocol::cause::Throttled;
 use hostd_protocol::{Failure, FailureCode};
+use hostd_replica::WriterMode;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use self::throttle::Throttle;
 use crate::fair_queue::FairQueue;
-
-const COST: HashCost = HashCost::OF_NODES;
 
 /// Cores of the node for each hashing thread. With fewer cores, the thread rests between tasks.
 const CORES_PER_THREAD: usize = 4;
@@ -40,6 +39,8 @@ const STRETCH_MAX: Duration = Duration::from_secs(3);
 /// The pool of one node. Clones are the same one.
 #[derive(Clone)]
 pub(crate) struct Passwords {
+    mode: WriterMode,
+    cost: HashCost,
     turns: FairQueue,
     /// How long a thread rests after a task, in multiples of the task's time.
     rest_times: f64,
@@ -72,9 +73,19 @@ pub(crate) struct PasswordCounts {
 type Answer = Result<(String, Instant), Failure>;
 
 impl Passwords {
-    pub(crate) fn new() -> Self {
-        let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
+    pub(crate) fn new(mode: WriterMode) -> Self {
+        let cores = || std::thread::available_parallelism().map_or(1, NonZero::get);
+        // A simulated run must be cheap, and the same on every computer. Only builds for tests can make weak hashes.
+        let (cores, cost) = match mode {
+            WriterMode::Task(_) if hostd_planted::IS_BUILT_IN => {
+                (CORES_PER_THREAD, HashCost::OF_TESTS)
+            }
+            WriterMode::Task(_) => (CORES_PER_THREAD, HashCost::OF_NODES),
+            WriterMode::Thread => (cores(), HashCost::OF_NODES),
+        };
         Self {
+            mode,
+            cost,
             turns: FairQueue::new((cores / CORES_PER_THREAD).clamp(1, THREADS_MAX)),
             rest_times: (CORES_PER_THREAD as f64 / cores as f64 - 1.0).max(0.0),
             state: Arc::default(),
@@ -140,11 +151,9 @@ impl Passwords {
         if sender.is_closed() || Instant::now() > begin_by {
             return;
         }
-        let (begun, rest_times) = (Instant::now(), self.rest_times);
-        let ran = tokio::task::spawn_blocking(move || {
-            drop(sender.send(self.run(&task, address, memory)));
-        });
-        drop(ran.await);
+        let (begun, rest_times, mode) = (Instant::now(), self.rest_times, self.mode.clone());
+        let work = move || drop(sender.send(self.run(&task, address, memory)));
+        mode.beside(work).await;
         sleep(begun.elapsed().mul_f64(rest_times)).await;
     }
 
@@ -158,7 +167,7 @@ impl Passwords {
         self.state.lock().check_throttle(task, address)?;
         if memory
             .as_mut()
-            .is_some_and(|it| !it.add(task.memory_bytes(COST)))
+            .is_some_and(|it| !it.add(task.memory_bytes(self.cost)))
         {
             self.state.lock().counts.overloaded += 1;
             let message =
@@ -173,7 +182,7 @@ impl Passwords {
             )
         })?;
         let begun = Instant::now();
-        let (word, is_right) = task.run(COST, &salt);
+        let (word, is_right) = task.run(self.cost, &salt);
         let (now, mut state) = (Instant::now(), self.state.lock());
         state.counts.busy += now - begun;
         let PasswordTask::Verify(attempt) = task else {
@@ -189,7 +198,7 @@ impl Passwords {
         }
         state.counts.wrong += 1;
         // All failures take as long as the slowest, so that the time does not tell an imported account from an unknown one.
-        if task.is_imported(COST) {
+        if task.is_imported(self.cost) {
             state.slowest_import = (now - begun).clamp(state.slowest_import, STRETCH_MAX);
         }
         Ok((word, begun + state.slowest_import))
@@ -247,7 +256,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_answer_that_is_stretched_past_the_deadline_is_an_overload() {
-        let (passwords, now) = (Passwords::new(), Instant::now());
+        let (passwords, now) = (Passwords::new(WriterMode::Thread), Instant::now());
         let answer = || Ok(("wrong".to_owned(), now + STRETCH_MAX));
         let early = passwords.when_ready(answer(), now + STRETCH_MAX / 2).await;
         assert_eq!(early, Err(State::default().overloaded()));

@@ -37,7 +37,7 @@ use hostd_machine::{Fault, View, Views};
 use hostd_outbox::Outbox;
 use hostd_pki::CurrentCredentials;
 use hostd_protocol::{Call, CallError, Command, Failure, FailureCode, Outcome, Reply};
-use hostd_replica::{MeasureDiskSpace, Replica};
+use hostd_replica::{MeasureDiskSpace, Replica, WriterMode};
 use tokio::time::{Instant, timeout};
 
 use self::live::LiveQueries;
@@ -139,8 +139,10 @@ impl Service {
         credentials: CurrentCredentials,
         room: MeasureDiskSpace,
         outbox: Outbox,
-        webhook_secrets: WebhookSecrets,
+        mode: &WriterMode,
     ) -> Self {
+        let webhook_secrets = WebhookSecrets::new(config, mode.clone());
+        let passwords = crate::passwords::Passwords::new(mode.clone());
         let budget = Budget::of(config);
         let views = replica.views();
         let issuer = Issuer::open(&replica, config);
@@ -192,7 +194,7 @@ impl Service {
             regular_audits: RegularAudits::default(),
             calls: Calls::default(),
             outbox,
-            passwords: crate::passwords::Passwords::new(),
+            passwords,
             sessions: Arc::default(),
             read_sink: None,
             refusal_sink: None,

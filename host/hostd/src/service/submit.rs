@@ -129,6 +129,7 @@ impl Service {
 
     /// Checks a call. A command or an access rule that is missing may be newer than this node's state, so the node catches up
     /// and looks again before it refuses. It also catches up for an attempt, which needs the newest hash.
+    #[hostd_planted::site("verify-stale-hash")]
     async fn admit(
         &self,
         call: &mut ResolvedCall,

@@ -31,6 +31,7 @@ pub(crate) fn words<'a>(
 }
 
 /// The arguments by which a retry is recognised. They have no hashes, since each try has another salt.
+#[hostd_planted::site("salt-makes-new-request")]
 pub(crate) fn without_salts<'a>(
     spec: &CommandSpec,
     arguments: &'a [ByteBuf],
@@ -87,6 +88,7 @@ impl<'a> Replacement<'a> {
 
 /// Lets an attempt match the hash that an overlapping login has put in the place of the verified one. Both logins have
 /// computed the same replacement, which shows that the password is the same.
+#[hostd_planted::site("verdict-outlasts-password")]
 pub(crate) fn follow_replacements(
     (installed, database): (&Installed, u32),
     layers: &Layers,

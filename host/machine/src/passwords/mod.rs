@@ -57,6 +57,7 @@ impl PasswordTask {
     }
 
     /// Returns the word for the log, and whether an attempt has matched. It blocks its thread.
+    #[hostd_planted::site("log-wrong-password")]
     pub fn run(&self, cost: HashCost, salt: &[u8; 16]) -> (String, bool) {
         let attempt = match self {
             Self::Done(word) => return ((*word).to_owned(), false),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use redb::StorageBackend;
 
-use super::{Change, Disk, File, apply};
+use super::{Change, Disk, File, apply, contains};
 use crate::process::Process;
 
 /// A file that one process has open.
@@ -114,6 +114,9 @@ impl StorageBackend for DiskFile {
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         {
             let inner = &mut *self.disk.lock();
+            if let Some((bytes, is_written)) = &mut inner.forbidden {
+                *is_written |= contains(data, bytes);
+            }
             if inner.chance.ppm(inner.faults.write_error_ppm) {
                 inner.counters.add("writes failed", 1);
                 return Err(io::Error::from_raw_os_error(libc::EIO));

@@ -38,6 +38,8 @@ struct Inner {
     /// Longest time that a sync of a healthy disk takes.
     usual_sync_ms: u64,
     flipped: bool,
+    /// Bytes that no write may have, and whether one has had them.
+    forbidden: Option<(&'static [u8], bool)>,
     /// The power was cut during a sync, and the computer has not been switched off yet.
     interrupted: bool,
     chance: Chance,
@@ -111,6 +113,11 @@ fn apply(bytes: &mut Vec<u8>, change: &Change) {
     }
 }
 
+fn contains(all: &[u8], bytes: &[u8]) -> bool {
+    all.windows(bytes.len())
+        .any(|it| it[0] == bytes[0] && it == bytes)
+}
+
 /// Unless it is fully optimised, `Vec::resize` writes megabytes one byte at a time.
 fn resize(bytes: &mut Vec<u8>, length: usize) {
     let zeros = vec![0; length.saturating_sub(bytes.len())];
@@ -126,6 +133,7 @@ impl Disk {
             faults: DiskFaults::default(),
             usual_sync_ms,
             flipped: false,
+            forbidden: None,
             interrupted: false,
             chance: Chance::new(seed, &format!("disk {name}")),
             counters,
@@ -174,15 +182,22 @@ impl Disk {
 
     /// The names of the files that have these bytes, now or after a power cut.
     pub(crate) fn files_with(&self, bytes: &[u8]) -> Vec<String> {
-        let has = |all: &[u8]| {
-            all.windows(bytes.len())
-                .any(|it| it[0] == bytes[0] && it == bytes)
-        };
+        let has = |all: &[u8]| contains(all, bytes);
         let inner = self.lock();
         let found = inner.files.iter();
         let found = found
             .filter(|(_, file)| has(&file.seen) || (file.safe != file.seen && has(&file.safe)));
         found.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Searches each write from now on for these bytes.
+    pub(crate) fn forbid(&self, bytes: &'static [u8]) {
+        self.lock().forbidden = Some((bytes, false));
+    }
+
+    /// Whether a write has had the bytes of [`Self::forbid`].
+    pub(crate) fn has_written_forbidden(&self) -> bool {
+        self.lock().forbidden.is_some_and(|it| it.1)
     }
 
     /// Takes the files of a directory.

@@ -75,7 +75,7 @@ pub(crate) enum Chosen {
     DeclaredLimits,
     /// End users with tokens that expire, under rules for their own keys
     EndUsers,
-    /// A plugin's users, who log in and out at any node
+    /// A plugin's users, who log in and out and change their passwords at any node
     Logins,
     /// Timers that must be on time, beside writes that fill checkpoints
     Timers,
@@ -229,7 +229,7 @@ impl Chosen {
             Self::Resets => of(resets::Resets::default(), more(91, 92)),
             Self::Floods => of(floods::Floods::new(world), only(floods::NEIGHBOUR)),
             Self::EndUsers => of(end_users::EndUsers::new(ports), end_users::NUMBERS),
-            Self::Logins => of(logins::Logins::new(ports), logins::NUMBERS),
+            Self::Logins => of(logins::Logins::new(world), logins::NUMBERS),
             Self::Timers => of(timers::Timers::default(), timers::NUMBERS),
             Self::Settings => of(settings::Settings::default(), settings::NUMBERS),
             Self::Deploys => of(deploys::Deploys::new(world), deploys::NUMBERS),

@@ -1,5 +1,9 @@
 //! Users log in and out. A token works at every node as soon as its reply has arrived, and at none after the reply to its logout.
+//! One of the clients sets and tries [`passwords`].
 
+mod passwords;
+
+use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -14,10 +18,14 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::{WebSocketStream, client_async};
 
 use super::{Boxed, CallResult, User, Workload, lock};
+use crate::disk::Disk;
 use crate::net::Local;
 use crate::world::{CLIENTS, World};
 
-pub(super) const NUMBERS: RangeInclusive<u64> = CLIENTS + 110..=CLIENTS + 111;
+pub(super) const NUMBERS: RangeInclusive<u64> = CLIENTS + 110..=WITH_PASSWORDS;
+
+/// The client that has passwords.
+const WITH_PASSWORDS: u64 = CLIENTS + 112;
 
 const RULE: &str = "jwt::accounts:* call accounts.*";
 
@@ -31,14 +39,22 @@ type Socket = WebSocketStream<DuplexStream>;
 
 pub(super) struct Logins {
     ports: Local,
+    /// Those of the first nodes, by number.
+    disks: Vec<(u64, Disk)>,
     has_rule: AtomicBool,
     wrong: Mutex<Option<String>>,
 }
 
 impl Logins {
-    pub(super) fn new(ports: Local) -> Self {
+    pub(super) fn new(world: &World) -> Self {
+        let mut disks = Vec::new();
+        for (id, node) in &world.nodes {
+            node.disk.forbid(passwords::MARKER.as_bytes());
+            disks.push((*id, node.disk.clone()));
+        }
         Self {
-            ports,
+            ports: world.net.local.clone(),
+            disks,
             has_rule: AtomicBool::new(false),
             wrong: Mutex::default(),
         }
@@ -46,7 +62,9 @@ impl Logins {
 
     /// A WebSocket at any node, and the answer to its `hello`.
     async fn open(&self, token: &str, user: &mut User) -> Option<(Socket, Value)> {
-        let stream = self.ports.connect(user.chance.any())?;
+        // Wrong passwords from a single address would soon be throttled.
+        let address = Ipv4Addr::new(127, 0, 0, user.done.to_le_bytes()[0]);
+        let stream = self.ports.connect_from(address.into(), user.chance.any())?;
         let handshake = timeout(TIMEOUT, client_async("ws://localhost/v1/socket", stream));
         let (mut socket, _) = handshake.await.ok()?.ok()?;
         let answer = ask(&mut socket, json!({ "op": "hello", "secret": token })).await;
@@ -61,6 +79,9 @@ impl Logins {
         else {
             return Ok(());
         };
+        if user.number == WITH_PASSWORDS {
+            return self.use_passwords(&name, &token, user).await;
+        }
         let mut sockets = Vec::new();
         for _ in 0..3 {
             let Some((mut socket, hello)) = self.open(&token, user).await else {
@@ -158,6 +179,9 @@ impl Workload for Logins {
     }
 
     fn judge(&self, _world: &World) -> Result<(), String> {
+        if let Some((id, _)) = self.disks.iter().find(|it| it.1.has_written_forbidden()) {
+            return Err(format!("node {id} has written a password to its disk"));
+        }
         lock(&self.wrong).clone().map_or(Ok(()), Err)
     }
 }
