@@ -182,11 +182,14 @@ impl Eraser {
     }
 
     /// Follows the cuts that are on this node's disk. Ends only if the log's files fail.
+    #[hostd_planted::site("keep-truncated-entry")]
     async fn erase_files(&self, cluster: &str) -> io::Result<()> {
         let (state, config) = (self.cluster.state(), self.cluster.config());
         let mut log_done = self.progress.lock().done;
         // The cut whose entries are being erased, and how far that is.
         let mut begun: Option<(Cut, LogErasure)> = None;
+        // The term of the last applied entry when this process last erased truncated entries.
+        let mut erased_term = None;
         loop {
             sleep(self.tick()).await;
             let durable = state.progress().durable.borrow().position;
@@ -199,6 +202,13 @@ impl Eraser {
             self.remove_archived_snapshots(cut).await;
             let done = self.progress.lock().done;
             if cut.states.index <= done {
+                // A new leader can truncate entries that were never applied. On an idle cluster, no cut follows that covers them.
+                let term = state.latest().position().map(|it| it.term);
+                if cut.clean == TimeNs::MAX && term != erased_term {
+                    let waits = self.erase_log(&mut LogErasure::Emptying).await?;
+                    self.progress.lock().waits = waits;
+                    erased_term = term.filter(|_| waits.is_none());
+                }
                 continue;
             }
             self.store.request(cut.states.index);

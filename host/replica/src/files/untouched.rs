@@ -59,6 +59,18 @@ impl Untouched {
         })
     }
 
+    /// A file of so many zeros that is only in memory, where only the written pages take space.
+    pub(super) fn zeros(length: u64) -> Self {
+        Self {
+            file: None,
+            file_bytes: 0,
+            written: Mutex::new(Written {
+                length,
+                pages: BTreeMap::new(),
+            }),
+        }
+    }
+
     /// Reads what the file has; zeros beyond its end.
     fn read_file(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let there = self.file_bytes.saturating_sub(offset).min(out.len() as u64);

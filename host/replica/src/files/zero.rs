@@ -5,6 +5,8 @@ use std::{collections::BTreeSet, io, sync::Arc};
 use parking_lot::Mutex;
 use redb::StorageBackend;
 
+use super::Untouched;
+
 /// The unit of the journal's frames, and the size of redb's pages.
 const BLOCK_BYTES: usize = 4096;
 
@@ -60,6 +62,33 @@ impl Tracked {
     /// Notes the pages from now on. The first has redb's header.
     pub(crate) fn track(&self) {
         *self.used.lock() = Some(BTreeSet::from([0]));
+    }
+
+    /// Gives `check` a copy in memory that shows the file as it would be after zeroing. Unless that passes, no page is zeroed.
+    /// Nothing else may write meanwhile.
+    pub(crate) fn confirm(
+        &self,
+        check: impl FnOnce(Untouched) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let used = self.used.lock().take();
+        let length = self.file.len()?;
+        let (copy, mut page) = (Untouched::zeros(length), [0; BLOCK_BYTES]);
+        for &offset in used.iter().flat_map(|used| used.range(..length)) {
+            self.file.read(offset, &mut page)?;
+            copy.write(offset, &page)?;
+        }
+        check(copy)?;
+        *self.used.lock() = used;
+        Ok(())
+    }
+
+    /// Takes one of the noted pages for unused. Returns whether there are so many.
+    #[cfg(test)]
+    pub(crate) fn overlook(&self, position: usize) -> bool {
+        let mut used = self.used.lock();
+        let used = used.as_mut().unwrap();
+        let offset = used.iter().nth(position).copied();
+        offset.is_some_and(|offset| used.remove(&offset))
     }
 
     /// As [`zero_some`], for the pages that were not used since [`Self::track`]. Nothing else may write meanwhile.

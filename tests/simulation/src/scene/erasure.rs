@@ -1,13 +1,17 @@
 //! Erasure under load: it must remove what the status says, and no acknowledged write or restorable moment.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use hostd_client::Reply;
+use hostd_client::{CallOptions, Reply};
 use hostd_protocol::TimeNs;
 
-use super::{NODES, Scene, quiet};
+use super::{CALLERS, NODES, Scene, quiet};
 use crate::backup;
+use crate::faults::partition::{self, host};
+use crate::net::node_address;
 use crate::node::Death;
+use crate::operator::Dialing;
 use crate::plan::{Event, Plan};
 use crate::world::{Violation, World};
 
@@ -116,6 +120,57 @@ pub(super) fn play(scene: &mut Scene) -> Result<(), Violation> {
         )?;
     }
     backup::judge(&mut scene.world)
+}
+
+/// An entry that a new leader truncates is erased too, although no write follows.
+pub(super) fn deposed_entry(scene: &mut Scene) -> Result<(), Violation> {
+    const BOUND_MS: u64 = 4_000;
+    scene.world.calm = true;
+    scene.is_idle.store(true, Ordering::Relaxed);
+    scene.pass(500);
+    restart_all(&mut scene.world, Duration::from_millis(BOUND_MS), 0)?;
+    scene.pass(2 * BOUND_MS);
+
+    let old = scene.leader();
+    let others: Vec<_> = (1..=NODES).filter(|id| *id != old).map(host).collect();
+    let at_old = Dialing {
+        servers: vec![node_address(old).to_string()],
+        stays: true,
+        ..scene.world.dialing().clone()
+    };
+    let isolate = |world: &mut World, is_cut| {
+        partition::set(world, &[host(old)], &others, is_cut);
+        partition::set(world, &others, &[host(old)], is_cut);
+    };
+    isolate(&mut scene.world, true);
+    scene.world.clients.spawn(async move {
+        // With a key, the client needs no session, whose end would be a write.
+        let options = CallOptions {
+            key: Some("lost".into()),
+            // It ends before the election, so the client does not repeat the write at the next leader.
+            timeout: Some(Duration::from_millis(100)),
+            ..CallOptions::default()
+        };
+        let client = at_old.connect(CALLERS + 2).await;
+        drop(
+            client
+                .call_with("kv.set", &["lost", MARKER], &options)
+                .await,
+        );
+    });
+    scene.pass(BOUND_MS);
+    let found = |scene: &Scene| scene.world.nodes[&old].disk.files_with(MARKER.as_bytes());
+    assert_ne!(scene.leader(), old);
+    assert_eq!(found(scene), ["log.journal"]);
+
+    isolate(&mut scene.world, false);
+    until_ready(&mut scene.world)?;
+    scene.pass(2 * BOUND_MS);
+    let found = found(scene);
+    ensure(
+        found.is_empty(),
+        format!("node {old} keeps a truncated entry in {found:?}"),
+    )
 }
 
 fn erased_before(scene: &mut Scene) -> TimeNs {

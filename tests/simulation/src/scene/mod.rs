@@ -8,6 +8,7 @@ mod scripts;
 mod template;
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -42,6 +43,8 @@ pub(crate) struct Seen {
 pub(crate) struct Scene {
     pub(crate) world: World,
     pub(crate) seen: Arc<Mutex<Vec<Seen>>>,
+    /// Once it is set, those clients end.
+    is_idle: Arc<AtomicBool>,
 }
 
 /// A plan without faults.
@@ -71,6 +74,7 @@ impl Scene {
         let mut scene = Self {
             world: world.unwrap(),
             seen: Arc::default(),
+            is_idle: Arc::default(),
         };
         let formed = scene.world.run_until(60_000, |world| world.all_ready());
         assert!(formed.unwrap(), "the cluster does not form");
@@ -86,6 +90,7 @@ impl Scene {
     fn caller(&self, number: u64) {
         let dialing = self.world.dialing().clone();
         let (time, seen) = (self.world.time.clone(), Arc::clone(&self.seen));
+        let is_idle = Arc::clone(&self.is_idle);
         self.world.clients.spawn(async move {
             let client = dialing.connect(number).await;
             let options = CallOptions {
@@ -93,7 +98,7 @@ impl Scene {
                 ..CallOptions::default()
             };
             let key = format!("key-{number}");
-            for value in 0_u64.. {
+            for value in (0_u64..).take_while(|_| !is_idle.load(Ordering::Relaxed)) {
                 let value = value.to_string();
                 let (command, arguments) = if number.is_multiple_of(2) {
                     ("kv.get", vec![key.as_str()])

@@ -26,6 +26,8 @@ use crate::world::{Violation, World};
 pub(crate) enum Script {
     /// A call panics on every node, and an operator skips it while its client still retries
     BadEntry,
+    /// A leader is deposed with an entry that only it has, on an idle cluster with `--erase-after`
+    DeposedEntry,
     /// A node without `--peers` loses its disk, and bootstraps a second cluster at its old address
     Duplicate,
     /// Nodes with `--erase-after` lose power and are absent, while their files and their archive are erased
@@ -83,6 +85,7 @@ impl Script {
             Self::Duplicate => template::duplicate(scene),
             Self::Template => template::restarts(scene),
             Self::Erasure => erasure::play(scene),
+            Self::DeposedEntry => erasure::deposed_entry(scene),
             Self::ExpiredSession => expired_session(scene),
             Self::LateAnswers => late_answers(scene),
             Self::LostAnswer => lost_answer(scene),

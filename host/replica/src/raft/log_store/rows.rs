@@ -353,6 +353,33 @@ impl Rows {
         database.check_integrity().map(drop).map_err(io_error)
     }
 
+    /// redb does not promise that its check reads every page in use. So a copy with only those pages must open as after a crash,
+    /// pass the check, and have the same rows. Otherwise this fails, and [`Tracked::zero_unused`] spares all pages.
+    pub(super) fn confirm_used_pages(&self) -> io::Result<()> {
+        let compare = |copy| -> Result<(), redb::Error> {
+            let mut copy = Database::builder()
+                .set_cache_size(CACHE_BYTES)
+                .create_with_backend(copy)?;
+            copy.check_integrity()?;
+            let copied = copy.begin_read()?.open_table(ROWS)?;
+            let live = self.database.read().begin_read()?.open_table(ROWS)?;
+            let mut is_same = copied.len()? == live.len()?;
+            for row in live.iter()? {
+                let (key, row) = row?;
+                is_same &= (copied.get(key.value())?).is_some_and(|it| it.value() == row.value());
+            }
+            let differs = || redb::Error::Corrupted("the rows differ".into());
+            is_same.then_some(()).ok_or_else(differs)
+        };
+        self.file.confirm(|copy| {
+            compare(copy).map_err(|error| {
+                io::Error::other(format!(
+                    "erasure has zeroed no page, because a copy without the unused ones fails its check: {error}"
+                ))
+            })
+        })
+    }
+
     /// Removes at most `count` entries that were purged. Returns whether there may be more.
     pub(super) fn sweep(&self, purged: &BTreeMap<u64, u64>, count: usize) -> io::Result<bool> {
         let (mut left, mut swept_bytes) = (count, 0);

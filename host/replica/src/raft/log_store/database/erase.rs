@@ -1,4 +1,4 @@
-//! Removes the bytes of purged entries from the journal and from `log.redb`, in small steps between commits.
+//! Removes the bytes of purged and truncated entries from the journal and from `log.redb`, in small steps between commits.
 //!
 //! Only space that no commit on disk needs is overwritten, so a crash loses nothing. The next process begins again.
 
@@ -15,6 +15,8 @@ const SWEEP_ENTRIES: usize = 512;
 pub(crate) enum LogErasure {
     /// The entries up to this index have to be purged.
     Purging(u64),
+    /// Another first step, for truncated entries: they can be in any frame, so all are freed.
+    Emptying,
     /// The journal is freed up to this position, since a frame can have both purged entries and others.
     Releasing(u64),
     /// The journal's free blocks are zeroed, from this offset on.
@@ -57,6 +59,7 @@ impl LogDatabase {
                 let needed = self.durable.lock().journal_index.needed();
                 LogErasure::Releasing(needed.unwrap_or(space.end().position))
             }
+            LogErasure::Emptying => LogErasure::Releasing(space.end().position),
             LogErasure::Releasing(position) if space.start().position < position => {
                 self.release_oldest(space)?;
                 at
@@ -71,6 +74,7 @@ impl LogDatabase {
             LogErasure::Rewriting => {
                 let _no_readers = self.reading.write();
                 self.rows.find_used_pages()?;
+                self.rows.confirm_used_pages()?;
                 LogErasure::ZeroingRows(0)
             }
             LogErasure::ZeroingRows(offset) => {

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use hostd_machine::catch_panic;
+
 use super::{
-    super::{Change, LogDatabase, LogErasure, LogReader, record::Record},
+    super::{Change, LogDatabase, LogErasure, LogReader, record::Record, rows::Rows},
     Platter, Platters, entry,
 };
 use crate::types::log_id;
@@ -65,4 +67,63 @@ fn an_erasure_leaves_no_purged_entry_and_all_others() {
         let indexes = entries.iter().map(|it| it.log_id.index());
         assert!(indexes.eq((PURGED + 1..=last).map(u64::from)));
     }
+}
+
+#[test]
+fn an_erasure_leaves_no_truncated_entry() {
+    let platters = Platters::default();
+    let database = LogDatabase::open(platters.disk(), 1, || 42).unwrap();
+    put(&database, 0..1, 100);
+    // It is too large for the journal.
+    put(&database, 1..2, 600_000);
+    put(&database, 2..3, 100);
+    let truncate = Change::Truncate { group: 0, from: 1 };
+    database.commit(vec![truncate]).unwrap();
+    assert!(has_purged(&platters.journal) && has_purged(&platters.rows));
+    let mut at = LogErasure::Emptying;
+    while at != LogErasure::Done {
+        at = database.erase(at).unwrap().unwrap();
+    }
+    assert!(!has_purged(&platters.journal) && !has_purged(&platters.rows));
+    let entries = database.entries(0, 0..u64::MAX).unwrap();
+    assert!(entries.map(Result::unwrap).eq([entry(1, 0, 100)]));
+}
+
+#[test]
+fn a_page_that_the_integrity_check_overlooks_is_not_zeroed() {
+    let platters = Platters::default();
+    let database = LogDatabase::open(platters.disk(), 1, || 42).unwrap();
+    put(&database, 1..9, 1_500);
+    let mut at = LogErasure::Emptying;
+    while at != LogErasure::Rewriting {
+        at = database.erase(at).unwrap().unwrap();
+    }
+    drop(database);
+    let open = |file: &Platter| {
+        let copy = Platter::default();
+        (copy.bytes.lock().unwrap()).clone_from(&file.bytes.lock().unwrap());
+        let rows = Rows::open(Box::new(copy.clone()), "copy").ok();
+        (rows.expect("the file opens"), copy)
+    };
+    let mut refusals = 0;
+    for position in 0.. {
+        let (rows, file) = open(&platters.rows);
+        rows.find_used_pages().unwrap();
+        if !rows.file.overlook(position) {
+            rows.confirm_used_pages().unwrap();
+            break;
+        }
+        let confirmed = catch_panic(|| rows.confirm_used_pages());
+        refusals += usize::from(!matches!(confirmed, Ok(Ok(()))));
+        let mut next = Some(0);
+        while let Some(offset) = next {
+            next = rows.file.zero_unused(offset).unwrap();
+        }
+        let (restarted, _) = open(&file);
+        assert!(restarted.load().is_ok());
+        let entries = restarted.entries(0, 0..u64::MAX).unwrap();
+        let expected = (1..9).map(|index| entry(1, index, 1_500));
+        assert!(entries.map(Result::unwrap).eq(expected), "page {position}");
+    }
+    assert!(refusals > 0);
 }
