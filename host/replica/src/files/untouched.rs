@@ -1,11 +1,12 @@
 //! Opens a file for reading only. Writes stay in memory.
 
 use std::{
-    collections::{BTreeMap, btree_map::Entry},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     fs::File,
     io,
     os::unix::fs::FileExt,
     path::Path,
+    sync::Arc,
 };
 
 use parking_lot::Mutex;
@@ -22,6 +23,8 @@ type Page = [u8; PAGE_BYTES];
 #[derive(Debug)]
 pub struct Untouched {
     file: Option<File>,
+    /// Instead of `file`: one that is open already, and the offsets of the only pages that are read from it.
+    masked: Option<(Arc<dyn StorageBackend>, BTreeSet<u64>)>,
     /// Bytes that the file has.
     file_bytes: u64,
     written: Mutex<Written>,
@@ -51,6 +54,7 @@ impl Untouched {
         }
         Ok(Self {
             file,
+            masked: None,
             file_bytes: length,
             written: Mutex::new(Written {
                 length,
@@ -59,16 +63,18 @@ impl Untouched {
         })
     }
 
-    /// A file of so many zeros that is only in memory, where only the written pages take space.
-    pub(super) fn zeros(length: u64) -> Self {
-        Self {
+    /// An open file in which all pages read as zeros, except those at these offsets.
+    pub(super) fn masked(file: Arc<dyn StorageBackend>, shown: BTreeSet<u64>) -> io::Result<Self> {
+        let length = file.len()?;
+        Ok(Self {
             file: None,
-            file_bytes: 0,
+            masked: Some((file, shown)),
+            file_bytes: length,
             written: Mutex::new(Written {
                 length,
                 pages: BTreeMap::new(),
             }),
-        }
+        })
     }
 
     /// Reads what the file has; zeros beyond its end.
@@ -76,6 +82,15 @@ impl Untouched {
         let there = self.file_bytes.saturating_sub(offset).min(out.len() as u64);
         let (there, beyond) = out.split_at_mut(there as usize);
         beyond.fill(0);
+        if let Some((file, shown)) = &self.masked {
+            for (number, _, part) in pages(offset, there.len()) {
+                if shown.contains(&(number * PAGE_BYTES as u64)) {
+                    file.read(offset + part.start as u64, &mut there[part])?;
+                } else {
+                    there[part].fill(0);
+                }
+            }
+        }
         match &self.file {
             Some(file) => file.read_exact_at(there, offset),
             None => Ok(()),

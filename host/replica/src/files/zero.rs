@@ -64,20 +64,15 @@ impl Tracked {
         *self.used.lock() = Some(BTreeSet::from([0]));
     }
 
-    /// Gives `check` a copy in memory that shows the file as it would be after zeroing. Unless that passes, no page is zeroed.
+    /// Gives `check` a view of the file as it would be after zeroing. Unless that passes, no page is zeroed.
     /// Nothing else may write meanwhile.
     pub(crate) fn confirm(
         &self,
         check: impl FnOnce(Untouched) -> io::Result<()>,
     ) -> io::Result<()> {
         let used = self.used.lock().take();
-        let length = self.file.len()?;
-        let (copy, mut page) = (Untouched::zeros(length), [0; BLOCK_BYTES]);
-        for &offset in used.iter().flat_map(|used| used.range(..length)) {
-            self.file.read(offset, &mut page)?;
-            copy.write(offset, &page)?;
-        }
-        check(copy)?;
+        let shown = used.clone().unwrap_or_default();
+        check(Untouched::masked(Arc::clone(&self.file), shown)?)?;
         *self.used.lock() = used;
         Ok(())
     }
