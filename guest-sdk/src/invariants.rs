@@ -34,10 +34,10 @@ pub struct InvariantInfo {
     pub run: fn(&View, &[u8]) -> Result<()>,
 }
 
-/// What a method with `#[invariant]` can take after the view.
+/// What an invariant or an ownership check can take after the view.
 #[diagnostic::on_unimplemented(
-    message = "an invariant has no arguments, and `{Self}` is not a table of this plugin",
-    note = "take only `view: &View`, or also the row of a table that #[plugin(tables = […])] lists"
+    message = "`{Self}` is not a table of this plugin",
+    note = "invariants and ownership checks have no arguments: they take the row of a table that #[plugin(tables = […])] lists"
 )]
 pub trait CheckedRow {
     /// The name of its table.

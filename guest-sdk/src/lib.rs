@@ -145,6 +145,9 @@
 //! A method with [`#[invariant]`](macro@invariant) says what is true after every call, and fails with [`ensure!`].
 //! `hostctl plugin fuzz` looks for an order of events that breaks it.
 //!
+//! Methods with [`#[may_see]`](macro@may_see) and [`#[may_change]`](macro@may_change) say whose row it is. Tests then report each call
+//! that reaches the data of another user.
+//!
 //! # Callers, databases, waiting
 //!
 //! [`View::caller`] tells who calls. With `#[plugin(databases = 16)]`, clients choose one of several [`Databases`]. A command
@@ -176,6 +179,7 @@ mod logins;
 mod memory;
 pub mod outbox;
 mod own;
+mod ownership;
 mod passwords;
 mod plugin;
 mod random;
@@ -207,11 +211,12 @@ pub use events::{Topic, TopicKind};
 pub use from_reply::FromReply;
 pub use hostd_sdk_macros::Record;
 pub use hostd_sdk_macros::{
-    FromReply, IntoReply, StateValue, commands, invariant, migrate, migrate_key, plugin, read,
-    response, step, wake, write,
+    FromReply, IntoReply, StateValue, commands, invariant, may_change, may_see, migrate,
+    migrate_key, plugin, read, response, step, wake, write,
 };
 pub use memory::CommandMemory;
 pub use own::OwnCommand;
+pub use ownership::Change;
 pub use passwords::{
     FindAccount, LenientPassword, NewPassword, PasswordAttempt, PasswordHash, PasswordProblem,
 };
@@ -242,8 +247,8 @@ pub mod prelude {
     pub use crate::outbox::{Response, Undelivered};
     pub use crate::{
         Context, FromReply, IntoReply, Key, Record, Rejection, Reply, Result, StateValue, Tail,
-        Time, View, Watched, commands, debug, ensure, error, info, invariant, migrate, migrate_key,
-        plugin, read, response, step, trace, wake, warn, write,
+        Time, View, Watched, commands, debug, ensure, error, info, invariant, may_change, may_see,
+        migrate, migrate_key, plugin, read, response, step, trace, wake, warn, write,
     };
     pub use core::time::Duration;
 }
@@ -274,6 +279,7 @@ pub mod __private {
         pub use crate::dispatch::{Runner, Slot, slot_count, slots};
         pub use crate::from_reply::{Fields, items, unknown_variant, variant};
         pub use crate::invariants::{CheckedRow, InvariantInfo, InvariantResult, all_invariants};
+        pub use crate::ownership::{OwnershipInfo, OwnershipResult, all_ownership, decode_change};
         pub use crate::plugin::Unit;
         pub use crate::redis::RedisInfo;
         pub use crate::table::buffer::import_realloc;

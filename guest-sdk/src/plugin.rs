@@ -10,6 +10,7 @@ use crate::describe::{CommandInfo, PluginInfo};
 use crate::dispatch::{self, Runner, Slot, Tokens};
 use crate::invariants::{self, InvariantInfo};
 use crate::outbox::Ended;
+use crate::ownership::{self, OwnershipInfo};
 use crate::redis::RedisInfo;
 use crate::replies::ReplyBuffer;
 use crate::schema::{SettingInfo, Types};
@@ -26,6 +27,8 @@ pub trait Commands {
     const RUNNERS: &'static [Runner];
     /// The block's invariants.
     const INVARIANTS: &'static [InvariantInfo] = &[];
+    /// The block's ownership checks.
+    const OWNERSHIP: &'static [OwnershipInfo] = &[];
 }
 
 /// A whole plugin: what `#[plugin]` makes of an `impl` block.
@@ -42,6 +45,8 @@ pub trait Plugin {
     const SETTINGS: &'static [SettingInfo] = &[];
     /// The invariants of each block. Empty if no block has any.
     const INVARIANTS: &'static [&'static [InvariantInfo]] = &[];
+    /// The ownership checks of the blocks. Empty if no block has any.
+    const OWNERSHIP: &'static [&'static [OwnershipInfo]] = &[];
     /// Whether [`Self::migrate_key`] changes only the tables and jobs that the schema's conversions name.
     const CONVERTS_ONLY_LISTED: bool = false;
 
@@ -133,6 +138,7 @@ impl<P: Plugin> Guest for P {
             &P::INFO,
             P::SETTINGS,
             P::INVARIANTS,
+            P::OWNERSHIP,
             P::CONVERTS_ONLY_LISTED,
             P::ERRORS,
             &mut types,
@@ -241,7 +247,7 @@ fn call_packed<P: Plugin>(writes: bool, mut packed: &[u8]) -> Result<Tokens> {
     call::<P>(writes, command, &mut Arguments::packed(packed, P::ERRORS))
 }
 
-/// Runs a write command, a read command or an invariant.
+/// Runs a write command, a read command, an invariant or an ownership check.
 #[inline]
 fn call<P: Plugin>(writes: bool, command: &[u8], arguments: &mut Arguments) -> Result<Tokens> {
     start::<P>();
@@ -254,6 +260,12 @@ fn call<P: Plugin>(writes: bool, command: &[u8], arguments: &mut Arguments) -> R
                 && let Some(outcome) = invariants::run(P::INVARIANTS, command, arguments)
             {
                 return finish(outcome);
+            }
+            if const { !P::OWNERSHIP.is_empty() }
+                && !writes
+                && let Some(is_allowed) = ownership::run(P::OWNERSHIP, command, arguments)
+            {
+                return finish(i64::from(is_allowed));
             }
             Err(unknown(command))
         }

@@ -113,6 +113,10 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
                     <#owner as Commands>::INVARIANTS,
                     #(<#groups as Commands>::INVARIANTS),*
                 ]);
+                const OWNERSHIP: &'static [&'static [__sdk::OwnershipInfo]] = __sdk::all_ownership(&[
+                    <#owner as Commands>::OWNERSHIP,
+                    #(<#groups as Commands>::OWNERSHIP),*
+                ]);
 
                 #(fn init() { #init() })*
                 #settings
@@ -198,7 +202,7 @@ fn parse_block(item: TokenStream) -> Result<ItemImpl> {
     })
 }
 
-/// The code for a block's commands and invariants: their constants and their functions.
+/// The code for a block's commands, invariants and ownership checks: their constants and their functions.
 fn table(methods: &Methods) -> TokenStream {
     let owner = &methods.owner;
     let commands = &methods.commands;
@@ -217,6 +221,7 @@ fn table(methods: &Methods) -> TokenStream {
         }
     });
     let invariants = invariant::describe(methods);
+    let ownership = &methods.ownership;
     quote! {
         #(#runners)*
 
@@ -225,6 +230,7 @@ fn table(methods: &Methods) -> TokenStream {
             const REDIS: &'static [__sdk::RedisInfo] = &[#(#redis),*];
             const RUNNERS: &'static [__sdk::Runner] = &[#(#pointers),*];
             const INVARIANTS: &'static [__sdk::InvariantInfo] = #invariants;
+            const OWNERSHIP: &'static [__sdk::OwnershipInfo] = &[#(#ownership),*];
         }
     }
 }

@@ -12,6 +12,7 @@ mod from_reply;
 mod help;
 mod invariant;
 mod methods;
+mod ownership;
 mod parameter;
 mod plugin;
 mod record;
@@ -84,8 +85,8 @@ use syn::Error;
 /// - `errors = "redis"`: use Redis's wording for errors about arguments.
 ///
 /// Methods with [`macro@write`] and [`macro@read`] are commands; at most one each has [`macro@wake`]
-/// and [`macro@migrate`]. Several can have [`macro@step`], [`macro@response`], [`macro@invariant`] or
-/// [`macro@migrate_key`]. Other methods stay as they are.
+/// and [`macro@migrate`]. Several can have [`macro@step`], [`macro@response`], [`macro@invariant`], [`macro@may_see`],
+/// [`macro@may_change`] or [`macro@migrate_key`]. Other methods stay as they are.
 #[proc_macro_attribute]
 pub fn plugin(arguments: TokenStream, item: TokenStream) -> TokenStream {
     finish(expand::plugin(arguments.into(), item.into()))
@@ -269,6 +270,51 @@ pub fn response(_: TokenStream, item: TokenStream) -> TokenStream {
 #[proc_macro_attribute]
 pub fn invariant(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("invariant", item)
+}
+
+/// Marks a method as the *ownership check* that says who may see the rows of a table.
+///
+/// ```no_run
+/// use hostd_sdk::prelude::*;
+///
+/// #[derive(Record)]
+/// struct Note {
+///     #[key]
+///     id: u64,
+///     author: String,
+///     title: String,
+/// }
+///
+/// struct Notes;
+///
+/// #[plugin(tables = [Note])]
+/// impl Notes {
+///     #[may_see(public_fields = ["title"])]
+///     fn sees_note(view: &View, note: Note) -> bool {
+///         view.subject() == Some(note.author)
+///     }
+/// }
+/// # fn main() {}
+/// ```
+///
+/// The method takes `(view, row)`, and the view has the caller of the checked call. It returns `bool` or `Result<bool>`, where a
+/// rejection means no. Everybody may see the `public_fields`, and the commands in `except = ["name"]` are not checked.
+///
+/// **It refuses nothing**, and never runs in production. Script tests, `hostd dev`, `hostctl plugin fuzz` and dry runs report each
+/// call that shows an end user or a visitor what they may not see.
+#[proc_macro_attribute]
+pub fn may_see(_: TokenStream, item: TokenStream) -> TokenStream {
+    misplaced("may_see", item)
+}
+
+/// Marks a method as the *ownership check* that says who may insert, update and delete the rows of a table.
+///
+/// It is written as one with [`macro@may_see`], and can take a `hostd_sdk::Change<Row>` after the row. It must allow the new row of an
+/// insert, the old row of a delete, and both rows of an update. Everybody may change the fields in `shared_fields = ["name"]`.
+/// Without this check, those who may see a row may change it.
+#[proc_macro_attribute]
+pub fn may_change(_: TokenStream, item: TokenStream) -> TokenStream {
+    misplaced("may_change", item)
 }
 
 /// Marks a function that converts the values of one collection from an older layout to this version's layout.

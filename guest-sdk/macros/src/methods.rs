@@ -1,4 +1,4 @@
-//! Reads the methods of an `impl` block and finds commands, handlers, invariants and migrations.
+//! Reads the methods of an `impl` block and finds commands, handlers, invariants, ownership checks and migrations.
 
 use std::collections::BTreeSet;
 
@@ -14,6 +14,7 @@ use syn::{
 use crate::conversion::{Conversion, only_drops};
 use crate::help::{self, Help};
 use crate::invariant::Invariant;
+use crate::ownership;
 use crate::parameter::{self, Parameter};
 use crate::plugin;
 use crate::redis;
@@ -38,6 +39,8 @@ pub(crate) struct Methods {
     pub(crate) steps: Vec<Step>,
     pub(crate) responses: Vec<Response>,
     pub(crate) invariants: Vec<Invariant>,
+    /// The `OwnershipInfo` of each method with `#[may_see]` or `#[may_change]`.
+    pub(crate) ownership: Vec<TokenStream>,
 }
 
 /// A method with `#[write]` or `#[read]`.
@@ -80,6 +83,8 @@ enum Role {
     Step,
     Response,
     Invariant,
+    MaySee,
+    MayChange,
     Migrate,
     MigrateKey,
 }
@@ -98,6 +103,7 @@ impl Methods {
             steps: Vec::new(),
             responses: Vec::new(),
             invariants: Vec::new(),
+            ownership: Vec::new(),
         };
         let mut errors: Option<Error> = None;
         for item in &mut block.items {
@@ -147,6 +153,15 @@ impl Methods {
                     .push(Response::parse(method, &attribute, &self.responses)?);
             }
             Role::Invariant => self.invariants.push(Invariant::parse(method, &attribute)?),
+            Role::MaySee | Role::MayChange => {
+                let action = if role == Role::MaySee {
+                    &ownership::SEE
+                } else {
+                    &ownership::CHANGE
+                };
+                let check = ownership::describe(action, &self.owner, method, &attribute)?;
+                self.ownership.push(check);
+            }
             Role::MigrateKey if only_drops(&attribute).is_err() => {
                 self.conversions
                     .push(Conversion::parse(method, &attribute)?);
@@ -324,7 +339,7 @@ fn take_role(attributes: &mut Vec<Attribute>) -> Result<Option<(Role, Attribute)
     match found.next() {
         Some(second) => Err(Error::new_spanned(
             second,
-            "a method is one of write, read, wake, step, response, invariant, migrate and migrate_key",
+            "a method is one of write, read, wake, step, response, invariant, may_see, may_change, migrate and migrate_key",
         )),
         None => Ok(first),
     }
@@ -339,6 +354,8 @@ fn role(path: &Path) -> Option<Role> {
         "step" => Some(Role::Step),
         "response" => Some(Role::Response),
         "invariant" => Some(Role::Invariant),
+        "may_see" => Some(Role::MaySee),
+        "may_change" => Some(Role::MayChange),
         "migrate" => Some(Role::Migrate),
         "migrate_key" => Some(Role::MigrateKey),
         _ => None,

@@ -6,6 +6,7 @@ use crate::Watched;
 use crate::arguments::{ArgumentType, Errors};
 use crate::describe::{ArgumentInfo, CommandInfo, Kind, PluginInfo};
 use crate::invariants::InvariantInfo;
+use crate::ownership::OwnershipInfo;
 use crate::state::ConversionSubject;
 use crate::table::TableInfo;
 
@@ -19,6 +20,7 @@ pub(crate) fn document(
     plugin: &PluginInfo,
     settings: &[SettingInfo],
     invariants: &[&[InvariantInfo]],
+    ownership: &[&[OwnershipInfo]],
     converts_only_listed: bool,
     errors: Errors,
     types: &mut Types,
@@ -68,6 +70,9 @@ pub(crate) fn document(
     }
     if !invariants.is_empty() {
         list_invariants(&mut json, invariants);
+    }
+    if !ownership.is_empty() {
+        list_ownership(&mut json, ownership);
     }
     if !plugin.migrates.is_empty() {
         conversions(&mut json, types, plugin);
@@ -183,6 +188,17 @@ fn setting(json: &mut Json, types: &mut Types, info: &SettingInfo) {
     json.key("default").text(&hex(&(info.default)()));
     json.key("summary").text(info.summary);
     json.flag("secret", info.secret).append("}");
+}
+
+fn list_ownership(json: &mut Json, groups: &[&[OwnershipInfo]]) {
+    json.key("ownership").raw("[");
+    for info in groups.iter().copied().flatten() {
+        json.raw("{").key("table").text(info.table);
+        json.key("action").text(info.action);
+        json.key("fields").texts(info.fields);
+        json.key("except").texts(info.except).append("}");
+    }
+    json.append("]");
 }
 
 fn list_invariants(json: &mut Json, groups: &[&[InvariantInfo]]) {

@@ -5,6 +5,7 @@ mod conversion;
 mod expansion;
 mod handlers;
 mod invariants;
+mod ownership;
 mod relations;
 mod schema;
 mod table_conversion;
