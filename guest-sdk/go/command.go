@@ -113,8 +113,13 @@ func newCommand(name string, writes bool, arguments, reply reflect.Type, options
 	}
 	c.declareArguments(arguments)
 	declared.commands = append(declared.commands, c)
-	declared.byName[bucket(name)] = append(declared.byName[bucket(name)], c)
+	c.addByName()
 	return c
+}
+
+// addByName lets hostd call the command.
+func (c *command) addByName() {
+	declared.byName[bucket(c.name)] = append(declared.byName[bucket(c.name)], c)
 }
 
 func bucket(name string) int {

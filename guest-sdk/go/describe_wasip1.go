@@ -22,6 +22,7 @@ func exportDescribe() unsafe.Pointer {
 	checkMigrations()
 	checkHandlers()
 	checkInvariants()
+	checkOwnership()
 	version := func(version uint32) record { return record{version} }
 	return record{}.text(p.Name).text(p.Version).text(p.Summary).with(record{p.StateVersion}).
 		with(list(p.Reads, version)).with(list(p.Migrates, version)).bool(migratesByKey()).

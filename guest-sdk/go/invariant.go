@@ -32,10 +32,8 @@ func RowInvariant[K, R any](name string, table *Table[K, R], check func(view *Vi
 		codec.Mistake("invariant "+name, "its table is nil; declare the table first, with hostd.NewTable")
 	}
 	addInvariant(name, table.table.name, func(input words) error {
-		var row R
 		stored, _ := host.Cut(input)
-		table.table.decode(stored, codec.Pointer(&row))
-		return check(&current.View, row)
+		return check(&current.View, *table.decodeRow(stored))
 	})
 }
 
@@ -53,7 +51,7 @@ func addInvariant(name, table string, check func(input words) error) {
 		return err
 	}}}
 	declared.invariants = append(declared.invariants, i)
-	declared.byName[bucket(read)] = append(declared.byName[bucket(read)], &i.read)
+	i.read.addByName()
 	declared.pending = &pendingImports{host.PendingCount, host.PendingContexts, host.PendingRequests}
 }
 

@@ -33,12 +33,13 @@ type Plugin struct {
 type declarations struct {
 	plugin   Plugin
 	commands []*command
-	// byName has the commands and the reads of invariants in buckets, which is cheaper than a map.
+	// byName has the commands and the reads of invariants and ownership checks in buckets, which is cheaper than a map.
 	byName      [64][]*command
 	tables      []*table
 	topics      []*topic
 	settings    []*setting
 	invariants  []*invariant
+	ownership   []*ownershipCheck
 	jobs        []*job
 	timer       *timerHandler
 	calls       []string

@@ -38,6 +38,7 @@ func schema() string {
 		"secret_calls", codec.If(len(declared.secretCalls) > 0, codec.Array(declared.secretCalls, codec.Quote)), "limits", limitsSchema(),
 		"settings", codec.If(len(declared.settings) > 0, settings),
 		"invariants", codec.If(len(declared.invariants) > 0, codec.Array(declared.invariants, (*invariant).schema)),
+		"ownership", codec.If(len(declared.ownership) > 0, codec.Array(declared.ownership, (*ownershipCheck).schema)),
 		"converts_only_listed", codec.If(convertsOnlyListed(), "true"),
 		"calls", codec.Array(declared.calls, codec.Quote), "handlers", handlers, "conversions", conversions, "types", types.Named())
 }

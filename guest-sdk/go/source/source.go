@@ -7,7 +7,7 @@ import "hostd.local/sdk/internal/host"
 
 // Command is what the source says about a command.
 type Command struct {
-	// Name is the command's name, or "invariant:" and an invariant's.
+	// Name is the command's name, "invariant:" and an invariant's, or "ownership:" and a call such as "MaySee(notes)".
 	Name string
 	// Help is the doc comment of its function, without the function's name.
 	Help string

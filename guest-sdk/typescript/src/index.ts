@@ -15,6 +15,7 @@ export type { TypedResponse } from "./envelope";
 export { type Invariant, type InvariantOptions, type InvariantView, invariant } from "./invariant";
 export { type Job, type JobKind, type JobOptions, type JobStatus, type ReadJob, job } from "./job";
 export type { LoginOptions } from "./logins";
+export { type Change, type MayChangeOptions, type MaySeeOptions, type OwnershipCheck, mayChange, maySee } from "./ownership";
 export {
   type Conversion,
   type ConversionOptions,

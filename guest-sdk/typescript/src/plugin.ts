@@ -9,6 +9,7 @@ import type { JobKind } from "./job";
 import { type Conversion, type Pair, checkConversions } from "./migration";
 import { checkSpelling } from "./options";
 import type { Handler } from "./outbox/handler";
+import type { OwnershipCheck } from "./ownership";
 import type { Setting } from "./setting";
 import type { TableDefinition } from "./table";
 import type { Wake } from "./timer";
@@ -43,6 +44,8 @@ export interface PluginOptions {
   commands: Record<string, Command>;
   /** What must be true after every command, named as commands are. With any, it needs cluster version 14. */
   invariants?: Record<string, Invariant>;
+  /** Who may see and change the rows of its tables: all that `maySee` and `mayChange` have made. */
+  ownership?: readonly OwnershipCheck[];
   /** All tables that it uses. */
   tables?: readonly TableDefinition[];
   /** All declared topics that it uses. */
@@ -94,6 +97,7 @@ const OPTIONS = {
   summary: true,
   commands: true,
   invariants: true,
+  ownership: true,
   tables: true,
   topics: true,
   settings: true,

@@ -95,6 +95,7 @@ function schema(plugin: PluginOptions, commands: Installed[], types: Types): obj
     summary: splitHelp(help).summary,
     table: each?.layout.name,
   }));
+  const ownership = (plugin.ownership ?? []).map(({ table, action, fields, except }) => ({ table: table.layout.name, action, fields, except }));
   return {
     commands: commands.map(({ name, command, args }) => ({
       name,
@@ -141,6 +142,7 @@ function schema(plugin: PluginOptions, commands: Installed[], types: Types): obj
       secret,
     })),
     ...(invariants.length > 0 && { invariants }),
+    ...(ownership.length > 0 && { ownership }),
     limits: plugin.limits,
     types: Object.fromEntries(types.definitions),
   };

@@ -20,6 +20,7 @@ import { Rows } from "../table/rows";
 import { t } from "../types";
 import { ERROR, TRACE, log } from "./console";
 import { invariantsOf, runInvariant } from "./invariants";
+import { ownershipOf, runOwnershipCheck } from "./ownership";
 import { explain, runningPlaces } from "./stack";
 
 const { runJobs, word } = native;
@@ -53,6 +54,10 @@ export function install(options: PluginOptions): Installed[] {
   for (const [name, invariant] of invariantsOf(options)) {
     const run = () => runInvariant(invariant, settle);
     addCommand(`invariant:${name}`, false, invariant.declaration, run, context, 0, () => undefined, settle, 0, undefined);
+  }
+  for (const [name, check] of ownershipOf(options)) {
+    const run = () => runOwnershipCheck(check);
+    addCommand(name, false, check.declaration, run, context, 0, () => undefined, settle, 0, replier(t.u8.shape));
   }
   const names = new Set<string>();
   return Object.entries(options.commands).map(([property, command]) => {

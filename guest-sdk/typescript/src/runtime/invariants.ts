@@ -32,7 +32,8 @@ export function invariantsOf({ invariants = {}, commands, tables = [] }: PluginO
   return named;
 }
 
-function refuse({ declaration }: Invariant, message: string): never {
+/** Throws an error that has the place of a declaration. */
+export function refuse({ declaration }: { declaration: string }, message: string): never {
   throw Object.assign(new TypeError(message), { stack: declaration });
 }
 

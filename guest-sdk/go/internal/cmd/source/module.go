@@ -21,6 +21,7 @@ type module struct {
 	// declarations has the package-level functions, methods, variables and constants by their names.
 	declarations  map[string][]declaration
 	registrations []registration
+	ownership     []source.Command
 	fields        []source.Field
 	usesRelations bool
 }
@@ -83,6 +84,8 @@ func (m *module) add(files *token.FileSet, directory string, file *ast.File) {
 		call, name := s.sdkCall(node)
 		if r, ok := registrars[name]; ok && len(call.Args) > r.function {
 			m.registrations = append(m.registrations, registration{s, r, call, above[files.Position(call.Pos()).Line]})
+		} else if (name == "MaySee" || name == "MayChange") && len(call.Args) > 0 {
+			m.ownership = append(m.ownership, source.Command{Name: "ownership:" + name + "(" + lastName(call.Args[0]) + ")"})
 		} else if spec, ok := node.(*ast.TypeSpec); ok {
 			m.addFields(spec)
 		}
@@ -159,6 +162,17 @@ func (s *scope) sdkCall(node ast.Node) (*ast.CallExpr, string) {
 	return nil, ""
 }
 
+// lastName returns the name of a variable without its package, or "…" for another expression.
+func lastName(node ast.Expr) string {
+	switch node := node.(type) {
+	case *ast.Ident:
+		return node.Name
+	case *ast.SelectorExpr:
+		return node.Sel.Name
+	}
+	return "…"
+}
+
 func withoutTypeArguments(function ast.Expr) ast.Expr {
 	switch generic := function.(type) {
 	case *ast.IndexExpr:
@@ -213,7 +227,7 @@ func (m *module) commands() (commands []source.Command) {
 			commands = append(commands, source.Command{Name: r.prefix + name, Help: m.help(r), Rejections: slices.Sorted(maps.Keys(codes))})
 		}
 	}
-	return commands
+	return append(commands, m.ownership...)
 }
 
 // help returns the doc comment of a command's function, or else the comment above its registration.

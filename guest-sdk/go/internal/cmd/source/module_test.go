@@ -30,6 +30,7 @@ func init() {
 	// Says hello.
 	sdk.Read("hello", func() { unused := 1; print(unused) })
 	sdk.RowInvariant("paid", orders, paid)
+	sdk.MaySee(tables.Orders, nil)
 }
 
 // paid checks the payment.
@@ -55,6 +56,7 @@ func TestCommentsAndReachableCodesAreFound(t *testing.T) {
 		{Name: "buy", Help: "Sells a seat.\n", Rejections: []string{"closed", "declined"}},
 		{Name: "hello", Help: "Says hello.\n"},
 		{Name: "invariant:paid", Help: "Checks the payment.\n"},
+		{Name: "ownership:MaySee(Orders)"},
 	}
 	if got := m.commands(); !reflect.DeepEqual(got, commands) {
 		t.Errorf("%q", got)
