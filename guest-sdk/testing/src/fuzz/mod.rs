@@ -19,6 +19,7 @@ mod generate;
 mod input;
 mod learn;
 mod model;
+mod monitors;
 mod random;
 mod run;
 mod search;

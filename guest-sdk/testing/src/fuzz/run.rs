@@ -14,6 +14,7 @@ use serde_json::Value;
 
 use super::dictionary::Dictionary;
 use super::input::{Name, numbered};
+use super::monitors::Monitors;
 use super::step::{Act, Call, Caller, Ending, Step};
 use super::world::{CHANGES_MAX, Fields, World, digest, flatten};
 use crate::Request;
@@ -24,6 +25,9 @@ const WAKES_MAX: u64 = 300;
 
 /// The ids that endpoints make up begin here, above those in scripts.
 const FIRST_ID: usize = 100;
+
+/// Invariants that use so much fuel take about as long as a step.
+const STEP_FUEL: u64 = 2_000_000;
 
 /// How often a command or a handler has run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -97,10 +101,24 @@ pub(super) struct Run {
     pub(super) ready: Vec<Request>,
     pub(super) caller: Caller,
     effects: usize,
-    /// How many commands and handlers the steps have run.
+    monitors: Monitors,
+    /// Whether the invariants wait for a later step.
+    pub(super) defers_invariants: bool,
+    /// How many commands and handlers the steps have run, plus the steps that their invariants are worth.
     pub(super) calls: usize,
     /// Of all runs, for the version under test.
     pub(super) tallies: BTreeMap<String, Tally>,
+}
+
+/// A run as it was after some steps.
+pub(super) struct Saved {
+    host: crate::host::Saved,
+    world: World,
+    taken: Vec<(Step, bool)>,
+    ready: Vec<Request>,
+    caller: Caller,
+    effects: usize,
+    monitors: Monitors,
 }
 
 impl Run {
@@ -120,6 +138,8 @@ impl Run {
             ready: Vec::new(),
             caller: Caller::default(),
             effects: 0,
+            monitors: Monitors::default(),
+            defers_invariants: false,
             calls: 0,
             tallies: BTreeMap::new(),
         }
@@ -134,8 +154,35 @@ impl Run {
         self.story.guard.is_old = self.begins_old;
         self.follow_version();
         (self.world, self.caller, self.effects, self.calls) = Default::default();
+        (self.monitors, self.defers_invariants) = Default::default();
         self.taken.clear();
         self.ready.clear();
+    }
+
+    /// Keeps the present state for [`Self::restore`]. No restart or upgrade may happen in between.
+    pub(super) fn save(&mut self) -> Saved {
+        self.monitors.note(&self.story.host);
+        Saved {
+            host: self.story.host.save(),
+            world: self.world.clone(),
+            taken: self.taken.clone(),
+            ready: self.ready.clone(),
+            caller: self.caller.clone(),
+            effects: self.effects,
+            monitors: self.monitors.clone(),
+        }
+    }
+
+    pub(super) fn restore(&mut self, saved: &Saved) {
+        self.story.host.restore(&saved.host);
+        // The saved monitors know this state, although all of its rows count as written.
+        self.story.host.follow();
+        self.monitors.clone_from(&saved.monitors);
+        self.world.clone_from(&saved.world);
+        self.taken.clone_from(&saved.taken);
+        self.ready.clone_from(&saved.ready);
+        self.caller.clone_from(&saved.caller);
+        self.effects = saved.effects;
     }
 
     fn follow_version(&mut self) {
@@ -399,10 +446,16 @@ impl Run {
                 },
             });
         }
-        done.has_effect.then(|| self.failed_invariant())?
+        (done.has_effect && !self.defers_invariants).then(|| self.failed_invariant())?
     }
 
-    fn failed_invariant(&self) -> Option<Fault> {
+    pub(super) fn failed_invariant(&mut self) -> Option<Fault> {
+        let (holds, fuel) = self.monitors.check(&self.story.host);
+        self.calls += (fuel / STEP_FUEL) as usize;
+        if holds {
+            return None;
+        }
+        // The message must be that of a script, which checks all rows.
         let mut all = self.story.host.invariants().into_iter();
         all.find(|it| it.verdict() != Verdict::Holds)
             .map(|checked| Fault {

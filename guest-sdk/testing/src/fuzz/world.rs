@@ -19,6 +19,7 @@ const VALUE_BYTES_MAX: usize = 200;
 
 pub(super) type Fields = Vec<(Name, String)>;
 
+#[derive(Clone)]
 pub(super) struct Entity {
     /// Its kind is `table NAME`, `call NAME`, `response HANDLER`, or `endpoint NAME` for a request without a handler.
     pub(super) origin: Origin,
@@ -28,10 +29,10 @@ pub(super) struct Entity {
     /// A digest of what its state is like, without its exact values. 0 for a row that is deleted.
     pub(super) shape: u64,
     /// A digest of what wrote it last.
-    writer: u64,
+    pub(super) writer: u64,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct World {
     pub(super) entities: Vec<Entity>,
     /// Positions of entities.

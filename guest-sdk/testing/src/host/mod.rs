@@ -37,6 +37,7 @@ pub use hostd_machine::Event;
 pub use live::Reruns;
 pub use outbox::Request;
 pub(crate) use project::Project;
+pub(crate) use rewind::Saved;
 pub use routes::HttpAnswer;
 
 /// The time at which a test begins: 2025-01-01T00:00:00Z.

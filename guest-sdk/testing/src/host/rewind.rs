@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hostd_machine::{CallRecord, Catalogue};
+use hostd_machine::{CallRecord, Catalogue, Login, Savepoint, View, WriteSet};
 use hostd_protocol::{Batch, Entry, TimeNs};
 
 use super::{Host, IN_MEMORY, open, tick};
@@ -17,6 +17,16 @@ pub(super) struct Mark {
     disk: Option<Disk>,
     /// What has run since [`Host::take_records`].
     pub(super) records: Vec<CallRecord>,
+}
+
+/// The host as it was some steps after its mark.
+pub(crate) struct Saved {
+    machine: Savepoint,
+    index: u64,
+    clock: TimeNs,
+    caller: String,
+    claims: Option<String>,
+    logins: Vec<(String, Login)>,
 }
 
 impl Host {
@@ -46,6 +56,33 @@ impl Host {
         self.events.clear();
         self.logins.clear();
         self.call_as("test");
+    }
+
+    /// Keeps the present state for [`Host::restore`]. The host must not restart in between.
+    pub(crate) fn save(&mut self) -> Saved {
+        Saved {
+            machine: self.machine_mut().savepoint().expect(IN_MEMORY),
+            index: self.index,
+            clock: self.clock,
+            caller: self.caller.clone(),
+            claims: self.claims.clone(),
+            logins: self.logins.clone(),
+        }
+    }
+
+    pub(crate) fn restore(&mut self, saved: &Saved) {
+        let machine = self.machine_mut();
+        machine.return_to(&saved.machine).expect(IN_MEMORY);
+        (self.index, self.clock) = (saved.index, saved.clock);
+        self.caller.clone_from(&saved.caller);
+        self.claims.clone_from(&saved.claims);
+        self.logins.clone_from(&saved.logins);
+        self.events.clear();
+    }
+
+    /// The newest view, and what was written since this was last asked.
+    pub(crate) fn follow(&self) -> (Arc<View>, WriteSet) {
+        self.machine().views().follow()
     }
 
     pub(crate) fn take_records(&mut self) -> Vec<CallRecord> {

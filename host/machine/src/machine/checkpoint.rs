@@ -5,8 +5,8 @@ use std::sync::Arc;
 use hostd_protocol::cluster_version::{VERSION_BACKUP, VERSION_RUNS};
 use hostd_protocol::{EngineIdentity, Revision};
 use hostd_store::{
-    Checkpoint, FlushJob, Flushed, Format, Frozen, InstallError, Key, Row, SnapshotReader, Table,
-    decode,
+    Checkpoint, FlushJob, Flushed, Format, Frozen, InstallError, Key, Layers, Row, SnapshotReader,
+    Table, decode,
 };
 
 use super::{Durable, Machine};
@@ -16,6 +16,14 @@ use crate::sessions::deliveries::{self, SWEPT_BY_CHECKPOINT};
 use crate::state::State;
 use crate::state::system::{BOOTSTRAP, Bootstrap, ENGINE, PARENT};
 use crate::{Fault, Position};
+
+/// A state between two checkpoints, to which [`Machine::return_to`] goes back.
+#[doc(hidden)]
+pub struct Savepoint {
+    rows: Layers,
+    position: Option<Position>,
+    plugins: Arc<Catalogue>,
+}
 
 impl Durable {
     pub(crate) fn new(checkpoint: &Checkpoint, membership: Option<Vec<u8>>) -> Self {
@@ -73,6 +81,40 @@ impl Machine {
     #[doc(hidden)]
     pub fn rewind(&mut self, plugins: &Arc<Catalogue>) -> Result<(), Fault> {
         let (rows, checkpoint) = self.store.retained.newest();
+        self.reload(Layers::new(rows), checkpoint.position, plugins)
+    }
+
+    /// Keeps the present state in memory, so that the fuzzer need not replay the entries that lead to it.
+    #[doc(hidden)]
+    pub fn savepoint(&mut self) -> Result<Savepoint, Fault> {
+        let state = &mut self.state;
+        let revision = Revision::start_of(state.position.map_or(0, |it| it.index));
+        state.sessions.save(&mut state.layers, revision)?;
+        state.system.save(&mut state.layers, revision);
+        Ok(Savepoint {
+            rows: state.layers.copy(),
+            position: state.position,
+            plugins: Arc::clone(&state.catalogue),
+        })
+    }
+
+    /// Forgets the entries since a savepoint. No checkpoint may have been written since.
+    #[doc(hidden)]
+    pub fn return_to(&mut self, savepoint: &Savepoint) -> Result<(), Fault> {
+        self.reload(
+            savepoint.rows.copy(),
+            savepoint.position,
+            &savepoint.plugins,
+        )
+    }
+
+    fn reload(
+        &mut self,
+        rows: Layers,
+        position: Option<Position>,
+        plugins: &Arc<Catalogue>,
+    ) -> Result<(), Fault> {
+        let (_, checkpoint) = self.store.retained.newest();
         let keeps_memory = (plugins.installed()).any(|it| it.plugin.keeps_memory(u32::MAX));
         if keeps_memory || !Arc::ptr_eq(plugins, &self.state.catalogue) {
             self.instances.clear();
@@ -80,6 +122,7 @@ impl Machine {
         // They have the instances for queries.
         let plugins = (!keeps_memory).then(|| Arc::clone(plugins));
         self.state = State::load_with(&self.engine, rows, &checkpoint, plugins)?;
+        self.state.position = position;
         self.publish();
         Ok(())
     }

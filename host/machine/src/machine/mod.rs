@@ -41,6 +41,7 @@ use hostd_protocol::{Batch, Entry, Outcome, Policy, Revision, TimeNs};
 use hostd_store::{Checkpoint, FlushJob, KeptChanges, Maintenance, Store, StoreOptions};
 use redb::StorageBackend;
 
+pub use checkpoint::Savepoint;
 pub use rebuild::Rebuild;
 pub use record::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 pub use replay::{Replay, ReplaySource};

@@ -153,18 +153,17 @@ impl State {
         rows: Arc<Base>,
         checkpoint: &Checkpoint,
     ) -> Result<Self, Fault> {
-        Self::load_with(engine, rows, checkpoint, None)
+        Self::load_with(engine, Layers::new(rows), checkpoint, None)
     }
 
     /// As [`State::load`]. Reading the plugins takes most of its time, so a caller that has them can give them.
     #[hostd_planted::site("forget-declared-limits")]
     pub(crate) fn load_with(
         engine: &Engine,
-        rows: Arc<Base>,
+        layers: Layers,
         checkpoint: &Checkpoint,
         plugins: Option<Arc<Catalogue>>,
     ) -> Result<Self, Fault> {
-        let layers = Layers::new(rows);
         let system = System::load(&layers)?;
         let limits = system.limits();
         if let Some(asked) = system.engine() {

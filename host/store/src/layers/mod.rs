@@ -151,6 +151,16 @@ impl Layers {
         }
     }
 
+    /// A writable copy of the rows. It copies all changes since the last durable checkpoint.
+    #[must_use]
+    pub fn copy(&self) -> Self {
+        let mut copy = Self::new(Arc::clone(&self.base));
+        for changes in self.frozen.iter().chain([&self.active]) {
+            copy.active.extend(changes);
+        }
+        copy
+    }
+
     /// Moves the rows out. Nothing may be read here until they are put back.
     pub fn take(&mut self) -> Self {
         std::mem::replace(self, Self::new(Arc::clone(&self.base)))

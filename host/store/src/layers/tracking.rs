@@ -169,6 +169,17 @@ pub struct ReadIndex {
     ranges: usize,
 }
 
+impl Clone for ReadIndex {
+    fn clone(&self) -> Self {
+        let mut readers = IntervalMap::new();
+        for (range, numbers) in self.readers.iter() {
+            readers.insert(range.clone(), numbers.clone());
+        }
+        let ranges = self.ranges;
+        Self { readers, ranges }
+    }
+}
+
 impl ReadIndex {
     /// Adds the read set of a reader that has none here.
     pub fn insert(&mut self, reader: u64, reads: &ReadSet) {

@@ -25,6 +25,7 @@ const RUN_FUEL: u64 = 5_000;
 /// One invariant of one version. It serves only states with the same plugins and databases as its first.
 ///
 /// A run is named by the stored key of its row, or else by the prefix of its database.
+#[derive(Clone)]
 pub struct Monitor {
     installed: Arc<Installed>,
     invariant: Invariant,
@@ -36,7 +37,7 @@ pub struct Monitor {
 }
 
 /// The runs that depend on more than their own row. What they read earlier stays, which only costs needless runs.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Readers {
     runs: Vec<Key>,
     numbers: BTreeMap<Key, u64>,
@@ -131,9 +132,14 @@ impl Monitor {
 
     /// Repeats the stale runs, which stay stale. Returns their result, and their cost in fuel.
     pub fn check(&mut self, view: &Arc<View>) -> Result<(Checked, u64), Fault> {
+        self.check_at(view, view.time())
+    }
+
+    /// As [`Self::check`], but the invariant sees a later time than that of the view's last command.
+    pub fn check_at(&mut self, view: &Arc<View>, time: TimeNs) -> Result<(Checked, u64), Fault> {
         let (installed, name) = (&self.installed, &self.invariant.name);
         let audit = Audit::new(view, Arc::clone(installed)).only(name);
-        let mut audit = audit.expect("the invariant is of this version");
+        let mut audit = audit.expect("the invariant is of this version").at(time);
         let (layout, command) = (layout(installed, &self.invariant), self.invariant.command());
         if self.stale.is_none() {
             self.readers = Readers::default();
