@@ -29,7 +29,8 @@ pub use self::{
     },
     history::{
         ArchivedPast, ArchivedTrial, Blame, BlameQuery, Cause, Compared, Covered, History,
-        HistoryError, NodePast, Replays, stores_secret, without_secrets,
+        HistoryError, NodePast, Omission, Remarks, Replays, UNCHANGED, stores_secret,
+        without_secrets,
     },
     snapshot::{
         BadCommand, Checked, Diagnosis, OUTBOX_PAUSED, Restored, RestoredMoment, SnapshotError,

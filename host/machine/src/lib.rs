@@ -51,6 +51,7 @@ pub use logins::{login_has_ended, login_shard};
 pub use machine::{Applied, Durable, Input, Machine, Place, PlaceObserver, turn_is_over};
 pub use machine::{AppliedPart, Rebuild, Replay, ReplaySource, Scratch, TurnEnds};
 pub use machine::{CallRecord, Called, Change, NestedCall, Sink, Subject};
+pub use machine::{Changed, ChangedKind, Effects};
 pub use machine::{Savepoint, SnapshotSum, check_snapshot, restore};
 pub use outbox::reads::{PluginBacklog, ReadyRequest};
 pub use outbox::{OutboxVersion, RequestRecord};

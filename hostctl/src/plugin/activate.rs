@@ -50,7 +50,7 @@ the new version has a place for, unless the plugin declares that or you add --al
 the new version fails on its result, unless you add --skip-invariants. `hostctl plugin cancel` ends it.
 
 --dry-run changes nothing. It lists the changes of the schema, and shows the report with sample rows. Then one node repeats the last calls on both versions, \
-and hostctl shows replies and writes that differ. Exit codes of a dry run: 0 no differences; 4 some, an invariant fails, or the upgrade would be \
+and hostctl shows replies and writes that differ. Exit codes of a dry run: 0 no differences; 4 some, something could not be compared, an invariant or an ownership check fails, or the upgrade would be \
 refused.")]
 pub(crate) struct Upgrade {
     /// The component, as `hostctl plugin build` makes it, or the name of one that comes with hostd, such as kv

@@ -65,6 +65,7 @@ pub(super) async fn run(global: &Global, options: Blame) -> Result<(), Exit> {
             .transpose()?,
         since: options.since,
         is_exhaustive: options.exhaustive,
+        now: None,
     };
     let found = past::with(global, options.source.clone(), async |past| {
         Ok(past.blame(query).await?)
@@ -135,7 +136,15 @@ fn conclude(format: Format, options: &Blame, found: &hostd_backup::Blame) -> Res
     let mut object = json!({"plugin": plugin, "invariant": invariant, "covered": covered_json(covered), "newest": newest});
     let mut next = Vec::new();
     let (result, ending) = match &found.failure {
-        None if covered.has_holes || covered.ends.is_none() || newest > Some(Verdict::Holds) => {
+        None if newest > Some(Verdict::Holds) => {
+            if let Some(checked) = &found.newest {
+                page.line(&format!("now, {checked}"));
+            }
+            object["failure"] = json!(found.newest);
+            next.push(format!("hostctl plugin audit {plugin}"));
+            unexplained(newest == Some(Verdict::Broken), covered.has_holes)
+        }
+        None if covered.has_holes || covered.ends.is_none() => {
             let message = "no failure was found, but not all of the period could be checked";
             ("incomplete", Err(Exit::Incomplete(message.into())))
         }
@@ -209,6 +218,22 @@ fn conclude(format: Format, options: &Blame, found: &hostd_backup::Blame) -> Res
         Format::Text => page.print(),
     };
     ending.and(printed.map_err(Exit::from))
+}
+
+/// The result and the ending of a search that has found no call, although the invariant does not hold now.
+fn unexplained(is_broken: bool, has_holes: bool) -> (&'static str, Result<(), Exit>) {
+    if !is_broken {
+        let message =
+            "no failure was found, but the invariant cannot be checked on the newest state";
+        return ("incomplete", Err(Exit::Incomplete(message.into())));
+    }
+    let cause = if has_holes {
+        "not all of the period could be checked"
+    } else {
+        "it held after each call, so time alone has broken it. Look for a timer that was not set"
+    };
+    let message = format!("the invariant is broken, but no call was found that broke it: {cause}");
+    ("broken_without_call", Err(Exit::Broken(message)))
 }
 
 fn add_commands(page: &mut Page, commands: &[LoggedCommand]) {

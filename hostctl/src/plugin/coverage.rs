@@ -1,6 +1,6 @@
-//! What a replay has covered, as text and JSON: its period, its commands, and the invariants of a dry run.
+//! What a replay has covered, as text and JSON: its period, its commands, what it has left out, and the invariants of a dry run.
 
-use hostd_backup::Covered;
+use hostd_backup::{Covered, Omission};
 use hostd_protocol::backup::Point;
 use hostd_protocol::invariants::Verdict;
 use hostd_protocol::trial::{CallGroup, Trial, TriedInvariant};
@@ -46,6 +46,34 @@ pub(super) fn add_never_replayed(page: &mut Page, trial: &Trial) {
     let mut names = trial.never_replayed.clone();
     names.push("reads (they are not logged)".into());
     page.wrapped("never replayed: ", &names.join(", "));
+}
+
+pub(super) fn add_omissions(page: &mut Page, omissions: &[Omission]) {
+    for Omission {
+        what,
+        calls,
+        reason,
+    } in omissions
+    {
+        let calls = match calls {
+            0 => "some calls".into(),
+            1 => "1 call".into(),
+            _ => format!("{calls} calls"),
+        };
+        let part = if what == "calls" {
+            String::new()
+        } else {
+            format!("the {what} of ")
+        };
+        page.wrapped(
+            "not compared: ",
+            &format!("{part}{calls}, because {reason}"),
+        );
+    }
+}
+
+pub(super) fn omission_json(it: &Omission) -> Value {
+    json!({"what": it.what, "calls": (it.calls > 0).then_some(it.calls), "reason": it.reason})
 }
 
 pub(super) fn add_invariants(page: &mut Page, trial: &Trial) {

@@ -3,33 +3,29 @@
 use std::path::Path;
 use std::time::Duration;
 
-use hostd_backup::{Compared, Covered};
+use hostd_backup::{Covered, Omission, Remarks};
 use hostd_client::Client;
 use hostd_protocol::backup::Target;
 use hostd_protocol::invariants::Verdict;
-use hostd_protocol::json::{of_outcome, of_reply};
 use hostd_protocol::migration::MigrationDryRun;
-use hostd_protocol::text::excerpts;
 use hostd_protocol::trial::Trial;
-use hostd_protocol::{
-    Candidate, Difference, DryRun, Outcome, WriteDifference, Written, show_bytes,
-};
+use hostd_protocol::{Candidate, DryRun};
 use serde_json::{Value, json};
 
 use super::compatibility::{Compatibility, Consent, note_unsupported};
+use super::differences::{add_difference, difference_json};
 use super::{coverage, report};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output::progress::Progress;
 use crate::output::{self, Page};
-use crate::past::log::call_words;
 use crate::{connect, past};
 
 /// The node migrates all rows before it answers.
 const REPLAY_TIMEOUT_MIN: Duration = Duration::from_hours(1);
 
-/// Bytes that are shown of a reply or a value.
-const SHOWN_BYTES: usize = 60;
+/// Nodes that support this cluster version also compare converted rows, events and logins, and check ownership.
+const VERSION_FULL_COMPARISON: u32 = 15;
 
 /// What a dry run has found. Older nodes report only some parts.
 struct Findings<'a> {
@@ -38,6 +34,37 @@ struct Findings<'a> {
     trial: Option<&'a Trial>,
     /// `None` if a node has replayed its log.
     covered: Option<&'a Covered>,
+    remarks: Remarks,
+    /// Whether the node is older than [`VERSION_FULL_COMPARISON`].
+    is_old: bool,
+}
+
+impl Findings<'_> {
+    /// What was not compared, also if the node cannot say so.
+    fn omissions(&self, run: &DryRun) -> Vec<Omission> {
+        let mut all = self.remarks.omissions.clone();
+        let mut add = |what: &str, calls, reason: &str| {
+            if all.iter().all(|it| it.what != what) {
+                let (what, reason) = (what.into(), reason.into());
+                all.push(Omission {
+                    what,
+                    calls,
+                    reason,
+                });
+            }
+        };
+        if self.is_old && !run.same_layout && run.calls > 0 {
+            add(
+                "rows",
+                run.calls,
+                "this node is too old to convert them; use --since",
+            );
+        }
+        if self.covered.is_some_and(|it| it.has_holes) {
+            add("calls", 0, "the archive lacks a part of the period");
+        }
+        all
+    }
 }
 
 /// The component in a file.
@@ -82,12 +109,24 @@ pub(super) async fn run(
         };
         Ok((run, None))
     };
-    let (run, trial) = connect::with(&global.with_timeout(REPLAY_TIMEOUT_MIN), replay).await?;
+    let ask = async |client: &Client| {
+        let supported = client.node_status().await?.honours;
+        let is_old = supported
+            .iter()
+            .all(|it| it.rules < VERSION_FULL_COMPARISON);
+        let found: Result<_, Exit> = replay(client).await;
+        Ok((found?, is_old))
+    };
+    let ((run, mut trial), is_old) =
+        connect::with(&global.with_timeout(REPLAY_TIMEOUT_MIN), ask).await?;
+    let remarks = trial.as_mut().map(Remarks::take_from).unwrap_or_default();
     let findings = Findings {
         checked: checked.as_ref(),
         run: &run,
         trial: trial.as_ref(),
         covered: None,
+        remarks,
+        is_old,
     };
     conclude(global.output, &findings, consent)
 }
@@ -100,10 +139,11 @@ pub(super) async fn since(
     consent: Consent,
 ) -> Result<(), Exit> {
     let (component, options) = (read(file)?, consent.options_with_tables());
-    let found = past::with(global, source, async |past| {
+    let mut found = past::with(global, source, async |past| {
         Ok(past.dry_run(component, since, options).await?)
     })
     .await?;
+    let remarks = Remarks::take_from(&mut found.trial);
     let checked = Compatibility(found.check);
     print_changes(global.output, &checked, consent)?;
     let findings = Findings {
@@ -111,6 +151,8 @@ pub(super) async fn since(
         run: &found.trial.run,
         trial: Some(&found.trial),
         covered: Some(&found.covered),
+        remarks,
+        is_old: false,
     };
     conclude(global.output, &findings, consent)
 }
@@ -134,7 +176,7 @@ fn conclude(format: Format, findings: &Findings<'_>, consent: Consent) -> Result
         checked,
         run,
         trial,
-        covered,
+        ..
     } = *findings;
     let print_json = |mut object: Value| {
         if let Some(migration) = &run.report {
@@ -151,6 +193,7 @@ fn conclude(format: Format, findings: &Findings<'_>, consent: Consent) -> Result
     }
     let run = (run.calls.as_ref()).map_err(|it| Exit::Call(it.clone().into()))?;
     let tables = checked.map_or(&[][..], |checked| &checked.0.tables);
+    let omissions = findings.omissions(run);
     match format {
         Format::Json => print_json(object(run, findings, tables))?,
         Format::Text => page(run, findings, tables).print()?,
@@ -180,10 +223,22 @@ fn conclude(format: Format, findings: &Findings<'_>, consent: Consent) -> Result
         Some((Verdict::Unknown, _, name)) => {
             Exit::Incomplete(format!("the invariant {name} could not be checked"))
         }
-        _ if covered.is_some_and(|it| it.has_holes) => Exit::Incomplete(
-            "some calls could not be replayed; a later --since leaves out their period".into(),
-        ),
-        _ => return Ok(()),
+        _ => match omissions
+            .iter()
+            .find(|it| it.what == "rows")
+            .or(omissions.first())
+        {
+            None => return Ok(()),
+            Some(it) if it.what == "rows" => Exit::Incomplete(format!(
+                "the rows that {version} writes were not compared; check them with invariants and scripts"
+            )),
+            Some(_) => Exit::Incomplete(format!(
+                "some calls could not be replayed; {} leaves out their period",
+                findings
+                    .covered
+                    .map_or("a smaller --last", |_| "a later --since")
+            )),
+        },
     })
 }
 
@@ -220,11 +275,15 @@ fn page(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Page {
     for note in findings.covered.iter().flat_map(|it| &it.notes) {
         page.wrapped("note: ", note);
     }
+    let omissions = findings.omissions(run);
     if *calls == 0 {
+        coverage::add_omissions(&mut page, &omissions);
         return page;
     }
-    if !run.same_layout {
-        page.line("only replies are compared, because the versions store their state differently");
+    if !run.same_layout && omissions.iter().all(|it| it.what != "rows") {
+        page.line(&format!(
+            "the rows of {present} are compared as {candidate} takes them over"
+        ));
     }
     for difference in &run.differences {
         add_difference(&mut page, difference, tables);
@@ -249,8 +308,13 @@ fn page(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Page {
         run.fuel_candidate,
         change(run.fuel_present, run.fuel_candidate)
     ));
-    if run.differing == 0 {
-        page.line("no differences");
+    coverage::add_omissions(&mut page, &omissions);
+    if run.differing == 0 && omissions.is_empty() {
+        page.line(if findings.is_old {
+            "no differences in replies, writes and requests; this node is too old to compare events and logins, or to check ownership"
+        } else {
+            "no differences"
+        });
     }
     page
 }
@@ -262,131 +326,6 @@ fn change(present: u64, candidate: u64) -> String {
     }
     let change = (candidate as f64 / present as f64 - 1.0) * 100.0;
     format!(" ({change:+.1} %)")
-}
-
-fn add_difference(page: &mut Page, difference: &Difference, tables: &[String]) {
-    let line = &difference.line;
-    page.line("");
-    page.line(&format!(
-        "entry {}  {}",
-        line.index,
-        call_words(&line.logged)
-    ));
-    let mut add = |[present, candidate]: [String; 2], subject: Option<String>| {
-        if let Some(subject) = subject {
-            page.line(&format!("  {subject}"));
-        }
-        page.line(&format!("  - {present}"));
-        page.line(&format!("  + {candidate}"));
-    };
-    if line.outcome != difference.outcome {
-        add(
-            outcome_words([line.outcome.as_ref(), difference.outcome.as_ref()]),
-            None,
-        );
-    }
-    for write in &difference.writes {
-        let is_row = is_row(write, tables);
-        let what = match (write.timer, is_row) {
-            (true, _) => "timer",
-            (_, true) => "row",
-            _ => "key",
-        };
-        // Keys are shown whole, because the versions may have written keys that differ only at the end.
-        let (subject, absent) = match Compared::from_key(&write.key) {
-            Compared::Own(key) => (format!("{what} {}", show_bytes(key)), None),
-            Compared::OfCallee(plugin, key) => {
-                (format!("{what} {} of {plugin}", show_bytes(key)), None)
-            }
-            Compared::Call(number) => (format!("nested call {number}"), Some("not called")),
-            Compared::Request(number) => (format!("request {number}"), Some("not made")),
-        };
-        let sides = [&write.present, &write.candidate];
-        let values = if let Some(absent) = absent {
-            sides.map(|side| described(side).unwrap_or_else(|| absent.to_owned()))
-        } else {
-            let [present, candidate] = value_words(write, is_row);
-            [written(sides[0], present), written(sides[1], candidate)]
-        };
-        add(values, Some(subject));
-    }
-    let differs_visibly = line.outcome != difference.outcome
-        || difference
-            .writes
-            .iter()
-            .any(|write| write.present != write.candidate);
-    if !differs_visibly {
-        page.line("  the difference is not shown, because it may contain a secret");
-    }
-}
-
-/// A nested call or a request; `None` if the version has made none.
-fn described(side: &Written) -> Option<String> {
-    match side {
-        Written::Value { start, .. } => Some(as_text(start)),
-        Written::Nothing | Written::Removed => None,
-    }
-}
-
-/// Whether the key is `TABLE/KEY`, perhaps after a database.
-fn is_row(write: &WriteDifference, tables: &[String]) -> bool {
-    if let Compared::OfCallee(_, key) = Compared::from_key(&write.key) {
-        // The tables of other plugins are not known here.
-        let mut values = [&write.present, &write.candidate]
-            .into_iter()
-            .filter_map(described);
-        return !write.timer && key.contains(&b'/') && values.any(|value| value.starts_with("{\""));
-    }
-    let key = String::from_utf8_lossy(&write.key);
-    let in_database = key.strip_prefix('@').and_then(|key| key.split_once(' '));
-    let name = in_database.map_or(&*key, |(_, key)| key).split_once('/');
-    !write.timer && name.is_some_and(|(name, _)| tables.iter().any(|table| table == name))
-}
-
-/// Two values, cut to the place where they begin to differ.
-fn contrast(values: [&[u8]; 2], show: impl Fn(&[u8]) -> String) -> [String; 2] {
-    let ranges = excerpts(values, SHOWN_BYTES);
-    [0, 1].map(|side| {
-        let (value, range) = (values[side], ranges[side].clone());
-        let before = if range.start > 0 { "…" } else { "" };
-        let after = if range.end < value.len() { "…" } else { "" };
-        format!("{before}{}{after}", show(&value[range]))
-    })
-}
-
-fn as_text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
-}
-
-fn outcome_words(outcomes: [Option<&Outcome>; 2]) -> [String; 2] {
-    let texts = outcomes.map(|outcome| match outcome {
-        Some(Ok(reply)) => of_reply(reply).to_string(),
-        Some(Err(rejection)) => rejection.to_string(),
-        None => "not called".to_owned(),
-    });
-    contrast(texts.each_ref().map(String::as_bytes), as_text)
-}
-
-/// The values that the versions wrote; empty for a version that wrote none.
-fn value_words(write: &WriteDifference, is_row: bool) -> [String; 2] {
-    let values = [&write.present, &write.candidate].map(|written| match written {
-        Written::Value { start, .. } => start.as_slice(),
-        Written::Nothing | Written::Removed => &[],
-    });
-    if is_row {
-        values.map(as_text)
-    } else {
-        contrast(values, show_bytes)
-    }
-}
-
-fn written(written: &Written, value: String) -> String {
-    match written {
-        Written::Nothing => "not written".into(),
-        Written::Removed => "removed".into(),
-        Written::Value { start, bytes } if start.len() as u64 == *bytes => value,
-        Written::Value { bytes, .. } => format!("{value} ({bytes} bytes)"),
-    }
 }
 
 fn object(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Value {
@@ -406,115 +345,17 @@ fn object(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Value {
         "differing": run.differing,
         "fuel": { "present": run.fuel_present, "candidate": run.fuel_candidate },
         "differences": differences.collect::<Vec<_>>(),
+        "not_compared": findings.omissions(run).iter().map(coverage::omission_json).collect::<Value>(),
         "findings": findings.checked.map(Compatibility::to_json),
     });
     if let Some(trial) = findings.trial {
         coverage::add_json(&mut object, trial);
     }
+    if findings.is_old {
+        object["unsupported"] = json!(["events", "logins", "ownership"]);
+    }
     if let Some(covered) = findings.covered {
         object["covered"] = coverage::covered_json(covered);
     }
     object
-}
-
-fn difference_json(difference: &Difference, tables: &[String]) -> Value {
-    let line = &difference.line;
-    let (mut writes, mut calls, mut requests) = (Vec::new(), Vec::new(), Vec::new());
-    for write in &difference.writes {
-        let (list, number) = match Compared::from_key(&write.key) {
-            Compared::Call(number) => (&mut calls, number),
-            Compared::Request(number) => (&mut requests, number),
-            Compared::Own(_) | Compared::OfCallee(..) => {
-                writes.push(write_json(write, tables));
-                continue;
-            }
-        };
-        let [present, candidate] = [&write.present, &write.candidate].map(described);
-        list.push(json!({ "number": number, "present": present, "candidate": candidate }));
-    }
-    let mut object = json!({
-        "index": line.index,
-        "offset": line.offset,
-        "call": call_words(&line.logged),
-        "outcome": {
-            "present": line.outcome.as_ref().map(of_outcome),
-            "candidate": difference.outcome.as_ref().map(of_outcome),
-        },
-        "fuel": { "present": line.fuel, "candidate": difference.fuel },
-        "writes": writes,
-    });
-    for (name, list) in [("nested_calls", calls), ("requests", requests)] {
-        if !list.is_empty() {
-            object[name] = list.into();
-        }
-    }
-    object
-}
-
-fn write_json(write: &WriteDifference, tables: &[String]) -> Value {
-    let is_row = is_row(write, tables);
-    let side = |written: &Written, value: &str| match written {
-        Written::Nothing => json!({ "write": "none" }),
-        Written::Removed => json!({ "write": "removed" }),
-        Written::Value { bytes, .. } => match serde_json::from_str(value) {
-            Ok(row @ Value::Object(_)) if is_row => json!({ "write": "row", "row": row }),
-            _ => json!({ "write": "value", "value": value, "bytes": bytes }),
-        },
-    };
-    let [present, candidate] = value_words(write, is_row);
-    let mut object = json!({
-        "key": show_bytes(&write.key),
-        "timer": write.timer,
-        "present": side(&write.present, &present),
-        "candidate": side(&write.candidate, &candidate),
-    });
-    if let Compared::OfCallee(plugin, key) = Compared::from_key(&write.key) {
-        object["plugin"] = plugin.into();
-        object["key"] = json!(show_bytes(key));
-    }
-    object
-}
-
-#[cfg(test)]
-mod tests {
-    use hostd_protocol::Reply;
-
-    use super::*;
-
-    fn write(key: &str, values: [&str; 2]) -> WriteDifference {
-        let [present, candidate] = values.map(|value| Written::Value {
-            start: value.as_bytes().to_vec().into(),
-            bytes: value.len() as u64,
-        });
-        WriteDifference {
-            key: key.as_bytes().to_vec().into(),
-            timer: false,
-            present,
-            candidate,
-        }
-    }
-
-    #[test]
-    fn long_values_and_replies_are_shown_where_they_differ() {
-        let values = ["old", "new"].map(|end| format!("{}{end}", "x".repeat(100)));
-        let context = "x".repeat(20);
-        assert_eq!(
-            value_words(&write("k", [&values[0], &values[1]]), false),
-            [format!("…{context}old"), format!("…{context}new")]
-        );
-        let [present, candidate] = values.map(|value| Ok(Reply::Text(value)));
-        assert_eq!(
-            outcome_words([Some(&present), Some(&candidate)]),
-            [format!("…{context}old\""), format!("…{context}new\"")]
-        );
-    }
-
-    #[test]
-    fn only_rows_of_tables_are_objects() {
-        let tables = ["orders".to_owned()];
-        let shown = |key| write_json(&write(key, [r#"{"total":1}"#, r#"{"total":2}"#]), &tables);
-        assert_eq!(shown("orders/7")["candidate"]["row"], json!({"total": 2}));
-        assert_eq!(shown("@3 orders/7")["present"]["row"], json!({"total": 1}));
-        assert_eq!(shown("other/7")["present"]["write"], "value");
-    }
 }

@@ -9,6 +9,7 @@ mod check;
 mod client;
 pub(crate) mod compatibility;
 mod coverage;
+mod differences;
 mod dry_run;
 mod fuzz;
 pub(crate) mod limits;

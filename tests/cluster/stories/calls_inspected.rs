@@ -13,8 +13,17 @@ const UNDECLARED: [(&str, &str); 1] = [("relay-b.run", "relay-b.fly")];
 
 /// The file of the fixture `caller`, with texts exchanged for others of the same length.
 pub(crate) fn relay(cluster: &Cluster, exchanges: &[(&str, &str)]) -> Result<String> {
-    let mut bytes = std::fs::read(Artifacts::locate()?.plugin("caller")?)?;
-    let mut name = "relay".to_owned();
+    exchanged(cluster, "caller", exchanges)
+}
+
+/// The file of a fixture, with texts exchanged for others of the same length.
+pub(crate) fn exchanged(
+    cluster: &Cluster,
+    fixture: &str,
+    exchanges: &[(&str, &str)],
+) -> Result<String> {
+    let mut bytes = std::fs::read(Artifacts::locate()?.plugin(fixture)?)?;
+    let mut name = fixture.to_owned();
     for (old, new) in exchanges {
         for start in 0..bytes.len() {
             if bytes[start..].starts_with(old.as_bytes()) {

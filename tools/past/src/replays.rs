@@ -1,8 +1,8 @@
 //! Long replays, which only an archive serves: dry runs, and the search for the call that broke an invariant.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use hostd_backup::{ArchivedPast, ArchivedTrial, Blame, BlameQuery, HistoryError};
+use hostd_backup::{ArchivedPast, ArchivedTrial, Blame, BlameQuery, Covered, HistoryError};
 use hostd_client::{Client, UpgradeOptions};
 use hostd_data::DataError;
 use hostd_protocol::backup::{MemberBackup, Target};
@@ -23,31 +23,41 @@ impl Past {
         since: Target,
         options: UpgradeOptions,
     ) -> Result<ArchivedTrial, DataError> {
-        self.replay(move |past| past.dry_run(&component, since, options))
-            .await
+        let ask = move |past: &mut ArchivedPast| past.dry_run(&component, since, options);
+        self.replay(ask, |it| &mut it.covered).await
     }
 
     /// Finds the first command after which an invariant fails.
-    pub async fn blame(&mut self, query: BlameQuery) -> Result<Blame, DataError> {
-        self.replay(move |past| past.blame(&query)).await
+    pub async fn blame(&mut self, mut query: BlameQuery) -> Result<Blame, DataError> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).ok();
+        let now = now.and_then(|it| it.as_nanos().try_into().ok());
+        query.now = now.filter(|_| self.client.is_some());
+        self.replay(move |past| past.blame(&query), |it| &mut it.covered)
+            .await
     }
 
     async fn replay<T: Send + 'static>(
         &mut self,
         ask: impl FnOnce(&mut ArchivedPast) -> Result<T, HistoryError> + Send + 'static,
+        covered: fn(&mut T) -> &mut Covered,
     ) -> Result<T, DataError> {
+        let mut lack = None;
         if let Some(client) = self.client.clone() {
             let applied = client.node_status().await?.applied;
             let _progress = self.observer.start("the newest calls are being archived");
             match timeout(UPLOAD_TIMEOUT, wait_archived(&client, applied)).await {
                 Ok(done) => done?,
-                Err(_) => self.note([format!(
-                    "warning: the archive lacks the newest calls, up to revision {applied}; see `hostctl backup status`"
-                )]),
+                Err(_) => {
+                    lack = Some(format!(
+                        "the archive lacks the newest calls, up to revision {applied}; see `hostctl backup status`"
+                    ))
+                }
             }
         }
         let archive = Archive::find(self, &Question::Moment(Target::Latest)).await?;
-        let (answer, problems) = archive.run(ask).await?;
+        let (mut answer, problems) = archive.run(ask).await?;
+        covered(&mut answer).has_holes |= lack.is_some();
+        covered(&mut answer).notes.extend(lack);
         self.note(problems.iter().map(|it| format!("warning: {it}")));
         Ok(answer)
     }

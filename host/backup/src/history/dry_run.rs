@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use hostd_machine::{Called, Catalogue, Replay, TurnEnds};
+use hostd_machine::{Called, Catalogue, Plugin, Replay, TurnEnds};
 use hostd_protocol::{
     Command, Entry, Revision, migration::UpgradeOptions, rows::write::Part, trial::Trial,
 };
@@ -17,9 +17,10 @@ use hostd_schema::Dates;
 
 use super::{
     History, HistoryError, apply,
+    comparison::Comparison,
     inner::involves,
     request_ids::{CallPosition, RequestIds, logged_position},
-    run::{Comparison, Run},
+    run::{Keys, Run},
     tally::{Tally, compile, take_over_past},
 };
 use crate::entry::{Content, content};
@@ -40,6 +41,8 @@ impl History {
         let checkpoint = present.position().map_or(0, |position| position.index);
         let version = compile(&present, component)?;
         let name = version.description().name.clone();
+        present.record_effects(&version);
+        let digest = |replay: &Replay| replay.catalogue().plugin(&name).map(Plugin::digest);
         let mut available = 0;
         let mut calls: VecDeque<Run> = VecDeque::new();
         let mut ids = RequestIds::default();
@@ -47,6 +50,7 @@ impl History {
         let mut earlier: BTreeSet<CallPosition> = BTreeSet::new();
         let mut turn_ends = BTreeMap::new();
         self.play(&mut present, self.last, |entry, replay| {
+            let ran = digest(replay);
             for run in runs_of(replay, entry, &content(entry)?)? {
                 ids.note_logged(&run.record);
                 if !involves(&run.record, &name) {
@@ -63,6 +67,10 @@ impl History {
                     earlier.insert(logged_position(&record));
                 }
             }
+            // The same upgrade would replace the candidate, so only later calls can be compared.
+            if digest(replay) != ran {
+                calls.clear();
+            }
             let ends = Some(replay.turn_ends()).filter(|it| *it != TurnEnds::default());
             turn_ends.extend(ends.map(|ends| (entry.log_id.index(), ends)));
             Ok(true)
@@ -77,6 +85,9 @@ impl History {
         )?;
         (tally.report.checkpoint, tally.report.available) = (checkpoint, available);
         let wanted = calls.len();
+        if (wanted as u64) < available.min(last as u64) {
+            tally.report.takes_over += "; calls before the last upgrade are left out";
+        }
         // To repeat the calls, the other version takes over the state as it was before the first of them.
         let mut begun = None;
         while let (None, None, Some(first)) = (&begun, &tally.refusal, calls.front()) {
@@ -96,15 +107,23 @@ impl History {
                 "; it cannot take over older rows, which leaves out {} of the calls",
                 wanted - calls.len()
             );
+            let reason = "the version cannot take over the rows of their time";
+            tally
+                .remarks
+                .omit("calls", (wanted - calls.len()) as u64, reason);
         }
-        let (Some((mut candidate, start)), Some(newest)) = (begun, calls.back()) else {
+        let newest = calls.back().map(|it| (it.record.index, it.record.offset));
+        let (Some((mut candidate, start)), Some((index, position))) = (begun, newest) else {
             return Ok(tally.finish());
         };
         ids.begin_at(start);
+        candidate.record_effects(&version);
         let mut others = self.repeat(&mut candidate, (&name, &plugins), &calls, ids, turn_ends)?;
         others.retain(|at, _| !earlier.contains(at));
+        for run in &mut calls {
+            tally.convert(&mut candidate, run)?;
+        }
         compare(&mut tally, &calls, others, dates);
-        let (index, position) = (newest.record.index, newest.record.offset);
         tally.audit(Revision { index, position }, &candidate.view(), None)?;
         Ok(tally.finish())
     }
@@ -209,6 +228,7 @@ fn runs_of(
         record,
         term: entry.log_id.committed_leader_id().term,
         plugins: Arc::clone(&plugins),
+        keys: Keys::AsWritten,
     });
     Ok(runs.collect())
 }
@@ -220,11 +240,7 @@ fn compare(
     mut others: BTreeMap<CallPosition, Run>,
     dates: Dates,
 ) {
-    let plugin = tally.report.plugin.clone();
-    let comparison = Comparison {
-        ignored: (!tally.report.same_layout).then_some(&plugin),
-        dates,
-    };
+    let comparison = Comparison { dates };
     let mut note = |runs: [Option<&Run>; 2]| {
         if let Some((difference, _)) = tally.add(comparison, runs)
             && tally.report.differences.len() < DIFFERENCES_MAX

@@ -1,16 +1,17 @@
-//! Compares what two runs of a command did beyond their own plugin: their nested calls and their requests.
+//! Compares what two runs of a command did beyond their own plugin: their nested calls and their events.
 
-use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use hostd_machine::{CallRecord, Catalogue, NestedCall, RequestRecord};
+use hostd_machine::{CallRecord, Catalogue, NestedCall};
 use hostd_protocol::json::of_reply;
 use hostd_protocol::{Logged, WriteDifference, Written, show_bytes};
+use hostd_schema::Type;
 
 use super::inner;
-use super::writes::around_difference;
+use super::secrets::HIDDEN;
+use super::writes::{WHOLE_BYTES, around_difference};
 
-/// The most nested calls, and the most requests, that are reported for one command.
+/// The most nested calls, the most requests and the most events that are reported for one command.
 const REPORTED_MAX: usize = 10;
 
 /// What a [`WriteDifference`] is about. It is part of the key, so that clients that know only writes can show it.
@@ -24,6 +25,8 @@ pub enum Compared<'a> {
     Call(usize),
     /// The request with this number in its command, from 1. The values describe it.
     Request(usize),
+    /// The event with this number in its command, from 1. The values describe it.
+    Event(usize),
 }
 
 impl<'a> Compared<'a> {
@@ -35,6 +38,7 @@ impl<'a> Compared<'a> {
             match (label.split_once(' ')?, &key[end + 1..]) {
                 (("call", number), []) => number.parse().ok().map(Self::Call),
                 (("request", number), []) => number.parse().ok().map(Self::Request),
+                (("event", number), []) => number.parse().ok().map(Self::Event),
                 (("plugin", name), [b' ', key @ ..]) => Some(Self::OfCallee(name, key)),
                 _ => None,
             }
@@ -48,6 +52,7 @@ impl<'a> Compared<'a> {
             Self::OfCallee(name, key) => [format!("[plugin {name}] ").as_bytes(), key].concat(),
             Self::Call(number) => format!("[call {number}]").into_bytes(),
             Self::Request(number) => format!("[request {number}]").into_bytes(),
+            Self::Event(number) => format!("[event {number}]").into_bytes(),
         }
     }
 }
@@ -95,60 +100,36 @@ fn call_text(logged: &Logged) -> String {
     text
 }
 
-/// The first requests with another content. Their numbers and idempotency keys do not count.
-pub(super) fn requests(lists: [&[RequestRecord]; 2]) -> Vec<WriteDifference> {
-    let differing = differing(lists, |one, other| {
-        request_text(one) == request_text(other) && private_differences(one, other).is_empty()
-    });
-    let differences = differing.into_iter().map(|(position, present)| {
-        let requests = [0, 1].map(|side| lists[side].get(position).filter(|_| present[side]));
-        let mut texts = requests.map(|request| request.map(request_text));
-        if let ([Some(one), Some(other)], Some(text)) = (requests, &mut texts[1]) {
-            for part in private_differences(one, other) {
-                let _ = write!(text, "; {part}");
-            }
-        }
-        difference(Compared::Request(position + 1), &texts)
-    });
+/// The first events with another topic or payload.
+pub(super) fn events(sides: [Side<'_>; 2]) -> Vec<WriteDifference> {
+    let lists = sides.map(|side| side.map_or(&[][..], |(record, _)| &record.effects.events));
+    let differences = differing(lists, PartialEq::eq)
+        .into_iter()
+        .map(|(position, present)| {
+            let texts = [0, 1].map(|side| {
+                let (_, plugins) = sides[side].filter(|_| present[side])?;
+                let (plugin, topic, payload) = &lists[side][position];
+                let payload = match plugins.schema(plugin) {
+                    // A typed payload is JSON without its secret fields.
+                    Some(schema) if schema.topic_of(topic).is_some() => {
+                        String::from_utf8_lossy(payload).into()
+                    }
+                    Some(schema) if schema.has_secret(&Type::Any) => HIDDEN.into(),
+                    _ => show_bytes(payload),
+                };
+                Some(format!("{topic} of {plugin}: {payload}"))
+            });
+            difference(Compared::Event(position + 1), &texts)
+        });
     differences.collect()
-}
-
-/// A request without its query, the values of its headers and its body: they may be private.
-fn request_text(request: &RequestRecord) -> String {
-    let path = request.path.split('?').next().unwrap_or_default();
-    let names: BTreeSet<&str> = request.headers.iter().map(|(name, _)| &**name).collect();
-    let mut text = format!("{} {}{path}", request.method, request.endpoint);
-    let _ = write!(text, " by {}, {} bytes", request.plugin, request.body.len());
-    if !names.is_empty() {
-        let _ = write!(text, ", headers {}", Vec::from_iter(names).join(" "));
-    }
-    if !request.handler.is_empty() {
-        let _ = write!(text, ", then {}", request.handler);
-    }
-    text
-}
-
-/// Names the parts that differ and are not shown.
-fn private_differences(one: &RequestRecord, other: &RequestRecord) -> Vec<&'static str> {
-    let [query, other_query] = [one, other].map(|it| it.path.split_once('?').map(|parts| parts.1));
-    let [headers, other_headers] = [one, other].map(|it| BTreeSet::from_iter(&it.headers));
-    let parts = [
-        (query != other_query, "another query"),
-        (headers != other_headers, "other headers"),
-        (one.body != other.body, "another body"),
-        (one.context != other.context, "another context"),
-        (
-            one.ordering_key != other.ordering_key,
-            "another ordering key",
-        ),
-    ];
-    let differing = parts.into_iter().filter(|(differs, _)| *differs);
-    differing.map(|(_, part)| part).collect()
 }
 
 /// The first positions at which two lists differ, each with whether the lists have an item of their own there. Their
 /// common end is left out, so that one item more is one difference.
-fn differing<T>(lists: [&[T]; 2], is_like: impl Fn(&T, &T) -> bool) -> Vec<(usize, [bool; 2])> {
+pub(super) fn differing<T>(
+    lists: [&[T]; 2],
+    is_like: impl Fn(&T, &T) -> bool,
+) -> Vec<(usize, [bool; 2])> {
     let ends = lists[0].iter().rev().zip(lists[1].iter().rev());
     let common = ends.take_while(|(one, other)| is_like(one, other)).count();
     let [one, other] = lists.map(|list| &list[..list.len() - common]);
@@ -161,9 +142,13 @@ fn differing<T>(lists: [&[T]; 2], is_like: impl Fn(&T, &T) -> bool) -> Vec<(usiz
     positions.take(REPORTED_MAX).collect()
 }
 
-fn difference(subject: Compared<'_>, texts: &[Option<String>; 2]) -> WriteDifference {
+pub(super) fn difference(subject: Compared<'_>, texts: &[Option<String>; 2]) -> WriteDifference {
     let whole = [0, 1].map(|side| texts[side].as_deref().unwrap_or_default().as_bytes());
-    let parts = around_difference(whole);
+    let parts = if whole.iter().all(|it| it.len() <= WHOLE_BYTES) {
+        whole.map(<[u8]>::to_vec)
+    } else {
+        around_difference(whole)
+    };
     let [present, candidate] = [0, 1].map(|side| match &texts[side] {
         Some(text) => Written::Value {
             start: parts[side].clone().into(),
@@ -190,6 +175,7 @@ mod tests {
             Compared::OfCallee("kv", b"a] b"),
             Compared::Call(2),
             Compared::Request(3),
+            Compared::Event(4),
         ];
         for compared in all {
             assert_eq!(Compared::from_key(&compared.to_key()), compared);
@@ -203,28 +189,5 @@ mod tests {
         assert_eq!(found(b"abc", b"axbc"), [(1, [false, true])]);
         assert_eq!(found(b"abc", b"bc"), [(0, [true, false])]);
         assert_eq!(found(b"abc", b"xby"), [(0, [true; 2]), (2, [true; 2])]);
-    }
-
-    #[test]
-    fn requests_are_compared_by_content_that_is_not_shown() {
-        let request = |id, private: &str| RequestRecord {
-            id,
-            plugin: "shop".into(),
-            endpoint: "pay".into(),
-            method: "POST".into(),
-            path: format!("/charges?card={private}"),
-            headers: vec![("x-card".into(), private.into())],
-            body: private.into(),
-            ..RequestRecord::default()
-        };
-        assert_eq!(requests([&[request(1, "4242")], &[request(2, "4242")]]), []);
-        let found = requests([&[request(1, "4242")], &[request(1, "1111")]]);
-        let Written::Value { start, .. } = &found[0].candidate else {
-            panic!("{found:?}");
-        };
-        assert_eq!(
-            str::from_utf8(start).unwrap(),
-            "POST pay/charges by shop, 4 bytes, headers x-card; another query; other headers; another body"
-        );
     }
 }

@@ -5,15 +5,18 @@
 //!
 //! This module must not know how entries are committed.
 
+mod comparison;
 mod dry_run;
 mod effects;
 mod inner;
 mod past;
 mod request_ids;
+mod requests;
 mod run;
 mod secrets;
 mod show;
 mod tally;
+mod verdict;
 mod words;
 mod writes;
 
@@ -34,6 +37,8 @@ use crate::{archive::ArchiveError, entry::content};
 pub use effects::Compared;
 pub use past::{ArchivedPast, ArchivedTrial, Blame, BlameQuery, Cause, Covered, NodePast};
 pub use secrets::{stores_secret, without_secrets};
+pub use verdict::{Omission, Remarks};
+pub use writes::UNCHANGED;
 
 /// Bytes of entries that are read at once.
 const READ_BYTES: usize = 1 << 20;

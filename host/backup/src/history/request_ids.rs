@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use hostd_machine::{CallRecord, Called, RequestRecord};
 use hostd_protocol::outbox::{OutboxChange, RequestId};
+use hostd_protocol::timers::job_row;
 use hostd_protocol::{Command, Entry};
 
 /// The number of no request.
@@ -106,7 +107,8 @@ pub(super) fn logged_position(record: &CallRecord) -> CallPosition {
     let plugin = || record.plugin.as_deref().unwrap_or_default().to_owned();
     let within = match &record.called {
         Called::Command { .. } | Called::Rows { .. } => Within::Command,
-        Called::Timer(id) => Within::Timer(plugin(), id.clone()),
+        // The token of a job is random, so it differs once a version draws other numbers.
+        Called::Timer(id) => Within::Timer(plugin(), job_row(id).map_or(&id[..], |it| it.0).into()),
         Called::Schedule { name, due } => Within::Schedule(*due, plugin(), name.clone()),
         Called::Handler { id, .. } => Within::Response(*id),
     };
@@ -136,6 +138,7 @@ mod tests {
             outcome: Ok(Reply::Ok),
             fuel: 0,
             writes: Vec::new(),
+            effects: hostd_machine::Effects::default(),
             nested: Vec::new(),
             requests: requests.collect(),
         }

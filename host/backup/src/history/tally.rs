@@ -7,7 +7,9 @@ use std::{
     sync::Arc,
 };
 
-use hostd_machine::{Audit, CallRecord, Called, Invariant, Plugin, Replay, View};
+use hostd_machine::{
+    Audit, CallRecord, Called, Changed, ChangedKind, Invariant, Plugin, Replay, View,
+};
 use hostd_protocol::{
     Access, Difference, DryRun, Failure, Rejection, Revision,
     cause::MigrationFailure,
@@ -17,8 +19,11 @@ use hostd_protocol::{
 };
 
 use super::{
-    HistoryError, inner,
-    run::{Comparison, Run},
+    HistoryError,
+    comparison::Comparison,
+    inner,
+    run::{Keys, Run},
+    verdict::Remarks,
 };
 
 /// A dry run that is under way.
@@ -27,6 +32,9 @@ pub(super) struct Tally {
     /// Why the new version cannot take over.
     pub(super) refusal: Option<Failure>,
     pub(super) invariants: Vec<TriedInvariant>,
+    pub(super) remarks: Remarks,
+    /// The new version.
+    pub(super) candidate: Arc<Plugin>,
     migration: Option<MigrationReport>,
     groups: BTreeMap<String, CallGroup>,
     never_replayed: BTreeSet<String>,
@@ -36,7 +44,7 @@ impl Tally {
     /// Lets the candidate take over the newest state, as an upgrade would, and checks the invariants of `audit` there.
     pub(super) fn begin(
         mut newest: Replay,
-        (candidate, component): (&Plugin, &[u8]),
+        (candidate, component): (&Arc<Plugin>, &[u8]),
         options: UpgradeOptions,
         audit: fn(&Replay, &str) -> Result<Audit, Rejection>,
     ) -> Result<Self, HistoryError> {
@@ -65,6 +73,8 @@ impl Tally {
             },
             refusal: None,
             invariants: Vec::new(),
+            remarks: Remarks::default(),
+            candidate: Arc::clone(candidate),
             migration: newest.report.take(),
             groups: BTreeMap::new(),
             never_replayed: entry_points(candidate),
@@ -109,14 +119,41 @@ impl Tally {
         HistoryError::Absent(format!("{name} {version} cannot take over: {reason}"))
     }
 
+    /// Gives the keys that the running version has written the form of the new one, which `replay` runs.
+    pub(super) fn convert(&self, replay: &mut Replay, run: &mut Run) -> Result<(), HistoryError> {
+        let plugin = self.report.plugin.clone();
+        run.keys = match replay.convert(&mut run.record, &run.plugins, &self.candidate)? {
+            Ok(false) => Keys::AsWritten,
+            Ok(true) => Keys::Converted(plugin, Arc::clone(self.candidate.schema())),
+            Err(reason) => Keys::Unconverted(plugin, reason),
+        };
+        Ok(())
+    }
+
     /// Counts a call as both versions ran it. Returns its difference, and how many of its group differ by now.
     pub(super) fn add(
         &mut self,
-        comparison: Comparison<'_>,
+        comparison: Comparison,
         runs: [Option<&Run>; 2],
     ) -> Option<(Difference, u64)> {
         let (report, record) = (&mut self.report, &runs[0].or(runs[1])?.record);
         let plugin = report.plugin.as_str();
+        let ran = runs[1].and_then(|run| run.plugins.plugin(plugin));
+        if ran.is_some_and(|it| it.digest() != self.candidate.digest()) {
+            let reason = "an upgrade in the log has replaced the new version";
+            self.remarks.omit("calls", runs[0].is_some().into(), reason);
+            return None;
+        }
+        if let Some(Keys::Unconverted(_, reason)) = runs[0].map(|run| &run.keys) {
+            let is_own = |it: &Changed| it.kind == ChangedKind::Key && *it.plugin == *plugin;
+            let mut changes = runs
+                .iter()
+                .flatten()
+                .flat_map(|it| &it.record.effects.changes);
+            let has_written =
+                changes.any(|(place, [before, after])| is_own(place) && before != after);
+            self.remarks.omit("rows", has_written.into(), reason);
+        }
         let [present, candidate] = runs.map(|run| run.map_or(0, |run| run.fuel_of(plugin)));
         report.calls += u64::from(runs[0].is_some());
         report.fuel_present += present;
@@ -142,12 +179,6 @@ impl Tally {
         group.differing += 1;
         group.first = group.first.into_iter().chain([revision]).min();
         Some((difference, group.differing))
-    }
-
-    /// How many calls of this one's group are counted.
-    pub(super) fn calls_like(&self, run: &Run) -> Option<u64> {
-        let name = name_of(&run.record, &self.report.plugin);
-        Some(self.groups.get(&name)?.calls)
     }
 
     /// Checks the invariants on what the candidate has written up to a call. Those that are broken in
@@ -177,7 +208,7 @@ impl Tally {
 
     pub(super) fn finish(self) -> Trial {
         let named = |(name, group)| CallGroup { name, ..group };
-        Trial {
+        let mut trial = Trial {
             run: MigrationDryRun {
                 report: self.migration,
                 calls: self.refusal.map_or(Ok(self.report), Err),
@@ -185,7 +216,9 @@ impl Tally {
             groups: self.groups.into_iter().map(named).collect(),
             never_replayed: self.never_replayed.into_iter().collect(),
             invariants: self.invariants,
-        }
+        };
+        self.remarks.add_to(&mut trial);
+        trial
     }
 }
 

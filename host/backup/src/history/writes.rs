@@ -1,57 +1,101 @@
-//! Compares what two versions of a plugin wrote in one call. Rows of declared tables are compared after each version's own
-//! schema has decoded them. Index entries follow from the rows, and are left out.
+//! Compares what two versions of a plugin wrote in one call. Rows and the states of jobs are compared after each version's own
+//! schema has decoded them. What neither version has changed is no difference, so writing an equal row is none.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, UNIX_EPOCH};
 
-use hostd_machine::{Change, Subject};
+use hostd_machine::{Changed, ChangedKind, Effects};
 use hostd_protocol::text::excerpts;
-use hostd_protocol::{WriteDifference, Written};
-use hostd_schema::{Dates, Schema, Table};
+use hostd_protocol::timers::{job_name, job_row};
+use hostd_protocol::{TimeNs, WriteDifference, Written};
+use hostd_schema::{COUNTER_TAG, Dates, Job, SEQUENCE_TAG, Schema, Table};
 use serde_bytes::ByteBuf;
 use serde_json::Value;
 
 use super::secrets::{HIDDEN, stores_secret};
 
+/// Begins the value of a [`Written`] if the version has left it as it was. Older clients show it as a part of the value.
+pub const UNCHANGED: &str = "unchanged: ";
+
+/// Length of the random token that the id of a job's timer ends with, and its state begins with. It is not compared.
+const JOB_TOKEN_BYTES: usize = 16;
+
 /// The most changes that are reported for one call.
 pub(super) const WRITES_MAX: usize = 20;
 /// Bytes that are reported of a value that is too long.
 const EXCERPT_BYTES: usize = 256;
-/// The JSON of a row is reported whole up to this size.
-const ROW_BYTES: usize = 2 << 10;
+/// The JSON of a row, or the description of a request, is reported whole up to this size.
+pub(super) const WHOLE_BYTES: usize = 2 << 10;
 
-/// The changes of a call, and the schema of the version that made them.
-#[derive(Clone, Copy, Default)]
+/// What a call did to one plugin.
+#[derive(Clone, Copy)]
 pub(super) struct Writes<'a> {
-    pub(super) changes: &'a [Change],
+    pub(super) effects: &'a Effects,
+    pub(super) plugin: &'a str,
+    /// The schema that decodes the values.
     pub(super) schema: Option<&'a Schema>,
+    /// The time of the call.
+    pub(super) time: TimeNs,
+}
+
+/// How a value is read.
+#[derive(Clone, Copy)]
+enum Form<'a> {
+    Row(&'a Schema, &'a Table),
+    /// The state of a job that has no secret field.
+    Job(&'a Schema, &'a Job),
+    /// A counter, or the last id of a table.
+    Number,
+    /// A timer or a login, of a call at this time.
+    Due(TimeNs),
+    Bytes,
+    /// Bytes that may contain a secret field.
+    Secret,
 }
 
 /// One change.
+#[derive(Clone, Copy)]
 struct Write<'a> {
-    value: Option<&'a [u8]>,
-    /// For a row of a table.
-    row: Option<(&'a Schema, &'a Table)>,
-    /// Whether it is no row, and may contain a secret field.
-    is_secret: bool,
+    before: Option<&'a [u8]>,
+    after: Option<&'a [u8]>,
+    form: Form<'a>,
 }
 
-/// The first keys and timers that the versions wrote differently.
+/// The kind of a change, whether hostd has made up its name, and the name.
+type Name = (ChangedKind, bool, Vec<u8>);
+
+/// The first places that the versions wrote differently, of those that `is_compared` accepts.
 pub(super) fn differences(
-    present: Writes<'_>,
-    candidate: Writes<'_>,
+    sides: [Option<Writes<'_>>; 2],
+    is_compared: impl Fn(&Changed) -> bool,
     dates: Dates,
 ) -> Vec<WriteDifference> {
-    let (present, candidate) = (present.by_key(dates), candidate.by_key(dates));
-    let keys: BTreeSet<_> = present.keys().chain(candidate.keys()).collect();
-    let differing = keys.into_iter().filter_map(|key| {
-        let writes = [present.get(key), candidate.get(key)];
-        if matches!(writes, [Some(one), Some(other)] if one.is_like(other, dates)) {
+    let [present, candidate] = sides.map(|side| {
+        let all = side.into_iter().flat_map(|side| {
+            let changes = side.effects.changes.iter();
+            let own = changes.filter(move |it| *it.0.plugin == *side.plugin);
+            let compared = own.filter(|it| is_compared(it.0));
+            compared.map(move |(place, values)| side.named(place, values, dates))
+        });
+        // A job that is cancelled and started again has two timers.
+        let mut named = BTreeMap::<Name, Write<'_>>::new();
+        for (name, write) in all {
+            let known = named.entry(name).or_insert(write);
+            (known.before, known.after) =
+                (known.before.or(write.before), known.after.or(write.after));
+        }
+        named
+    });
+    let names: BTreeSet<_> = present.keys().chain(candidate.keys()).collect();
+    let differing = names.into_iter().filter_map(|name| {
+        let writes = [present.get(name), candidate.get(name)];
+        if are_alike(writes, dates) {
             return None;
         }
         let [present, candidate] = written(writes, dates);
         Some(WriteDifference {
-            key: ByteBuf::from(key.1.clone()),
-            timer: key.0 == Subject::Timer,
+            key: ByteBuf::from(name.2.clone()),
+            timer: name.0 == ChangedKind::Timer,
             present,
             candidate,
         })
@@ -60,34 +104,79 @@ pub(super) fn differences(
 }
 
 impl<'a> Writes<'a> {
-    /// The changes by their keys as people see them.
-    fn by_key(self, dates: Dates) -> BTreeMap<(Subject, Vec<u8>), Write<'a>> {
-        let changes = self.changes.iter().filter_map(|change| {
-            let schema = self.schema.filter(|_| change.subject == Subject::Key);
-            let (database, key) = split_database(&change.key);
-            if schema.is_some_and(|schema| is_index_entry(schema, key)) {
-                return None;
+    /// The kind and the name of the job whose state has this key.
+    fn job(self, key: &[u8], dates: Dates) -> Option<(&'a Schema, &'a Job, String)> {
+        let schema = self.schema?;
+        schema.jobs.iter().find_map(|job| {
+            let (_, parts) = schema
+                .job_key(job, key.strip_prefix(&*job.prefix())?, dates)
+                .ok()?;
+            Some((schema, job, job_name(job.name.as_bytes(), &parts)))
+        })
+    }
+
+    /// A change with its key as people see it.
+    fn named(
+        self,
+        place: &Changed,
+        values: &'a [Option<Vec<u8>>; 2],
+        dates: Dates,
+    ) -> (Name, Write<'a>) {
+        let (key, mut values) = (&place.key[..], values.each_ref().map(Option::as_deref));
+        let job = match place.kind {
+            ChangedKind::Timer => job_row(key).and_then(|(row, _)| self.job(row, dates)),
+            _ => self.job(key, dates),
+        };
+        if job.is_some() && place.kind == ChangedKind::Key {
+            values = values.map(|it| it.map(|value| value.get(JOB_TOKEN_BYTES..).unwrap_or(value)));
+        }
+        let [before, after] = values;
+        let row = self.schema.and_then(|it| Some((it, it.table_of(key)?)));
+        let is_number = [before, after].iter().flatten().all(|it| it.len() == 8);
+        let text = |name: &[u8]| {
+            String::from_utf8_lossy(name)
+                .trim_end_matches('\0')
+                .to_owned()
+        };
+        let is_secret = || self.schema.is_some_and(|it| stores_secret(it, key));
+        let (name, form) = match (place.kind, row, job, key) {
+            (ChangedKind::Timer, _, job, _) => (job.map(|it| it.2), Form::Due(self.time)),
+            (ChangedKind::Login, ..) => {
+                (Some(format!("login:{}", text(key))), Form::Due(self.time))
             }
-            let row = schema.and_then(|schema| Some((schema, schema.table_of(key)?)));
-            let name = row.and_then(|(schema, (table, key))| {
-                let name = format!("{}/{}", table.name, schema.key_text(table, key, dates)?);
-                Some([database, name.as_bytes()].concat())
-            });
-            let write = Write {
-                value: change.value.as_deref(),
-                row: row.map(|(schema, (table, _))| (schema, table)),
-                is_secret: row.is_none() && schema.is_some_and(|schema| stores_secret(schema, key)),
-            };
-            Some((
-                (change.subject, name.unwrap_or_else(|| change.key.clone())),
-                write,
-            ))
-        });
-        changes.collect()
+            (ChangedKind::Database, ..) => (Some("database".into()), Form::Bytes),
+            (_, Some((schema, (table, key))), ..) => {
+                let key = schema.key_text(table, key, dates);
+                let name = key.map(|key| format!("{}/{key}", table.name));
+                (name, Form::Row(schema, table))
+            }
+            (_, _, job, _) if is_secret() => (job.map(|it| it.2), Form::Secret),
+            (_, _, Some((schema, job, name)), _) => (Some(name), Form::Job(schema, job)),
+            (.., [COUNTER_TAG, name @ ..]) if is_number => {
+                (Some(format!("counter:{}", text(name))), Form::Number)
+            }
+            (.., [SEQUENCE_TAG, name @ ..]) if is_number => {
+                (Some(format!("last-id:{}", text(name))), Form::Number)
+            }
+            _ => (None, Form::Bytes),
+        };
+        let mut shown = match place.database {
+            0 => Vec::new(),
+            number => format!("@{number} ").into_bytes(),
+        };
+        shown.extend(name.as_ref().map_or(key, String::as_bytes));
+        (
+            (place.kind, name.is_some(), shown),
+            Write {
+                before,
+                after,
+                form,
+            },
+        )
     }
 }
 
-/// Separates the `@3 ` with which [`Change::key`] names a database.
+/// Separates the `@3 ` with which [`hostd_machine::Change::key`] names a database.
 pub(super) fn split_database(key: &[u8]) -> (&[u8], &[u8]) {
     let space = key.iter().position(|byte| *byte == b' ');
     let length = space.filter(|_| key.starts_with(b"@"));
@@ -101,31 +190,71 @@ pub(super) fn is_index_entry(schema: &Schema, key: &[u8]) -> bool {
     })
 }
 
+/// Whether both versions have left the same value, apart from what neither has changed. An earlier call may have made that
+/// differ, and a conversion may take it from the time.
+fn are_alike(writes: [Option<&Write<'_>>; 2], dates: Dates) -> bool {
+    let [Some(one), Some(other)] = writes else {
+        return writes.iter().flatten().all(|it| it.is_unchanged(dates));
+    };
+    if one.after == other.after || [one, other].iter().all(|it| it.is_unchanged(dates)) {
+        return true;
+    }
+    let afters = [one, other].map(|it| it.decoded(it.after, dates));
+    let [Some(first), Some(second)] = &afters else {
+        return false;
+    };
+    let befores = [one, other].map(|it| it.decoded(it.before, dates));
+    let (Some((first, second)), [Some(first_before), Some(second_before)]) =
+        (first.as_object().zip(second.as_object()), &befores)
+    else {
+        return first == second;
+    };
+    first.keys().chain(second.keys()).all(|name| {
+        let values = [first.get(name), second.get(name)];
+        values[0] == values[1] || values == [first_before.get(name), second_before.get(name)]
+    })
+}
+
 impl Write<'_> {
-    fn is_like(&self, other: &Self, dates: Dates) -> bool {
-        self.value == other.value
-            || self
-                .compared(dates)
-                .is_some_and(|row| Some(row) == other.compared(dates))
+    fn is_unchanged(&self, dates: Dates) -> bool {
+        let is_after = |before| Some(before) == self.decoded(self.after, dates);
+        self.before == self.after || self.decoded(self.before, dates).is_some_and(is_after)
     }
 
-    /// A row with its secret fields. A field that is none is like one that the version does not have.
-    fn compared(&self, dates: Dates) -> Option<Value> {
-        let (schema, table) = self.row?;
-        let schema = schema.revealing();
-        let row = &schema.table(&table.name)?.row;
-        let mut json = schema.value_json(row, self.value?, dates).ok()?;
-        remove_nulls(&mut json);
-        Some(json)
-    }
-
-    /// The value for people. The bytes of a row are never shown, because they contain its secret fields.
-    fn shown(&self, dates: Dates, with_nulls: bool) -> Option<Vec<u8>> {
-        let value = self.value?;
-        let Some((schema, table)) = self.row else {
-            return Some(value.to_vec());
+    /// A row with its secret fields, or the state of a job. A field that is none is like one that the version does not have.
+    fn decoded(&self, value: Option<&[u8]>, dates: Dates) -> Option<Value> {
+        let mut json = match self.form {
+            Form::Row(schema, table) if schema.has_secret(&table.row) => {
+                let schema = schema.revealing();
+                schema.value_json(&schema.table(&table.name)?.row, value?, dates)
+            }
+            Form::Row(schema, table) => schema.value_json(&table.row, value?, dates),
+            Form::Job(schema, job) => schema.job_state(job, value?, dates),
+            _ => return None,
         };
-        let text = match schema.value_json(&table.row, value, dates) {
+        json.iter_mut().for_each(remove_nulls);
+        json.ok()
+    }
+
+    /// The value after the call, for people. The bytes of a row are never shown, because they contain its secret fields.
+    fn shown(&self, dates: Dates, with_nulls: bool) -> Option<Vec<u8>> {
+        let value = self.after?;
+        let json = match (self.form, value.split_first_chunk::<8>()) {
+            (Form::Row(schema, table), _) => schema.value_json(&table.row, value, dates),
+            (Form::Job(schema, job), _) => schema.job_state(job, value, dates),
+            (Form::Number, Some((number, _))) => Ok(i64::from_le_bytes(*number).into()),
+            (Form::Due(now), Some((due, user))) => {
+                let due = due_text(TimeNs::from_be_bytes(*due), now, dates);
+                return Some(match String::from_utf8_lossy(user).as_ref() {
+                    "" => format!("due {due}").into(),
+                    user => format!("{user}, expires {due}").into(),
+                });
+            }
+            (Form::Due(_), None) => return Some("failed".into()),
+            (Form::Secret, _) => return Some(HIDDEN.into()),
+            (Form::Bytes | Form::Number, _) => return Some(value.to_vec()),
+        };
+        let text = match json {
             Ok(mut json) => {
                 if !with_nulls {
                     remove_nulls(&mut json);
@@ -138,7 +267,19 @@ impl Write<'_> {
     }
 }
 
-fn remove_nulls(json: &mut Value) {
+/// Such as `in 3days, at 2027-01-05T12:00:00Z`.
+fn due_text(due: TimeNs, now: TimeNs, dates: Dates) -> String {
+    let date = UNIX_EPOCH + Duration::from_nanos(due.saturating_add_signed(dates.0));
+    let date = humantime::format_rfc3339_seconds(date);
+    let span = humantime::format_duration(Duration::from_nanos(due.abs_diff(now)));
+    if due < now {
+        format!("{span} ago, at {date}")
+    } else {
+        format!("in {span}, at {date}")
+    }
+}
+
+pub(super) fn remove_nulls(json: &mut Value) {
     match json {
         Value::Array(items) => items.iter_mut().for_each(remove_nulls),
         Value::Object(fields) => {
@@ -150,23 +291,23 @@ fn remove_nulls(json: &mut Value) {
 }
 
 fn written(writes: [Option<&Write<'_>>; 2], dates: Dates) -> [Written; 2] {
-    let is_secret = writes.iter().flatten().any(|write| write.is_secret);
-    let hide = |value| {
-        if is_secret {
-            HIDDEN.as_bytes().to_vec()
-        } else {
-            value
-        }
-    };
-    let shown = |with_nulls| writes.map(|write| write?.shown(dates, with_nulls).map(hide));
-    let is_row = writes.iter().flatten().all(|write| write.row.is_some());
+    let is_secret = (writes.iter().flatten()).any(|it| matches!(it.form, Form::Secret));
+    let is_json =
+        (writes.iter().flatten()).all(|it| matches!(it.form, Form::Row(..) | Form::Job(..)));
+    // A version that has not written a key has left the value that the other one has found.
+    let sides = [0, 1].map(|side| {
+        let left = writes[1 - side].map(|it| Write {
+            after: it.before,
+            ..*it
+        });
+        let write = writes[side].copied().or(left)?;
+        let form = if is_secret { Form::Secret } else { write.form };
+        Some(Write { form, ..write })
+    });
+    let shown = |with_nulls| sides.map(|write| write?.shown(dates, with_nulls));
     let mut values = shown(true);
-    let is_whole = is_row
-        && values
-            .iter()
-            .flatten()
-            .all(|value| value.len() <= ROW_BYTES);
-    if is_row && !is_whole {
+    let is_whole = is_json && values.iter().flatten().all(|it| it.len() <= WHOLE_BYTES);
+    if is_json && !is_whole {
         // Otherwise a new optional field would be taken for the first difference.
         values = shown(false);
     }
@@ -176,13 +317,17 @@ fn written(writes: [Option<&Write<'_>>; 2], dates: Dates) -> [Written; 2] {
     } else {
         around_difference(whole)
     };
-    [0, 1].map(|side| match (writes[side], &values[side]) {
-        (None, _) => Written::Nothing,
-        (_, None) => Written::Removed,
-        (_, Some(value)) => Written::Value {
-            start: ByteBuf::from(parts[side].clone()),
-            bytes: value.len() as u64,
-        },
+    [0, 1].map(|side| {
+        let is_unchanged = writes[side].is_none_or(|it| it.is_unchanged(dates));
+        let mark = if is_unchanged { UNCHANGED } else { "" };
+        match &values[side] {
+            None if is_unchanged => Written::Nothing,
+            None => Written::Removed,
+            Some(value) => Written::Value {
+                start: ByteBuf::from([mark.as_bytes(), &parts[side]].concat()),
+                bytes: (mark.len() + value.len()) as u64,
+            },
+        }
     })
 }
 
@@ -199,12 +344,38 @@ mod tests {
 
     use super::*;
 
-    fn put(key: &[u8], value: &[u8]) -> Change {
-        Change {
-            subject: Subject::Key,
-            key: key.to_vec(),
-            value: Some(value.into()),
-        }
+    /// A kind of place, its key, and the values before and after.
+    type Change<'a> = (ChangedKind, &'a [u8], [Option<&'a [u8]>; 2]);
+
+    fn put<'a>(key: &'a [u8], value: &'a [u8]) -> Vec<Change<'a>> {
+        vec![(ChangedKind::Key, key, [None, Some(value)])]
+    }
+
+    fn found(sides: [Vec<Change<'_>>; 2], schemas: [Option<&Schema>; 2]) -> Vec<WriteDifference> {
+        let effects = sides.map(|changes| {
+            let mut effects = Effects::default();
+            for (kind, key, values) in changes {
+                let place = Changed {
+                    plugin: "shop".into(),
+                    database: 0,
+                    kind,
+                    key: key.into(),
+                };
+                effects
+                    .changes
+                    .insert(place, values.map(|it| it.map(<[u8]>::to_vec)));
+            }
+            effects
+        });
+        let sides = [0, 1].map(|side| {
+            Some(Writes {
+                effects: &effects[side],
+                plugin: "shop",
+                schema: schemas[side],
+                time: 0,
+            })
+        });
+        differences(sides, |_| true, Dates::default())
     }
 
     fn text(written: &Written) -> &str {
@@ -214,16 +385,20 @@ mod tests {
         str::from_utf8(start).unwrap()
     }
 
+    fn texts(found: &[WriteDifference]) -> [&str; 3] {
+        let [only] = found else { panic!("{found:?}") };
+        let key = str::from_utf8(&only.key).unwrap();
+        [key, text(&only.present), text(&only.candidate)]
+    }
+
     #[test]
     fn long_values_are_shown_where_they_differ() {
-        let value = |middle| format!("{0}{middle}{0}", "x".repeat(1_000));
-        let changes = ["old", "new"].map(|middle| [put(b"k", value(middle).as_bytes())]);
-        let [one, other] = [0, 1].map(|side| Writes {
-            changes: &changes[side],
-            schema: None,
-        });
-        let found = differences(one, other, Dates::default());
-        let [present, candidate] = [&found[0].present, &found[0].candidate].map(text);
+        let values = ["old", "new"].map(|it| format!("{0}{it}{0}", "x".repeat(1_000)));
+        let found = found(
+            values.each_ref().map(|it| put(b"k", it.as_bytes())),
+            [None; 2],
+        );
+        let [_, present, candidate] = texts(&found);
         assert!(present.starts_with("...x") && present.contains("xoldx"));
         assert!(candidate.contains("xnewx") && candidate.len() < 300);
     }
@@ -233,73 +408,119 @@ mod tests {
         let state = json!({"record": [{"name": "pin", "type": "text", "secret": true}]});
         let schema = json!({"jobs": [{"name": "charge", "state": state}]});
         let schema: Schema = serde_json::from_value(schema).unwrap();
-        let changes = [b"1111", b"2222"].map(|pin| [put(&schema.jobs[0].prefix(), pin)]);
-        let [one, other] = [0, 1].map(|side| Writes {
-            changes: &changes[side],
-            schema: Some(&schema),
-        });
-        let found = differences(one, other, Dates::default());
-        assert_eq!(
-            [&found[0].present, &found[0].candidate].map(text),
-            [HIDDEN; 2]
+        let key = schema.jobs[0].prefix();
+        let found = found(
+            [b"1111", b"2222"].map(|pin| put(&key, pin)),
+            [Some(&schema); 2],
         );
+        assert_eq!(texts(&found)[1..], [HIDDEN; 2]);
     }
 
-    /// How a row differs from `{"id": 1, "total": 5, "card": "4242"}`, if the version that writes it has the fields in
-    /// another order, an optional field and an index more.
-    fn row_differences(row: &Value) -> Vec<WriteDifference> {
+    #[test]
+    fn timers_jobs_and_counters_are_shown_as_values() {
+        let schema = json!({"jobs": [{"name": "remind", "key": "unit", "state": "text"}]});
+        let schema: Schema = serde_json::from_value(schema).unwrap();
+        let (key, schemas) = (schema.jobs[0].prefix(), [Some(&schema); 2]);
+        let dues = [72, 3].map(|hours: u64| (hours * 3_600_000_000_000).to_be_bytes());
+        let ids = [1, 2].map(|token| [&key[..], &[token; JOB_TOKEN_BYTES]].concat());
+        let timers = [0, 1].map(|side| {
+            vec![(
+                ChangedKind::Timer,
+                &ids[side][..],
+                [None, Some(&dues[side][..])],
+            )]
+        });
+        assert_eq!(
+            texts(&found(timers, schemas)),
+            [
+                "job:remind",
+                "due in 3days, at 1970-01-04T00:00:00Z",
+                "due in 3h, at 1970-01-01T03:00:00Z"
+            ]
+        );
+        let rows = [(1, b"a"), (2, b"a"), (2, b"b")]
+            .map(|(token, state)| [&[token; JOB_TOKEN_BYTES][..], state].concat());
+        assert_eq!(found([0, 1].map(|it| put(&key, &rows[it])), schemas), []);
+        let states = [0, 2].map(|it| put(&key, &rows[it]));
+        assert_eq!(
+            texts(&found(states, schemas)),
+            ["job:remind", r#""a""#, r#""b""#]
+        );
+        let counts = [5, -1].map(i64::to_le_bytes);
+        let counts = counts.each_ref().map(|count| put(b"\x01paid\0\0", count));
+        assert_eq!(texts(&found(counts, schemas)), ["counter:paid", "5", "-1"]);
+    }
+
+    #[test]
+    fn writing_an_equal_value_is_no_difference() {
+        let write =
+            |values: [Option<&'static [u8]>; 2]| vec![(ChangedKind::Key, &b"k"[..], values)];
+        let [old, new] = [b"old", b"new"].map(|it| Some(&it[..]));
+        assert_eq!(found([write([old, old]), Vec::new()], [None; 2]), []);
+        assert_eq!(found([Vec::new(), write([None, None])], [None; 2]), []);
+        for idle in [Vec::new(), write([old, old])] {
+            let found = found([write([old, new]), idle], [None; 2]);
+            assert_eq!(texts(&found), ["k", "new", "unchanged: old"]);
+        }
+    }
+
+    /// How two versions differ that write these rows over those before. The second has the fields in another order, and an
+    /// optional field more.
+    fn row_differences(rows: [[Option<Value>; 2]; 2]) -> Vec<WriteDifference> {
         let id = json!({"name": "id", "type": "u32"});
         let total = json!({"name": "total", "type": "u32"});
         let card = json!({"name": "card", "type": "text", "secret": true});
         let note = json!({"name": "note", "type": {"option": "text"}});
-        let version = |fields: Value, indexes: Value, row: &Value| {
-            let table = json!({"name": "orders", "key": ["id"], "row": {"record": fields}, "indexes": indexes});
-            let schema: Schema = serde_json::from_value(json!({"tables": [table]})).unwrap();
-            let table = &schema.tables[0];
-            let value = schema
-                .encode_json(&table.row, row, Dates::default())
-                .unwrap();
-            let key = [0x15, 1];
-            let mut changes = vec![put(&[&table.prefix()[..], &key].concat(), &value)];
-            let layouts = hostd_schema::Layouts::new(&schema.clone().into());
-            let layout = layouts.named("orders").unwrap();
-            for index in &layout.orders[1..] {
-                changes.push(put(
-                    &layout.index_keys(index, &key, &value).unwrap()[0],
-                    &key,
-                ));
-            }
-            (schema, changes)
-        };
-        let first = json!({"id": 1, "total": 5, "card": "4242"});
-        let indexes = json!([{"name": "by_card", "fields": ["card"]}]);
-        let versions = [
-            version(json!([id, total, card]), json!([]), &first),
-            version(json!([id, note, card, total]), indexes, row),
-        ];
-        let [one, other] = versions.each_ref().map(|(schema, changes)| Writes {
-            changes,
-            schema: Some(schema),
+        let schemas = [json!([id, total, card]), json!([id, note, card, total])].map(|fields| {
+            let table = json!({"name": "orders", "key": ["id"], "row": {"record": fields}});
+            serde_json::from_value::<Schema>(json!({"tables": [table]})).unwrap()
         });
-        differences(one, other, Dates::default())
+        let key = [&schemas[0].tables[0].prefix()[..], &[0x15, 1]].concat();
+        let values = [0, 1].map(|side| {
+            let (schema, dates) = (&schemas[side], Dates::default());
+            let encode = |row| {
+                schema
+                    .encode_json(&schema.tables[0].row, row, dates)
+                    .unwrap()
+            };
+            rows[side].each_ref().map(|row| row.as_ref().map(encode))
+        });
+        let changes = values.each_ref().map(|it| {
+            vec![(
+                ChangedKind::Key,
+                &key[..],
+                it.each_ref().map(Option::as_deref),
+            )]
+        });
+        found(changes, schemas.each_ref().map(Some))
     }
 
     #[test]
     fn rows_are_compared_after_decoding_and_shown_without_secrets() {
+        let row = |total: u32, card: &str| json!({"id": 1, "total": total, "card": card});
+        let inserted = |other| row_differences([[None, Some(row(5, "4242"))], [None, Some(other)]]);
+        assert_eq!(inserted(row(5, "4242")), []);
+
+        let found = inserted(row(6, "4242"));
+        let [key, _, shown] = texts(&found);
+        let shown: Value = serde_json::from_str(shown).unwrap();
         assert_eq!(
-            row_differences(&json!({"id": 1, "total": 5, "card": "4242"})),
-            []
+            (key, shown),
+            ("orders/1", json!({"id": 1, "note": null, "total": 6}))
         );
 
-        let found = row_differences(&json!({"id": 1, "total": 6, "card": "4242"}));
-        assert_eq!(found.len(), 1);
-        assert_eq!(found[0].key.as_slice(), b"orders/1");
-        let shown: Value = serde_json::from_str(text(&found[0].candidate)).unwrap();
-        assert_eq!(shown, json!({"id": 1, "note": null, "total": 6}));
+        let found = inserted(row(5, "1111"));
+        let shown = texts(&found).concat();
+        assert!(!shown.contains("4242") && !shown.contains("1111"));
 
-        let found = row_differences(&json!({"id": 1, "total": 5, "card": "1111"}));
-        assert_eq!(found.len(), 1);
-        assert!(!text(&found[0].present).contains("4242"));
-        assert!(!text(&found[0].candidate).contains("1111"));
+        // The totals differ since an earlier call.
+        let updated = |cards: [&str; 2]| {
+            row_differences(
+                [(5, cards[0]), (6, cards[1])]
+                    .map(|it| [row(it.0, "old"), row(it.0, it.1)].map(Some)),
+            )
+        };
+        assert_eq!(updated(["new", "new"]), []);
+        assert_eq!(updated(["new", "old"]).len(), 1);
     }
 }

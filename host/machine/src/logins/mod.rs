@@ -86,7 +86,19 @@ pub(crate) fn begin_epoch(layers: &mut Layers, cluster: &str, revision: Revision
     layers.set_value(Table::System.key(&[EPOCH]), &cluster, revision);
 }
 
+/// The expiry of a stored login, big-endian, and then its user and claims.
+pub(crate) fn described(row: &[u8]) -> Option<Vec<u8>> {
+    let login: Stored = decode(row).ok()?;
+    let text = format!("{} {}", login.user, login.claims);
+    Some([&login.expires.to_be_bytes(), text.trim_end().as_bytes()].concat())
+}
+
 impl Logins {
+    /// The id of the login that has this stored key.
+    pub(crate) fn id_in(self, key: &[u8]) -> Option<&[u8]> {
+        key.strip_prefix(&*self.key(Row::Login, &[]))
+    }
+
     fn key(self, row: Row, rest: &[u8]) -> Key {
         Table::Data.key(&[&self.0.to_be_bytes(), &[row as u8], rest])
     }

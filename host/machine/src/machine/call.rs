@@ -430,6 +430,9 @@ impl Runner<'_> {
             *fuel = fuel.saturating_sub(finished.fuel);
         }
         origin.counters.add_run(&finished);
+        if let Some((_, effects)) = self.recorder.as_mut().and_then(|it| it.effects.as_mut()) {
+            effects.has_drawn_secret |= finished.has_secrets;
+        }
         cx.layers.take_back(finished.layers);
         let outcome = finished.outcome?;
         if outcome.is_err() || !finished.messages.is_empty() {

@@ -115,6 +115,9 @@ impl Machine {
             let dates = self.schema_dates(moment);
             decode_payloads(&self.state.catalogue, &mut ran.events, dates);
             self.collector.note_events(&ran.events);
+            if let Some((_, effects)) = self.recorder.as_mut().and_then(|it| it.effects.as_mut()) {
+                effects.note_events(&ran.events);
+            }
             events.append(&mut ran.events);
         }
         Ok(ran.outcome)
@@ -180,6 +183,12 @@ impl Machine {
         }
         if let Some(recorder) = &mut self.recorder {
             recorder.note(parts[0].installed(), &writes);
+            if let Some((next, effects)) = &mut recorder.effects {
+                for part in &*parts {
+                    let rows = (&*self.state.layers, &writes);
+                    effects.note((part.installed, part.databases()), rows, next)?;
+                }
+            }
         }
         let mut logins = parts.iter().filter_map(|part| part.installed.record.logins);
         self.has_made_login |= logins.any(|it| it.gets_one_from(&writes));

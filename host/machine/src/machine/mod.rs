@@ -22,6 +22,8 @@ mod apply;
 pub(crate) mod call;
 mod checkpoint;
 pub(crate) mod commit;
+mod converted;
+mod effects;
 mod features;
 pub(crate) mod logs;
 mod rebuild;
@@ -42,6 +44,7 @@ use hostd_store::{Checkpoint, FlushJob, KeptChanges, Maintenance, Store, StoreOp
 use redb::StorageBackend;
 
 pub use checkpoint::Savepoint;
+pub use effects::{Changed, ChangedKind, Effects};
 pub use rebuild::Rebuild;
 pub use record::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 pub use replay::{Replay, ReplaySource};

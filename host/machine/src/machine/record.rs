@@ -10,10 +10,10 @@ use hostd_schema::Schema;
 use hostd_store::{Table, Writes};
 use serde_bytes::ByteBuf;
 
-use super::Machine;
+use super::{Effects, Machine};
 use crate::outbox::{self, RequestRecord};
 use crate::plugins::catalogue::{Catalogue, Installed};
-use crate::sandbox::Traced;
+use crate::sandbox::{Plugin, Traced};
 use crate::time::Moment;
 use crate::view::View;
 
@@ -40,6 +40,8 @@ pub struct CallRecord {
     pub fuel: u64,
     /// The changes of its own plugin that took effect, by key.
     pub writes: Vec<Change>,
+    /// What a dry run compares.
+    pub effects: Effects,
     /// Its calls of other plugins, and theirs, in the order in which they began.
     pub nested: Vec<NestedCall>,
     /// The requests that it has added to the outbox, with those of its nested calls.
@@ -161,6 +163,8 @@ pub(crate) struct Recorder {
     /// What the call that runs has written.
     pub(crate) changes: Vec<Change>,
     requests: Vec<RequestRecord>,
+    /// The version that a dry run tries, and the effects of the call that runs.
+    pub(super) effects: Option<(Arc<Plugin>, Effects)>,
     /// Its nested calls.
     pub(super) trace: Vec<Traced>,
     /// The state after each call, if a replay asks for it.
@@ -182,6 +186,7 @@ impl Machine {
             sink,
             changes: Vec::new(),
             requests: Vec::new(),
+            effects: None,
             trace: Vec::new(),
             views: None,
         });
@@ -215,6 +220,9 @@ impl Machine {
             outcome: outcome.clone(),
             fuel,
             writes: std::mem::take(&mut recorder.changes),
+            effects: (recorder.effects.as_mut())
+                .map(|it| std::mem::take(&mut it.1))
+                .unwrap_or_default(),
             requests: std::mem::take(&mut recorder.requests),
             nested: nested_calls(
                 &self.state.catalogue,

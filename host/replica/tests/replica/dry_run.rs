@@ -92,7 +92,10 @@ async fn a_dry_run_leaves_out_the_calls_from_before_duplicates_were_repaired() {
     }
     let (next, replays) = (fixture("orders-next"), hostd_backup::Replays::new(&replica));
     let trial = replays.with_history(move |it| it.dry_run(&next, 2, UpgradeOptions::default()));
-    let run = trial.await.unwrap().run.calls.unwrap();
+    let mut trial = trial.await.unwrap();
+    let omissions = hostd_backup::Remarks::take_from(&mut trial).omissions;
+    assert_eq!((&*omissions[0].what, omissions[0].calls), ("calls", 1));
+    let run = trial.run.calls.unwrap();
     assert_eq!((run.calls, run.available, run.differing), (1, 4, 0));
     assert!(
         run.takes_over.ends_with("leaves out 1 of the calls"),

@@ -5,6 +5,7 @@ use cluster_tests::Cluster;
 use serde_json::{Value, json};
 
 use super::{place, says, start, text};
+use crate::calls_inspected::exchanged;
 use crate::live_plugins::fixture;
 use crate::support::{Resp, story_with};
 
@@ -66,12 +67,17 @@ fn one_wrong_id_in_a_dry_run_does_not_spread() {
             file.display()
         );
         for (since, calls) in [("7d", 14), (&*text(first), 13)] {
-            let found = run(cluster, 0, &format!("{upgrade} --since {since}"))?;
+            let found = run(cluster, 4, &format!("{upgrade} --since {since}"))?;
+            // The rows are compared as the migration converts them, so only the three orders of `vip` differ.
             assert_eq!(
                 [&found["calls"], &found["differing"]],
-                [calls, 0],
+                [calls, 3],
                 "{found}"
             );
+            assert_eq!(found["not_compared"], json!([]));
+            let written = &found["differences"][0]["writes"][0];
+            assert_eq!(written["present"]["row"]["total"], "2", "{found}");
+            assert!(!found["differences"].to_string().contains("4242"));
         }
         Ok(())
     });
@@ -127,10 +133,74 @@ fn blame_names_the_first_call_also_if_the_invariant_has_healed() {
         );
         assert_eq!(blame(4, &unfit)?["result"], "incomplete");
 
+        // The loan is due after a millisecond, and no call follows.
+        pipeline(cluster, &["lend"])?;
+        let found = blame(4, "timely")?;
+        assert_eq!(found["failure"]["broken"], 1, "{found}");
+
         let wrong = cluster
             .hostctl()
             .run(["plugin", "blame", "audited", "rich"])?;
         says(&wrong.stderr, &["no invariant 'rich'", "solvent"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_dry_run_fails_for_rows_that_it_cannot_compare() {
+    story_with(&["tally"], 0, |cluster| {
+        start(cluster, 1, &["--backup-to", &place(cluster, "archive")])?;
+        pipeline(cluster, &["count a 5", "count a 1", "drop-name b"])?;
+        let dry_run = |name| -> Result<_> {
+            Ok(format!(
+                "plugin upgrade {} --dry-run",
+                fixture(name)?.display()
+            ))
+        };
+        for since in ["", " --since 7d"] {
+            let by_key = run(cluster, 0, &(dry_run("tally-keys")? + since))?;
+            assert_eq!(
+                [&by_key["calls"], &by_key["not_compared"]],
+                [&json!(3), &json!([])]
+            );
+
+            let as_a_whole = dry_run("tally-steps")? + since;
+            let found = run(cluster, 4, &as_a_whole)?;
+            let omission = &found["not_compared"][0];
+            assert_eq!(
+                [&omission["what"], &omission["calls"]],
+                [&json!("rows"), &json!(2)]
+            );
+            let told = cluster.hostctl().run(as_a_whole.split(' '))?.stdout;
+            says(&told, &["not compared: the rows of 2 calls", "as a whole"]);
+            assert!(!told.contains("no differences"), "{told}");
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_dry_run_compares_events_also_after_an_upgrade_in_the_log() {
+    story_with(&["hostile"], 1, |cluster| {
+        let publish = || pipeline(cluster, &["hostile.publish 1 2"]);
+        let with_topic = |topic| exchanged(cluster, "hostile", &[("hostile/", topic)]);
+        publish()?;
+        run(
+            cluster,
+            0,
+            &format!("plugin upgrade {}", with_topic("hostile+")?),
+        )?;
+        publish()?;
+        let found = run(
+            cluster,
+            4,
+            &format!("plugin upgrade {} --dry-run", with_topic("hostile=")?),
+        )?;
+        assert_eq!([&found["calls"], &found["available"]], [1, 2]);
+        assert_eq!(
+            found["differences"][0]["events"],
+            json!([{"number": 1, "present": "hostile+0 of hostile: ee", "candidate": "hostile=0 of hostile: ee"}])
+        );
         Ok(())
     });
 }

@@ -1,5 +1,5 @@
 //! Blame and a dry run, on the archive of the workload `invariants`. Only one of its calls makes a debt, and the migration
-//! changes no reply.
+//! changes no reply. It takes a fee that the new version's `open` does not take, so only new accounts differ.
 
 use anyhow::{Result, bail, ensure};
 use hostd_backup::{ArchivedPast, BlameQuery, Cause, Recovery};
@@ -37,8 +37,11 @@ pub(super) fn check(world: &World, objects: &Objects) -> Result<()> {
     let tried = past.dry_run(next, before(start), options)?;
     // The archive may end in the middle of another migration.
     if let Ok(report) = tried.trial.run.calls {
+        let mut groups = tried.trial.groups.iter();
+        let mut differences = report.differences.iter();
         ensure!(
-            report.differing == 0,
+            groups.all(|it| it.differing == 0 || it.name.starts_with("open"))
+                && differences.all(|it| it.line.outcome == it.outcome),
             "a dry run finds {:?}",
             report.differences
         );
@@ -63,6 +66,7 @@ fn blame(past: &mut ArchivedPast, since: Target) -> Result<bool> {
         with: None,
         since: Some(since),
         is_exhaustive: true,
+        now: None,
     })?;
     let Some((_, Cause::Commands(commands))) = found.failure else {
         return Ok(false);

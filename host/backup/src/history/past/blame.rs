@@ -7,7 +7,7 @@ use std::{ops::Range, sync::Arc};
 
 use hostd_machine::{Applied, Audit, Called, Monitor, Plugin, View};
 use hostd_protocol::{
-    Revision,
+    Revision, TimeNs,
     backup::Target,
     invariants::{Checked, Verdict},
     past::LoggedCommand,
@@ -42,6 +42,8 @@ pub struct BlameQuery {
     pub since: Option<Target>,
     /// Checks after every command, whatever that costs.
     pub is_exhaustive: bool,
+    /// Today's date, if the archive has all that the cluster has logged. Time alone can have broken the invariant since.
+    pub now: Option<TimeNs>,
 }
 
 impl BlameQuery {
@@ -107,6 +109,20 @@ impl Inquiry<'_> {
             (Some(with), _) => Some(view.audit_with(&query.plugin, Arc::clone(with))?),
         };
         self.source.announce("checking the newest state");
+        // As in an audit, the time stays before the next timer, whose work the state lacks.
+        let (correction, timer) = (
+            self.extent.correction,
+            view.next_timer().unwrap_or(TimeNs::MAX),
+        );
+        let now = query.now.unwrap_or(0).saturating_sub_signed(correction);
+        let view = match query.now {
+            Some(_) => Arc::new(view.in_retrospect(
+                self.secrets,
+                correction,
+                now.min(timer.saturating_sub(1)),
+            )),
+            None => view,
+        };
         let monitor = audit.map(|it| query.monitor(it)).transpose()?;
         let newest = monitor
             .map(|mut it| it.check(&view))

@@ -16,7 +16,10 @@ use super::{
 };
 use crate::{
     entry::{Content, content},
-    history::{HistoryError, run::Run},
+    history::{
+        HistoryError,
+        run::{Keys, Run},
+    },
 };
 
 /// The period that a replay has really covered.
@@ -24,7 +27,7 @@ use crate::{
 pub struct Covered {
     /// Its first and its last entry; `None` if it has no command.
     pub ends: Option<[Point; 2]>,
-    /// Whether something between them was left out.
+    /// Whether a part of the period that was asked for is left out.
     pub has_holes: bool,
     /// Sentences for people about what was left out, and why.
     pub notes: Vec<String>,
@@ -60,6 +63,7 @@ impl Unit {
             record,
             term: self.term,
             plugins: Arc::clone(&self.plugins),
+            keys: Keys::AsWritten,
         };
         self.applied.records.drain(..).map(run).collect()
     }
@@ -89,6 +93,7 @@ impl Inquiry<'_> {
             )));
         }
         if first.index < oldest {
+            covered.has_holes |= since.is_some();
             self.note(&format!(
                 "the archive reaches back only to revision {oldest}"
             ));

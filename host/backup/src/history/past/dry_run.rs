@@ -26,9 +26,10 @@ use super::{
 };
 use crate::history::{
     HistoryError,
+    comparison::Comparison,
     inner::involves,
     request_ids::logged_position,
-    run::{Comparison, Run},
+    run::Run,
     tally::{Tally, compile, take_over_past},
 };
 
@@ -133,6 +134,7 @@ impl Shadowing<'_, '_> {
         let mut shadows = Shadows::Unneeded;
         for (number, interval) in intervals.iter().enumerate() {
             let mut real = self.inquiry.cursor(interval, first)?;
+            real.player.replay.record_effects(&self.tally.candidate);
             let differing = self.tally.report.differing;
             shadows = self.replay(interval, &mut real, shadows, covered)?;
             let (view, are_equal) = (
@@ -180,6 +182,8 @@ impl Shadowing<'_, '_> {
             }
             match &mut shadows {
                 Shadows::Refused => {
+                    let reason = "a version cannot run on the state of their time";
+                    self.tally.remarks.omit("calls", calls, reason);
                     self.tally.report.available += calls;
                     covered.has_holes |= calls > 0;
                 }
@@ -216,6 +220,7 @@ impl Shadowing<'_, '_> {
         for component in &components[usize::from(is_todays)..] {
             let mut cursor = self.inquiry.cursor(interval, unit.revision)?;
             let replay = &mut cursor.player.replay;
+            replay.record_effects(&self.tally.candidate);
             let real = replay.view();
             let taken = match take_over_past(replay, component, self.options)? {
                 // An upgrade retries failed timers and plans schedules, which the log knows nothing of.
@@ -260,11 +265,10 @@ impl Shadowing<'_, '_> {
             if number < count {
                 present = runs;
             } else {
-                let mut rank = self.compare(&present, &runs);
-                // Rows of different state versions are not compared, so any call may have written wrong ones.
-                if rank.is_none() && !self.tally.report.same_layout {
-                    rank = runs.iter().filter_map(|it| self.tally.calls_like(it)).min();
+                for run in &mut present {
+                    self.tally.convert(replay, run)?;
                 }
+                let rank = self.compare(&present, &runs);
                 if replay.follows_rows(view, self.plugin) && !self.tally.invariants.is_empty() {
                     suspect = rank.map(|rank| (rank, replay.view()));
                 }
@@ -288,7 +292,6 @@ impl Shadowing<'_, '_> {
     /// Counts the calls of one command. If any differ, it returns the lowest rank of one among those of its group.
     fn compare(&mut self, present: &[Run], candidate: &[Run]) -> Option<u64> {
         let comparison = Comparison {
-            ignored: (!self.tally.report.same_layout).then_some(self.plugin),
             dates: self.inquiry.dates(),
         };
         let mut others = BTreeMap::<_, VecDeque<_>>::new();
@@ -302,7 +305,13 @@ impl Shadowing<'_, '_> {
         pairs.retain(|runs| (runs.iter().flatten()).any(|it| involves(&it.record, self.plugin)));
         // A node that was busy says nothing about either version.
         let was_busy = |run: &Run| matches!(&run.record.outcome, Err(it) if it.code.is_for_now());
+        let all = pairs.len();
         pairs.retain(|runs| !runs[0].is_some_and(was_busy));
+        if pairs.len() < all {
+            self.tally.report.available += (all - pairs.len()) as u64;
+            self.inquiry
+                .note("calls that a busy cluster has refused had no effect, and are left out");
+        }
         let ranks = pairs.into_iter().filter_map(|runs| {
             let (difference, rank) = self.tally.add(comparison, runs)?;
             (self.tally.report.differences).extend((rank == 1).then_some(difference));
@@ -331,7 +340,7 @@ impl Shadowing<'_, '_> {
                 }
             } else if rank > WHOLE_CHECKS_MAX {
                 self.inquiry.note(&format!(
-                    "invariants without a table were checked only after the first {WHOLE_CHECKS_MAX} calls of each command that may have written other rows"
+                    "invariants without a table were checked only after the first {WHOLE_CHECKS_MAX} calls of each command that differ"
                 ));
                 continue;
             }

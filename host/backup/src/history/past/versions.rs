@@ -18,7 +18,7 @@ use super::{
 };
 use crate::history::{
     inner,
-    run::Run,
+    run::{Keys, Run},
     show::{command_lines, of_command},
     words::{line_bytes, own},
 };
@@ -337,6 +337,7 @@ impl<'a, 'b> Tracker<'a, 'b> {
                 continue;
             }
             let run = Run {
+                keys: Keys::AsWritten,
                 record: record.clone(),
                 term,
                 plugins: Arc::clone(plugins),

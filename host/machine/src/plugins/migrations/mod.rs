@@ -306,6 +306,34 @@ pub(crate) struct Moving {
 }
 
 impl Moving {
+    /// A migration key by key that is not part of the state. It only converts the rows that it is given.
+    pub(crate) fn detached(old: &Installed, next: &Arc<Plugin>, accounting: Accounting) -> Self {
+        // No key space has this number, under which the instance is kept.
+        let space = u32::MAX;
+        let row = Migration {
+            to: next.digest(),
+            space,
+            phase: Phase::Keys,
+            passed: None,
+            cursor: Vec::new(),
+            keys: 0,
+            since: accounting.time,
+            principal: String::new(),
+            others: Others {
+                spaces: vec![space; old.databases.len() - 1],
+                database: 0,
+            },
+            accounting: Some(accounting),
+            gate: None,
+            partial: None,
+            references: None,
+        };
+        let plugin = Arc::clone(next);
+        let mut moving = Self { row, plugin };
+        moving.row.partial = Partial::of(old, &moving);
+        moving
+    }
+
     /// The way to its version from the one that runs.
     pub(crate) fn transition<'a>(&'a self, installed: &'a Installed) -> Transition<'a> {
         let runs_code = !matches!(self.row.phase, Phase::Indexes | Phase::Rewrite);

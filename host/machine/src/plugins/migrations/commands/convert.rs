@@ -170,6 +170,17 @@ impl<'a, 'm> Converter<'a, 'm> {
         Ok(all)
     }
 
+    /// The pairs that one old pair becomes, with keys as the plugin knows them. `joined` has the rows that are joined to it.
+    pub(crate) fn alone(
+        &mut self,
+        database: usize,
+        old: &Pair,
+        joined: &Writes,
+    ) -> Result<Vec<Pair>, Halt> {
+        let new = self.convert(database, old, joined, 0)?.into_iter();
+        Ok(new.map(|it| (own_part(&it.0).into(), it.1)).collect())
+    }
+
     /// The written keys, and those of the rows to which they are joined.
     fn affected_by(&self, writes: &Writes) -> BTreeSet<Key> {
         let mut keys = BTreeSet::new();
