@@ -24,7 +24,7 @@
 //! [`Host::requests`], and [answers](Host::respond) them. [`Host::http`] sends a request to one of its routes.
 //!
 //! [`scripts!`] runs golden scripts: calls and their replies, written down in files. They check the plugin's
-//! [invariants](Host::invariants) after each line, and [`fuzz`] searches for scripts that break one.
+//! [invariants](Host::invariants) and [ownership checks](Host::breaches) after each line, and [`fuzz`] searches for scripts that break one.
 
 #![forbid(unsafe_code)]
 
@@ -39,6 +39,7 @@ mod script;
 pub use component::component;
 pub use engine::{engine, new_engine};
 pub use host::{Call, Event, Host, HttpAnswer, Request, Reruns};
+pub use hostd_machine::{Breach, BreachKind};
 pub use hostd_protocol::invariants::{Checked, Verdict};
 pub use hostd_protocol::outbox::{HttpResponse, RequestInfo, RequestState};
 pub use hostd_protocol::settings::{SettingInfo, SettingValue};

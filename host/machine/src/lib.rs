@@ -61,6 +61,7 @@ pub use plugins::gate::reads::MigrationCheck;
 pub use plugins::invariants::reads::Audit;
 pub use plugins::invariants::reads::monitor::Monitor;
 pub use plugins::logs::{Kept, PluginLogs, Ring};
+pub use plugins::ownership::{Breach, BreachKind, Fallback, OwnershipChecks, RowAccess};
 pub use sandbox::{
     CALL_DEPTH_MAX, CompileError, DescriptionProblem, Engine, Event, Inspection, Plugin,
     PluginError, UsageMetrics, is_name,
@@ -74,7 +75,7 @@ pub use watch::reads::initial_snapshot::{InitialSnapshotCursor, InitialSnapshotP
 pub use watch::{ChangedKeys, LazyChanged, Past};
 
 pub use hostd_protocol::Revision;
-pub use hostd_schema::Invariant;
+pub use hostd_schema::{Invariant, Ownership, OwnershipAction};
 pub use hostd_store::{
     CacheMetrics, ChangedCursor, ChangedRows, Fault, FlushJob, Flushed, Frozen, InstallError,
     KeptChanges, Maintenance, OpenError, Position, RangeCount, ReadIndex, ReadSet, SnapshotReader,

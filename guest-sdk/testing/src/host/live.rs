@@ -41,6 +41,8 @@ impl Host {
         };
         let ran = self.view().query_tracked(query, Budget::Full);
         let (outcome, _, dependencies) = ran.expect("a query on memory has no faults");
+        let breaches = self.breaches_of(&self.view(), query);
+        self.breaches.extend(breaches);
         if let Err(rejection) = outcome
             && (ends_live_query(&rejection.code) || !self.allows(&self.caller, command, &arguments))
         {

@@ -5,6 +5,7 @@ mod calls;
 mod live;
 mod logins;
 mod outbox;
+mod ownership;
 mod passwords;
 mod project;
 mod rewind;
@@ -17,8 +18,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hostd_machine::{
-    Applied, Budget, CORRECTION_NS, CallRecord, Called, Engine, Input, Machine, Plugin, Position,
-    Query, QueryTime, View,
+    Applied, Breach, Budget, CORRECTION_NS, CallRecord, Called, Engine, Input, Machine,
+    OwnershipChecks, Plugin, Position, Query, QueryTime, View,
 };
 use hostd_protocol::invariants::Checked;
 use hostd_protocol::{
@@ -76,6 +77,9 @@ pub struct Host {
     calls_seen: usize,
     /// The outcome of the handler of a response, if the last command ran one.
     handled: Option<Outcome>,
+    /// `None` if ownership is not checked.
+    checks: Option<OwnershipChecks>,
+    breaches: Vec<Breach>,
     /// Where [`Host::rewind`] returns to.
     mark: Option<rewind::Mark>,
     project: Option<Arc<Project>>,
@@ -113,11 +117,10 @@ impl Host {
     pub(crate) fn on(engine: Arc<Engine>, component: &[u8], limits: Limits) -> Self {
         show_logs();
         let plugin = compile(component).unwrap_or_else(|error| panic!("{error}"));
-        let (disk, records) = (Disk::default(), Records::default());
         let mut host = Self {
-            machine: Some(open(&engine, &disk, &records)),
+            machine: None,
             engine,
-            disk,
+            disk: Disk::default(),
             index: 0,
             clock: START,
             correction_ns: 0,
@@ -129,13 +132,16 @@ impl Host {
             fuel: 0,
             has_checkpoints: true,
             plugin: plugin.description().name.clone(),
-            records,
+            records: Records::default(),
             calls: Vec::new(),
             calls_seen: 0,
             handled: None,
+            checks: Some(OwnershipChecks::default()),
+            breaches: Vec::new(),
             mark: None,
             project: None,
         };
+        host.open();
         let founding = Command::Bootstrap {
             cluster: "test".into(),
             engine: Engine::identity(),
@@ -210,6 +216,8 @@ impl Host {
                 .expect("a query on memory has no faults");
             let answered = answered.expect("the time is given");
             if !makes_calls(&view, query) {
+                let breaches = self.breaches_of(&view, query);
+                self.breaches.extend(breaches);
                 return answered;
             }
             answer = Some((answered, self.fuel));
@@ -338,7 +346,17 @@ impl Host {
         self.save_before_restart();
         // The database is closed before it is opened again.
         self.machine = None;
-        self.machine = Some(open(&self.engine, &self.disk, &self.records));
+        self.open();
+    }
+
+    /// Starts the machine on the disk.
+    fn open(&mut self) {
+        let mut machine = Machine::open(Arc::clone(&self.engine), self.disk.clone())
+            .expect("the disk holds what was written to it");
+        let records = Arc::clone(&self.records);
+        machine.record(Box::new(move |record| records.lock().push(record)));
+        machine.check_ownership(self.checks.clone());
+        self.machine = Some(machine);
     }
 
     /// Runs a command through the log, then a checkpoint, which drops all instances.
@@ -387,6 +405,7 @@ impl Host {
         let view = self.view();
         self.handled = None;
         for record in self.records.lock().drain(..) {
+            self.breaches.extend_from_slice(&record.breaches);
             if let Some(mark) = &mut self.mark {
                 mark.records.push(record);
                 continue;
@@ -462,14 +481,6 @@ fn makes_calls(view: &View, query: Query<'_>) -> bool {
     let described = plugins.described(query.plugin, query.command);
     let schema = described.and_then(|(plugin, _)| plugins.schema(plugin));
     schema.is_some_and(|schema| !schema.calls.is_empty())
-}
-
-fn open(engine: &Arc<Engine>, disk: &Disk, records: &Records) -> Machine {
-    let mut machine = Machine::open(Arc::clone(engine), disk.clone())
-        .expect("the disk holds what was written to it");
-    let records = Arc::clone(records);
-    machine.record(Box::new(move |record| records.lock().push(record)));
-    machine
 }
 
 /// Compiles a component. The error has the full reason, which a replicated outcome does not have.

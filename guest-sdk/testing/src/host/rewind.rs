@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hostd_machine::{CallRecord, Catalogue, Login, Savepoint, View, WriteSet};
 use hostd_protocol::{Batch, Entry, TimeNs};
 
-use super::{Host, IN_MEMORY, open, tick};
+use super::{Host, IN_MEMORY, tick};
 use crate::disk::Disk;
 
 /// The host as it was at its last checkpoint.
@@ -48,12 +48,13 @@ impl Host {
         mark.records.clear();
         if let Some(disk) = mark.disk.take() {
             (self.machine, self.disk) = (None, disk);
-            self.machine = Some(open(&self.engine, &self.disk, &self.records));
+            self.open();
         } else {
             let plugins = Arc::clone(&mark.plugins);
             self.machine_mut().rewind(&plugins).expect(IN_MEMORY);
         }
         self.events.clear();
+        self.breaches.clear();
         self.logins.clear();
         self.call_as("test");
     }
@@ -78,6 +79,7 @@ impl Host {
         self.claims.clone_from(&saved.claims);
         self.logins.clone_from(&saved.logins);
         self.events.clear();
+        self.breaches.clear();
     }
 
     /// The newest view, and what was written since this was last asked.

@@ -1,5 +1,6 @@
 //! Golden scripts: files with calls and the replies that they must have.
 
+mod breaches;
 pub(crate) mod http;
 mod invariants;
 pub(crate) mod outbox;
@@ -39,6 +40,7 @@ pub(crate) type Line<T = String> = Result<T, Box<dyn Error>>;
 /// - `upgrade ../next`: upgrades to another version, which is found as for `install`;
 /// - `from ../old`, as the first line: begins with another version, until `upgrade .` brings the one under test;
 /// - `invariants`: shows the verdicts of the invariants. One that fails after any line is an error, unless this shows it;
+/// - `breaches`: shows what the ownership checks have found in this block so far. A breach is an error, unless this shows it;
 /// - `caller ada`, `end-user ada email=ada@example.com`: who the next calls come from, and with which claims;
 /// - `login 1`: the next calls have the token that a reply has shown as `<login 1>`;
 /// - `live seats 1`: shows when this read would run again as a live query;

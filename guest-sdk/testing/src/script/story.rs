@@ -10,12 +10,13 @@ use hostd_machine::Engine;
 use hostd_protocol::cause::RejectionCause;
 use hostd_protocol::{Limits, Outcome, Rejection, RejectionCode, Reply, show, show_bytes};
 
+use super::breaches::Unshown;
 use super::invariants::Guard;
 use super::{Line, http, outbox, settings, words};
 use crate::host::{Project, compile};
 use crate::{Call, Host, lookup};
 
-const LINES: &str = "advance, outage, schedules, http, caller, end-user, login, live, settings, restart, events, failed, retry, install, from, upgrade, invariants, calls, endpoint, requests, respond, fail, timeout, or `> call`";
+const LINES: &str = "advance, outage, schedules, http, caller, end-user, login, live, settings, restart, events, failed, retry, install, from, upgrade, invariants, breaches, calls, endpoint, requests, respond, fail, timeout, or `> call`";
 
 pub(crate) struct Story {
     pub(crate) host: Host,
@@ -27,6 +28,7 @@ pub(crate) struct Story {
     /// The lines of `failed` for all timers, jobs and schedules that have failed so far.
     failures: BTreeSet<String>,
     pub(crate) guard: Guard,
+    breaches: Unshown,
     has_begun: bool,
 }
 
@@ -34,8 +36,9 @@ impl Runner for Story {
     type Command = Command;
 
     fn start_block(&mut self, block: &Block) -> Line {
-        let shows = |it: &Command| it.name == "invariants" && self.is_for_host(it);
-        self.guard.waits = block.commands.iter().any(shows);
+        let has =
+            |line: &str| (block.commands.iter()).any(|it| it.name == line && self.is_for_host(it));
+        (self.guard.waits, self.breaches.waits) = (has("invariants"), has("breaches"));
         Ok(String::new())
     }
 
@@ -59,11 +62,16 @@ impl Runner for Story {
                 None => format!("{output}\n(hint) add the line `{line}` to the script"),
             };
         }
+        let breaches = self.host.breaches();
+        if !self.guard.is_old {
+            self.breaches.check(breaches)?;
+        }
         self.guard.check(&self.host)?;
         Ok(self.host.with_numbered_tokens(output))
     }
 
     fn end_block(&mut self, _: &Block) -> Line {
+        self.breaches.verdict()?;
         self.guard.verdict().map(|()| String::new())
     }
 }
@@ -105,6 +113,7 @@ impl Story {
             project,
             failures: BTreeSet::new(),
             guard: Guard::default(),
+            breaches: Unshown::default(),
             has_begun: false,
         })
     }
@@ -116,7 +125,7 @@ impl Story {
             "restart" | "events" => true,
             // So it does not tell `retry` from `> retry`, and plugins may have commands of these names.
             name @ ("failed" | "retry" | "requests" | "calls" | "schedules" | "settings"
-            | "invariants") => !self.host.has_command(name),
+            | "invariants" | "breaches") => !self.host.has_command(name),
             _ => false,
         }
     }
@@ -194,6 +203,7 @@ impl Story {
                 String::new()
             }
             "invariants" => joined(&self.guard.show(host), "no invariants"),
+            "breaches" => joined(&self.breaches.show(), "no breaches"),
             "caller" => {
                 host.call_as(arguments.next_pos().ok_or("who? `caller ada`")?);
                 String::new()

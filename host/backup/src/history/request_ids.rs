@@ -141,6 +141,7 @@ mod tests {
             effects: hostd_machine::Effects::default(),
             nested: Vec::new(),
             requests: requests.collect(),
+            breaches: Vec::new(),
         }
     }
 

@@ -8,6 +8,7 @@ mod copy;
 mod invariants;
 mod migrations;
 mod outline;
+mod ownership;
 mod print;
 mod project;
 mod source;
@@ -315,7 +316,6 @@ async fn start(
         let sink = move |record| outline::call(&record, &views.latest());
         environment.machine.record(Box::new(sink));
         environment.uptime = environment.uptime.for_manual_clock();
-        extras.reads = Some(Arc::new(outline::read));
         extras.transport = Some(Arc::new(Offline));
     } else {
         if has_project {
@@ -323,12 +323,27 @@ async fn start(
         }
         let sink = move |record| print::call(&record, &views.latest());
         environment.machine.record(Box::new(sink));
-        let views = environment.machine.views();
-        extras.reads = Some(Arc::new(move |_, call, outcome, fuel| {
-            print::read(call, outcome, fuel, &views.latest());
-        }));
     }
+    let checks = hostd_machine::OwnershipChecks::default();
+    environment.machine.check_ownership(Some(checks));
+    extras.reads = Some(Arc::new(move |read| print_read(read, is_copy)));
     Node::start_with(config, Vec::new(), environment, extras).await
+}
+
+/// Prints a read with its breaches. A result of a live query is printed only if it has some.
+fn print_read(read: &crate::service::Read<'_>, is_copy: bool) {
+    let breaches = ownership::of_read(read, is_copy);
+    let kind = match (read.is_live, &*breaches) {
+        (true, "") => return,
+        (true, _) => "a live query",
+        (false, _) => "a read",
+    };
+    let line = if is_copy {
+        outline::read(read.call, read.outcome)
+    } else {
+        print::read(read.call, read.outcome, read.view)
+    };
+    print::say(&format!("{line}  ({} fuel, {kind}){breaches}", read.fuel));
 }
 
 /// Builds and activates each source once, and returns what to watch.

@@ -9,6 +9,7 @@ use hostd_protocol::text::one_line;
 use hostd_protocol::{Call, Outcome, database};
 use hostd_schema::Zone;
 
+use super::ownership;
 use super::print::{is_index_entry, say};
 
 /// A command, or the handler of a timer or of a response.
@@ -37,13 +38,12 @@ pub(super) fn call(record: &CallRecord, view: &View) {
         let (id, endpoint) = (request.id, &request.endpoint);
         let _ = write!(text, "\n      request {id} to {endpoint}, not sent");
     }
-    say(&text);
+    say(&(text + &ownership::lines(&record.breaches, true)));
 }
 
-/// A read.
-pub(super) fn read(_principal: &str, call: &Call, outcome: &Outcome, fuel: u64) {
-    let called = ended(&call.command, outcome);
-    say(&format!("{called}  ({fuel} fuel, a read)"));
+/// The line of a read, without its cost.
+pub(super) fn read(call: &Call, outcome: &Outcome) -> String {
+    ended(&call.command, outcome)
 }
 
 fn ended(called: &str, outcome: &Outcome) -> String {

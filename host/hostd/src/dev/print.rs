@@ -20,6 +20,8 @@ use hostd_protocol::{Activated, Call, CallError, Outcome, TimeNs, show, show_byt
 use hostd_schema::{CommandSpec, Dates, Finding, ResolvedCall, Schema, Zone};
 use serde_bytes::ByteBuf;
 
+use super::ownership;
+
 /// Characters of a value that are shown.
 const SHOWN_CHARS: usize = 100;
 
@@ -63,7 +65,7 @@ pub(super) fn call(record: &CallRecord, view: &View) {
     for request in &record.requests {
         let _ = write!(text, "\n      {}", requested(request));
     }
-    say(&text);
+    say(&(text + &ownership::lines(&record.breaches, false)));
 }
 
 /// Adds a nested call and its changes, indented by its depth.
@@ -101,12 +103,12 @@ fn requested(request: &RequestRecord) -> String {
     text
 }
 
-/// A read.
-pub(super) fn read(call: &Call, came_to: &Outcome, fuel: u64, view: &View) {
+/// The line of a read, without its cost.
+pub(super) fn read(call: &Call, came_to: &Outcome, view: &View) -> String {
     let plugin = call.plugin.as_deref();
     let called = words(&call.command, &call.arguments, plugin, view);
     let ended = reply(&call.command, came_to, plugin, view);
-    say(&format!("{called}  =>  {ended}  ({fuel} fuel, a read)"));
+    format!("{called}  =>  {ended}")
 }
 
 /// A call that was refused before it ran, if the access rules are the reason.

@@ -125,8 +125,20 @@ pub(crate) enum Serving {
     Everybody,
 }
 
-/// Is called for each read with its caller, its outcome and the fuel that it used.
-pub(crate) type ReadSink = Arc<dyn Fn(&str, &Call, &Outcome, u64) + Send + Sync>;
+/// Is called for each read, and for each subscriber whenever its live query has a result.
+pub(crate) type ReadSink = Arc<dyn Fn(&Read<'_>) + Send + Sync>;
+
+/// A read that has run.
+pub(crate) struct Read<'a> {
+    pub(crate) caller: &'a hostd_gateway::Caller,
+    pub(crate) call: &'a Call,
+    pub(crate) outcome: &'a Outcome,
+    pub(crate) fuel: u64,
+    /// The state and the time that it has seen, or slightly later ones.
+    pub(crate) view: &'a View,
+    pub(crate) time: hostd_protocol::TimeNs,
+    pub(crate) is_live: bool,
+}
 
 /// Gets each call that is refused before it runs, with the identity of its caller.
 pub(crate) type RefusalSink = fn(&str, &hostd_schema::ResolvedCall, &View);

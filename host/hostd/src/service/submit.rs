@@ -433,7 +433,15 @@ impl Service {
             let latest = || self.views.latest();
             if let Some(found) = query.run(time, latest, &self.long_queries).await? {
                 if let Some(sink) = &self.read_sink {
-                    sink(&caller.identity, &call.call, &found.outcome, found.fuel);
+                    sink(&super::Read {
+                        caller,
+                        call: &call.call,
+                        outcome: &found.outcome,
+                        fuel: found.fuel,
+                        view: &self.views.latest(),
+                        time: self.replica.now(),
+                        is_live: false,
+                    });
                 }
                 return Ok(found);
             }

@@ -3,9 +3,9 @@
 use hostd_protocol::TimeNs;
 use hostd_protocol::logins::join_claims;
 use hostd_protocol::principal::{JWT_PREFIX, subject_at};
-use hostd_store::Writes;
+use hostd_store::{Writes, decode};
 
-use super::{SHARDS, id_of};
+use super::{Logins, Row, SHARDS, Stored, id_of};
 use crate::Fault;
 use crate::view::View;
 
@@ -20,6 +20,33 @@ pub struct Login {
     pub expires: TimeNs,
 }
 
+impl Login {
+    fn new(plugin: &str, id: &str, stored: &Stored) -> Self {
+        Self {
+            identity: format!("{JWT_PREFIX}{}", subject_at(Some(plugin), &stored.user)),
+            claims: join_claims(id, &stored.claims),
+            expires: stored.expires,
+        }
+    }
+}
+
+impl Logins {
+    /// The logins that some writes make. `plugin` is the name of their issuer.
+    pub(crate) fn made_by(self, plugin: &str, writes: &Writes) -> Result<Vec<Login>, Fault> {
+        let (prefix, mut made) = (self.key(Row::Login, &[]), Vec::new());
+        for (key, row) in writes {
+            if let Some((id, row)) = key.strip_prefix(&prefix[..]).zip(row.as_ref()) {
+                made.push(Login::new(
+                    plugin,
+                    &String::from_utf8_lossy(id),
+                    &decode(row)?,
+                ));
+            }
+        }
+        Ok(made)
+    }
+}
+
 /// A number for each [shard](super::login_shard) of logins. It changes when one of them ends, and when a plugin loses all of its own.
 pub type LoginGenerations = [u64; SHARDS];
 
@@ -29,11 +56,7 @@ impl View {
         let id = id_of(&self.layers, token)?;
         for (plugin, logins) in self.catalogue.logins() {
             if let Some(stored) = logins.find(&self.layers, &id, now.max(self.time))? {
-                return Ok(Some(Login {
-                    identity: format!("{JWT_PREFIX}{}", subject_at(Some(plugin), &stored.user)),
-                    claims: join_claims(&id, &stored.claims),
-                    expires: stored.expires,
-                }));
+                return Ok(Some(Login::new(plugin, &id, &stored)));
             }
         }
         Ok(None)

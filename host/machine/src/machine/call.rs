@@ -181,12 +181,14 @@ impl Machine {
         let target = self.state.catalogue.resolve(call.plugin, call.command);
         let target = target.ok().cloned();
         let principal = call.principal;
-        let called = Called::Command {
-            name: call.command.to_owned(),
-            arguments: call.arguments.to_vec(),
-        };
+        let (name, arguments) = (call.command.to_owned(), call.arguments.to_vec());
         let fuel_before = self.state.system.running.fuel;
         let outcome = self.call_plugin(moment, call, events)?;
+        let breaches = self.end_ownership_check(&arguments, &outcome)?;
+        if let Some(recorder) = &mut self.recorder {
+            recorder.breaches = breaches;
+        }
+        let called = Called::Command { name, arguments };
         let result = (&outcome, self.state.system.running.fuel - fuel_before);
         let answered = target.as_ref().map(|target| &*target.installed);
         self.record_call(moment, principal, answered, called, result);
@@ -236,6 +238,9 @@ impl Machine {
                 Ok(None) => {}
                 Err(rejection) => return Ok(self.refuse_call(moment, &call, rejection)),
             }
+        }
+        if self.recorder.is_some() {
+            self.begin_ownership_check(moment, (target, database), &call);
         }
         let origin = Origin {
             cause: if policy::is_delivery(call.principal, call.claims) {

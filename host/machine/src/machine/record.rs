@@ -13,6 +13,8 @@ use serde_bytes::ByteBuf;
 use super::{Effects, Machine};
 use crate::outbox::{self, RequestRecord};
 use crate::plugins::catalogue::{Catalogue, Installed};
+use crate::plugins::ownership::Breach;
+use crate::plugins::ownership::commands::Checker;
 use crate::sandbox::{Plugin, Traced};
 use crate::time::Moment;
 use crate::view::View;
@@ -46,6 +48,8 @@ pub struct CallRecord {
     pub nested: Vec<NestedCall>,
     /// The requests that it has added to the outbox, with those of its nested calls.
     pub requests: Vec<RequestRecord>,
+    /// Empty unless [`Machine::check_ownership`] has asked for them.
+    pub breaches: Vec<Breach>,
 }
 
 /// A call that a plugin made of another one.
@@ -169,6 +173,9 @@ pub(crate) struct Recorder {
     pub(super) trace: Vec<Traced>,
     /// The state after each call, if a replay asks for it.
     pub(super) views: Option<Vec<Arc<View>>>,
+    pub(crate) checker: Option<Checker>,
+    /// What that has found in the call that runs.
+    pub(super) breaches: Vec<Breach>,
 }
 
 impl Recorder {
@@ -189,6 +196,8 @@ impl Machine {
             effects: None,
             trace: Vec::new(),
             views: None,
+            checker: None,
+            breaches: Vec::new(),
         });
     }
 
@@ -224,6 +233,7 @@ impl Machine {
                 .map(|it| std::mem::take(&mut it.1))
                 .unwrap_or_default(),
             requests: std::mem::take(&mut recorder.requests),
+            breaches: std::mem::take(&mut recorder.breaches),
             nested: nested_calls(
                 &self.state.catalogue,
                 std::mem::take(&mut recorder.trace),

@@ -16,6 +16,7 @@ use super::spill::{Scratch, Spill};
 use super::{Applied, CallRecord, Input, Machine};
 use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::plugins::invariants::reads::Audit;
+use crate::plugins::ownership::OwnershipChecks;
 use crate::sandbox::{CompileError, Engine, Plugin};
 use crate::state::State;
 use crate::state::system::{PARENT, System};
@@ -151,6 +152,11 @@ impl Replay {
     /// Whether the cluster ran on another target, where the same entries can have other results.
     pub fn is_of_other_target(&self) -> bool {
         self.machine.is_of_other_target()
+    }
+
+    /// As [`Machine::check_ownership`].
+    pub fn check_ownership(&mut self, checks: Option<OwnershipChecks>) {
+        self.machine.check_ownership(checks);
     }
 
     /// Applies the next entry, and returns what its calls did.

@@ -8,6 +8,7 @@ pub(crate) mod gate;
 pub(crate) mod invariants;
 pub(crate) mod logs;
 pub(crate) mod migrations;
+pub(crate) mod ownership;
 pub(crate) mod reads;
 pub(crate) mod uploads;
 pub(crate) mod writers;

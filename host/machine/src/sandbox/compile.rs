@@ -10,7 +10,9 @@ use hostd_protocol::cluster_version::{
 use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::principal::{PROVIDER_BYTES_MAX, is_provider_name};
 use hostd_protocol::{PluginDescription, codec};
-use hostd_schema::{CommandSpec, Invariant, Language, Layouts, Schema, Secrets, Settings};
+use hostd_schema::{
+    CommandSpec, Invariant, Language, Layouts, Ownership, Schema, Secrets, Settings,
+};
 use wasmparser::{Parser, Payload, Validator};
 use wasmtime::component::{Component, Lift};
 use wit_component::ComponentEncoder;
@@ -248,6 +250,7 @@ impl Engine {
             login_problem,
             needs_zones,
             shapes: Shape::all_of(&schema),
+            ownership: Ownership::all_in(&exported, &schema).map_err(PluginError::Schema),
             schema,
             schema_problem,
             secrets: secrets.with_settings(&settings),

@@ -19,7 +19,7 @@ use crate::Fault;
 /// The result of inspecting a component.
 #[derive(Clone, Debug, Default)]
 pub struct Inspection {
-    /// Everything that is wrong with it. Empty if and only if a cluster accepts it.
+    /// Everything that is wrong with it. Empty if and only if a cluster accepts it and its ownership checks are valid.
     pub problems: Vec<PluginError>,
     /// Its description of itself, if it can be read.
     pub description: Option<PluginDescription>,
@@ -27,6 +27,8 @@ pub struct Inspection {
     pub schema: Option<Schema>,
     /// Its invariants, if nothing is wrong.
     pub invariants: Vec<hostd_schema::Invariant>,
+    /// Its ownership checks, if nothing is wrong.
+    pub ownership: Vec<hostd_schema::Ownership>,
     /// Whether it keeps its memory between calls, if nothing is wrong.
     pub keeps_memory: bool,
     /// See [`Plugin::start_warnings`].
@@ -43,11 +45,13 @@ impl Engine {
             Ok(plugin) => {
                 let problem = plugin.schema_problem().or(plugin.invariants.as_ref().err());
                 let problem = problem.or(plugin.index_problem.as_ref());
+                let problem = problem.or(plugin.ownership.as_ref().err());
                 return Ok(Inspection {
                     problems: problem.cloned().into_iter().collect(),
                     schema: problem.is_none().then(|| Schema::clone(plugin.schema())),
                     description: Some(plugin.description().clone()),
                     invariants: plugin.invariants().to_vec(),
+                    ownership: plugin.ownership().to_vec(),
                     keeps_memory: plugin.keeps_memory(u32::MAX),
                     warnings: plugin.start_warnings.clone(),
                 });

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use hostd_protocol::PluginDescription;
 use hostd_protocol::cluster_version::VERSION_RESET;
-use hostd_schema::{CommandSpec, Invariant, Language, Layouts, Schema, Secrets, Settings};
+use hostd_schema::{
+    CommandSpec, Invariant, Language, Layouts, Ownership, Schema, Secrets, Settings,
+};
 
 use super::code::Code;
 use super::{Parts, PluginError, Shape, reset, unsupported};
@@ -23,6 +25,8 @@ pub struct Plugin {
     pub(crate) settings: Arc<Settings>,
     /// Older cluster versions ignore them, so a plugin with wrong ones still compiles.
     pub(crate) invariants: Result<Vec<Invariant>, PluginError>,
+    /// No cluster version refuses wrong ones. The tools that build or check a plugin do.
+    pub(crate) ownership: Result<Vec<Ownership>, PluginError>,
     pub(super) layouts: Arc<Layouts>,
     /// Whether it imports `tables` or `indexes`, so that the host keeps its indexes.
     pub(crate) has_host_tables: bool,
@@ -87,6 +91,11 @@ impl Plugin {
     /// Its invariants, in their declared order.
     pub fn invariants(&self) -> &[Invariant] {
         self.invariants.as_deref().unwrap_or_default()
+    }
+
+    /// Its ownership checks, in their declared order.
+    pub fn ownership(&self) -> &[Ownership] {
+        self.ownership.as_deref().unwrap_or_default()
     }
 
     /// The language in which advice names its code.

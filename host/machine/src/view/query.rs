@@ -452,16 +452,19 @@ impl View {
         })
     }
 
-    /// What a query needs to call other plugins.
-    fn nesting(&self, instances: QueryInstances) -> Box<Nesting> {
-        let callees = Arc::new(Callees {
+    pub(crate) fn callees(&self) -> Callees {
+        Callees {
             cluster_version: self.cluster_version(),
             catalogue: Arc::clone(&self.catalogue),
             policy: Arc::clone(&self.policy),
             migrations: Arc::clone(&self.migrations),
-        });
+        }
+    }
+
+    /// What a query needs to call other plugins.
+    fn nesting(&self, instances: QueryInstances) -> Box<Nesting> {
         Box::new(Nesting::new(
-            callees,
+            Arc::new(self.callees()),
             Instances::Query(instances),
             QUERY_FUEL_TIMES,
         ))

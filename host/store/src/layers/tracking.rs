@@ -70,6 +70,19 @@ impl ReadSet {
         self
     }
 
+    /// Ends the recording, and returns for each range its first key and the first key behind it, in rising order.
+    pub fn into_ranges(mut self) -> Vec<(Vec<u8>, Vec<u8>)> {
+        self.shrink(usize::MAX);
+        let next_key = |(key, side): &Edge| match side {
+            Side::Before => key.to_vec(),
+            Side::After => [&key[..], &[0]].concat(),
+        };
+        let ranges = self.ranges.iter();
+        ranges
+            .map(|it| (next_key(&it.low), next_key(&it.high)))
+            .collect()
+    }
+
     /// Joins ranges that overlap, and then neighbours, until there are at most so many.
     pub fn shrink(&mut self, ranges_max: usize) {
         self.ranges.sort_by(|a, b| a.low.cmp(&b.low));

@@ -6,7 +6,7 @@ use std::path::Path;
 use hostd_machine::{Engine, Fault, Plugin, PluginError};
 use hostd_protocol::json::of_command;
 use hostd_protocol::{Limits, PluginDescription};
-use hostd_schema::{Invariant, Schema};
+use hostd_schema::{Invariant, Ownership, OwnershipAction, Schema};
 use serde_json::{Value, json};
 
 use super::advice::Problem;
@@ -38,6 +38,7 @@ struct Facts {
     bytes: u64,
     keeps_memory: bool,
     invariants: Vec<Invariant>,
+    ownership: Vec<Ownership>,
 }
 
 impl Report {
@@ -76,6 +77,7 @@ impl Report {
             bytes: component.len() as u64,
             keeps_memory: found.keeps_memory,
             invariants: found.invariants,
+            ownership: found.ownership,
         });
         Ok(report)
     }
@@ -213,6 +215,24 @@ impl Facts {
         page.line(&format!("commands       {}", about.commands.len()));
         commands::list_commands(&about.commands, page);
         self.list_invariants(page);
+        self.list_ownership(page);
+    }
+
+    fn list_ownership(&self, page: &mut Page) {
+        if !self.ownership.is_empty() {
+            page.line(&format!("ownership      {}", self.ownership.len()));
+        }
+        for check in &self.ownership {
+            let open = match check.action {
+                OwnershipAction::See => "public",
+                OwnershipAction::Change => "shared",
+            };
+            let mut parts = vec![format!("who may {} {}", check.action, check.table)];
+            for (label, names) in [(open, &check.fields), ("except", &check.except)] {
+                parts.extend((!names.is_empty()).then(|| format!("{label}: {}", names.join(", "))));
+            }
+            page.wrapped("  ", &parts.join("; "));
+        }
     }
 
     fn list_invariants(&self, page: &mut Page) {
@@ -242,6 +262,7 @@ impl Facts {
             "digest": self.digest,
             "bytes": self.bytes,
             "invariants": self.invariants,
+            "ownership": self.ownership,
             "keeps_memory": self.keeps_memory,
             "state_version": about.state_version,
             "reads_state_versions": about.reads_state_versions,

@@ -13,7 +13,7 @@ use tokio::time::{Duration, Instant, sleep_until, timeout};
 
 use super::super::query::{SLICE, crashed, off_thread};
 use super::super::submit::{check, may_be_outdated};
-use super::super::{Service, failure};
+use super::super::{Read, Service, failure};
 use super::registry::{Id, Registry, Source, Task};
 use super::run::{Identity, QueryKey, Run, RunSender, revision_of};
 use super::throttle::{RUN_FUEL, Throttle};
@@ -160,6 +160,17 @@ impl Connection {
                 } else {
                     bytes += summary.bytes;
                 }
+            }
+            if let (Some(sink), Ok(run)) = (&self.service.read_sink, &result) {
+                sink(&Read {
+                    caller: &self.caller,
+                    call: &task.key.call(),
+                    outcome: &run.reply.outcome,
+                    fuel: run.summary.fuel,
+                    view: &view,
+                    time: view.time(),
+                    is_live: true,
+                });
             }
             results.push((task.subscription, result));
         }

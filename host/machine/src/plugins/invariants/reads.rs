@@ -73,16 +73,27 @@ impl View {
         plugin: &str,
         version: Arc<Plugin>,
     ) -> Result<Audit, Rejection> {
+        let record = self.record_read_by(plugin, &version, "invariant")?;
+        Ok(self.audit_as(record.clone(), version))
+    }
+
+    /// The record of a plugin, if another version reads its state as it is. `added` names what that version is used for.
+    pub(crate) fn record_read_by(
+        &self,
+        plugin: &str,
+        version: &Plugin,
+        added: &str,
+    ) -> Result<&Record, Rejection> {
         let (record, other) = (&self.audited(plugin)?.record, version.description());
         let problem = if other.name != plugin {
             format!("the file is the plugin '{}', not '{plugin}'", other.name)
         } else if !record.is_read_by(other, &self.usage) {
             format!(
-                "version {} does not read state version {}; add the invariant to a version that does",
+                "version {} does not read state version {}; add the {added} to a version that does",
                 other.version, record.state_version
             )
         } else {
-            return Ok(self.audit_as(record.clone(), version));
+            return Ok(record);
         };
         Err(Rejection::new(RejectionCode::InvalidArgument, problem))
     }
@@ -378,7 +389,7 @@ impl Audit {
     }
 }
 
-fn has_secret_key(installed: &Installed, layout: &Layout) -> bool {
+pub(crate) fn has_secret_key(installed: &Installed, layout: &Layout) -> bool {
     // In a state of the past, only the schema has the secrets of today, and not the layout.
     let (schema, table) = (installed.plugin.schema(), layout.table());
     let fields = schema.row_fields(schema.table(&table.name).unwrap_or(table));

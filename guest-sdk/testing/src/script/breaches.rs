@@ -1,0 +1,34 @@
+//! Ends a script in which a call breaks an ownership check, unless the line `breaches` shows that.
+
+use hostd_machine::Breach;
+
+use super::Line;
+
+/// The breaches that no line has shown yet.
+#[derive(Default)]
+pub(super) struct Unshown {
+    /// Whether the running block has the line `breaches`.
+    pub(super) waits: bool,
+    all: Vec<Breach>,
+}
+
+impl Unshown {
+    /// Takes those of the line that has just run.
+    pub(super) fn check(&mut self, new: Vec<Breach>) -> Line<()> {
+        self.all.extend(new);
+        if self.waits { Ok(()) } else { self.verdict() }
+    }
+
+    /// The line `breaches`.
+    pub(super) fn show(&mut self) -> Vec<String> {
+        self.all.drain(..).map(|it| it.to_string()).collect()
+    }
+
+    pub(super) fn verdict(&mut self) -> Line<()> {
+        if self.all.is_empty() {
+            return Ok(());
+        }
+        let advice = "Correct the command or its ownership check. If this is intended, add the line `breaches` after the call";
+        Err(format!("{}\n{advice}", self.show().join("\n")).into())
+    }
+}

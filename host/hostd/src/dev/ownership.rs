@@ -1,0 +1,32 @@
+//! Makes the lines that show, below a call, what the ownership checks have found.
+
+use hostd_machine::{Breach, OwnershipChecks, Query};
+
+use crate::service::Read;
+
+/// A line for each breach, to append to that of the call. In a copy, keys and callers are real data.
+pub(super) fn lines(breaches: &[Breach], is_copy: bool) -> String {
+    let mut lines = Vec::new();
+    for breach in breaches {
+        let bare = is_copy.then(|| breach.without_values());
+        let breach = bare.as_ref().unwrap_or(breach);
+        lines.push(format!("\n      ownership: {breach}"));
+    }
+    lines.dedup();
+    lines.concat()
+}
+
+/// Checks a read, and returns its [`lines`].
+pub(super) fn of_read(read: &Read<'_>, is_copy: bool) -> String {
+    let query = Query {
+        principal: &read.caller.identity,
+        claims: read.caller.claims.as_deref(),
+        plugin: read.call.plugin.as_deref(),
+        command: &read.call.command,
+        arguments: &read.call.arguments,
+    };
+    match (read.view).query_breaches(read.time, query, &OwnershipChecks::default()) {
+        Ok(breaches) => lines(&breaches, is_copy),
+        Err(fault) => format!("\n      ownership: the read is unchecked: {fault}"),
+    }
+}

@@ -1,0 +1,83 @@
+//! Checks the calls that a machine with a recorder applies.
+
+use std::sync::Arc;
+
+use hostd_protocol::Outcome;
+use serde_bytes::ByteBuf;
+
+use super::reads::{CheckedCall, Logged};
+use super::{Breach, OwnershipChecks};
+use crate::Fault;
+use crate::machine::Machine;
+use crate::machine::call::Call;
+use crate::plugins::catalogue::Target;
+use crate::sandbox::InstancePool;
+use crate::time::Moment;
+use crate::view::View;
+
+/// The recorder's part of the checks.
+pub(crate) struct Checker {
+    checks: OwnershipChecks,
+    /// For the instances of another version.
+    pool: Arc<InstancePool>,
+    /// The running call, with the state before it.
+    running: Option<(View, CheckedCall)>,
+}
+
+impl Machine {
+    /// Fills [`CallRecord::breaches`](crate::CallRecord::breaches) from now on, or no longer. Call it after [`Self::record`].
+    pub fn check_ownership(&mut self, checks: Option<OwnershipChecks>) {
+        if let Some(recorder) = &mut self.recorder {
+            recorder.checker = checks.map(|checks| Checker {
+                checks,
+                pool: Arc::default(),
+                running: None,
+            });
+        }
+    }
+
+    /// Keeps what is needed to check a call that is about to run.
+    #[cold]
+    pub(crate) fn begin_ownership_check(
+        &mut self,
+        moment: &Moment<'_>,
+        (target, database): (&Target, u32),
+        call: &Call<'_>,
+    ) {
+        let checker = self.recorder.as_mut().and_then(|it| it.checker.as_mut());
+        let state = &self.state;
+        if let Some(checker) = checker
+            && (checker.checks).cover(&state.policy, target, call.principal)
+        {
+            let call = CheckedCall {
+                target: target.clone(),
+                database,
+                identity: call.principal.to_owned(),
+                claims: call.claims.map(str::to_owned),
+                arguments: call.arguments.to_vec(),
+                time: moment.now,
+                logged: Some(Logged {
+                    revision: moment.revision,
+                    seed: *moment.seed,
+                    unused_number: state.system.running.next_plugin,
+                }),
+            };
+            checker.running = Some((View::new(&self.engine, state), call));
+        }
+    }
+
+    /// The breaches of the call that has just ended. `sent` has its arguments as the client gave them.
+    pub(crate) fn end_ownership_check(
+        &mut self,
+        sent: &[ByteBuf],
+        outcome: &Outcome,
+    ) -> Result<Vec<Breach>, Fault> {
+        if let Some(checker) = self.recorder.as_mut().and_then(|it| it.checker.as_mut())
+            && let Some((view, call)) = checker.running.take()
+        {
+            let judges = (&checker.checks, &checker.pool);
+            return view.breaches(judges, &call, sent, Some(outcome));
+        }
+        Ok(Vec::new())
+    }
+}

@@ -1,0 +1,43 @@
+//! Ownership checks: finds the calls by which an end user or a visitor changes or sees a row that is not theirs. They run on a view
+//! of the state before the call, so they have no rows, and change nothing.
+//!
+//! Except for `commands`, it must not know: the log, threads, and who asks.
+
+mod breach;
+pub(crate) mod commands;
+mod reads;
+
+use std::sync::Arc;
+
+pub use breach::{Breach, BreachKind};
+
+use crate::sandbox::Plugin;
+
+/// Decides about a row of a table without ownership checks. True allows the access.
+pub type Fallback = Arc<dyn Fn(&RowAccess<'_>) -> bool + Send + Sync>;
+
+/// Who judges the calls. By default, each plugin's own functions do.
+#[derive(Clone, Default)]
+pub struct OwnershipChecks {
+    /// Another version of one plugin, whose functions are used instead. Only the calls of that plugin are checked then.
+    pub version: Option<Arc<Plugin>>,
+    /// For tables without declarations.
+    pub fallback: Option<Fallback>,
+}
+
+/// What a [`Fallback`] is asked. It is also asked about the rows that a call inserts.
+#[derive(Clone, Copy, Debug)]
+pub struct RowAccess<'a> {
+    /// The plugin's name.
+    pub plugin: &'a str,
+    /// The table's name.
+    pub table: &'a str,
+    /// As [`Change::key`](crate::Change::key).
+    pub key: &'a [u8],
+    /// The stored row.
+    pub row: &'a [u8],
+    /// The caller's identity.
+    pub caller: &'a str,
+    /// Whether the caller changes the row. Otherwise the question is whether it may see it.
+    pub is_change: bool,
+}
