@@ -8,13 +8,16 @@ use std::time::{Duration, Instant, SystemTime};
 use hostd_testing::fuzz::{Finding, Options, Report, fuzz};
 use serde_json::{Value, json};
 
-use super::package;
+use super::{corpus, package};
 use crate::args::{Format, Global};
 use crate::exit::{Exit, stop};
 use crate::output::progress::Progress;
 use crate::output::{self, Page, Table, counted};
 
 const SECONDS: u64 = 60;
+
+/// Each job has a machine and instances of its own.
+const JOBS_MAX: u8 = 64;
 
 /// The run of `hostctl plugin test`. It counts steps, so that it is the same on every machine.
 pub(super) const SHORT_SEED: u64 = 1;
@@ -32,9 +35,12 @@ It tries calls by several users, routes, webhooks, responses, passing time and r
 It finds broken invariants, traps, exhausted fuel and failing handlers. The scripts in tests/scripts show it what webhooks \
 and responses look like. It stops at the first finding, shrinks it, and saves it there.
 
+It uses all cores, and goes on from the sequences that earlier runs have kept in target/fuzz. With --seed it does neither, so that \
+the run can be repeated; --jobs is then part of what makes it the same.
+
 Exit codes: 0 nothing was found; 4 something was; 1 it was interrupted, or could not run.
 
-The JSON is {\"ok\", \"seed\", \"runs\", \"steps\", \"seconds\", \"invariants\", \"commands\": [{\"name\", \"runs\", \
+The JSON is {\"ok\", \"seed\", \"jobs\", \"inherited\", \"runs\", \"steps\", \"seconds\", \"invariants\", \"commands\": [{\"name\", \"runs\", \
 \"succeeded\", \"expected_failures\", \"rejection\"}], \"closed_commands\", \"finding\": {\"message\", \"lines\", \"file\", \"reproduced\"}}.")]
 pub(crate) struct Fuzz {
     /// Directory of the plugin
@@ -53,6 +59,14 @@ pub(crate) struct Fuzz {
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
 
+    /// Search on so many threads [default: one for each core, or 1 with --seed]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=i64::from(JOBS_MAX)))]
+    jobs: Option<u8>,
+
+    /// Begin without the sequences that earlier runs have kept
+    #[arg(long)]
+    fresh: bool,
+
     /// Begin with this older version, a directory or a built file, and upgrade from it
     #[arg(long, value_name = "OLD")]
     from: Option<PathBuf>,
@@ -66,6 +80,9 @@ pub(crate) struct Fuzz {
 pub(super) struct Searched {
     pub(super) report: Report,
     seed: u64,
+    jobs: usize,
+    /// How many sequences of earlier runs it began with.
+    inherited: usize,
     took: Duration,
     invariants: usize,
 }
@@ -88,6 +105,16 @@ pub(super) fn run(global: &Global, arguments: Fuzz) -> Result<(), Exit> {
         .transpose()?;
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     options.seed = arguments.seed.unwrap_or(now.subsec_micros().into());
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    options.jobs = match (arguments.jobs, arguments.seed) {
+        (Some(jobs), _) => jobs.into(),
+        (None, Some(_)) => 1,
+        (None, None) => cores.min(JOBS_MAX.into()),
+    };
+    let kept = corpus::path(directory);
+    if arguments.seed.is_none() && !arguments.fresh {
+        options.corpus = corpus::load(&kept);
+    }
     let tested = package::for_tests(global, directory, arguments.component.as_deref())?;
     // After Ctrl-C it still reports what it has covered.
     std::thread::spawn(|| {
@@ -102,6 +129,12 @@ pub(super) fn run(global: &Global, arguments: Fuzz) -> Result<(), Exit> {
         .seconds
         .or(arguments.steps.is_none().then_some(SECONDS));
     let searched = search(&tested, &options, seconds, arguments.steps)?;
+    if let Err(error) = corpus::save(&kept, &options.corpus, &searched.report.corpus) {
+        let kept = kept.display();
+        output::warn(&format!(
+            "{kept} cannot be written, so the next run does not go on from this one: {error}"
+        ));
+    }
     let finding = searched.report.finding.as_ref();
     let saved = finding.map(|finding| save(directory, finding));
     match global.output {
@@ -156,6 +189,8 @@ fn search(
     Ok(Searched {
         report: report.map_err(Exit::Failed)?,
         seed,
+        jobs: options.jobs.max(1),
+        inherited: options.corpus.len(),
         took: started.map(|it| it.elapsed()).unwrap_or_default(),
         invariants: tested.plugin.invariants().len(),
     })
@@ -212,6 +247,7 @@ impl Searched {
             page.line(&format!(
                 "found after {steps} in {seconds:.1} s, with seed {seed}"
             ));
+            page.line(&self.repetition());
             return page;
         }
         let tallies = self.report.tallies.iter();
@@ -226,6 +262,7 @@ impl Searched {
         page.line(&format!(
             "nothing found in {steps} ({rate:.0} a second), with seed {seed}"
         ));
+        page.line(&self.repetition());
         if self.invariants == 0 {
             page.line("the plugin has no invariants, so only traps, exhausted fuel and failing handlers could be found");
         } else {
@@ -248,6 +285,19 @@ impl Searched {
         }
         self.add_gaps(&mut page);
         page
+    }
+
+    /// How to repeat this run.
+    fn repetition(&self) -> String {
+        let (seed, jobs, progress) = (self.seed, self.jobs, self.report.progress);
+        if self.inherited > 0 {
+            let kept = counted(self.inherited as u64, "sequence");
+            return format!(
+                "it went on from {kept} in target/fuzz, so its seed does not repeat it; a run with --fresh or --seed can be repeated"
+            );
+        }
+        let steps = progress.steps.max(progress.runs).max(1);
+        format!("repeat it with --seed {seed} --jobs {jobs} --steps {steps}")
     }
 
     pub(super) fn add_finding(&self, page: &mut Page) {
@@ -302,6 +352,8 @@ impl Searched {
         json!({
             "ok": finding.is_none() && !IS_INTERRUPTED.load(Ordering::Relaxed),
             "seed": self.seed,
+            "jobs": self.jobs,
+            "inherited": self.inherited,
             "runs": progress.runs,
             "steps": progress.steps,
             "seconds": self.took.as_secs_f64(),

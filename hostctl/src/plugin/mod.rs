@@ -8,6 +8,7 @@ mod calls;
 mod check;
 mod client;
 pub(crate) mod compatibility;
+mod corpus;
 mod coverage;
 mod differences;
 mod dry_run;

@@ -6,6 +6,8 @@ use std::path::Path;
 
 use hostd_schema::{Schema, Type};
 
+use super::model::Column;
+
 const EXTENSIONS: [&str; 5] = ["rs", "go", "ts", "js", "py"];
 const NOT_ITS_OWN: [&str; 6] = [
     "hostd-sdk",
@@ -24,13 +26,15 @@ const WORDS_MAX: usize = 20_000;
 /// How many words before and after one count as its alternatives.
 const NEAR: usize = 12;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Dictionary {
     /// Texts in quotes that are one word, in the order of the source. Each says whether something is compared with it.
     pub(super) words: Vec<(String, bool)>,
     pub(super) numbers: Vec<i128>,
     /// The words, and the variants of enums.
     states: BTreeSet<String>,
+    /// The columns in which the scripts have stored texts of their own. A team that is named `paid` is in no other state for that.
+    pub(super) free_texts: BTreeSet<Column>,
 }
 
 impl Dictionary {

@@ -21,6 +21,8 @@ pub(super) struct Filler<'a> {
     pub(super) values: Values<'a>,
     pub(super) world: &'a World,
     pub(super) columns: &'a Columns,
+    /// Whether it prefers the likeliest fields even more, and leaves out unlikely values.
+    pub(super) is_careful: bool,
     /// The entities that the step is about, each with the field that it has taken.
     pub(super) focus: Vec<(usize, Name)>,
     pub(super) chosen: Vec<Chosen>,
@@ -70,8 +72,11 @@ impl Filler<'_> {
                     (true, false) => 3.0,
                     (true, true) => 100.0,
                 };
-                choice.weight() * bonus * (FIELDS_WEIGHT / fields).min(1.0)
+                let is_sure = self.is_careful && choice.prior >= SURE;
+                let care = if is_sure && !is_webhook { 4.0 } else { 1.0 };
+                choice.weight() * bonus * care * (FIELDS_WEIGHT / fields).min(1.0)
             }
+            Source::Extreme | Source::Alternative if self.is_careful && choice.prior < 1.0 => 0.0,
             _ => choice.weight(),
         });
         let Some(number) = self.values.random.weighted(weights) else {

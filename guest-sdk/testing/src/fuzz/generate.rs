@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use hostd_schema::{Command, Type, parse_rfc3339};
+use hostd_schema::{Command, Type};
 
+use super::boundaries::{ADVANCE_MAX, SECOND_NS, deadlines};
 use super::fill::{Chosen, Filler};
 use super::input::{Input, Name, numbered};
 use super::model::{Columns, Model};
@@ -11,11 +12,6 @@ use super::random::Random;
 use super::run::Run;
 use super::step::{Act, Call, Ending, Response};
 use super::values::Values;
-
-const SECOND_NS: u64 = 1_000_000_000;
-
-/// One step lets no more time pass, so that a run stays far from the end of the clock.
-const ADVANCE_MAX: Duration = Duration::from_hours(400 * 24);
 
 #[derive(Clone, Copy)]
 enum Move {
@@ -40,6 +36,8 @@ pub(super) struct Generator {
     failures: (usize, usize),
     /// How the last step was filled.
     chosen: Vec<Chosen>,
+    /// Whether calls refer to entities that exist, nearly always.
+    is_careful: bool,
 }
 
 impl Generator {
@@ -50,6 +48,7 @@ impl Generator {
             moves: Vec::new(),
             failures: (0, 0),
             chosen: Vec::new(),
+            is_careful: false,
         }
     }
 
@@ -134,7 +133,7 @@ impl Generator {
                 let changes = random.one_of([0, 0, 35]);
                 self.fill(run, random, act, changes)
             }
-            Move::End => self.end(run, random),
+            Move::End => self.end(run, random, self.failures),
             Move::Wait => Some(self.wait(run, random)),
             Move::Retry => {
                 let host = &run.story.host;
@@ -144,6 +143,19 @@ impl Generator {
             Move::Settings => random.pick(&self.model.settings).cloned(),
             Move::Restart => Some(Act::Restart),
         }
+    }
+
+    /// A call that has a good chance to get past the command's first checks.
+    pub(super) fn likely_call(
+        &mut self,
+        run: &Run,
+        random: &mut Random,
+        command: &Command,
+    ) -> Option<Act> {
+        self.is_careful = true;
+        let call = self.call(run, random, command);
+        self.is_careful = false;
+        call
     }
 
     fn call(&mut self, run: &Run, random: &mut Random, command: &Command) -> Option<Act> {
@@ -197,6 +209,7 @@ impl Generator {
             values: values(run, random),
             world: &run.world,
             columns: &self.columns,
+            is_careful: self.is_careful,
             focus: Vec::new(),
             chosen: Vec::new(),
         };
@@ -236,7 +249,13 @@ impl Generator {
         Some(act)
     }
 
-    fn end(&self, run: &Run, random: &mut Random) -> Option<Act> {
+    /// Ends a request. So many percent are undelivered, and so many are refused.
+    pub(super) fn end(
+        &self,
+        run: &Run,
+        random: &mut Random,
+        (undelivered, refused): (usize, usize),
+    ) -> Option<Act> {
         let ready = run
             .ready
             .iter()
@@ -250,7 +269,6 @@ impl Generator {
             }
         });
         let request = ready[random.weighted(weights)?];
-        let (undelivered, refused) = self.failures;
         let ending = match random.below(100) {
             draw if draw < undelivered / 4 => Ending::Unreachable,
             draw if draw < undelivered => Ending::Timeout,
@@ -262,7 +280,7 @@ impl Generator {
             )),
         };
         let mut act = Act::End(request.origin.clone(), ending);
-        let (varies, mut has_varied) = (random.percent(30), false);
+        let (varies, mut has_varied) = (undelivered + refused > 0 && random.percent(30), false);
         for leaf in act.leaves() {
             // An echo of the request, or the id that the endpoint has made up for it.
             let field = leaf
@@ -358,19 +376,8 @@ impl Generator {
 
 /// The nanoseconds until just after a time that some entity has.
 fn until_deadline(run: &Run, random: &mut Random) -> Option<u64> {
-    let now = i128::from(run.story.host.now());
-    let fields = run.world.entities.iter().flat_map(|it| &it.fields);
-    let texts = fields
-        .map(|it| &it.1)
-        .filter(|it| it.as_bytes().get(4) == Some(&b'-'));
-    let times = texts
-        .filter_map(|it| parse_rfc3339(it).or_else(|| parse_rfc3339(&format!("{it}T00:00:00Z"))));
-    let ahead: Vec<_> = times.flat_map(|time| u64::try_from(time - now)).collect();
-    Some(
-        random
-            .pick(&ahead)?
-            .saturating_add(SECOND_NS * random.one_of([0, 1, 60])),
-    )
+    let (ahead, _) = *random.pick(&deadlines(run))?;
+    Some(ahead + SECOND_NS * random.one_of([0, 1, 60]))
 }
 
 fn values<'a>(run: &'a Run, random: &'a mut Random) -> Values<'a> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::rc::Rc;
 
 use goldenscript::{Command, Context, Runner};
 use hostd_schema::Type;
@@ -90,6 +91,15 @@ impl Learner<'_> {
             });
         }
         self.model.scripts.push(steps);
+        let dictionary = Rc::make_mut(&mut self.known.dictionary);
+        for entity in &self.run.world.entities {
+            for (field, value) in &entity.fields {
+                if value.starts_with(char::is_alphabetic) && !dictionary.has(value) {
+                    let column = (entity.kind().clone(), field.clone());
+                    dictionary.free_texts.insert(column);
+                }
+            }
+        }
         Ok(())
     }
 

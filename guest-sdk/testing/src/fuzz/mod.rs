@@ -4,37 +4,46 @@
 //! | file | what it does |
 //! |---|---|
 //! | `step`, `input` | what can happen, and its line in a script |
-//! | `run`, `world` | takes steps, judges them, and notes the rows, requests and replies |
+//! | `run`, `world`, `monitors` | takes steps, judges them, and notes the rows, requests and replies |
 //! | `learn`, `dictionary`, `model` | what the author's scripts and source files tell about the inputs |
 //! | `generate`, `fill`, `values` | choose a step, and its values |
 //! | `callers` | chooses who calls, under the access rules of `app.toml` |
+//! | `sweep`, `situation` | try all single edits at one point of a sequence, without those that are like earlier ones |
+//! | `boundaries`, `limits` | values and times at their edges, and counts at their limits |
 //! | `search` | keeps the sequences that have shown something new, and goes on from them |
+//! | `workers`, `corpus` | search on several threads, and pass sequences to each other and to the next campaign |
 //! | `shrink`, `finding` | make a short script of a sequence that fails |
 
+mod boundaries;
 mod callers;
+mod corpus;
 mod dictionary;
 mod fill;
 mod finding;
 mod generate;
 mod input;
 mod learn;
+mod limits;
 mod model;
 mod monitors;
 mod random;
 mod run;
 mod search;
 mod shrink;
+mod situation;
 mod step;
+mod sweep;
 mod values;
+mod workers;
 mod world;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::sync::OnceLock;
 
 use hostd_machine::Called;
 use hostd_schema::Schema;
-use tracing::subscriber::{NoSubscriber, with_default};
 
 use crate::host::compile;
 use crate::{lookup, scripts_in};
@@ -46,10 +55,8 @@ use learn::Learner;
 use model::Model;
 pub use run::Tally;
 use run::{Known, Run};
-use search::{Search, Stop};
-
-/// A plugin could take the names of its endpoints from its callers.
-const SETUP_LINES_MAX: usize = 24;
+use search::Search;
+use workers::Campaign;
 
 /// What to fuzz.
 #[derive(Clone, Debug, Default)]
@@ -57,17 +64,21 @@ const SETUP_LINES_MAX: usize = 24;
 pub struct Options {
     /// The plugin's directory, with its source files and `tests/scripts`.
     pub directory: PathBuf,
-    /// The same seed gives the same runs for the same files.
+    /// The same seed gives the same runs for the same files, `jobs` and `corpus`.
     pub seed: u64,
     /// An older version that each run begins with and upgrades, as the line `from` names it.
     pub from: Option<String>,
+    /// How many threads search. 0 means one.
+    pub jobs: usize,
+    /// The [`Report::corpus`] of an earlier campaign. Damaged lines, and steps that the plugin no longer has, are left out.
+    pub corpus: Vec<String>,
 }
 
 /// How far a campaign has come.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Progress {
-    /// Sequences, each from an empty state.
+    /// Sequences that were tried.
     pub runs: u64,
     /// The steps of all of them. Each timer that fires counts as one.
     pub steps: u64,
@@ -87,9 +98,11 @@ pub struct Report {
     pub finding: Option<Finding>,
     /// The commands that the rules of `app.toml` allow to nobody but admins.
     pub closed_commands: Vec<String>,
+    /// The sequences that have shown something new, shortest first, each as one line. Their format may change.
+    pub corpus: Vec<String>,
 }
 
-/// Fuzzes a plugin until it finds something, or `goes_on` returns false. That is asked before each run.
+/// Fuzzes a plugin until it finds something, or `goes_on` returns false. That is asked every few hundred steps of each job.
 ///
 /// # Errors
 /// If a component is no plugin, a script cannot be read, or `app.toml` has a mistake.
@@ -99,55 +112,17 @@ pub fn fuzz(
     goes_on: &mut dyn FnMut(Progress) -> bool,
 ) -> Result<Report, String> {
     let plugin = compile(component)?;
-    let schema = plugin.schema().clone();
-    let mut stage = Stage::new(component, &options.directory)?;
-    let closed = stage
-        .project
-        .as_ref()
-        .map(|it| it.app.closed_commands(&plugin));
-    // The plugin's log is shown only for the script of a finding.
-    let (mut report, shrunk) = with_default(NoSubscriber::new(), || {
-        let mut search = prepare(&mut stage, &schema, options)?;
-        let mut found = None;
-        while found.is_none() && goes_on(progress(&search)) {
-            match search.run_once() {
-                Err(Stop::Found(fault)) => found = Some(fault),
-                Err(Stop::Needs(line)) if stage.setup.len() < SETUP_LINES_MAX => {
-                    stage.setup.push(line);
-                    let Ok(story) = stage.story() else {
-                        stage.setup.pop();
-                        continue;
-                    };
-                    let run = Run::new(story, search.run.known.clone());
-                    search.run.tallies = std::mem::replace(&mut search.run, run).tallies;
-                }
-                _ => {}
-            }
-        }
-        let tally = |name: String| {
-            let tally = search.run.tallies.get(&name).cloned();
-            (name, tally.unwrap_or_default())
-        };
-        let report = Report {
-            progress: progress(&search),
-            tallies: entry_points(&schema).map(tally).collect(),
-            finding: None,
-            closed_commands: closed.unwrap_or_default(),
-        };
-        Ok::<_, String>((report, found.map(|fault| stage.shrink(search.run, fault))))
-    })?;
-    report.finding = shrunk
-        .map(|(fault, lines)| stage.finding(fault, lines))
-        .transpose()?;
+    let project = Stage::new(component, &options.directory)?.project;
+    let campaign = Campaign {
+        component,
+        schema: plugin.schema(),
+        options,
+        finder: OnceLock::new(),
+    };
+    let mut report = campaign.run(goes_on)?;
+    report.closed_commands = project.map_or_else(Vec::new, |it| it.app.closed_commands(&plugin));
+    report.corpus = corpus::seal(report.corpus);
     Ok(report)
-}
-
-fn progress(search: &Search) -> Progress {
-    Progress {
-        runs: search.runs,
-        steps: search.steps,
-        behaviours: search.behaviours(),
-    }
 }
 
 /// The names of the commands and handlers.
@@ -157,7 +132,12 @@ fn entry_points(schema: &Schema) -> impl Iterator<Item = String> {
 }
 
 /// Learns from the scripts of each version, and gives the stage the setup of all of them.
-fn prepare(stage: &mut Stage<'_>, schema: &Schema, options: &Options) -> Result<Search, String> {
+fn prepare(
+    stage: &mut Stage<'_>,
+    schema: &Schema,
+    options: &Options,
+    worker: usize,
+) -> Result<Search, String> {
     let scripts_of = |directory: &Path| scripts_in(directory.join("tests/scripts")).ok();
     let own = scripts_of(&options.directory).unwrap_or_default();
     let blank = Known {
@@ -198,7 +178,7 @@ fn prepare(stage: &mut Stage<'_>, schema: &Schema, options: &Options) -> Result<
     Ok(Search::new(
         Run::new(story, known),
         generators,
-        options.seed,
+        (options, worker),
         last_id,
     ))
 }

@@ -83,6 +83,8 @@ pub(super) struct Done {
     pub(super) rejections: Vec<(String, Rejection)>,
     /// Digests of its behaviour. A step with a new one is worth going on from.
     pub(super) features: Vec<u64>,
+    /// The coarsest of them: which paths it took, and how they changed rows.
+    pub(super) transitions: BTreeSet<u64>,
     pub(super) fault: Option<Fault>,
 }
 
@@ -147,6 +149,25 @@ impl Run {
 
     pub(super) fn is_old(&self) -> bool {
         self.story.guard.is_old
+    }
+
+    /// Whether a step is anything but a read.
+    pub(super) fn writes(&self, act: &Act) -> bool {
+        !matches!(act, Act::Call(call) if self.schema.command(&call.command).is_some_and(|it| !it.writes))
+    }
+
+    /// How many logins the steps have made.
+    pub(super) fn logins(&self) -> usize {
+        self.story.host.tokens().len()
+    }
+
+    /// Whether a request with a handler is ready.
+    pub(super) fn awaits_response(&self) -> bool {
+        let mut ready = self
+            .ready
+            .iter()
+            .filter_map(|it| self.world.requests.get(&it.id));
+        ready.any(|it| self.world.entities[*it].kind().starts_with("response"))
     }
 
     pub(super) fn rewind(&mut self) {
@@ -254,7 +275,10 @@ impl Run {
         }
         if done.has_effect {
             self.effects += 1;
-            self.ready = self.story.host.requests();
+            let sends = records.iter().any(|it| !it.requests.is_empty());
+            if sends || !matches!(step.act, Act::Call(_)) {
+                self.ready = self.story.host.requests();
+            }
         }
         if !self.is_old() {
             done.fault = self.judge(&step.act, &done);
@@ -385,6 +409,7 @@ impl Run {
         };
         let rejection = record.outcome.as_ref().err();
         let path = digest((&name, self.is_old(), rejection.map(code), sent));
+        done.transitions.insert(path);
         // Fuel tells paths apart, but it also varies a little with the values.
         let fuel = (record.fuel.max(1) as f64).log(1.15) as u32;
         done.features
@@ -404,6 +429,7 @@ impl Run {
                 .world
                 .write((&self.schema, &self.known.dictionary), change, path);
             if let Some([transition, succession, crowd]) = written {
+                done.transitions.insert(transition);
                 done.features.extend([
                     transition,
                     succession,
@@ -451,8 +477,8 @@ impl Run {
 
     pub(super) fn failed_invariant(&mut self) -> Option<Fault> {
         let (holds, fuel) = self.monitors.check(&self.story.host);
-        self.calls += (fuel / STEP_FUEL) as usize;
         if holds {
+            self.calls += (fuel / STEP_FUEL) as usize;
             return None;
         }
         // The message must be that of a script, which checks all rows.

@@ -12,6 +12,9 @@ const STEPS_MAX: usize = 40_000;
 /// Each attempt that shows such a fault takes all the fuel of a call.
 const EXHAUSTING_STEPS_MAX: usize = 300;
 
+/// In more steps than this, as in those that reach a limit, only neighbours are merged: trying all pairs takes cubic time.
+const PAIRED_STEPS_MAX: usize = 14;
+
 struct Shrinker<'a> {
     run: &'a mut Run,
     fault: &'a Fault,
@@ -76,6 +79,9 @@ impl Shrinker<'_> {
 
     /// Attempts a change, unless that returns `None`.
     fn edit(&mut self, change: impl FnOnce(&mut Vec<Step>) -> Option<()>) -> bool {
+        if self.budget == 0 {
+            return false;
+        }
         let mut steps = self.steps.clone();
         change(&mut steps).is_some() && steps != self.steps && self.attempt(&steps)
     }
@@ -96,7 +102,9 @@ impl Shrinker<'_> {
     /// Lets one step do the work of two: one order serves for both, or one longer wait. Or both go, as they undo each other.
     fn merge_steps(&mut self) {
         for gone in (0..self.steps.len()).rev() {
-            for heir in (0..self.steps.len()).filter(|it| *it != gone) {
+            let is_short = self.steps.len() <= PAIRED_STEPS_MAX;
+            let is_near = |heir: &usize| *heir != gone && (is_short || heir + 1 == gone);
+            for heir in (0..self.steps.len()).filter(is_near) {
                 let merge = |steps: &mut Vec<Step>| {
                     let (old, new) = (steps.get(gone)?.clone(), steps.get_mut(heir)?);
                     match (&old.act, &mut new.act) {
@@ -112,11 +120,7 @@ impl Shrinker<'_> {
                         origin.0 = if origin.0 == old.id { new } else { origin.0 }
                     };
                     for Step { act, .. } in steps {
-                        let links = act.leaves().into_iter().filter_map(|it| it.link.as_mut());
-                        links.for_each(|link| inherit(&mut link.0));
-                        if let Act::End(request, _) = act {
-                            inherit(request);
-                        }
+                        act.origins().into_iter().for_each(inherit);
                     }
                     Some(())
                 };
@@ -141,7 +145,16 @@ impl Shrinker<'_> {
         }
         if self.run.story.host.app().is_some() {
             // That a client can cause a fault matters more than that an admin can.
-            all.remove(0);
+            let (admin, mut clients) = (all.remove(0), Vec::new());
+            super::callers::add_declared(self.run, &mut clients);
+            for client in &clients {
+                self.edit(|steps| {
+                    callers(steps)
+                        .filter(|it| **it == admin)
+                        .for_each(|it| it.clone_from(client));
+                    Some(())
+                });
+            }
         }
         let fewer = |this: &mut Self, change: &dyn Fn(&mut Vec<Step>)| {
             let before = changes(&mut this.steps);

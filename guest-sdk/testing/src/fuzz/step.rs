@@ -103,6 +103,26 @@ impl Act {
         leaves
     }
 
+    /// The entities that it refers to.
+    pub(super) fn origins(&mut self) -> Vec<&mut Origin> {
+        let (mut origins, mut leaves) = (Vec::new(), Vec::new());
+        match self {
+            Self::End(request, ending) => {
+                origins.push(request);
+                if let Ending::Response(response) = ending {
+                    response.body.add_leaves(&mut leaves);
+                }
+            }
+            other => leaves = other.leaves(),
+        }
+        origins.extend(
+            leaves
+                .into_iter()
+                .filter_map(|it| Some(&mut it.link.as_mut()?.0)),
+        );
+        origins
+    }
+
     pub(super) fn lists(&mut self) -> Vec<&mut Vec<Input>> {
         let mut lists = Vec::new();
         for input in self.inputs() {

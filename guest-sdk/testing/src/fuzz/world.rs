@@ -118,7 +118,9 @@ impl World {
             .iter()
             .filter(|it| !table.key.iter().any(|key| **key == *it.0))
         {
-            shape.push((name, dictionary.class_of(value)));
+            let column = (entity.kind().clone(), name.clone());
+            let is_free = dictionary.free_texts.contains(&column);
+            shape.push((name, dictionary.class_of(if is_free { "" } else { value })));
             // Counters such as attempts matter by their values, which ids and amounts do not.
             let old = entity
                 .values(name)

@@ -9,6 +9,12 @@ use super::{fixture, script};
 
 /// Fuzzes the fixture `rental`, with one script that has these lines and then an ordinary ride.
 fn fuzz_rental(start: &str, seed: u64, steps: u64) -> Report {
+    let mut options = Options::default();
+    options.seed = seed;
+    fuzz_rental_with(start, options, steps)
+}
+
+fn fuzz_rental_with(start: &str, mut options: Options, steps: u64) -> Report {
     let rented = script("rental", &format!("{start}\nendpoint bikes\n> rent\n---\n"))
         .unwrap()
         .now;
@@ -20,8 +26,7 @@ fn fuzz_rental(start: &str, seed: u64, steps: u64) -> Report {
     fs::write(place.path().join("tests/scripts/ride.script"), ride).unwrap();
     let source = include_str!("../../../../tests/fixtures/rental/src/lib.rs");
     fs::write(place.path().join("lib.rs"), source).unwrap();
-    let mut options = Options::default();
-    (options.directory, options.seed) = (place.path().into(), seed);
+    options.directory = place.path().into();
     fuzz(&fixture("rental"), &options, &mut |it| it.steps < steps).unwrap()
 }
 
@@ -109,6 +114,61 @@ fn a_correct_plugin_has_no_finding_and_a_seed_repeats_its_run() {
 }
 
 #[test]
+fn a_limit_and_a_leap_day_are_reached_early() {
+    for (mistake, message, lines_max) in [
+        ("limit", "invariant fits is broken", 17),
+        ("leap-day", "rent fails with trapped", 4),
+    ] {
+        let report = fuzz_rental(&format!("settings mistake={mistake}"), 1, 1_500);
+        let finding = report.finding.expect(mistake);
+        assert!(finding.message.starts_with(message), "{finding:#?}");
+        assert!(
+            finding.lines.len() <= lines_max && finding.is_reproduced,
+            "{finding:#?}"
+        );
+    }
+}
+
+#[test]
+fn several_jobs_repeat_their_run_and_their_finding() {
+    let mut options = Options::default();
+    options.jobs = 3;
+    let run = |start, steps| fuzz_rental_with(start, options.clone(), steps);
+    let correct = run("", 2_000);
+    assert_eq!(correct.finding, None);
+    assert_eq!(correct, run("", correct.progress.steps));
+    let found = run("settings mistake=stale-timer", 10_000);
+    assert!(found.finding.as_ref().is_some_and(|it| it.is_reproduced));
+    assert_eq!(
+        found,
+        run("settings mistake=stale-timer", found.progress.steps)
+    );
+}
+
+#[test]
+fn a_campaign_goes_on_from_the_corpus_of_an_earlier_one() {
+    let corpus = fuzz_rental("caller carol", 1, 500).corpus;
+    // No script of the later campaigns names this caller.
+    let line = corpus.iter().rfind(|it| it.contains("carol")).unwrap();
+    let goes_on = |line: String| {
+        let mut options = Options::default();
+        options.corpus = vec![line.clone()];
+        let report = fuzz_rental_with("", options, 300);
+        assert_eq!(report.finding, None);
+        let mut kept = report.corpus.iter();
+        kept.any(|it| it.contains("carol") && *it != line)
+    };
+    assert!(goes_on(line.clone()));
+    assert!(!goes_on(line.replacen("rent", "tent", 1)), "it is damaged");
+
+    let place = tempfile::tempdir().unwrap();
+    let mut options = Options::default();
+    (options.directory, options.corpus) = (place.path().into(), corpus);
+    let other = fuzz(&fixture("accounts"), &options, &mut |it| it.steps < 200);
+    assert_eq!(other.unwrap().finding, None);
+}
+
+#[test]
 fn a_failure_that_a_script_expects_is_no_finding() {
     let expected = script("rental", "settings mistake=division\n> share 0\n---\n").unwrap();
     assert!(expected.now.contains("trapped"));
@@ -126,6 +186,10 @@ fn a_migration_is_tried_on_the_states_of_the_old_version() {
     let mut options = Options::default();
     (options.directory, options.from) = (place.path().into(), Some("./old.wasm".into()));
     let next = fixture("audited-next");
+    // The new version has other mistakes too, so chance must not decide which comes first.
+    fs::create_dir_all(place.path().join("tests/scripts")).unwrap();
+    let script = "> open 2 5\n> open 1 0\n---\nOK\nOK\n";
+    fs::write(place.path().join("tests/scripts/open.script"), script).unwrap();
     let finding = fuzz(&next, &options, &mut |it| it.steps < 5_000)
         .unwrap()
         .finding
