@@ -16,6 +16,8 @@ type Change[R any] struct {
 	Before *R
 	// After is the row after the call, or nil if the call deletes it.
 	After *R
+	// Fields has the schema's names of the fields that an update changes, without shared ones. It is empty for an insert or a delete.
+	Fields []string
 }
 
 // OwnershipOption is an option of [MaySee] or [MayChange].
@@ -55,8 +57,14 @@ func MayChange[K, R any](table *Table[K, R], allows func(view *View, row R, chan
 	addOwnership("hostd.MayChange", "change", table, options, func(input words) bool {
 		stored, rest := host.Cut(input)
 		before, rest := host.Cut(rest)
-		after, _ := host.Cut(rest)
-		return allows(&current.View, *table.decodeRow(stored), Change[R]{optional(before), optional(after)})
+		after, rest := host.Cut(rest)
+		change := Change[R]{Before: optional(before), After: optional(after)}
+		for len(rest) > 0 {
+			var name []byte
+			name, rest = host.Cut(rest)
+			change.Fields = append(change.Fields, string(name))
+		}
+		return allows(&current.View, *table.decodeRow(stored), change)
 	})
 }
 

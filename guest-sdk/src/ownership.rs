@@ -7,11 +7,14 @@ use crate::{Rejection, Result, View};
 
 /// What a call does to a row, for a method with [`#[may_change]`](macro@crate::may_change).
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Change<R> {
     /// The row before the call; `None` if the call inserts it.
     pub before: Option<R>,
     /// The row after the call; `None` if the call deletes it.
     pub after: Option<R>,
+    /// The names of the fields that an update changes, without shared ones. Empty for an insert or a delete.
+    pub fields: Vec<String>,
 }
 
 /// An ownership check.
@@ -25,14 +28,20 @@ pub struct OwnershipInfo {
     pub fields: &'static [&'static str],
     /// The commands that it does not check.
     pub except: &'static [&'static str],
-    /// Calls its method with the stored row that is asked about, and the row before and after the change.
-    pub run: fn(&View, &[u8], [&[u8]; 2]) -> bool,
+    /// Calls its method with the stored row that is asked about, and the call's further words.
+    pub run: fn(&View, &[u8], &mut Arguments) -> bool,
 }
 
-/// Decodes the row before and after a change. Each word is empty, or the byte 1 and the stored row.
-pub fn decode_change<R: CheckedRow>(words: [&[u8]; 2]) -> Change<R> {
-    let [before, after] = words.map(|word| word.get(1..).map(R::from_row));
-    Change { before, after }
+/// Decodes the row before and after a change, each empty or the byte 1 and the stored row, and then the names of the changed fields.
+pub fn decode_change<R: CheckedRow>(words: &mut Arguments) -> Change<R> {
+    let [before, after] = [(); 2].map(|()| words.word()?.get(1..).map(R::from_row));
+    let name = || Some(String::from_utf8_lossy(&words.word()?).into_owned());
+    let fields = core::iter::from_fn(name).collect();
+    Change {
+        before,
+        after,
+        fields,
+    }
 }
 
 /// The return types of an ownership check.
@@ -71,8 +80,8 @@ pub(crate) fn run(
     let named = name.split_once(':')?;
     let mut all = groups.iter().copied().flatten();
     let check = all.find(|one| (one.action, one.table) == named)?;
-    let [row, before, after] = [(); 3].map(|()| arguments.word().unwrap_or_default());
-    Some((check.run)(&View::new(), &row, [&before, &after]))
+    let row = arguments.word().unwrap_or_default();
+    Some((check.run)(&View::new(), &row, arguments))
 }
 
 /// The groups, or none if they are all empty: a plugin without ownership checks then has no code for them.

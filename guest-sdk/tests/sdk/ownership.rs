@@ -28,11 +28,13 @@ struct Rules;
 
 #[commands]
 impl Rules {
-    /// Allows only the change whose likes before and after are the digits of the id, with 9 for no row.
+    /// Allows only the change whose likes before and after are the digits of the id, with 9 for no row. The hundreds count
+    /// the letters of the changed fields.
     #[may_change(shared_fields = ["likes"], except = ["reset"])]
     fn changes(_: &View, note: Note, change: Change<Note>) -> bool {
         let [before, after] = [change.before, change.after].map(|it| it.map_or(9, |it| it.likes));
-        note.id == u64::from(10 * before + after)
+        let letters = change.fields.concat().len() as u64;
+        note.id == 100 * letters + u64::from(10 * before + after)
     }
 }
 
@@ -73,7 +75,7 @@ fn false_and_a_rejection_mean_no() {
 }
 
 #[test]
-fn a_change_has_the_row_before_and_after() {
+fn a_change_has_the_rows_and_the_changed_fields() {
     let present = |likes| [vec![1], row(0, likes)].concat();
     for (id, before, after, expected) in [
         (12, present(1), present(2), 1),
@@ -84,4 +86,7 @@ fn a_change_has_the_row_before_and_after() {
         let words = vec![row(id, 0), before, after];
         assert_reply("may-change:notes", words, expected);
     }
+    let mut words = vec![row(712, 0), present(1), present(2)];
+    words.extend([b"id".to_vec(), b"likes".to_vec()]);
+    assert_reply("may-change:notes", words, 1);
 }

@@ -13,6 +13,8 @@ export interface Change<Row> {
   readonly before: Row | undefined;
   /** The row after the call; `undefined` if the call deletes it. */
   readonly after: Row | undefined;
+  /** The fields that an update changes, without shared ones. Empty for an insert or a delete. */
+  readonly fields: readonly (keyof Row & string)[];
 }
 
 /** The options of {@link maySee}. */
@@ -80,7 +82,8 @@ export function mayChange<Row>(
   const { sharedFields, except } = checkOptions("mayChange", options, { sharedFields: true, except: true });
   const optional = (word: Uint8Array) => (word.length > 0 ? decode(table, word.subarray(1)) : undefined);
   return register(table, "change", sharedFields, except, () => {
-    const change = { before: optional(native.word(1)), after: optional(native.word(2)) };
+    const fields = Array.from({ length: native.wordCount() - 3 }, (_, at) => native.toText(native.word(3 + at)) as keyof Row & string);
+    const change = { before: optional(native.word(1)), after: optional(native.word(2)), fields };
     return allows(context as View<string>, decode(table, native.word(0)), change);
   });
 }

@@ -68,13 +68,13 @@ test("only true allows, and only false and a rejection refuse", async () => {
   }
 });
 
-test("a change has the row before and after", () => {
+test("a change has the rows and the changed fields", () => {
   const seen: unknown[] = [];
-  const check = mayChange(rows, (_view, row, { before, after }) => seen.push([row.id, before?.id, after?.id]) > 0);
+  const check = mayChange(rows, (_view, row, { before, after, fields }) => seen.push([row.id, before?.id, after?.id, ...fields]) > 0);
   const present = (id: number) => Uint8Array.of(1, ...stored(id));
-  for (const change of [[present(2), present(3)], ["", present(3)], [present(2), ""]]) {
-    words.splice(1, 2, ...change);
+  for (const change of [[present(2), present(3), "id", "other"], ["", present(3)], [present(2), ""]]) {
+    words.splice(1, words.length, ...change);
     assert.equal(runOwnershipCheck(check), 1);
   }
-  assert.deepEqual(seen, [[1, 2, 3], [1, undefined, 3], [1, 2, undefined]]);
+  assert.deepEqual(seen, [[1, 2, 3, "id", "other"], [1, undefined, 3], [1, 2, undefined]]);
 });

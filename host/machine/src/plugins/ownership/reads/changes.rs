@@ -172,7 +172,8 @@ impl<'a> Check<'a> {
             if let Some((rule, value)) = change.rule.zip(value)
                 && *verdict != Verdict::Allowed
             {
-                *verdict = self.ask(rule, (&change.row, value), Some(values), allowed)?;
+                let changed = Some((values, &change.fields[..]));
+                *verdict = self.ask(rule, (&change.row, value), changed, allowed)?;
             }
         }
         Ok(())

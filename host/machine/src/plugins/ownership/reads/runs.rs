@@ -60,6 +60,9 @@ impl Directory for Unobserved {
     }
 }
 
+/// The old and the new row, and the fields that an update changes, each with whether it becomes absent.
+pub(super) type Changed<'a> = ([Option<&'a [u8]>; 2], &'a [(&'a str, bool)]);
+
 impl Check<'_> {
     /// Runs the call on the state before it, with `overlay` on top.
     pub(super) fn run_call(&mut self, overlay: &mut Writes) -> Result<Ran, Fault> {
@@ -81,12 +84,12 @@ impl Check<'_> {
     }
 
     /// Whether any of the callers may see a row, in the state before the call with `overlay` on top. With a `change`, which has the
-    /// old and the new row, whether one may change it.
+    /// old and the new row and the changed fields, whether one may change it.
     pub(super) fn ask(
         &mut self,
         rule: Rule<'_>,
         (row, value): (&Row<'_>, &[u8]),
-        change: Option<[Option<&[u8]>; 2]>,
+        change: Option<Changed<'_>>,
         overlay: &mut Writes,
     ) -> Result<Verdict, Fault> {
         let declared = match rule {
@@ -114,9 +117,15 @@ impl Check<'_> {
             }
         };
         let mut words = vec![ByteBuf::from(value)];
-        if declared.action == OwnershipAction::Change {
+        if let Some((rows, fields)) = change.filter(|_| declared.action == OwnershipAction::Change)
+        {
             let word = |row: Option<&[u8]>| row.map(|row| [&[1], row].concat()).unwrap_or_default();
-            words.extend(change.into_iter().flatten().map(word).map(ByteBuf::from));
+            words.extend(rows.map(word).map(ByteBuf::from));
+            words.extend(
+                fields
+                    .iter()
+                    .map(|(name, _)| ByteBuf::from(name.as_bytes())),
+            );
         }
         let mut verdict = Verdict::Refused;
         for caller in 0..self.callers.len() {
