@@ -301,6 +301,15 @@ fn routes_schedules_zones_and_limits_are_the_same_in_all_languages() -> Result<(
 }
 
 #[test]
+fn ownership_checks_find_the_same_in_all_languages() -> Result<()> {
+    all_languages_pass(
+        "owned",
+        "accounts",
+        "tests/fixtures/owned/tests/scripts/all_languages_agree.script",
+    )
+}
+
+#[test]
 fn the_grpc_example_serves_a_log_over_a_failover() -> Result<()> {
     if !has(&[GO.tool]) {
         return Ok(());
