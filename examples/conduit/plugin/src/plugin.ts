@@ -2,6 +2,7 @@ import { invariant, plugin } from "@hostd/sdk";
 import { createArticle, deleteArticle, favorite, getArticle, unfavorite, updateArticle } from "./articles";
 import { addComment, deleteComment, listComments } from "./comments";
 import { feed, listArticles, listTags } from "./lists";
+import { ownership } from "./ownership";
 import { follow, getProfile, unfollow } from "./profiles";
 import { articles, bodies, comments, favorites, follows, tags, users } from "./tables";
 import { getAccount, logIn, signUp, updateAccount } from "./users";
@@ -26,4 +27,5 @@ export default plugin({
     listComments, addComment, deleteComment,
   },
   invariants: { counted },
+  ownership,
 });

@@ -1,4 +1,4 @@
-import { HttpResponse, type Infer, invariant, job, plugin, read, Rejection, t, table, TimeZone, type View, write } from "@hostd/sdk";
+import { HttpResponse, type Infer, invariant, job, maySee, plugin, read, Rejection, t, table, TimeZone, type View, write } from "@hostd/sdk";
 import { logIn, logOut, me, signUp, userOf, users } from "./accounts";
 
 const PAGE_SIZE = 10;
@@ -226,6 +226,19 @@ const attached = invariant({
   },
 });
 
+function isMember(view: View, team: string | undefined): boolean {
+  const row = team === undefined ? undefined : view.table(teams).get(team);
+  return row?.members.includes(userOf(view)) ?? false;
+}
+
+/** Tests and the fuzzer report each call that shows or changes a row which its caller may not see. */
+const ownership = [
+  maySee(users, (view, user) => user.name === view.user(), { publicFields: ["name"] }),
+  maySee(teams, (view, team) => team.members.includes(userOf(view))),
+  maySee(issues, (view, issue) => isMember(view, issue.team)),
+  maySee(files, (view, file) => isMember(view, view.table(issues).get(file.issue)?.team)),
+];
+
 export default plugin({
   logins: true,
   tables: [users, teams, issues, files],
@@ -235,4 +248,5 @@ export default plugin({
     myTeams, createTeam, addMember, listIssues, createIssue, setOpen, upload, download, pushed, digest,
   },
   invariants: { staffed, byMembers, attached },
+  ownership,
 });

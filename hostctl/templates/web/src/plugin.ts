@@ -2,6 +2,7 @@
 
 import { plugin } from "@hostd/sdk";
 import { changePassword, deleteAccount, logIn, logOut, me, signUp } from "./accounts";
+import { ownership } from "./ownership";
 import { addPost, deletePost, listPosts } from "./posts";
 import { forgotPassword, resetPassword, sender, url } from "./resets";
 import { posts, resets, users } from "./tables";
@@ -9,6 +10,7 @@ import { posts, resets, users } from "./tables";
 export default plugin({
   logins: true,
   tables: [users, resets, posts],
+  ownership,
   settings: [url, sender],
   commands: {
     signUp,

@@ -46,6 +46,7 @@ const WEB: &[Template] = templates! {
     "package.json": "web/package.json.in",
     "tsconfig.json": "typescript/tsconfig.json.in",
     "vite.config.ts": "web/vite.config.ts",
+    "src/ownership.ts": "web/src/ownership.ts",
     "src/plugin.ts": "web/src/plugin.ts",
     "src/accounts.ts": "web/src/accounts.ts",
     "src/resets.ts": "web/src/resets.ts",
