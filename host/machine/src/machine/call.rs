@@ -240,7 +240,8 @@ impl Machine {
             }
         }
         if self.recorder.is_some() {
-            self.begin_ownership_check(moment, (target, database), &call);
+            let caller = (call.principal, call.claims);
+            self.begin_ownership_check(moment, (target, database), caller, &call.arguments);
         }
         let origin = Origin {
             cause: if policy::is_delivery(call.principal, call.claims) {

@@ -14,7 +14,7 @@ use super::{Effects, Machine};
 use crate::outbox::{self, RequestRecord};
 use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::plugins::ownership::Breach;
-use crate::plugins::ownership::commands::Checker;
+use crate::plugins::ownership::reads::Checker;
 use crate::sandbox::{Plugin, Traced};
 use crate::time::Moment;
 use crate::view::View;

@@ -5,24 +5,13 @@ use std::sync::Arc;
 use hostd_protocol::Outcome;
 use serde_bytes::ByteBuf;
 
-use super::reads::{CheckedCall, Logged};
+use super::reads::{CheckedCall, Checker, Logged};
 use super::{Breach, OwnershipChecks};
 use crate::Fault;
 use crate::machine::Machine;
-use crate::machine::call::Call;
 use crate::plugins::catalogue::Target;
-use crate::sandbox::InstancePool;
 use crate::time::Moment;
 use crate::view::View;
-
-/// The recorder's part of the checks.
-pub(crate) struct Checker {
-    checks: OwnershipChecks,
-    /// For the instances of another version.
-    pool: Arc<InstancePool>,
-    /// The running call, with the state before it.
-    running: Option<(View, CheckedCall)>,
-}
 
 impl Machine {
     /// Fills [`CallRecord::breaches`](crate::CallRecord::breaches) from now on, or no longer. Call it after [`Self::record`].
@@ -42,19 +31,20 @@ impl Machine {
         &mut self,
         moment: &Moment<'_>,
         (target, database): (&Target, u32),
-        call: &Call<'_>,
+        (identity, claims): (&str, Option<&str>),
+        arguments: &[ByteBuf],
     ) {
         let checker = self.recorder.as_mut().and_then(|it| it.checker.as_mut());
         let state = &self.state;
         if let Some(checker) = checker
-            && (checker.checks).cover(&state.policy, target, call.principal)
+            && (checker.checks).cover(&state.policy, target, identity)
         {
             let call = CheckedCall {
                 target: target.clone(),
                 database,
-                identity: call.principal.to_owned(),
-                claims: call.claims.map(str::to_owned),
-                arguments: call.arguments.to_vec(),
+                identity: identity.to_owned(),
+                claims: claims.map(str::to_owned),
+                arguments: arguments.to_vec(),
                 time: moment.now,
                 logged: Some(Logged {
                     revision: moment.revision,

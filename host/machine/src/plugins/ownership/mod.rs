@@ -4,8 +4,8 @@
 //! Except for `commands`, it must not know: the log, threads, and who asks.
 
 mod breach;
-pub(crate) mod commands;
-mod reads;
+mod commands;
+pub(crate) mod reads;
 
 use std::sync::Arc;
 

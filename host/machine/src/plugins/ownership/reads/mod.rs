@@ -39,6 +39,15 @@ const QUESTIONS_MAX: u32 = 5_000;
 /// No further run for a call begins once those before have used the fuel of so many reads.
 const FUEL_TIMES: u64 = 4;
 
+/// The recorder's part of the checks.
+pub(crate) struct Checker {
+    pub(super) checks: OwnershipChecks,
+    /// For the instances of another version.
+    pub(super) pool: Arc<InstancePool>,
+    /// The running call, with the state before it.
+    pub(super) running: Option<(View, CheckedCall)>,
+}
+
 /// A call, with all that is needed to run it again.
 pub(super) struct CheckedCall {
     pub(super) target: Target,
@@ -215,7 +224,13 @@ impl<'a> Check<'a> {
             self.give_up(&format!("the declarations are wrong: {problem}"));
             return Ok(());
         }
-        if real.is_some_and(|it| matches!(it, Err(it) if it.code == RejectionCode::FuelExhausted)) {
+        let rejection = real.and_then(|it| it.as_ref().err());
+        let may_write =
+            rejection.is_none() && self.call.target.description().access == Access::Write;
+        let mut tables = self.installed.plugin.schema().tables.iter();
+        if rejection.is_some_and(|it| it.code == RejectionCode::FuelExhausted)
+            || !(may_write || tables.any(|it| self.rule(&it.name, OwnershipAction::See).is_some()))
+        {
             return Ok(());
         }
         let mut ran = self.run_call(&mut Writes::new())?;
