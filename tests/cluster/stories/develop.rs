@@ -155,6 +155,37 @@ fn rows_are_printed_as_json_without_index_entries() -> Result<()> {
 }
 
 #[test]
+fn breaches_of_ownership_are_printed_below_writes_reads_and_live_queries() -> Result<()> {
+    let (artifacts, data) = (Artifacts::locate()?, tempfile::tempdir()?);
+    let (plugin, address) = (artifacts.plugin("vaults")?, free_address()?.to_string());
+    let (file, directory) = (plugin.to_string_lossy(), data.path().to_string_lossy());
+    let words = ["--plugin", &file, "-a", &address, "--data", &directory];
+    let terminal = Terminal::open(&artifacts, &words)?;
+    terminal.wait_for("ready on")?;
+    let vault = r#"{"id": 1, "owner": "ada", "label": "gold", "count": 3, "price": "1", "ratio": 0, "at": "2024-05-06T07:08:09Z",
+        "day": "2024-02-29", "token": "123e4567-e89b-42d3-a456-426614174000", "blob": "", "colour": "red", "is_public": false,
+        "is_locked": true, "pin": ""}"#;
+    let mut visitor = Resp::connect(&address)?;
+    visitor.ask(&["store", vault])?;
+    terminal.wait_for("ownership: store inserts vaults/1, but a visitor may not")?;
+    for (path, call, breach) in [
+        ("/app/vaults/1/html", "a read)", "page shows `label`"),
+        (
+            "/v1/live/vaults/ids?arg=ada",
+            "a live query)",
+            "ids shows `id`",
+        ),
+    ] {
+        let mut client = Resp::connect(&address)?;
+        client.send(format!("GET {path} HTTP/1.1\r\nHost: {address}\r\n\r\n"))?;
+        terminal.wait_for(call)?;
+        let line = terminal.wait_for("")?;
+        ensure!(line.contains(breach), "{line}");
+    }
+    terminal.stop()
+}
+
+#[test]
 fn an_author_sees_routes_schedules_and_their_runs() -> Result<()> {
     let artifacts = Artifacts::locate()?;
     let directory = tempfile::tempdir()?;

@@ -5,6 +5,7 @@ mod fuzz;
 mod jobs;
 mod migration;
 mod others;
+mod ownership;
 mod passwords;
 mod project;
 mod settings;

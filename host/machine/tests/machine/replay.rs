@@ -68,6 +68,32 @@ fn log() -> Log {
 }
 
 #[test]
+fn ownership_checks_add_breaches_to_a_replay_and_change_nothing_else() {
+    let vault = r#"{"id":1,"owner":"ada","label":"gold","count":3,"price":"1","ratio":0,"at":"2024-05-06T07:08:09Z","day":"2024-02-29",
+        "token":"123e4567-e89b-42d3-a456-426614174000","blob":"","colour":"red","is_public":false,"is_locked":true,"pin":""}"#;
+    let store = format!("store {}", vault.replace(char::is_whitespace, ""));
+    let mut commands = [&store, "send 1 news", "destroy 1"].map(crate::common::call);
+    for command in &mut commands[1..] {
+        if let Command::Call { principal, .. } = command {
+            *principal = "default".into();
+        }
+    }
+    let mut log = Log::bootstrapped(vec![component("tests/fixtures/vaults")]);
+    log.batch(2_000_000, commands.into());
+    let (machine, _) = machine(&Disk::default(), &log);
+    let [mut checked, plain] =
+        [Some(hostd_machine::OwnershipChecks::default()), None].map(|checks| {
+            let mut replay = machine.replay_source().begin(0).unwrap();
+            replay.check_ownership(checks);
+            play(&mut replay, &log, log.0.len())
+        });
+    let breaches = checked.1.iter_mut().flat_map(|it| it.breaches.drain(..));
+    let names: Vec<_> = breaches.map(|it| it.name()).collect();
+    assert_eq!(names, ["send shows vaults", "destroy deletes vaults"]);
+    assert_eq!(checked, plain);
+}
+
+#[test]
 fn a_replay_does_what_the_machine_did_and_changes_nothing() {
     let (disk, log) = (Disk::default(), log());
     // There are two older checkpoints than the one on disk, as can be in a copy of a node's files.
