@@ -117,10 +117,20 @@ pub(super) fn run(global: &Global, arguments: Test) -> Result<(), Exit> {
     let is_broken = |one: &&Tested| matches!(one.outcome, Outcome::Broken(_));
     let violates = |one: &&Tested| matches!(&one.outcome, Outcome::Broken(why) if why.contains(": invariant "));
     let violating = tested.iter().filter(violates).count();
+    let breaches = |one: &&Tested| matches!(&one.outcome, Outcome::Broken(why) if why.contains("the line `breaches`"));
+    let breaching = tested.iter().filter(breaches).count();
     let (count, why) = match tested.iter().filter(is_broken).count() {
         0 => (
             failed,
             "have other replies than expected; if the new ones are right, accept them with --bless",
+        ),
+        _ if breaching > 0 => (
+            breaching,
+            "break an ownership check; correct the command or the check. If the call is intended, show it with the line `breaches`",
+        ),
+        _ if violating > 0 && arguments.no_fuzz => (
+            violating,
+            "do not keep an invariant; correct the plugin. If the failure is intended, show it with the line `invariants`",
         ),
         _ if violating > 0 => (
             violating,

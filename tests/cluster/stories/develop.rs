@@ -157,10 +157,12 @@ fn rows_are_printed_as_json_without_index_entries() -> Result<()> {
 #[test]
 fn breaches_of_ownership_are_printed_below_writes_reads_and_live_queries() -> Result<()> {
     let (artifacts, data) = (Artifacts::locate()?, tempfile::tempdir()?);
-    let (plugin, address) = (artifacts.plugin("vaults")?, free_address()?.to_string());
-    let (file, directory) = (plugin.to_string_lossy(), data.path().to_string_lossy());
-    let words = ["--plugin", &file, "-a", &address, "--data", &directory];
-    let terminal = Terminal::open(&artifacts, &words)?;
+    let (directory, address) = (data.path(), free_address()?.to_string());
+    std::fs::copy(artifacts.plugin("vaults")?, directory.join("vaults.wasm"))?;
+    let app =
+        "name = 'app'\nrules = ['default call vaults.*']\nplugins.vaults.path = 'vaults.wasm'";
+    std::fs::write(directory.join("app.toml"), app)?;
+    let terminal = Terminal::open_in(&artifacts, directory, &["-a", &address])?;
     terminal.wait_for("ready on")?;
     let vault = r#"{"id": 1, "owner": "ada", "label": "gold", "count": 3, "price": "1", "ratio": 0, "at": "2024-05-06T07:08:09Z",
         "day": "2024-02-29", "token": "123e4567-e89b-42d3-a456-426614174000", "blob": "", "colour": "red", "is_public": false,

@@ -9,23 +9,23 @@ use super::Line;
 pub(super) struct Unshown {
     /// Whether the running block has the line `breaches`.
     pub(super) waits: bool,
-    all: Vec<Breach>,
+    lines: Vec<String>,
 }
 
 impl Unshown {
     /// Takes those of the line that has just run.
-    pub(super) fn check(&mut self, new: Vec<Breach>) -> Line<()> {
-        self.all.extend(new);
+    pub(super) fn check(&mut self, new: &[Breach]) -> Line<()> {
+        self.lines.extend(Breach::lines(new));
         if self.waits { Ok(()) } else { self.verdict() }
     }
 
     /// The line `breaches`.
     pub(super) fn show(&mut self) -> Vec<String> {
-        self.all.drain(..).map(|it| it.to_string()).collect()
+        std::mem::take(&mut self.lines)
     }
 
     pub(super) fn verdict(&mut self) -> Line<()> {
-        if self.all.is_empty() {
+        if self.lines.is_empty() {
             return Ok(());
         }
         let advice = "Correct the command or its ownership check. If this is intended, add the line `breaches` after the call";

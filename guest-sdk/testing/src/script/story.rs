@@ -64,7 +64,7 @@ impl Runner for Story {
         }
         let breaches = self.host.breaches();
         if !self.guard.is_old {
-            self.breaches.check(breaches)?;
+            self.breaches.check(&breaches)?;
         }
         self.guard.check(&self.host)?;
         Ok(self.host.with_numbered_tokens(output))

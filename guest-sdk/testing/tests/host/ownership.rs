@@ -287,6 +287,19 @@ fn rows_follow_an_allowed_deletion_along_chains_of_references() {
 }
 
 #[test]
+fn a_table_without_checks_passes_a_cascade_on_but_excuses_none() {
+    for (line, expected) in [
+        ("forget 501", &["forget deletes pages"][..]),
+        ("destroy 1", &[]),
+    ] {
+        let mut host = vaults();
+        let page = format!("write {}", json!({"id": 1, "owner": "cy", "log": 501}));
+        assert_eq!(calls(&mut host, "cy", &["send 1 log", &page]), NONE);
+        assert_eq!(calls(&mut host, "ada", &[line]), expected);
+    }
+}
+
+#[test]
 fn a_call_that_logs_a_user_in_may_do_what_that_user_may() {
     let mut host = vaults();
     host.call_as("default");
@@ -421,6 +434,12 @@ fn a_script_fails_at_a_breach_unless_its_block_shows_it() {
         shown.now.ends_with(&format!("{breach}\nno breaches\n")),
         "{}",
         shown.now
+    );
+    let leak = "end-user ada\n> create acme\n> bill 1 rent 5\ncaller default\n> show-any 1\n---\n";
+    let error = script("owned", leak).unwrap_err().to_string();
+    assert!(
+        error.contains("shows `title`, `amount` of invoices/1"),
+        "{error}"
     );
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, format!("breaches\n{lines}---\n")).unwrap();

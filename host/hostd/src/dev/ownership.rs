@@ -6,11 +6,10 @@ use crate::service::Read;
 
 /// A line for each breach, to append to that of the call. In a copy, keys and callers are real data.
 pub(super) fn lines(breaches: &[Breach], is_copy: bool) -> String {
-    let mut lines = Vec::new();
-    for breach in breaches {
-        let bare = is_copy.then(|| breach.without_values());
-        let breach = bare.as_ref().unwrap_or(breach);
-        lines.push(format!("\n      ownership: {breach}"));
+    let bare = is_copy.then(|| Vec::from_iter(breaches.iter().map(Breach::without_values)));
+    let mut lines = Breach::lines(bare.as_deref().unwrap_or(breaches));
+    for line in &mut lines {
+        line.insert_str(0, "\n      ownership: ");
     }
     lines.dedup();
     lines.concat()

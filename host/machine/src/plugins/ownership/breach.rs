@@ -72,6 +72,28 @@ impl Breach {
         bare
     }
 
+    /// The texts of some breaches. Those that show fields of one row in one place share a line.
+    pub fn lines(all: &[Self]) -> Vec<String> {
+        let shown = |it: &Self| match &it.kind {
+            BreachKind::Shown { field, place } => Some((field.clone(), place.clone())),
+            _ => None,
+        };
+        let is_same_row = |one: &Self, next: &Self| {
+            (one.name(), &one.caller, &one.key) == (next.name(), &next.caller, &next.key)
+                && (shown(one).zip(shown(next)))
+                    .is_some_and(|(one, next)| one.0 != next.0 && one.1 == next.1)
+        };
+        let line = |same: &[Self]| {
+            let mut first = same[0].clone();
+            if let BreachKind::Shown { field, .. } = &mut first.kind {
+                let fields: Vec<_> = same.iter().filter_map(shown).map(|it| it.0).collect();
+                *field = fields.join("`, `");
+            }
+            first.to_string()
+        };
+        all.chunk_by(is_same_row).map(line).collect()
+    }
+
     fn verb(&self) -> &'static str {
         match self.kind {
             BreachKind::Inserted => "inserts",

@@ -20,6 +20,8 @@ struct Change<'a> {
     fields: Vec<(&'a str, bool)>,
     /// The positions of the changes that delete a row which the old row references.
     parents: Vec<(usize, &'a Link)>,
+    /// Whether its table has a check, or it follows a deletion from one that has. Only then can other changes follow it.
+    is_checked: bool,
     /// Whether the checks see it.
     is_applied: bool,
 }
@@ -29,10 +31,14 @@ impl Change<'_> {
         self.verdicts.iter().all(|it| *it == Verdict::Allowed)
     }
 
+    fn excuses_children(&self) -> bool {
+        self.is_checked && self.is_allowed()
+    }
+
     /// Whether it only deletes the row, or clears its references, because of deletions that are allowed.
     fn follows_deletion(&self, all: &[Self]) -> bool {
         let parents = self.parents.iter();
-        let links = parents.filter_map(|(at, link)| all[*at].is_allowed().then_some(link));
+        let links = parents.filter_map(|(at, link)| all[*at].excuses_children().then_some(link));
         let is_cleared = |(field, is_absent): &(&str, bool)| {
             *is_absent && (links.clone().flat_map(|it| &it.declared.fields)).any(|it| it == field)
         };
@@ -110,6 +116,7 @@ impl<'a> Check<'a> {
                 _ => Verdict::Allowed,
             });
             changes.push(Change {
+                is_checked: rule.is_some() || self.has_check(row.table()),
                 row,
                 rule,
                 values,
@@ -200,9 +207,9 @@ fn allow_cascades(all: &mut [Change<'_>]) {
     let mut has_grown = true;
     while std::mem::take(&mut has_grown) {
         for at in 0..all.len() {
-            if !all[at].is_allowed() && all[at].follows_deletion(all) {
+            if !all[at].excuses_children() && all[at].follows_deletion(all) {
                 all[at].verdicts.fill(Verdict::Allowed);
-                has_grown = true;
+                (all[at].is_checked, has_grown) = (true, true);
             }
         }
     }

@@ -257,6 +257,10 @@ impl<'a> Check<'a> {
         all.find(|it| it.table == table && it.action == action)
     }
 
+    fn has_check(&self, table: &str) -> bool {
+        self.judge.0.ownership().iter().any(|it| it.table == table)
+    }
+
     /// `None` if this call may do that with every row of the table.
     fn rule(&self, table: &str, action: OwnershipAction) -> Option<Rule<'a>> {
         let own = self.declared(table, action);

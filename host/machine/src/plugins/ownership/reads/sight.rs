@@ -190,13 +190,10 @@ impl<'a> Check<'a> {
         let written = written.filter_map(|(key, value)| self.row_at(key).zip(value.clone()));
         let mut visible = BTreeSet::new();
         for (row, value) in written.collect::<Vec<_>>() {
-            let is_open = || {
-                let mut all = self.judge.0.ownership().iter();
-                all.any(|it| it.table == row.table()) && self.declared(row.table(), See).is_none()
-            };
+            let is_open = self.has_check(row.table()) && self.declared(row.table(), See).is_none();
             let verdict = match self.rule(row.table(), See) {
                 Some(rule) => self.ask(rule, (&row, &value), None, writes)?,
-                None if is_open() => Verdict::Allowed,
+                None if is_open => Verdict::Allowed,
                 None => Verdict::Refused,
             };
             match verdict {
