@@ -28,9 +28,9 @@ pub use self::{
         ArchiveError, ArchiveProgress, ArchiveReader, ArchiveSource, Depth, Recovery, Verified,
     },
     history::{
-        ArchivedPast, ArchivedTrial, Blame, BlameQuery, Cause, Compared, Covered, History,
-        HistoryError, NodePast, Omission, Remarks, Replays, UNCHANGED, stores_secret,
-        without_secrets,
+        ArchivedPast, ArchivedTrial, Blame, BlameQuery, BreachGroup, Breaches, Cause, Compared,
+        Covered, History, HistoryError, NodePast, Omission, OwnershipBlame, OwnershipQuery,
+        Remarks, Replays, UNCHANGED, stores_secret, without_secrets,
     },
     snapshot::{
         BadCommand, Checked, Diagnosis, OUTBOX_PAUSED, Restored, RestoredMoment, SnapshotError,

@@ -1,8 +1,8 @@
-//! `hostctl plugin blame`: names the first call after which an invariant has failed.
+//! `hostctl plugin blame`: names the first call after which an invariant has failed. `ownership` lists the breaches of ownership checks.
 
 use std::path::{Path, PathBuf};
 
-use hostd_backup::{BlameQuery, Cause};
+use hostd_backup::{BlameQuery, Cause, OwnershipQuery};
 use hostd_protocol::Logged;
 use hostd_protocol::backup::Target;
 use hostd_protocol::cause::RejectionCause;
@@ -28,18 +28,27 @@ Examples:
   hostctl plugin blame shop paid-once --since 7d
   hostctl plugin blame shop paid-once --row 42
   hostctl plugin blame shop paid-once --with shop.wasm    a later invariant
+  hostctl plugin blame shop --ownership invoices --since 30d
 
 hostctl replays the cluster's archive (hostd --backup-to) on this machine. It is for admins. Exit codes: 0 the invariant \
-has always held; 4 it has failed, or a part of the period could not be checked.")]
+or the checks have always held; 4 they have failed, or a part of the period could not be checked.")]
 pub(crate) struct Blame {
     /// Name of the plugin
     name: String,
     /// The invariant, as `hostctl plugin audit` names it
-    invariant: String,
+    #[arg(required_unless_present = "ownership")]
+    invariant: Option<String>,
+    /// Instead, list all writes that changed or showed a row which their caller may not, in all tables or in this one
+    #[arg(long, value_name = "TABLE", conflicts_with_all = ["invariant", "row", "exhaustive"])]
+    #[expect(
+        clippy::option_option,
+        reason = "clap reads a flag with an optional value so"
+    )]
+    ownership: Option<Option<String>>,
     /// Check only the row with this key, as an audit shows it
     #[arg(long, value_name = "KEY", allow_hyphen_values = true)]
     row: Option<String>,
-    /// Take the invariant from this component [default: the version that ran at each moment]
+    /// Take the invariant or the checks from this component [default: the version that ran at each moment]
     #[arg(long, value_name = "FILE")]
     with: Option<PathBuf>,
     /// Begin so long ago (7d), at a time, or with a revision [default: the archive's oldest moment]
@@ -53,17 +62,28 @@ pub(crate) struct Blame {
 }
 
 pub(super) async fn run(global: &Global, options: Blame) -> Result<(), Exit> {
-    let (plugin, invariant) = (&options.name, &options.invariant);
+    let (plugin, since) = (options.name.clone(), options.since);
+    let with = options
+        .with
+        .as_deref()
+        .map(super::dry_run::read)
+        .transpose()?;
+    let Some(invariant) = &options.invariant else {
+        let table = options.ownership.flatten();
+        let query = OwnershipQuery {
+            plugin,
+            table,
+            with,
+            since,
+        };
+        return super::ownership::blame(global, options.source, query).await;
+    };
     let query = BlameQuery {
-        plugin: plugin.clone(),
+        plugin,
         invariant: invariant.clone(),
         row: options.row.clone(),
-        with: options
-            .with
-            .as_deref()
-            .map(super::dry_run::read)
-            .transpose()?,
-        since: options.since,
+        with,
+        since,
         is_exhaustive: options.exhaustive,
         now: None,
     };
@@ -86,7 +106,7 @@ pub(super) async fn run(global: &Global, options: Blame) -> Result<(), Exit> {
         }
         exit => exit,
     })?;
-    conclude(global.output, &options, &found)
+    conclude(global.output, (&options, invariant), &found)
 }
 
 /// The command that searches all of the archive.
@@ -122,8 +142,12 @@ fn other_row<'a>(first: &Checked, now: &'a Checked) -> Option<&'a str> {
 }
 
 /// Prints the result, and decides the exit code.
-fn conclude(format: Format, options: &Blame, found: &hostd_backup::Blame) -> Result<(), Exit> {
-    let (plugin, invariant) = (options.name.as_str(), options.invariant.as_str());
+fn conclude(
+    format: Format,
+    (options, invariant): (&Blame, &str),
+    found: &hostd_backup::Blame,
+) -> Result<(), Exit> {
+    let plugin = options.name.as_str();
     let again = |row| command([plugin, invariant], row, options.with.as_deref());
     let (covered, mut page) = (&found.covered, Page::default());
     if covered.ends.is_some() {

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::compatibility::{Compatibility, Consent, note_unsupported};
 use super::differences::{add_difference, difference_json};
-use super::{coverage, report};
+use super::{coverage, ownership, report};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output::progress::Progress;
@@ -208,6 +208,14 @@ fn conclude(format: Format, findings: &Findings<'_>, consent: Consent) -> Result
     let worst = invariants
         .map(|it| (coverage::verdict(it), !it.was_broken, &it.checked.name))
         .max();
+    let breach = findings
+        .remarks
+        .ownership
+        .as_ref()
+        .and_then(ownership::failure);
+    if let Some(Exit::Broken(message)) = &breach {
+        return Err(Exit::Broken(format!("with {version}, {message}")));
+    }
     Err(match worst {
         Some((Verdict::Broken, true, name)) => {
             Exit::Broken(format!("{version} breaks the invariant {name}"))
@@ -228,7 +236,7 @@ fn conclude(format: Format, findings: &Findings<'_>, consent: Consent) -> Result
             .find(|it| it.what == "rows")
             .or(omissions.first())
         {
-            None => return Ok(()),
+            None => return breach.map_or(Ok(()), Err),
             Some(it) if it.what == "rows" => Exit::Incomplete(format!(
                 "the rows that {version} writes were not compared; check them with invariants and scripts"
             )),
@@ -300,6 +308,9 @@ fn page(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Page {
         if run.differing > 0 || findings.covered.is_some() {
             coverage::add_groups(&mut page, &trial.groups);
         }
+        if let Some(breaches) = &findings.remarks.ownership {
+            ownership::add_summary(&mut page, breaches, true);
+        }
         coverage::add_never_replayed(&mut page, trial);
     }
     page.line(&format!(
@@ -350,6 +361,9 @@ fn object(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Value {
     });
     if let Some(trial) = findings.trial {
         coverage::add_json(&mut object, trial);
+    }
+    if let Some(breaches) = &findings.remarks.ownership {
+        object["ownership"] = ownership::summary_json(breaches);
     }
     if findings.is_old {
         object["unsupported"] = json!(["events", "logins", "ownership"]);

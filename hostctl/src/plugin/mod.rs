@@ -17,6 +17,7 @@ pub(crate) mod limits;
 mod list;
 mod logs;
 mod new;
+mod ownership;
 pub(crate) mod package;
 mod profile;
 pub(crate) mod remove;
@@ -68,7 +69,7 @@ pub(crate) enum Command {
     Profile(profile::Profile),
     /// Check a plugin's invariants in the current state
     Audit(audit::Audit),
-    /// Find the first call after which an invariant has failed
+    /// Find the call that broke an invariant, or those that broke ownership checks
     Blame(Box<blame::Blame>),
     /// Print the types of a plugin's commands and data, as JSON
     Schema(schema::Schema),

@@ -1,10 +1,16 @@
-//! Long replays, which only an archive serves: dry runs, and the search for the call that broke an invariant.
+//! Long replays, which only an archive serves: dry runs, and the search for the calls that broke an invariant or an ownership check.
 
+use std::io;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use hostd_backup::{ArchivedPast, ArchivedTrial, Blame, BlameQuery, Covered, HistoryError};
+use hostd_backup::{
+    ArchivedPast, ArchivedTrial, Blame, BlameQuery, Covered, HistoryError, OwnershipBlame,
+    OwnershipQuery,
+};
 use hostd_client::{Client, UpgradeOptions};
 use hostd_data::DataError;
+use hostd_machine::Breach;
+use hostd_protocol::LogLine;
 use hostd_protocol::backup::{MemberBackup, Target};
 use hostd_protocol::past::Question;
 use tokio::time::{sleep, timeout};
@@ -34,6 +40,16 @@ impl Past {
         query.now = now.filter(|_| self.client.is_some());
         self.replay(move |past| past.blame(&query), |it| &mut it.covered)
             .await
+    }
+
+    /// Finds all writes that break ownership checks. `report` gets each breach with its call, in another thread.
+    pub async fn blame_ownership(
+        &mut self,
+        query: OwnershipQuery,
+        report: impl FnMut(&LogLine, &Breach) -> io::Result<()> + Send + 'static,
+    ) -> Result<OwnershipBlame, DataError> {
+        let ask = move |past: &mut ArchivedPast| past.blame_ownership(&query, report);
+        self.replay(ask, |it| &mut it.covered).await
     }
 
     async fn replay<T: Send + 'static>(

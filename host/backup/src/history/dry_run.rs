@@ -118,6 +118,7 @@ impl History {
         };
         ids.begin_at(start);
         candidate.record_effects(&version);
+        tally.check_ownership(&mut candidate);
         let mut others = self.repeat(&mut candidate, (&name, &plugins), &calls, ids, turn_ends)?;
         others.retain(|at, _| !earlier.contains(at));
         for run in &mut calls {

@@ -5,6 +5,7 @@
 //!
 //! This module must not know how entries are committed.
 
+mod breaches;
 mod comparison;
 mod dry_run;
 mod effects;
@@ -34,8 +35,12 @@ use thiserror::Error;
 
 use crate::{archive::ArchiveError, entry::content};
 
+pub use breaches::{BreachGroup, Breaches};
 pub use effects::Compared;
-pub use past::{ArchivedPast, ArchivedTrial, Blame, BlameQuery, Cause, Covered, NodePast};
+pub use past::{
+    ArchivedPast, ArchivedTrial, Blame, BlameQuery, Cause, Covered, NodePast, OwnershipBlame,
+    OwnershipQuery,
+};
 pub use secrets::{stores_secret, without_secrets};
 pub use verdict::{Omission, Remarks};
 pub use writes::UNCHANGED;

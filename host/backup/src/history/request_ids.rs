@@ -139,6 +139,7 @@ mod tests {
             fuel: 0,
             writes: Vec::new(),
             effects: hostd_machine::Effects::default(),
+            has_checked_caller: false,
             nested: Vec::new(),
             requests: requests.collect(),
             breaches: Vec::new(),

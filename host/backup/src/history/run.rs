@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hostd_machine::{CallRecord, Catalogue};
-use hostd_protocol::{LogLine, Outcome};
+use hostd_protocol::{LogLine, Outcome, Revision};
 use hostd_schema::Schema;
 
 use super::inner;
@@ -28,6 +28,13 @@ pub(super) enum Keys {
 }
 
 impl Run {
+    pub(super) fn revision(&self) -> Revision {
+        Revision {
+            index: self.record.index,
+            position: self.record.offset,
+        }
+    }
+
     /// The fuel of a plugin's part in the run.
     pub(super) fn fuel_of(&self, plugin: &str) -> u64 {
         if self.record.plugin.as_deref() == Some(plugin) {

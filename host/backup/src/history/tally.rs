@@ -8,7 +8,8 @@ use std::{
 };
 
 use hostd_machine::{
-    Audit, CallRecord, Called, Changed, ChangedKind, Invariant, Plugin, Replay, View,
+    Audit, CallRecord, Called, Changed, ChangedKind, Invariant, OwnershipChecks, Plugin, Replay,
+    View,
 };
 use hostd_protocol::{
     Access, Difference, DryRun, Failure, Rejection, Revision,
@@ -20,6 +21,7 @@ use hostd_protocol::{
 
 use super::{
     HistoryError,
+    breaches::{Breaches, is_checked},
     comparison::Comparison,
     inner,
     run::{Keys, Run},
@@ -73,7 +75,10 @@ impl Tally {
             },
             refusal: None,
             invariants: Vec::new(),
-            remarks: Remarks::default(),
+            remarks: Remarks {
+                omissions: Vec::new(),
+                ownership: (!candidate.ownership().is_empty()).then(Breaches::default),
+            },
             candidate: Arc::clone(candidate),
             migration: newest.report.take(),
             groups: BTreeMap::new(),
@@ -119,6 +124,12 @@ impl Tally {
         HistoryError::Absent(format!("{name} {version} cannot take over: {reason}"))
     }
 
+    /// Lets the replay that runs the new version run its ownership checks.
+    pub(super) fn check_ownership(&self, replay: &mut Replay) {
+        let is_declared = self.remarks.ownership.is_some();
+        replay.check_ownership(is_declared.then(OwnershipChecks::default));
+    }
+
     /// Gives the keys that the running version has written the form of the new one, which `replay` runs.
     pub(super) fn convert(&self, replay: &mut Replay, run: &mut Run) -> Result<(), HistoryError> {
         let plugin = self.report.plugin.clone();
@@ -153,6 +164,11 @@ impl Tally {
             let has_written =
                 changes.any(|(place, [before, after])| is_own(place) && before != after);
             self.remarks.omit("rows", has_written.into(), reason);
+        }
+        if let Some((run, ownership)) = runs[1].zip(self.remarks.ownership.as_mut())
+            && is_checked(run, plugin)
+        {
+            ownership.add(run, run.record.breaches.iter().collect());
         }
         let [present, candidate] = runs.map(|run| run.map_or(0, |run| run.fuel_of(plugin)));
         report.calls += u64::from(runs[0].is_some());

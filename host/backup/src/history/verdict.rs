@@ -1,10 +1,16 @@
 //! The parts of a dry run's verdict for which the released [`Trial`] has no field. They travel among its invariants, under
 //! names with a space, which no invariant has. So an older client shows them too, and fails for them.
 
-use hostd_protocol::invariants::{Checked, Failure, Verdict};
+use hostd_protocol::Revision;
+use hostd_protocol::invariants::{Checked, Failure};
 use hostd_protocol::trial::{Trial, TriedInvariant};
 
+use super::breaches::{BreachGroup, Breaches};
+
+/// The beginnings of the names. What was left out, or a command, follows the first two.
 const COMPARISON: &str = "comparison of ";
+const BREACHES: &str = "ownership in ";
+const OWNERSHIP: &str = "count of calls with ownership checks";
 
 /// Something that a dry run could not compare.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,23 +28,47 @@ pub struct Omission {
 pub struct Remarks {
     /// What was not compared.
     pub omissions: Vec<Omission>,
+    /// `None` if the new version has no ownership checks.
+    pub ownership: Option<Breaches>,
 }
 
 impl Remarks {
     /// Removes them from a trial's invariants.
     pub fn take_from(trial: &mut Trial) -> Self {
         let mut remarks = Self::default();
-        trial.invariants.retain(|TriedInvariant { checked, .. }| {
-            let Some(what) = checked.name.strip_prefix(COMPARISON) else {
-                return true;
-            };
-            remarks.omissions.push(Omission {
-                what: what.into(),
-                calls: checked.unknown,
-                reason: checked.failures.iter().map(|it| &*it.message).collect(),
-            });
-            false
-        });
+        trial.invariants.retain(
+            |TriedInvariant {
+                 checked, replayed, ..
+             }| {
+                let text = checked.failures.iter().map(|it| &*it.message).collect();
+                if let Some(what) = checked.name.strip_prefix(COMPARISON) {
+                    let (what, calls) = (what.into(), checked.unknown);
+                    remarks.omissions.push(Omission {
+                        what,
+                        calls,
+                        reason: text,
+                    });
+                } else if let Some(command) = checked.name.strip_prefix(BREACHES) {
+                    remarks
+                        .ownership
+                        .get_or_insert_default()
+                        .groups
+                        .push(BreachGroup {
+                            command: command.into(),
+                            table: checked.table.clone().unwrap_or_default(),
+                            broken: checked.broken,
+                            unchecked: checked.unknown,
+                            first: replayed.as_ref().map(|it| it.0).unwrap_or_default(),
+                            example: text,
+                        });
+                } else if checked.name == OWNERSHIP {
+                    remarks.ownership.get_or_insert_default().calls = checked.runs;
+                } else {
+                    return true;
+                }
+                false
+            },
+        );
         remarks
     }
 
@@ -56,21 +86,54 @@ impl Remarks {
     }
 
     pub(super) fn add_to(self, trial: &mut Trial) {
-        let omissions = self.omissions.into_iter().map(|it| TriedInvariant {
-            checked: Checked {
-                name: format!("{COMPARISON}{}", it.what),
-                runs: it.calls,
-                unknown: it.calls,
-                failures: vec![Failure {
-                    verdict: Verdict::Unknown,
-                    key: None,
-                    message: it.reason,
-                }],
-                ..Checked::default()
+        let mut add = |mut checked: Checked, message: Option<String>, first: Option<Revision>| {
+            let (verdict, key) = (checked.verdict(), None);
+            checked.failures.extend(message.map(|message| Failure {
+                verdict,
+                key,
+                message,
+            }));
+            trial.invariants.push(TriedInvariant {
+                replayed: first.map(|it| (it, checked.clone())),
+                checked,
+                was_broken: false,
+            });
+        };
+        let counted = |name: String, broken, unknown| Checked {
+            name,
+            runs: broken + unknown,
+            broken,
+            unknown,
+            ..Checked::default()
+        };
+        for it in self.omissions {
+            add(
+                counted(format!("{COMPARISON}{}", it.what), 0, it.calls),
+                Some(it.reason),
+                None,
+            );
+        }
+        let Some(Breaches { calls, groups }) = self.ownership else {
+            return;
+        };
+        add(
+            Checked {
+                runs: calls,
+                ..counted(OWNERSHIP.into(), 0, 0)
             },
-            was_broken: false,
-            replayed: None,
-        });
-        trial.invariants.extend(omissions);
+            None,
+            None,
+        );
+        for it in groups {
+            let checked = counted(format!("{BREACHES}{}", it.command), it.broken, it.unchecked);
+            add(
+                Checked {
+                    table: Some(it.table),
+                    ..checked
+                },
+                Some(it.example),
+                Some(it.first),
+            );
+        }
     }
 }

@@ -50,6 +50,8 @@ pub struct CallRecord {
     pub requests: Vec<RequestRecord>,
     /// Empty unless [`Machine::check_ownership`] has asked for them.
     pub breaches: Vec<Breach>,
+    /// Whether ownership checks apply to its caller, also if they are off. Only a replay finds that out.
+    pub has_checked_caller: bool,
 }
 
 /// A call that a plugin made of another one.
@@ -234,6 +236,8 @@ impl Machine {
                 .unwrap_or_default(),
             requests: std::mem::take(&mut recorder.requests),
             breaches: std::mem::take(&mut recorder.breaches),
+            has_checked_caller: self.is_replay
+                && crate::OwnershipChecks::apply_to(&self.state.policy, principal),
             nested: nested_calls(
                 &self.state.catalogue,
                 std::mem::take(&mut recorder.trace),

@@ -2,6 +2,7 @@
 
 mod issuers;
 mod logins;
+mod ownership;
 mod provider;
 mod visitors;
 

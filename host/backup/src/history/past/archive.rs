@@ -1,13 +1,14 @@
 //! The past that an archive has. Everything here blocks.
 
 use std::{
+    io,
     ops::Range,
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
-use hostd_machine::{Catalogue, ChangedRows, Replay, View};
+use hostd_machine::{Breach, Catalogue, ChangedRows, Replay, View};
 use hostd_protocol::{
-    Revision, TimeNs,
+    LogLine, Revision, TimeNs,
     backup::{Point, Target},
     migration::UpgradeOptions,
     past::{Answer, LogExcerpt, Question, RowHistory, Secrets},
@@ -21,6 +22,7 @@ use super::{
     blame::{Blame, BlameQuery},
     dry_run::ArchivedTrial,
     inquiry::{Cache, Inquiry},
+    ownership::{OwnershipBlame, OwnershipQuery, Search},
     source::{Extent, Result, Source, Touch},
 };
 use crate::{
@@ -83,6 +85,21 @@ impl ArchivedPast {
         self.inquire(|it| it.blame(query))
     }
 
+    /// Finds all writes that break ownership checks. `report` gets each breach with its call, the oldest first.
+    pub fn blame_ownership(
+        &mut self,
+        query: &OwnershipQuery,
+        report: impl FnMut(&LogLine, &Breach) -> io::Result<()>,
+    ) -> Result<OwnershipBlame> {
+        let mut search = Search {
+            blame: OwnershipBlame::default(),
+            last: None,
+            report,
+        };
+        self.inquire(|it| it.blame_ownership(query, &mut search))?;
+        Ok(search.blame)
+    }
+
     /// The first revision that the state at a target lacks, and that state. It can be read while `self` is kept.
     pub fn state(&mut self, target: Target) -> Result<(Revision, View)> {
         // This gets around damaged objects, and leaves the state in the cache.
@@ -95,10 +112,10 @@ impl ArchivedPast {
         state.map_err(|_| self.recovery.reader.unavailable(0).into())
     }
 
-    fn inquire<T>(&mut self, ask: impl Fn(&mut Inquiry<'_>) -> Result<T>) -> Result<T> {
+    fn inquire<T>(&mut self, mut ask: impl FnMut(&mut Inquiry<'_>) -> Result<T>) -> Result<T> {
         loop {
             let problems = self.problems().len();
-            match self.attempt(&ask) {
+            match self.attempt(&mut ask) {
                 // A damaged object is a gap from now on.
                 Err(HistoryError::Archive(_)) if self.problems().len() > problems => {}
                 result => return result,
@@ -106,7 +123,7 @@ impl ArchivedPast {
         }
     }
 
-    fn attempt<T>(&mut self, ask: impl Fn(&mut Inquiry<'_>) -> Result<T>) -> Result<T> {
+    fn attempt<T>(&mut self, ask: impl FnOnce(&mut Inquiry<'_>) -> Result<T>) -> Result<T> {
         if self.secrets.is_none() {
             self.secrets = Some(self.newest_secrets()?);
         }

@@ -353,6 +353,6 @@ impl Search<'_, '_> {
 }
 
 /// Whether a version's invariants can run on the state of another. An index that was never filled would mislead them.
-fn can_check(version: &Plugin, running: &Plugin) -> bool {
+pub(super) fn can_check(version: &Plugin, running: &Plugin) -> bool {
     version.reads_rows_of(running) && !version.adds_indexes_to(running)
 }

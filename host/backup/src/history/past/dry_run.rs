@@ -238,6 +238,9 @@ impl Shadowing<'_, '_> {
             }
             cursors.push(cursor);
         }
+        if let Some(new) = cursors.last_mut() {
+            self.tally.check_ownership(&mut new.player.replay);
+        }
         Ok(Shadows::Running(cursors))
     }
 

@@ -9,8 +9,8 @@
 //! | `versions` | the versions of a row |
 //! | `effects` | the stored rows that a command has changed, for an undo |
 //! | `answer` | chooses among these, and reads the state of a moment |
-//! | `cursor` | replays command by command, for the next two |
-//! | `dry_run`, `blame` | another version on a long period; the call that broke an invariant |
+//! | `cursor` | replays command by command, for the next three |
+//! | `dry_run`, `blame`, `ownership` | another version on a long period; the call that broke an invariant; those that broke ownership checks |
 //! | `node`, `archive` | the two sources |
 //!
 //! A state is named by its *end*: the index of the first entry that it lacks. An *interval* has the entries from one
@@ -26,6 +26,7 @@ mod filter;
 mod inquiry;
 mod log;
 mod node;
+mod ownership;
 mod rows;
 mod source;
 mod versions;
@@ -36,4 +37,5 @@ pub use self::{
     cursor::Covered,
     dry_run::ArchivedTrial,
     node::NodePast,
+    ownership::{OwnershipBlame, OwnershipQuery},
 };
