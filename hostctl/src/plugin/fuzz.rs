@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 use hostd_testing::fuzz::{Finding, Options, Report, fuzz};
 use serde_json::{Value, json};
 
+use super::access::Declared;
 use super::{corpus, package};
 use crate::args::{Format, Global};
 use crate::exit::{Exit, stop};
@@ -32,8 +33,8 @@ Examples:
   hostctl plugin fuzz --from ../shop-v1          also upgrade from this version
 
 It tries calls by several users, routes, webhooks, responses, passing time and restarts in many orders, without a cluster. \
-It finds broken invariants, traps, exhausted fuel and failing handlers. The scripts in tests/scripts show it what webhooks \
-and responses look like. It stops at the first finding, shrinks it, and saves it there.
+It finds broken invariants, breaches of ownership checks, traps, exhausted fuel and failing handlers. The scripts in tests/scripts \
+show it what webhooks and responses look like, and it repeats their calls as other users. It stops at the first finding, shrinks it, and saves it there.
 
 It uses all cores, and goes on from the sequences that earlier runs have kept in target/fuzz. With --seed it does neither, so that \
 the run can be repeated; --jobs is then part of what makes it the same.
@@ -41,7 +42,9 @@ the run can be repeated; --jobs is then part of what makes it the same.
 Exit codes: 0 nothing was found; 4 something was; 1 it was interrupted, or could not run.
 
 The JSON is {\"ok\", \"seed\", \"jobs\", \"inherited\", \"runs\", \"steps\", \"seconds\", \"invariants\", \"commands\": [{\"name\", \"runs\", \
-\"succeeded\", \"expected_failures\", \"rejection\"}], \"closed_commands\", \"finding\": {\"message\", \"lines\", \"file\", \"reproduced\"}}.")]
+\"succeeded\", \"expected_failures\", \"rejection\"}], \"closed_commands\", \"access\": {\"checked_tables\", \"visible_tables\", \
+\"unchecked_tables\", \"excepted\", \"end_user_calls\", \"crossings\", \"failed_for_second_tenant\", \"accepted_breaches\", \
+\"foreign_rows\": [{\"command\", \"changed\", \"saw\"}]}, \"finding\": {\"message\", \"lines\", \"file\", \"reproduced\"}}.")]
 pub(crate) struct Fuzz {
     /// Directory of the plugin
     #[arg(value_name = "DIR", default_value = ".")]
@@ -85,6 +88,7 @@ pub(super) struct Searched {
     inherited: usize,
     took: Duration,
     invariants: usize,
+    declared: Declared,
 }
 
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
@@ -193,6 +197,7 @@ fn search(
         inherited: options.corpus.len(),
         took: started.map(|it| it.elapsed()).unwrap_or_default(),
         invariants: tested.plugin.invariants().len(),
+        declared: Declared::of(&tested.plugin),
     })
 }
 
@@ -263,7 +268,9 @@ impl Searched {
             "nothing found in {steps} ({rate:.0} a second), with seed {seed}"
         ));
         page.line(&self.repetition());
-        if self.invariants == 0 {
+        if self.invariants == 0 && self.declared.has_checks() {
+            page.line("the plugin has no invariants");
+        } else if self.invariants == 0 {
             page.line("the plugin has no invariants, so only traps, exhausted fuel and failing handlers could be found");
         } else {
             let invariants = counted(self.invariants as u64, "invariant");
@@ -284,6 +291,7 @@ impl Searched {
             ));
         }
         self.add_gaps(&mut page);
+        self.declared.add_to(&mut page, &self.report.access);
         page
     }
 
@@ -359,6 +367,7 @@ impl Searched {
             "seconds": self.took.as_secs_f64(),
             "invariants": self.invariants,
             "closed_commands": self.report.closed_commands,
+            "access": self.declared.to_json(&self.report.access),
             "commands": commands.collect::<Vec<_>>(),
             "finding": finding.as_ref().map(|it| {
                 json!({"message": it.message, "lines": it.lines, "file": file, "reproduced": it.is_reproduced})

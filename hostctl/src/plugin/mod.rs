@@ -1,5 +1,6 @@
 //! `hostctl plugin`: its subcommands. Those for authors (`new`, `sdk`, `build`, `test`, `fuzz`, `check`, `world`) need no server.
 
+mod access;
 pub(crate) mod activate;
 mod audit;
 mod blame;

@@ -4,7 +4,7 @@ use hostd_machine::policy::JWT_PREFIX;
 
 use super::random::Random;
 use super::run::Run;
-use super::step::{Call, Caller, Word};
+use super::step::{Act, Call, Caller, Word};
 
 /// How many percent of the admin's calls another identity makes instead, if one may.
 const HANDED_OVER_PERCENT: usize = 70;
@@ -41,10 +41,31 @@ pub(super) fn of_login(run: &Run, number: usize) -> Option<Caller> {
     })
 }
 
-/// Those who can make the next call: the known callers, and the users of the logins that the run has made.
+/// The same, unless the login has ended.
+pub(super) fn of_valid_login(run: &Run, number: usize) -> Option<Caller> {
+    let host = &run.story.host;
+    let token = host.tokens().into_iter().nth(number - 1)?;
+    host.view().find_login(&token, host.now()).ok()??;
+    of_login(run, number)
+}
+
+/// Those who can make the next call: the known callers, the users of a second tenant, and those of the run's logins.
 pub(super) fn all(run: &Run, known: &[Caller]) -> Vec<Caller> {
-    let logged_in = (1..).map_while(|number| of_login(run, number));
-    known.iter().cloned().chain(logged_in).collect()
+    let mut all = known.to_vec();
+    for (step, _) in &run.taken {
+        if let Act::Call(Call {
+            caller: Some(caller),
+            ..
+        }) = &step.act
+            && caller.claims.is_some()
+            && caller.login.is_none()
+            && !all.contains(caller)
+        {
+            all.push(caller.clone());
+        }
+    }
+    all.extend((1..).map_while(|number| of_login(run, number)));
+    all
 }
 
 /// Chooses another caller for a call that the rules refuse, and for most calls of the admin `test`. The admin makes a call
@@ -79,7 +100,11 @@ pub(super) fn comply(run: &Run, random: &mut Random, callers: &[Caller], call: &
     *call = random.pick(&allowed).cloned().unwrap_or_else(|| by(&admin));
 }
 
-fn is_allowed(run: &Run, call: &Call) -> bool {
+/// Whether the rules of `app.toml` allow a call. Without the file, everybody may call everything.
+pub(super) fn is_allowed(run: &Run, call: &Call) -> bool {
+    if run.story.host.app().is_none() {
+        return true;
+    }
     let identity = call
         .caller
         .as_ref()

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use goldenscript::{Command, Context, Runner};
+use goldenscript::{Block, Command, Context, Runner};
 use hostd_protocol::text::one_line;
 
 use super::learn::parse;
@@ -21,7 +21,7 @@ const PLACEHOLDER: &str = "(correct the plugin, then run `hostctl plugin test --
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Finding {
-    /// For a file: the invariant, or what has failed and how.
+    /// For a file: the invariant, the breach of an ownership check, or what has failed and how.
     pub name: String,
     /// What is wrong.
     pub message: String,
@@ -109,7 +109,10 @@ impl<'a> Stage<'a> {
             last: String::new(),
         };
         let transcript = Transcript::of_bytes(&mut rehearsal, text.as_bytes());
-        let reason = fault.message.split_once(": ").map_or("", |it| it.1);
+        let reason = match fault.shown {
+            Shown::Breach => &fault.message,
+            _ => fault.message.split_once(": ").map_or("", |it| it.1),
+        };
         Ok(Finding {
             name: fault
                 .name
@@ -133,6 +136,17 @@ struct Rehearsal {
 
 impl Runner for Rehearsal {
     type Command = Command;
+
+    fn start_block(&mut self, block: &Block) -> Line {
+        self.story.start_block(block)
+    }
+
+    /// With the line `breaches`, one that comes after it is an error only here.
+    fn end_block(&mut self, block: &Block) -> Line {
+        let error = self.story.end_block(block).err();
+        self.last.extend(error.map(|it| it.to_string()));
+        Ok(String::new())
+    }
 
     fn run(&mut self, command: &Command, context: &Context) -> Line {
         let outcome = self.story.run(command, context);

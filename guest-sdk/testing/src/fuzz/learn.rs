@@ -5,6 +5,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use goldenscript::{Command, Context, Runner};
+use hostd_machine::Breach;
 use hostd_schema::Type;
 use hostd_schema::route::Request;
 
@@ -39,6 +40,14 @@ pub(super) fn parse(script: &[u8]) -> std::io::Result<(Vec<Command>, String)> {
         .collect();
     let transcript = Transcript::of_bytes(&mut lines, kept.join("\n").as_bytes())?;
     Ok((lines.0, transcript.written))
+}
+
+/// Whether a script shows such a breach after its line `breaches`. The row's key may be another.
+fn is_shown(script: &str, breach: &Breach) -> bool {
+    let name = breach.name();
+    let start = name.strip_suffix(&breach.table).unwrap_or(&name);
+    let mut lines = script.lines();
+    lines.any(|it| it.starts_with(start) && it.contains(&breach.table))
 }
 
 pub(super) struct Learner<'a> {
@@ -84,6 +93,9 @@ impl Learner<'_> {
             self.known
                 .accepted
                 .extend(expected.map(|it| without_digits(&failure(&it.0, &it.1))));
+            let accepted = done.breaches.iter().filter(|it| is_shown(&text, it));
+            self.known.accepted.extend(accepted.map(Breach::name));
+            self.known.has_users |= caller.claims.is_some();
             self.keep(&mut act, owner, done.rejections.is_empty());
             steps.push(Step {
                 id: *self.steps,
@@ -106,6 +118,9 @@ impl Learner<'_> {
     /// Adds the examples in the help of commands, and more users.
     pub(super) fn finish(mut self) -> Model {
         let schema = self.run.schema.clone();
+        let view = self.run.story.host.view();
+        let plugin = view.catalogue().plugin(&schema.name);
+        self.known.has_users |= plugin.is_some_and(|it| !it.ownership().is_empty());
         for command in schema.commands.iter().filter(|it| it.is_for_callers()) {
             for example in &command.examples {
                 if !self.model.calls.contains_key(&*command.name)

@@ -11,12 +11,16 @@
 //! | `sweep`, `situation` | try all single edits at one point of a sequence, without those that are like earlier ones |
 //! | `boundaries`, `limits` | values and times at their edges, and counts at their limits |
 //! | `search` | keeps the sequences that have shown something new, and goes on from them |
+//! | `tenants`, `renaming` | run a sequence for two tenants |
+//! | `crossings`, `access` | repeat their calls as other users, and judge whose rows these reach |
 //! | `workers`, `corpus` | search on several threads, and pass sequences to each other and to the next campaign |
 //! | `shrink`, `finding` | make a short script of a sequence that fails |
 
+mod access;
 mod boundaries;
 mod callers;
 mod corpus;
+mod crossings;
 mod dictionary;
 mod fill;
 mod finding;
@@ -27,12 +31,14 @@ mod limits;
 mod model;
 mod monitors;
 mod random;
+mod renaming;
 mod run;
 mod search;
 mod shrink;
 mod situation;
 mod step;
 mod sweep;
+mod tenants;
 mod values;
 mod workers;
 mod world;
@@ -47,6 +53,7 @@ use hostd_schema::Schema;
 
 use crate::host::compile;
 use crate::{lookup, scripts_in};
+pub use access::{Access, ForeignRows};
 use dictionary::Dictionary;
 pub use finding::Finding;
 use finding::Stage;
@@ -98,6 +105,8 @@ pub struct Report {
     pub finding: Option<Finding>,
     /// The commands that the rules of `app.toml` allow to nobody but admins.
     pub closed_commands: Vec<String>,
+    /// What was checked about access to rows.
+    pub access: Access,
     /// The sequences that have shown something new, shortest first, each as one line. Their format may change.
     pub corpus: Vec<String>,
 }

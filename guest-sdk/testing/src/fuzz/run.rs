@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use hostd_machine::{CallRecord, Called};
+use hostd_machine::{Breach, CallRecord, Called};
 use hostd_protocol::cause::MigrationFailure;
 use hostd_protocol::invariants::{Failure, Verdict};
 use hostd_protocol::outbox::HttpResponse;
@@ -12,6 +12,7 @@ use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::{Dates, Schema};
 use serde_json::Value;
 
+use super::access::Access;
 use super::dictionary::Dictionary;
 use super::input::{Name, numbered};
 use super::monitors::Monitors;
@@ -61,14 +62,18 @@ pub(super) enum Shown {
     Outcome,
     /// By the line `failed`.
     Failed,
+    /// As an error that has the whole message.
+    Breach,
 }
 
 /// What runs need to know of the author's files.
 #[derive(Clone, Default)]
 pub(super) struct Known {
     pub(super) dictionary: Rc<Dictionary>,
-    /// The failures that scripts expect, by [`Fault::message`] without its digits.
+    /// The failures that scripts expect, by [`Fault::message`] without its digits, and the names of the breaches that they accept.
     pub(super) accepted: BTreeSet<String>,
+    /// Whether a script has end users, or the plugin has ownership checks.
+    pub(super) has_users: bool,
     /// For each kind of request, examples of the ids that its endpoint makes up. A webhook may know them before the response.
     pub(super) ids: BTreeMap<Name, BTreeMap<Name, String>>,
 }
@@ -85,6 +90,7 @@ pub(super) struct Done {
     pub(super) features: Vec<u64>,
     /// The coarsest of them: which paths it took, and how they changed rows.
     pub(super) transitions: BTreeSet<u64>,
+    pub(super) breaches: Vec<Breach>,
     pub(super) fault: Option<Fault>,
 }
 
@@ -110,6 +116,7 @@ pub(super) struct Run {
     pub(super) calls: usize,
     /// Of all runs, for the version under test.
     pub(super) tallies: BTreeMap<String, Tally>,
+    pub(super) access: Access,
 }
 
 /// A run as it was after some steps.
@@ -144,6 +151,7 @@ impl Run {
             defers_invariants: false,
             calls: 0,
             tallies: BTreeMap::new(),
+            access: Access::default(),
         }
     }
 
@@ -249,6 +257,8 @@ impl Run {
         self.calls += records.len();
         done.calls = records.len() as u64;
         done.has_effect |= self.story.host.tokens().len() > logins;
+        done.breaches = self.story.host.breaches();
+        self.note_users((step.id, &step.act), &records);
         for record in &records {
             self.observe(record, &mut done);
         }
@@ -283,12 +293,16 @@ impl Run {
         if !self.is_old() {
             done.fault = self.judge(&step.act, &done);
         }
+        let is_accepted = !done.breaches.is_empty() && done.fault.is_none() && !self.is_old();
+        if let Some(lines) = self.lines.as_mut().filter(|_| is_accepted) {
+            lines.push("breaches".into());
+        }
         self.taken.push((step, done.has_effect));
         Some(done)
     }
 
     /// Gives the linked values of a step what their fields have in this run, and returns all of its values.
-    fn resolve(&self, act: &mut Act) -> Fields {
+    pub(super) fn resolve(&self, act: &mut Act) -> Fields {
         let mut given = Fields::new();
         for leaf in act.leaves() {
             if let Some((origin, field)) = leaf.link.clone()
@@ -471,6 +485,9 @@ impl Run {
                     _ => Shown::Outcome,
                 },
             });
+        }
+        if let Some(fault) = self.judge_breaches(&done.breaches) {
+            return Some(fault);
         }
         (done.has_effect && !self.defers_invariants).then(|| self.failed_invariant())?
     }

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use hostd_machine::is_name;
 
 use super::boundaries::{DATES, begin_on};
+use super::crossings::Crossings;
 use super::generate::Generator;
 use super::limits::{FEW, Renaming};
 use super::random::Random;
@@ -114,6 +115,7 @@ pub(super) struct Search {
     pub(super) behaviour: u64,
     /// The steps of each lane, with those that its invariants are worth.
     spent: [u64; 4],
+    pub(super) crossings: Crossings,
     pub(super) last_id: u64,
     pub(super) runs: u64,
     steps: u64,
@@ -146,6 +148,7 @@ impl Search {
             depth: 0,
             behaviour: 0,
             spent: [0; 4],
+            crossings: Crossings::new(number, workers),
             last_id,
             runs: 0,
             steps: 0,
@@ -223,7 +226,7 @@ impl Search {
 
     /// It rises with each run.
     pub(super) fn spent(&self) -> u64 {
-        self.spent.iter().sum()
+        self.spent.iter().sum::<u64>() + self.crossings.spent
     }
 
     pub(super) fn run_once(&mut self) -> Result<(), Stop> {
@@ -231,6 +234,9 @@ impl Search {
         (self.runs, self.behaviour, self.depth) = (self.runs + 1, 0, 2);
         if self.planned.is_empty() {
             std::mem::swap(&mut self.planned, &mut self.later);
+        }
+        if !matches!(self.planned.front(), Some(Task::Script(_))) && self.cross()? {
+            return Ok(());
         }
         let has_work = |lane| match lane {
             Lane::Planned => !self.planned.is_empty(),

@@ -15,10 +15,15 @@ const EXHAUSTING_STEPS_MAX: usize = 300;
 /// In more steps than this, as in those that reach a limit, only neighbours are merged: trying all pairs takes cubic time.
 const PAIRED_STEPS_MAX: usize = 14;
 
+/// Two entities hardly have a value of this length by coincidence.
+const LONG_VALUE_BYTES: usize = 8;
+
 struct Shrinker<'a> {
     run: &'a mut Run,
     fault: &'a Fault,
     steps: Vec<Step>,
+    /// For each login that `steps` make, the id of its step.
+    logins: Vec<u64>,
     budget: usize,
 }
 
@@ -38,12 +43,14 @@ pub(super) fn shrink(run: &mut Run, fault: &Fault) -> Vec<Step> {
         STEPS_MAX
     };
     let mut shrinker = Shrinker {
+        logins: run.world.logins.clone(),
         run,
         fault,
         steps,
         budget,
     };
     shrinker.attempt(&effective);
+    shrinker.link_to_origins();
     loop {
         let before = shrinker.steps.clone();
         // A wait to the nanosecond depends on the number of steps before it.
@@ -64,6 +71,7 @@ impl Shrinker<'_> {
         if self.budget == 0 {
             return false;
         }
+        let steps = &self.with_same_logins(steps);
         let shows = self
             .run
             .replay(steps)
@@ -73,8 +81,26 @@ impl Shrinker<'_> {
         self.budget = self.budget.saturating_sub(cost);
         if shows {
             self.steps = self.run.taken.iter().map(|it| it.0.clone()).collect();
+            self.logins.clone_from(&self.run.world.logins);
         }
         shows
+    }
+
+    /// Gives each caller the number that its login has once other sign-ups are removed or moved.
+    fn with_same_logins(&self, steps: &[Step]) -> Vec<Step> {
+        let made_by = |step: &Step| {
+            let (all, id) = ((1..).zip(&self.logins), step.id);
+            all.filter(move |it| *it.1 == id).map(|it| it.0)
+        };
+        let old: Vec<usize> = steps.iter().flat_map(made_by).collect();
+        let mut steps = steps.to_vec();
+        for number in callers(&mut steps).filter_map(|it| it.login.as_mut()) {
+            *number = old
+                .iter()
+                .position(|it| it == number)
+                .map_or(*number, |it| it + 1);
+        }
+        steps
     }
 
     /// Attempts a change, unless that returns `None`.
@@ -84,6 +110,26 @@ impl Shrinker<'_> {
         }
         let mut steps = self.steps.clone();
         change(&mut steps).is_some() && steps != self.steps && self.attempt(&steps)
+    }
+
+    /// Links each long value to the entity that had it first, so that the steps which have only passed it on can go.
+    fn link_to_origins(&mut self) {
+        let mut steps = self.steps.clone();
+        self.run.rewind();
+        for step in &mut steps {
+            for leaf in step.act.leaves() {
+                let value = leaf.text();
+                let first = self.run.world.entities.iter().find_map(|entity| {
+                    let (field, _) = entity.fields.iter().find(|it| it.1 == value)?;
+                    Some((entity.origin.clone(), field.clone()))
+                });
+                if leaf.link.is_some() && first.is_some() && value.len() >= LONG_VALUE_BYTES {
+                    leaf.link = first;
+                }
+            }
+            self.run.take(step.clone());
+        }
+        self.attempt(&steps);
     }
 
     fn remove_steps(&mut self) {

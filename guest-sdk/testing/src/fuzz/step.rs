@@ -185,6 +185,16 @@ pub(super) fn argument(text: &str) -> String {
 }
 
 impl Call {
+    pub(super) fn leaves(&mut self) -> Vec<&mut Leaf> {
+        let mut leaves = Vec::new();
+        for word in &mut self.words {
+            if let Word::Value(_, input) = word {
+                input.add_leaves(&mut leaves);
+            }
+        }
+        leaves
+    }
+
     pub(super) fn arguments(&self) -> Vec<Vec<u8>> {
         let bytes = |word: &Word| match word {
             Word::Value(_, input) => input.word().into_bytes(),
@@ -262,6 +272,14 @@ impl Default for Caller {
 }
 
 impl Caller {
+    /// One who has not logged in.
+    pub(super) fn visitor() -> Self {
+        Self {
+            name: "default".into(),
+            ..Self::default()
+        }
+    }
+
     /// Its name in access rules.
     pub(super) fn identity(&self) -> String {
         let prefix = self.claims.as_ref().map_or("", |_| JWT_PREFIX);

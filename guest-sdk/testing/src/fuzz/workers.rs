@@ -119,6 +119,7 @@ impl Campaign<'_> {
                 tallies: entry_points(self.schema).map(tally).collect(),
                 finding: None,
                 closed_commands: Vec::new(),
+                access: search.run.access.clone(),
                 corpus: search.corpus(number == 0),
             };
             let shrunk = fault.filter(|_| self.finder.get() == Some(&number));
@@ -147,7 +148,8 @@ fn add_setup(stage: &mut Stage<'_>, search: &mut Search, line: String) {
         return;
     };
     let run = Run::new(story, search.run.known.clone());
-    search.run.tallies = std::mem::replace(&mut search.run, run).tallies;
+    let old = std::mem::replace(&mut search.run, run);
+    (search.run.tallies, search.run.access) = (old.tallies, old.access);
 }
 
 fn add(one: Progress, other: Progress) -> Progress {
@@ -161,6 +163,7 @@ fn add(one: Progress, other: Progress) -> Progress {
 fn merge(mut all: Report, other: Report) -> Report {
     all.progress = add(all.progress, other.progress);
     all.finding = all.finding.or(other.finding);
+    all.access.merge(other.access);
     all.corpus.extend(other.corpus);
     for (name, other) in other.tallies {
         let tally = all.tallies.entry(name).or_default();

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
 
 use hostd_machine::{Change, RequestRecord, Subject};
 use hostd_protocol::outbox::RequestId;
@@ -16,6 +17,9 @@ use super::input::{Name, Origin, text};
 pub(super) const CHANGES_MAX: usize = 24;
 const FIELDS_MAX: usize = 48;
 const VALUE_BYTES_MAX: usize = 200;
+
+/// The lengths of a word that may be a token.
+const TOKEN_BYTES: std::ops::RangeInclusive<usize> = 16..=VALUE_BYTES_MAX;
 
 pub(super) type Fields = Vec<(Name, String)>;
 
@@ -39,6 +43,10 @@ pub(super) struct World {
     pub(super) kinds: BTreeMap<Name, Vec<usize>>,
     pub(super) requests: BTreeMap<RequestId, usize>,
     rows: BTreeMap<Vec<u8>, usize>,
+    /// For each login, the id of the step that has made it.
+    pub(super) logins: Vec<u64>,
+    /// The end user who has inserted a row, by its key.
+    pub(super) writers: Arc<BTreeMap<Vec<u8>, String>>,
     /// The id of the running step, and its bit.
     step: (u64, u128),
 }
@@ -211,7 +219,22 @@ pub(super) fn flatten(path: &str, json: &Value, fields: &mut Fields) {
                 }
             }
         }
-        Value::String(long) if long.is_empty() || long.len() > VALUE_BYTES_MAX => {}
+        Value::String(text) => {
+            if (1..=VALUE_BYTES_MAX).contains(&text.len()) {
+                fields.push((path.into(), text.clone()));
+            }
+            // Such as that of an invitation, in the link of a mail.
+            let mut words =
+                text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_');
+            let is_token = |it: &&str| {
+                TOKEN_BYTES.contains(&it.len()) && it.contains(char::is_numeric) && it != text
+            };
+            fields.extend(
+                words
+                    .find(is_token)
+                    .map(|it| (format!("{path}.token").into(), it.into())),
+            );
+        }
         scalar => fields.push((path.into(), text(scalar))),
     }
 }

@@ -9,6 +9,7 @@ mod ownership;
 mod passwords;
 mod project;
 mod settings;
+mod tenants;
 mod triggers;
 
 use std::sync::Arc;

@@ -1,0 +1,150 @@
+//! Judges the breaches of ownership checks, and notes what a campaign has learnt about access.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use hostd_machine::{Breach, BreachKind, CallRecord, OwnershipChecks, RowAccess, Subject};
+
+use super::callers;
+use super::run::{Fault, Run, Shown};
+use super::step::{Act, Call, Caller};
+
+/// What a campaign has checked about access to rows.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Access {
+    /// How many calls of end users the access rules have let through.
+    pub end_user_calls: u64,
+    /// How many calls were repeated as another user, or with a value of another tenant.
+    pub crossings: u64,
+    /// For tables without ownership checks: by command, what it has done with rows that another user had written.
+    pub foreign_rows: BTreeMap<String, ForeignRows>,
+    /// How often each breach that a script accepts has happened, by its name.
+    pub accepted_breaches: BTreeMap<String, u64>,
+    /// For the commands that scripts call: whether a call has succeeded for the second tenant too.
+    pub copied: BTreeMap<String, bool>,
+}
+
+/// The tables in which a command has reached the rows of another user.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ForeignRows {
+    /// It has changed or deleted a row of these.
+    pub changed: BTreeSet<String>,
+    /// It has shown a value of these.
+    pub seen: BTreeSet<String>,
+}
+
+impl Access {
+    pub(super) fn note_copy(&mut self, command: &str, has_succeeded: bool) {
+        *self.copied.entry(command.to_owned()).or_default() |= has_succeeded;
+    }
+
+    /// Adds what another worker has learnt.
+    pub(super) fn merge(&mut self, other: Self) {
+        self.end_user_calls += other.end_user_calls;
+        self.crossings += other.crossings;
+        for (command, rows) in other.foreign_rows {
+            let own = self.foreign_rows.entry(command).or_default();
+            own.changed.extend(rows.changed);
+            own.seen.extend(rows.seen);
+        }
+        for (name, count) in other.accepted_breaches {
+            *self.accepted_breaches.entry(name).or_default() += count;
+        }
+        for (command, has_succeeded) in other.copied {
+            self.note_copy(&command, has_succeeded);
+        }
+    }
+}
+
+impl Run {
+    /// Lets the user who has inserted a row stand in for the checks that its table lacks, unless the command is listed already.
+    pub(super) fn compare_with_writers(&mut self, command: &str) {
+        if self.access.foreign_rows.contains_key(command) {
+            return;
+        }
+        let writers = Arc::clone(&self.world.writers);
+        let is_own =
+            move |it: &RowAccess<'_>| writers.get(it.key).is_none_or(|writer| writer == it.caller);
+        self.story.host.set_ownership_checks(Some(OwnershipChecks {
+            fallback: Some(Arc::new(is_own)),
+            ..OwnershipChecks::default()
+        }));
+    }
+
+    pub(super) fn stop_comparing(&mut self) {
+        self.story
+            .host
+            .set_ownership_checks(Some(OwnershipChecks::default()));
+    }
+
+    /// Notes the logins and the rows that a step has made. The rows of a sign-up are those of the user whom it logs in.
+    pub(super) fn note_users(&mut self, (id, act): (u64, &Act), records: &[CallRecord]) {
+        let known = self.world.logins.len();
+        self.world.logins.resize(self.story.host.tokens().len(), id);
+        let user = match act {
+            Act::Call(
+                call @ Call {
+                    caller: Some(caller),
+                    ..
+                },
+            ) => {
+                let user = Some(caller.clone()).filter(|it| it.claims.is_some());
+                if user.is_some() && !self.is_old() && callers::is_allowed(self, call) {
+                    self.access.end_user_calls += 1;
+                }
+                callers::of_login(self, known + 1).or(user)
+            }
+            _ => None,
+        };
+        let own = records
+            .iter()
+            .filter(|it| it.plugin.as_deref() == Some(&self.schema.name));
+        for change in own
+            .flat_map(|it| &it.writes)
+            .filter(|it| it.subject == Subject::Key)
+        {
+            if change.value.is_none() {
+                Arc::make_mut(&mut self.world.writers).remove(&change.key);
+            } else if let Some(user) = &user {
+                let writer = Arc::make_mut(&mut self.world.writers).entry(change.key.clone());
+                writer.or_insert_with(|| Caller::identity(user));
+            }
+        }
+    }
+
+    /// The first breach of a declared check that no script accepts.
+    pub(super) fn judge_breaches(&mut self, breaches: &[Breach]) -> Option<Fault> {
+        for breach in breaches {
+            let view = self.story.host.view();
+            let checks = view.catalogue().plugin(&self.schema.name)?.ownership();
+            if checks.iter().any(|it| it.table == breach.table) {
+                if !self.known.accepted.contains(&breach.name()) {
+                    return Some(Fault {
+                        name: breach.name(),
+                        message: breach.to_string(),
+                        shown: Shown::Breach,
+                        is_out_of_fuel: matches!(&breach.kind, BreachKind::Unchecked { reason } if reason.contains("fuel")),
+                    });
+                }
+                *self
+                    .access
+                    .accepted_breaches
+                    .entry(breach.name())
+                    .or_default() += 1;
+            } else if !breach.is_unchecked() {
+                let rows = self
+                    .access
+                    .foreign_rows
+                    .entry(breach.command.clone())
+                    .or_default();
+                match breach.kind {
+                    BreachKind::Shown { .. } => rows.seen.insert(breach.table.clone()),
+                    _ => rows.changed.insert(breach.table.clone()),
+                };
+            }
+        }
+        None
+    }
+}
