@@ -121,9 +121,12 @@ impl Run {
             let checks = view.catalogue().plugin(&self.schema.name)?.ownership();
             if checks.iter().any(|it| it.table == breach.table) {
                 if !self.known.accepted.contains(&breach.name()) {
+                    // As a script shows it, with all fields of the row.
+                    let same = breaches.iter().filter(|it| it.name() == breach.name());
+                    let lines = Breach::lines(&same.cloned().collect::<Vec<_>>());
                     return Some(Fault {
                         name: breach.name(),
-                        message: breach.to_string(),
+                        message: lines.into_iter().next()?,
                         shown: Shown::Breach,
                         is_out_of_fuel: matches!(&breach.kind, BreachKind::Unchecked { reason } if reason.contains("fuel")),
                     });

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::callers::of_login;
 use super::input::{Input, Leaf, Origin};
 use super::run::{Fault, Run};
 use super::step::{Act, Call, Caller, Ending, Step};
@@ -51,6 +52,7 @@ pub(super) fn shrink(run: &mut Run, fault: &Fault) -> Vec<Step> {
     };
     shrinker.attempt(&effective);
     shrinker.link_to_origins();
+    shrinker.use_first_logins();
     loop {
         let before = shrinker.steps.clone();
         // A wait to the nanosecond depends on the number of steps before it.
@@ -130,6 +132,25 @@ impl Shrinker<'_> {
             self.run.take(step.clone());
         }
         self.attempt(&steps);
+    }
+
+    /// Lets each user call with its first login, without the steps that make later ones, such as a change of the password.
+    fn use_first_logins(&mut self) {
+        self.run.replay(&self.steps);
+        let users: Vec<_> = (1..).map_while(|it| of_login(self.run, it)).collect();
+        let first = |user: &Caller| users.iter().find(|it| it.name == user.name);
+        let made = users.iter().zip(&self.logins);
+        let later: Vec<_> = made
+            .filter(|it| first(it.0) != Some(it.0))
+            .map(|it| *it.1)
+            .collect();
+        self.edit(|steps| {
+            steps.retain(|it| !later.contains(&it.id));
+            for caller in callers(steps).filter(|it| it.login.is_some()) {
+                *caller = first(caller)?.clone();
+            }
+            Some(())
+        });
     }
 
     fn remove_steps(&mut self) {
