@@ -130,6 +130,13 @@ impl Rule<'_> {
     }
 }
 
+/// Why a call that exceeds a limit is unchecked.
+fn over_limit(excess: &str) -> String {
+    format!(
+        "the call {excess}; let it use fewer rows, as with an index, or name it in the check's `except`"
+    )
+}
+
 impl OwnershipChecks {
     /// Whether the calls of an identity are checked: those of visitors, and of end users who are no admins.
     pub fn apply_to(policy: &Policy, identity: &str) -> bool {

@@ -9,7 +9,7 @@ use hostd_schema::{Ownership, OwnershipAction};
 use hostd_store::{ReadSet, Writes};
 use serde_bytes::ByteBuf;
 
-use super::{Check, Row, Rule, Verdict};
+use super::{Check, FUEL_TIMES, QUESTIONS_MAX, Row, Rule, Verdict, over_limit};
 use crate::Fault;
 use crate::access::callees::Callees;
 use crate::data::keyspace::prefetch::KeyPatterns;
@@ -21,9 +21,6 @@ use crate::sandbox::{
     Blueprint, Callee, Caller, CommandTime, CommandUsage, Directory, Event, Generator,
     InstancePool, Instances, Named, Nesting, Plugin, QueryInstances, Task, UsageMetrics,
 };
-
-/// Why a check ends early.
-pub(super) const TOO_MUCH_WORK: &str = "checking this call takes too many runs or too much fuel";
 
 /// The result of a run.
 pub(super) struct Ran {
@@ -146,8 +143,12 @@ impl Check<'_> {
         overlay: &mut Writes,
     ) -> Result<Verdict, Fault> {
         let unknown = |reason: &str| Ok(Verdict::Unknown(reason.to_owned()));
-        if self.questions_left == 0 || self.fuel_left == 0 {
-            return unknown(TOO_MUCH_WORK);
+        if self.questions_left == 0 {
+            let excess = format!("needs more than {QUESTIONS_MAX} runs of checks");
+            return unknown(&over_limit(&excess));
+        }
+        if let Some(reason) = self.lack_of_fuel() {
+            return unknown(&reason);
         }
         self.questions_left -= 1;
         let (judge, running) = (self.judge.0, &self.installed.plugin);
@@ -178,6 +179,12 @@ impl Check<'_> {
                 ))
             }
         }
+    }
+
+    /// Why no further run may begin, if the fuel is used up.
+    pub(super) fn lack_of_fuel(&self) -> Option<String> {
+        let excess = || format!("needs more than the fuel of {FUEL_TIMES} reads to be checked");
+        (self.fuel_left == 0).then(|| over_limit(&excess()))
     }
 
     /// Whether some reads are of an index that only the judging version has. It looks empty.

@@ -9,8 +9,8 @@ use hostd_store::{Key, Span, Value, Writes, prefix_end};
 use serde_bytes::ByteBuf;
 
 use super::outputs::{Output, Scalar};
-use super::runs::{Ran, TOO_MUCH_WORK};
-use super::{Check, Row, Rule, Verdict};
+use super::runs::Ran;
+use super::{Check, Row, Rule, Verdict, over_limit};
 use crate::Fault;
 use crate::access::policy::{self, Action};
 use crate::plugins::ownership::BreachKind;
@@ -20,6 +20,9 @@ const ROWS_MAX: usize = 1_000;
 
 /// The most runs with marks for a call.
 const RERUNS_MAX: u32 = 200;
+
+/// A field is not tried in further rows once its marks have [steered](Effect::Steers) the call so many times.
+const STEERS_MAX: u32 = 3;
 
 /// By how much marks differ from numbers. A number must move with both, because one can be chance. They are small, so that the call
 /// takes the same path, and fit every integer type.
@@ -45,6 +48,35 @@ struct Suspect<'a> {
     scalar: Scalar,
 }
 
+impl<'a> Suspect<'a> {
+    fn column(&self) -> (&'a str, &'a str) {
+        (self.hidden.row.table(), self.field)
+    }
+
+    fn is_text(&self) -> bool {
+        matches!(self.ty, Type::Text | Type::Bytes)
+    }
+
+    /// With `keeps_text`, a text stands before and after its mark. So a search for its start, its end or any part still finds it.
+    fn mark(&self, step: u8, keeps_text: bool) -> Option<Vec<u8>> {
+        let mark = self.ty.mark(&self.bytes, step)?;
+        Some(if keeps_text && self.is_text() {
+            [&self.bytes[..], &mark, &self.bytes].join(&b' ')
+        } else {
+            mark
+        })
+    }
+}
+
+/// What the mark of one suspect does to a call.
+enum Effect {
+    /// It reaches the output with this name.
+    Shows(String),
+    /// It makes the call take another path, as the mark of a field in a filter does.
+    Steers,
+    None,
+}
+
 /// What the call has really done.
 struct Real<'r> {
     ran: &'r Ran,
@@ -66,31 +98,58 @@ impl<'a> Check<'a> {
         };
         real.outputs = self.outputs(real.ran, &real);
         let suspects = self.suspects(&hidden, &real, sent);
-        // One run clears all suspects of most calls. A group that changes an output is halved.
+        // One try clears all suspects of most calls. A group that changes an output is split by field, and then halved.
         let (mut groups, mut reruns) = (vec![Vec::from_iter(&suspects)], 0);
-        let mut shown = BTreeSet::new();
+        let (mut settled, mut steers) = (BTreeSet::new(), BTreeMap::new());
         while let Some(mut group) = groups.pop() {
-            group.retain(|it| !shown.contains(&(it.hidden.row.table(), it.field)));
+            group.retain(|it| !settled.contains(&it.column()));
             let Some(&first) = group.first() else {
                 continue;
             };
-            let (row, field) = (&first.hidden.row, first.field);
+            let (row, column) = (&first.hidden.row, first.column());
             reruns += 1;
-            if reruns > RERUNS_MAX || self.fuel_left == 0 {
-                let reason = TOO_MUCH_WORK.into();
+            let too_many = (reruns > RERUNS_MAX)
+                .then(|| over_limit(&format!("needs more than {RERUNS_MAX} tries with marks")));
+            if let Some(reason) = too_many.or_else(|| self.lack_of_fuel()) {
                 self.add(row.table(), None, BreachKind::Unchecked { reason });
             } else if group.len() > 1 {
-                let ran = self.run_call(&mut self.marked(&group, STEPS[0])?)?;
-                if self.outputs(&ran, &real) != real.outputs {
-                    groups.extend([group.split_off(group.len() / 2), group]);
+                if self.changes_outputs(&group, &real)? {
+                    let (mut own, mut rest): (Vec<_>, Vec<_>) =
+                        group.into_iter().partition(|it| it.column() == column);
+                    if rest.is_empty() {
+                        rest = own.split_off(own.len() / 2);
+                    }
+                    groups.extend([rest, own]);
                 }
-            } else if let Some(place) = self.place_of(first, &real)? {
-                shown.insert((row.table(), field));
-                let field = field.to_owned();
-                self.report(row, BreachKind::Shown { field, place });
+            } else {
+                let mut effect = self.effect_of(first, false, &real)?;
+                if first.is_text() && !matches!(effect, Effect::Shows(_)) {
+                    effect = self.effect_of(first, true, &real)?;
+                }
+                let count = steers.entry(column).or_insert(0);
+                *count += u32::from(matches!(effect, Effect::Steers));
+                if let Effect::Shows(place) = effect {
+                    settled.insert(column);
+                    let field = first.field.to_owned();
+                    self.report(row, BreachKind::Shown { field, place });
+                } else if *count == STEERS_MAX {
+                    settled.insert(column);
+                }
             }
         }
         Ok(())
+    }
+
+    /// Texts get both kinds of marks: a call can cut off a mark inside a text, and an equal row can take the place of one without.
+    fn changes_outputs(&mut self, group: &[&Suspect<'_>], real: &Real<'_>) -> Result<bool, Fault> {
+        let has_text = group.iter().any(|it| it.is_text());
+        for keeps_text in [false, true].into_iter().take(1 + usize::from(has_text)) {
+            let ran = self.run_call(&mut self.marked(group, STEPS[0], keeps_text)?)?;
+            if self.outputs(&ran, real) != real.outputs {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn hidden_rows(&mut self, ran: &mut Ran) -> Result<Vec<Hidden<'a>>, Fault> {
@@ -106,7 +165,7 @@ impl<'a> Check<'a> {
                 self.add_rows_read(place, (&ranges, &ran.writes), &mut rows)?;
             }
             if rows.len() > ROWS_MAX {
-                let reason = format!("the call reads more than {ROWS_MAX} of its rows");
+                let reason = over_limit(&format!("reads more than {ROWS_MAX} of its rows"));
                 self.add(&layout.table().name, None, BreachKind::Unchecked { reason });
             }
             for (key, value) in rows.into_iter().take(ROWS_MAX) {
@@ -318,7 +377,12 @@ impl<'a> Check<'a> {
     }
 
     /// The writes that replace suspects by marks. A row keeps its key and its index entries, so that the call still finds it.
-    fn marked(&self, suspects: &[&Suspect<'_>], step: u8) -> Result<Writes, Fault> {
+    fn marked(
+        &self,
+        suspects: &[&Suspect<'_>],
+        step: u8,
+        keeps_text: bool,
+    ) -> Result<Writes, Fault> {
         let (schema, mut writes) = (self.installed.plugin.schema(), Writes::new());
         // Equal steps would cancel out in a difference.
         let mut steps = (step..step + 64).cycle();
@@ -327,7 +391,7 @@ impl<'a> Check<'a> {
             let table = row.layout.table();
             let marks = own.iter().zip(&mut steps);
             let marks =
-                marks.filter_map(|(it, step)| Some((it.position, it.ty.mark(&it.bytes, step)?)));
+                marks.filter_map(|(it, step)| Some((it.position, it.mark(step, keeps_text)?)));
             let marks: BTreeMap<_, _> = marks.collect();
             let with_marks = |is_wanted: &dyn Fn(&String) -> bool| {
                 let mut positions = 0..;
@@ -349,12 +413,12 @@ impl<'a> Check<'a> {
         Ok(writes)
     }
 
-    /// Where the call shows a suspect, if it does.
-    fn place_of(
+    fn effect_of(
         &mut self,
         suspect: &Suspect<'_>,
+        keeps_text: bool,
         real: &Real<'_>,
-    ) -> Result<Option<String>, Fault> {
+    ) -> Result<Effect, Fault> {
         let (schema, dates) = (self.installed.plugin.schema(), self.view.schema_dates());
         let (Hidden { row, rule, .. }, scalar) = (suspect.hidden, &suspect.scalar);
         let code = |ran: &Ran| ran.outcome.as_ref().err().map(|it| it.code.clone());
@@ -363,26 +427,32 @@ impl<'a> Check<'a> {
             .into_iter()
             .take(1 + usize::from(scalar.number().is_some()))
         {
-            let mark = suspect.ty.mark(&suspect.bytes, step);
+            let mark = suspect.mark(step, keeps_text);
             let Some(mark) = mark.and_then(|it| Scalar::new(schema, suspect.ty, &it, dates)) else {
-                return Ok(None);
+                return Ok(Effect::None);
             };
-            let mut state = self.marked(&[suspect], step)?;
+            let mut state = self.marked(&[suspect], step, keeps_text)?;
             let ran = self.run_call(&mut state)?;
             let marked = self.outputs(&ran, real);
             places.retain(|(place, real)| {
                 (marked.get(*place)).is_some_and(|it| scalar.flows((&mark, step), real, it))
             });
-            if places.is_empty() || code(&ran) != code(real.ran) {
-                return Ok(None);
+            if marked == real.outputs {
+                return Ok(Effect::None);
             }
             // A mark can make the row public, or the caller's own. Then the call is right to show it.
             let value = state.get(&row.key).cloned().flatten().unwrap_or_default();
-            if self.ask(*rule, (row, &value), None, &mut state)? == Verdict::Allowed {
-                return Ok(None);
+            if code(&ran) != code(real.ran)
+                || self.ask(*rule, (row, &value), None, &mut state)? == Verdict::Allowed
+            {
+                return Ok(Effect::Steers);
+            }
+            if places.is_empty() {
+                // The marks of many numbers can displace a maximum before the row is tried that has it.
+                return Ok(scalar.number().map_or(Effect::Steers, |_| Effect::None));
             }
         }
         // The reply and the rejection sort last.
-        Ok(places.pop().map(|(place, _)| place.clone()))
+        Ok((places.pop()).map_or(Effect::None, |(place, _)| Effect::Shows(place.clone())))
     }
 }
