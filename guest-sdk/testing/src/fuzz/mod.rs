@@ -111,7 +111,8 @@ pub struct Report {
     pub corpus: Vec<String>,
 }
 
-/// Fuzzes a plugin until it finds something, or `goes_on` returns false. That is asked every few hundred steps of each job.
+/// Fuzzes a plugin until it finds something, or `goes_on` returns false. That is asked only between runs: after a few hundred steps
+/// of each job, or some thousand if one run is so long.
 ///
 /// # Errors
 /// If a component is no plugin, a script cannot be read, or `app.toml` has a mistake.

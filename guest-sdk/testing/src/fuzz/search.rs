@@ -361,8 +361,12 @@ impl Search {
     /// One run of the random search.
     fn mutate(&mut self) -> Result<(), Stop> {
         let version = usize::from(self.run.is_old());
-        let (start, mut rest) = self.plan(version);
-        self.replay(&start)?;
+        let (start, mut rest, is_changed) = self.plan(version);
+        if is_changed {
+            (start.into_iter()).try_for_each(|it| self.take(it).map(drop))?;
+        } else {
+            self.replay(&start)?;
+        }
         if let Some(next) = rest.first_mut() {
             if matches!(next.act, Act::Call(_)) && self.random.percent(40) {
                 let (generator, act) = (&mut self.generators[version], next.act.clone());
@@ -389,8 +393,9 @@ impl Search {
         Ok(())
     }
 
-    /// The steps to begin with, and those that follow after a few others, or with other values in the first.
-    fn plan(&mut self, version: usize) -> (Vec<Step>, Vec<Step>) {
+    /// The steps to begin with, and those that follow after a few others, or with other values in the first. Also whether their
+    /// dates or amounts are changed: such steps have never run, and may break an invariant that a later one restores.
+    fn plan(&mut self, version: usize) -> (Vec<Step>, Vec<Step>, bool) {
         let is_script = self.corpus.is_empty() || self.random.percent(20);
         let mut steps = if is_script {
             let script = self.random.pick(&self.generators[version].model.scripts);
@@ -399,15 +404,17 @@ impl Search {
             self.draw()
         };
         let random = &mut self.random;
-        if random.percent(4) {
+        let mut is_changed = random.percent(4);
+        if is_changed {
             self.last_id += 1;
             begin_on(&self.run, &mut steps, random.one_of(DATES), self.last_id);
         }
         if random.percent(15) {
             unround(&mut steps, random);
+            is_changed = true;
         }
         if !is_script && random.percent(60) {
-            return (steps, Vec::new());
+            return (steps, Vec::new(), is_changed);
         }
         let fixed = settings(&steps);
         let mut rest = steps.split_off(fixed + random.below(steps.len() + 1 - fixed));
@@ -420,7 +427,7 @@ impl Search {
             2 => rest[..late].rotate_left(1),
             _ => {}
         }
-        (steps, rest)
+        (steps, rest, is_changed)
     }
 
     /// A kept sequence. Short ways to rare features get the most runs.
