@@ -45,7 +45,7 @@ pub use hostd_protocol::outbox::{HttpResponse, RequestInfo, RequestState};
 pub use hostd_protocol::settings::{SettingInfo, SettingValue};
 pub use hostd_protocol::{FailedTimer, Limits, Outcome, Rejection, RejectionCode, Reply, show};
 pub use lookup::plugin;
-pub use script::{Transcript, run_script, run_scripts, scripts_in, transcribe};
+pub use script::{Transcript, run_script, run_scripts, scripts_in, transcribe, transcribe_in};
 
 /// A [`Host`] with this crate's plugin, as `cargo test` sees the crate: built once in a process. It has what the
 /// project's `app.toml` declares: see [`Host::of_project`].

@@ -102,10 +102,25 @@ impl Declared {
         }
         page.line("");
         page.line("by these commands, one user changed or saw rows that another user had written:");
-        let rows = access.foreign_rows.iter();
-        let rows =
-            rows.map(|(command, it)| vec![command.clone(), listed(&it.changed), listed(&it.seen)]);
-        page.table(&Table::new(&["COMMAND", "CHANGED", "SAW"], rows.collect()));
+        let mut rows = Vec::from_iter(&access.foreign_rows);
+        rows.sort_by_key(|it| !it.1.crosses_tenants);
+        let rows = rows.into_iter().map(|(command, it)| {
+            let who = if it.crosses_tenants {
+                "another tenant or a visitor"
+            } else {
+                "the same tenant"
+            };
+            vec![
+                command.clone(),
+                who.into(),
+                listed(&it.changed),
+                listed(&it.seen),
+            ]
+        });
+        page.table(&Table::new(
+            &["COMMAND", "BY", "CHANGED", "SAW"],
+            rows.collect(),
+        ));
         page.wrapped(
             "",
             "that may be intended. Declare who may see and change the rows of these tables, and the fuzzer finds the calls that \
@@ -119,9 +134,9 @@ impl Declared {
             .iter()
             .map(|(command, table)| json!({"command": command, "table": table}));
         let foreign = access.foreign_rows.iter();
-        let foreign = foreign.map(
-            |(command, it)| json!({"command": command, "changed": it.changed, "saw": it.seen}),
-        );
+        let foreign = foreign.map(|(command, it)| {
+            json!({"command": command, "changed": it.changed, "saw": it.seen, "crosses_tenants": it.crosses_tenants})
+        });
         json!({
             "checked_tables": self.checked,
             "visible_tables": self.visible,

@@ -44,7 +44,8 @@ Exit codes: 0 nothing was found; 4 something was; 1 it was interrupted, or could
 The JSON is {\"ok\", \"seed\", \"jobs\", \"inherited\", \"runs\", \"steps\", \"seconds\", \"invariants\", \"commands\": [{\"name\", \"runs\", \
 \"succeeded\", \"expected_failures\", \"rejection\"}], \"closed_commands\", \"access\": {\"checked_tables\", \"visible_tables\", \
 \"unchecked_tables\", \"excepted\", \"end_user_calls\", \"crossings\", \"failed_for_second_tenant\", \"accepted_breaches\", \
-\"foreign_rows\": [{\"command\", \"changed\", \"saw\"}]}, \"finding\": {\"message\", \"lines\", \"file\", \"reproduced\"}}.")]
+\"foreign_rows\": [{\"command\", \"changed\", \"saw\", \"crosses_tenants\"}]}, \
+\"finding\": {\"message\", \"lines\", \"file\", \"reproduced\"}}.")]
 pub(crate) struct Fuzz {
     /// Directory of the plugin
     #[arg(value_name = "DIR", default_value = ".")]

@@ -5,7 +5,7 @@ use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 
 use hostd_plugin_build::Language;
-use hostd_testing::{scripts_in, transcribe};
+use hostd_testing::{scripts_in, transcribe_in};
 use serde_json::{Value, json};
 
 use super::{fuzz, package};
@@ -69,7 +69,7 @@ pub(super) fn run(global: &Global, arguments: Test) -> Result<(), Exit> {
     let plugin = package::for_tests(global, &arguments.directory, arguments.component.as_deref())?;
     let mut tested = Vec::new();
     for script in scripts {
-        let outcome = run_one(&plugin.component, &script, arguments.bless)?;
+        let outcome = run_one(&plugin.component, &script, &arguments)?;
         let one = Tested { script, outcome };
         if global.output == Format::Text {
             one.print()?;
@@ -239,8 +239,8 @@ enum Outcome {
     Broken(String),
 }
 
-fn run_one(component: &[u8], script: &Path, bless: bool) -> Result<Outcome, Exit> {
-    let run = || transcribe(component, script, bless);
+fn run_one(component: &[u8], script: &Path, arguments: &Test) -> Result<Outcome, Exit> {
+    let run = || transcribe_in(&arguments.directory, component, script, arguments.bless);
     let transcript = match std::panic::catch_unwind(AssertUnwindSafe(run)) {
         Ok(Ok(transcript)) => transcript,
         Ok(Err(error)) => return Ok(Outcome::Broken(error.to_string())),
@@ -261,7 +261,7 @@ fn run_one(component: &[u8], script: &Path, bless: bool) -> Result<Outcome, Exit
             ));
         }
     }
-    if bless {
+    if arguments.bless {
         std::fs::write(script, transcript.now)?;
         return Ok(Outcome::Blessed);
     }

@@ -33,6 +33,8 @@ pub struct ForeignRows {
     pub changed: BTreeSet<String>,
     /// It has shown a value of these.
     pub seen: BTreeSet<String>,
+    /// Whether it has done so for a visitor, or for a user of another tenant than the row's.
+    pub crosses_tenants: bool,
 }
 
 impl Access {
@@ -48,6 +50,7 @@ impl Access {
             let own = self.foreign_rows.entry(command).or_default();
             own.changed.extend(rows.changed);
             own.seen.extend(rows.seen);
+            own.crosses_tenants |= rows.crosses_tenants;
         }
         for (name, count) in other.accepted_breaches {
             *self.accepted_breaches.entry(name).or_default() += count;
@@ -59,14 +62,21 @@ impl Access {
 }
 
 impl Run {
-    /// Lets the user who has inserted a row stand in for the checks that its table lacks, unless the command is listed already.
-    pub(super) fn compare_with_writers(&mut self, command: &str) {
-        if self.access.foreign_rows.contains_key(command) {
+    /// Lets the user who has inserted a row stand in for the checks that its table lacks. For a command that is listed already, that
+    /// user's whole tenant does. `second` has the identities of the second tenant.
+    pub(super) fn compare_with_writers(&mut self, command: &str, second: Arc<BTreeSet<String>>) {
+        let listed = self.access.foreign_rows.get(command);
+        if listed.is_some_and(|it| it.crosses_tenants) {
             return;
         }
-        let writers = Arc::clone(&self.world.writers);
-        let is_own =
-            move |it: &RowAccess<'_>| writers.get(it.key).is_none_or(|writer| writer == it.caller);
+        let (writers, is_listed) = (Arc::clone(&self.world.writers), listed.is_some());
+        let visitor = Caller::visitor().identity();
+        let is_own = move |it: &RowAccess<'_>| {
+            writers.get(it.key).is_none_or(|writer| {
+                let is_same_tenant = second.contains(writer) == second.contains(it.caller);
+                writer == it.caller || is_listed && is_same_tenant && it.caller != visitor
+            })
+        };
         self.story.host.set_ownership_checks(Some(OwnershipChecks {
             fallback: Some(Arc::new(is_own)),
             ..OwnershipChecks::default()
@@ -116,6 +126,7 @@ impl Run {
 
     /// The first breach of a declared check that no script accepts.
     pub(super) fn judge_breaches(&mut self, breaches: &[Breach]) -> Option<Fault> {
+        let was_listed = (self.access.foreign_rows).contains_key(&breaches.first()?.command);
         for breach in breaches {
             let view = self.story.host.view();
             let checks = view.catalogue().plugin(&self.schema.name)?.ownership();
@@ -142,6 +153,7 @@ impl Run {
                     .foreign_rows
                     .entry(breach.command.clone())
                     .or_default();
+                rows.crosses_tenants |= was_listed;
                 match breach.kind {
                     BreachKind::Shown { .. } => rows.seen.insert(breach.table.clone()),
                     _ => rows.changed.insert(breach.table.clone()),

@@ -2,6 +2,7 @@
 //! with one value of the other tenant. Each begins in a saved state, so none disturbs the next.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::callers;
 use super::input::{Leaf, Name};
@@ -40,6 +41,8 @@ pub(super) struct Crossings {
     crossed: BTreeSet<(Name, BTreeSet<Name>)>,
     /// Those of which a made-up call was.
     guessed: BTreeSet<Name>,
+    /// The identities of the present second tenant.
+    pub(super) second_tenant: Arc<BTreeSet<String>>,
     turns: u64,
     /// Its part of [`Search::spent`].
     pub(super) spent: u64,
@@ -52,6 +55,7 @@ impl Crossings {
             workers,
             crossed: BTreeSet::new(),
             guessed: BTreeSet::new(),
+            second_tenant: Arc::default(),
             turns: 0,
             spent: 0,
         }
@@ -187,9 +191,9 @@ impl Search {
         {
             // A name that a call makes up belongs to the first tenant only after that call.
             if foreign.link.is_some() {
-                self.probe(&pair.states[0], with_leaf(call, position, foreign))?;
+                self.probe(&pair.states[0], &with_leaf(call, position, foreign))?;
             } else {
-                self.probe(&pair.states[1], with_leaf(other, position, own))?;
+                self.probe(&pair.states[1], &with_leaf(other, position, own))?;
             }
         }
         Ok(())
@@ -253,13 +257,13 @@ impl Search {
                 .take(SWAPS_MAX)
                 .map(|it| alternatives(&self.run, it))
                 .collect();
-            if self.probe(state, call.clone())?
+            if self.probe(state, &call)?
                 && (own.is_empty() || own.iter().any(|it| it.link.is_some()))
             {
                 self.repeat_as_others(tenants, state, &call, None)?;
                 for (position, others) in others.into_iter().enumerate() {
                     for other in others {
-                        self.probe(state, with_leaf(&call, position, other))?;
+                        self.probe(state, &with_leaf(&call, position, other))?;
                     }
                 }
                 return Ok(true);
@@ -298,7 +302,7 @@ impl Search {
         for caller in callers {
             self.probe(
                 state,
-                Call {
+                &Call {
                     caller: Some(caller.clone()),
                     ..call.clone()
                 },
@@ -308,16 +312,23 @@ impl Search {
     }
 
     /// Makes a call in a state, unless the access rules refuse it, and returns whether it has succeeded.
-    fn probe(&mut self, state: &Saved, call: Call) -> Result<bool, Stop> {
-        if !callers::is_allowed(&self.run, &call) {
+    fn probe(&mut self, state: &Saved, call: &Call) -> Result<bool, Stop> {
+        if !callers::is_allowed(&self.run, call) {
             return Ok(false);
         }
-        self.run.restore(state);
         self.run.access.crossings += 1;
-        self.run.compare_with_writers(&call.command);
-        let has_succeeded = self.take_new(Act::Call(call));
-        self.run.stop_comparing();
-        has_succeeded
+        loop {
+            self.run.restore(state);
+            let listed = self.run.access.foreign_rows.len();
+            let second = Arc::clone(&self.crossings.second_tenant);
+            self.run.compare_with_writers(&call.command, second);
+            let has_succeeded = self.take_new(Act::Call(call.clone()));
+            self.run.stop_comparing();
+            // The call that gets its command listed runs again, which tells whether it has left its tenant.
+            if has_succeeded.is_err() || self.run.access.foreign_rows.len() == listed {
+                return has_succeeded;
+            }
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 //! The copies advance together. So whenever one of them accepts an invitation, the other has one that is still open.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use hostd_schema::Type;
 
@@ -106,6 +107,10 @@ impl Search {
                     .count(),
             });
         }
+        let logins = tenants.logins[1].iter().flatten();
+        let users = logins.filter_map(|it| callers::of_login(&self.run, *it));
+        let users = users.chain(tenants.users(&self.run, 1));
+        self.crossings.second_tenant = Arc::new(users.map(|it| it.identity()).collect());
         Ok(tenants)
     }
 

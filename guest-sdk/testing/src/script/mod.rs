@@ -114,8 +114,19 @@ pub fn run_script(component: &[u8], script: impl AsRef<Path>) -> io::Result<Tran
 /// As [`run_script`]. If `is_blessed`, the caller accepts new outcomes, so it is an error if they hide a failure.
 #[doc(hidden)]
 pub fn transcribe(component: &[u8], script: &Path, is_blessed: bool) -> io::Result<Transcript> {
+    transcribe_in(&story::base_of(script), component, script, is_blessed)
+}
+
+/// As [`transcribe`], with the `app.toml` of a plugin's directory, wherever the script is.
+#[doc(hidden)]
+pub fn transcribe_in(
+    directory: &Path,
+    component: &[u8],
+    script: &Path,
+    is_blessed: bool,
+) -> io::Result<Transcript> {
     let base = story::base_of(script);
-    let project = Project::find(component, &base).map_err(io::Error::other)?;
+    let project = Project::find(component, directory).map_err(io::Error::other)?;
     let run = |engine| {
         let story = Story::new(engine, component, base.clone(), project.clone());
         run_story(story.map_err(io::Error::other)?, script, is_blessed)

@@ -63,10 +63,17 @@ impl Runner for Story {
             };
         }
         let breaches = self.host.breaches();
+        // goldenscript names only the first word of a line.
+        let request = (command.consume_args().next_pos()).filter(|_| command.name == "http");
+        let request = request.and_then(|it| http::parse(it).ok());
+        let located = |error| match &request {
+            Some(it) => format!("{} {}: {error}", it.method, it.target).into(),
+            None => error,
+        };
         if !self.guard.is_old {
-            self.breaches.check(&breaches)?;
+            self.breaches.check(&breaches).map_err(located)?;
         }
-        self.guard.check(&self.host)?;
+        self.guard.check(&self.host).map_err(located)?;
         Ok(self.host.with_numbered_tokens(output))
     }
 

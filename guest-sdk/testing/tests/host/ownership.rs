@@ -4,7 +4,7 @@ use std::fs;
 use std::sync::Arc;
 
 use hostd_machine::{OwnershipChecks, RowAccess};
-use hostd_testing::{BreachKind, Host, engine, transcribe};
+use hostd_testing::{BreachKind, Host, engine, transcribe, transcribe_in};
 use serde_json::{Value, json};
 
 use super::{fixture, script};
@@ -183,6 +183,30 @@ fn what_the_caller_has_sent_or_is_named_is_no_breach() {
 }
 
 #[test]
+fn a_text_is_found_behind_a_filter_on_itself() {
+    let mut host = vaults();
+    host.call_as("test");
+    for (id, owner) in [(1, "ada"), (2, "cy"), (3, "bob")] {
+        let vault = vault(id, owner, &json!({"label": "Salaries of the board"}));
+        host.call("store", &[&vault]).unwrap();
+    }
+    for filter in ["part lar", "start Sal", "end ard", "word board"] {
+        let found = calls(&mut host, "bob", &[&format!("search {filter}")]);
+        assert_eq!(found, ["search shows vaults: label in the reply"]);
+    }
+    assert_eq!(calls(&mut host, "bob", &["search own Sal"]), NONE);
+}
+
+#[test]
+fn a_list_may_filter_out_hundreds_of_hidden_rows() {
+    let mut host = vaults();
+    host.call_as("test");
+    host.call("store", &[&vault(3, "ada", &Value::Null), "200"])
+        .unwrap();
+    assert_eq!(calls(&mut host, "bob", &["first 500"]), NONE);
+}
+
+#[test]
 fn bodies_and_headers_of_routes_are_searched() {
     let mut host = vaults();
     calls(
@@ -332,7 +356,10 @@ fn what_cannot_be_checked_is_reported() {
         &[&store(2000, "bob", &json!({"label": "cursed"}))],
     );
     assert!(cursed[0].contains("this label is cursed"), "{cursed:?}");
-    let expected = ["first is unchecked for vaults: the call reads more than 1000 of its rows"];
+    let expected = [
+        "first is unchecked for vaults: the call reads more than 1000 of its rows; \
+        let it use fewer rows, as with an index, or name it in the check's `except`",
+    ];
     assert_eq!(calls(&mut host, "bob", &["first 1"]), expected);
 }
 
@@ -402,14 +429,15 @@ fn the_access_rules_decide_about_events_and_admins() {
     let rules = "['jwt:* call vaults.send', 'jwt:* read users/{subject}', 'jwt:root admin']";
     let declared = format!("name = 'app'\nrules = {rules}\nplugins.vaults.path = '.'");
     fs::write(project.path().join("app.toml"), declared).unwrap();
+    let outside = tempfile::tempdir().unwrap();
     let (file, vault) = (
-        project.path().join("it.script"),
+        outside.path().join("it.script"),
         vault(1, "ada", &Value::Null),
     );
     let lines =
         "end-user root\n> peek 1 label\nend-user bob\n> send 1 users/ada\n> send 1 users/bob";
     fs::write(&file, format!("> store '{vault}'\n{lines}\n---\n")).unwrap();
-    let error = transcribe(&fixture("vaults"), &file, false)
+    let error = transcribe_in(project.path(), &fixture("vaults"), &file, false)
         .unwrap_err()
         .to_string();
     assert!(
@@ -441,6 +469,10 @@ fn a_script_fails_at_a_breach_unless_its_block_shows_it() {
         error.contains("shows `title`, `amount` of invoices/1"),
         "{error}"
     );
+    let vault = vault(1, "ada", &Value::Null);
+    let route = format!("> store '{vault}'\nend-user bob\nhttp GET /1/html\n---\n");
+    let error = script("vaults", &route).unwrap_err().to_string();
+    assert!(error.contains("line 3: GET /1/html: page shows"), "{error}");
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, format!("breaches\n{lines}---\n")).unwrap();
     let error = transcribe(&fixture("owned"), file.path(), true).unwrap_err();

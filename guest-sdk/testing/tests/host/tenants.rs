@@ -143,11 +143,12 @@ fn a_call_that_the_rules_refuse_is_no_finding() {
 fn a_change_of_the_row_of_another_user_is_listed_if_its_table_has_no_check() {
     let report = Place::new("any-motto", LOGINS, None).fuzz(1, 200);
     assert_eq!(report.finding, None);
-    assert!(
-        report.access.foreign_rows["set-motto"]
-            .changed
-            .contains("clubs")
-    );
+    let rows = &report.access.foreign_rows["set-motto"];
+    assert!(rows.changed.contains("clubs") && rows.crosses_tenants);
+    for users in [SUBJECTS, LOGINS] {
+        let report = Place::new("member-motto", users, None).fuzz(1, 300);
+        assert!(!report.access.foreign_rows["set-motto"].crosses_tenants);
+    }
 }
 
 #[test]
