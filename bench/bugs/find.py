@@ -49,7 +49,7 @@ def build(source: Path, place: Path) -> list[Version]:
     hostctl("plugin", "new", project, "--lang", language)
     shutil.rmtree(project / "tests")
     skipped = shutil.ignore_patterns("bugs", "target", "node_modules", *LANGUAGES)
-    versions = []
+    versions: list[Version] = []
     for patch in [None, *sorted(source.glob("bugs/*.patch"))]:
         version = Version(source.name, patch.stem if patch else CORRECT, place / f"{source.name}-{len(versions)}")
         print(f"building {version.application} {version.bug}", file=sys.stderr)
