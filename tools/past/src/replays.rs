@@ -66,7 +66,7 @@ impl Past {
                 Err(_) => {
                     lack = Some(format!(
                         "the archive lacks the newest calls, up to revision {applied}; see `hostctl backup status`"
-                    ))
+                    ));
                 }
             }
         }

@@ -127,7 +127,7 @@ pub(super) fn variants(run: &Run, act: &Act) -> Vec<Act> {
         let equal = equal.map(|it| (it.text(), it.link.clone()));
         for (value, link) in values.into_iter().map(|it| (it, None)).chain(equal) {
             with(&|act| {
-                let leaf = &mut act.leaves()[number];
+                let leaf = act.leaves().swap_remove(number);
                 if value != leaf.text() && leaf.set(&value) {
                     leaf.link.clone_from(&link);
                 }

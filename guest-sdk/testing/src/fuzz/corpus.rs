@@ -159,7 +159,9 @@ fn response(schema: &Schema, model: &Model, kind: &str, json: &Value) -> Option<
 /// The paths and types of the values in some inputs.
 fn slots(inputs: Vec<&mut Input>) -> BTreeMap<Name, Type> {
     let mut leaves = Vec::new();
-    inputs.into_iter().for_each(|it| it.add_leaves(&mut leaves));
+    for input in inputs {
+        input.add_leaves(&mut leaves);
+    }
     let slots = leaves.iter().map(|it| (it.slot.clone(), (*it.ty).clone()));
     slots.collect()
 }

@@ -309,10 +309,10 @@ impl Tenants {
                 ..
             }) => match caller.login {
                 Some(number) => {
-                    *caller = callers::of_login(run, (*self.logins[tenant].get(number - 1)?)?)?
+                    *caller = callers::of_login(run, (*self.logins[tenant].get(number - 1)?)?)?;
                 }
                 None if tenant == 1 && caller.claims.is_some() => {
-                    *caller = self.renaming.user(caller)
+                    *caller = self.renaming.user(caller);
                 }
                 None => {}
             },

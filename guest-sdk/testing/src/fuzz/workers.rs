@@ -69,7 +69,7 @@ impl Campaign<'_> {
                 }
             }
             drop(channels);
-            let ended = threads.into_iter().map(|it| it.join());
+            let ended = threads.into_iter().map(thread::ScopedJoinHandle::join);
             let reports =
                 ended.map(|it| it.unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
             let reports = reports.collect::<Result<Vec<_>, _>>()?;

@@ -6,7 +6,8 @@ use crate::service::Read;
 
 /// A line for each breach, to append to that of the call. In a copy, keys and callers are real data.
 pub(super) fn lines(breaches: &[Breach], is_copy: bool) -> String {
-    let bare = is_copy.then(|| Vec::from_iter(breaches.iter().map(Breach::without_values)));
+    let bare: Option<Vec<_>> =
+        is_copy.then(|| breaches.iter().map(Breach::without_values).collect());
     let mut lines = Breach::lines(bare.as_deref().unwrap_or(breaches));
     for line in &mut lines {
         line.insert_str(0, "\n      ownership: ");

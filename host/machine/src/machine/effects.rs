@@ -16,13 +16,16 @@ use crate::sandbox::{Event, Plugin};
 
 pub(super) type Changes = BTreeMap<Changed, [Option<Vec<u8>>; 2]>;
 
+/// The plugin, the topic and the payload of an event.
+type Publication = (Arc<str>, Arc<str>, Arc<[u8]>);
+
 /// What a call and its nested calls have done. It is empty unless [`Replay::record_effects`](crate::Replay::record_effects) was called.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Effects {
     /// The values before and after the call. They are equal if it wrote an equal value, and for a row that a conversion joins.
     pub changes: Changes,
-    /// The plugin, the topic and the payload of each event, as subscribers get it.
-    pub events: Vec<(Arc<str>, Arc<str>, Arc<[u8]>)>,
+    /// Its events, as subscribers get them.
+    pub events: Vec<Publication>,
     /// Whether it has drawn cryptographic bytes, from which it may have made a token.
     pub has_drawn_secret: bool,
 }

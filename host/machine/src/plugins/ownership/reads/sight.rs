@@ -28,6 +28,9 @@ const STEERS_MAX: u32 = 3;
 /// takes the same path, and fit every integer type.
 const STEPS: [u8; 2] = [37, 101];
 
+/// The first key of a range, and the first key behind it.
+type KeyRange = (Vec<u8>, Vec<u8>);
+
 /// The outputs of a run, by the names of their places.
 type Outputs = BTreeMap<String, Output>;
 
@@ -198,7 +201,7 @@ impl<'a> Check<'a> {
     fn add_rows_read(
         &self,
         (layout, space): (&Layout, &[u8]),
-        (ranges, writes): (&[(Vec<u8>, Vec<u8>)], &Writes),
+        (ranges, writes): (&[KeyRange], &Writes),
         rows: &mut BTreeMap<Key, Value>,
     ) -> Result<(), Fault> {
         let layers = &self.view.layers;
@@ -334,7 +337,9 @@ impl<'a> Check<'a> {
     {
         let (schema, dates) = (self.installed.plugin.schema(), self.view.schema_dates());
         let mut known = Output::default();
-        sent.iter().for_each(|it| known.add_bytes(it));
+        for argument in sent {
+            known.add_bytes(argument);
+        }
         let sent_numbers = known.numbers();
         for (identity, claims) in &self.callers {
             known.add_text(identity);
@@ -402,7 +407,7 @@ impl<'a> Check<'a> {
                 marked.unwrap_or_else(|_| value.clone())
             };
             let totals = table.indexes.iter().flat_map(|it| &it.totals);
-            let sums = Vec::from_iter(totals.flat_map(|it| &it.sums));
+            let sums: Vec<_> = totals.flat_map(|it| &it.sums).collect();
             if !sums.is_empty() {
                 let summed =
                     with_marks(&|field| sums.contains(&field) && !table.key.contains(field));
