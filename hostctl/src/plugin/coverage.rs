@@ -60,11 +60,7 @@ pub(super) fn add_omissions(page: &mut Page, omissions: &[Omission]) {
             1 => "1 call".into(),
             _ => format!("{calls} calls"),
         };
-        let part = if what == "calls" {
-            String::new()
-        } else {
-            format!("the {what} of ")
-        };
+        let part = if what == "rows" { "the rows of " } else { "" };
         page.wrapped(
             "not compared: ",
             &format!("{part}{calls}, because {reason}"),

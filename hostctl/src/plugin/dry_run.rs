@@ -27,6 +27,9 @@ const REPLAY_TIMEOUT_MIN: Duration = Duration::from_hours(1);
 /// Nodes that support this cluster version also compare converted rows, events and logins, and check ownership.
 const VERSION_FULL_COMPARISON: u32 = 15;
 
+/// The omission of the calls that an earlier version ran. It fails a dry run only if no call remains.
+const EARLIER_CALLS: &str = "earlier calls";
+
 /// What a dry run has found. Older nodes report only some parts.
 struct Findings<'a> {
     checked: Option<&'a Compatibility>,
@@ -37,6 +40,8 @@ struct Findings<'a> {
     remarks: Remarks,
     /// Whether the node is older than [`VERSION_FULL_COMPARISON`].
     is_old: bool,
+    /// Whether the new version has ownership checks, which such a node ignores.
+    has_ignored_checks: bool,
 }
 
 impl Findings<'_> {
@@ -62,6 +67,13 @@ impl Findings<'_> {
         }
         if self.covered.is_some_and(|it| it.has_holes) {
             add("calls", 0, "the archive lacks a part of the period");
+        }
+        if self.remarks.before_upgrade > 0 {
+            add(
+                EARLIER_CALLS,
+                self.remarks.before_upgrade,
+                "they came before the last upgrade; --since replays them",
+            );
         }
         all
     }
@@ -103,7 +115,7 @@ pub(super) async fn run(
         let run = match client.dry_run_with(component.clone(), last, options).await {
             Err(error) if error.code() == "unsupported" => MigrationDryRun {
                 report: None,
-                calls: Ok(client.dry_run(component, last).await?),
+                calls: Ok(client.dry_run(component.clone(), last).await?),
             },
             run => run?,
         };
@@ -127,8 +139,17 @@ pub(super) async fn run(
         covered: None,
         remarks,
         is_old,
+        has_ignored_checks: is_old && may_have_checks(&component),
     };
     conclude(global.output, &findings, consent)
+}
+
+/// Whether a component has ownership checks, or cannot be asked for them here.
+fn may_have_checks(component: &[u8]) -> bool {
+    let compiled = hostd_machine::Engine::new()
+        .ok()
+        .and_then(|it| it.compile(component).ok());
+    compiled.is_none_or(|it| !it.ownership().is_empty())
 }
 
 /// Repeats the archived calls from a moment on, in this process.
@@ -153,6 +174,7 @@ pub(super) async fn since(
         covered: Some(&found.covered),
         remarks,
         is_old: false,
+        has_ignored_checks: false,
     };
     conclude(global.output, &findings, consent)
 }
@@ -172,12 +194,7 @@ fn print_changes(format: Format, checked: &Compatibility, consent: Consent) -> R
 
 /// Prints the findings, and decides the exit code.
 fn conclude(format: Format, findings: &Findings<'_>, consent: Consent) -> Result<(), Exit> {
-    let Findings {
-        checked,
-        run,
-        trial,
-        ..
-    } = *findings;
+    let Findings { checked, run, .. } = *findings;
     let print_json = |mut object: Value| {
         if let Some(migration) = &run.report {
             object["migration_report"] = report::to_json(migration);
@@ -193,7 +210,6 @@ fn conclude(format: Format, findings: &Findings<'_>, consent: Consent) -> Result
     }
     let run = (run.calls.as_ref()).map_err(|it| Exit::Call(it.clone().into()))?;
     let tables = checked.map_or(&[][..], |checked| &checked.0.tables);
-    let omissions = findings.omissions(run);
     match format {
         Format::Json => print_json(object(run, findings, tables))?,
         Format::Text => page(run, findings, tables).print()?,
@@ -203,51 +219,81 @@ fn conclude(format: Format, findings: &Findings<'_>, consent: Consent) -> Result
         None if run.differing == 0 => note_unsupported(),
         None => {}
     }
-    let version = format!("{} {}", run.plugin, run.candidate);
-    let invariants = trial.iter().flat_map(|it| &it.invariants);
-    let worst = invariants
-        .map(|it| (coverage::verdict(it), !it.was_broken, &it.checked.name))
-        .max();
-    let breach = findings
-        .remarks
-        .ownership
-        .as_ref()
-        .and_then(ownership::failure);
-    if let Some(Exit::Broken(message)) = &breach {
-        return Err(Exit::Broken(format!("with {version}, {message}")));
-    }
-    Err(match worst {
-        Some((Verdict::Broken, true, name)) => {
-            Exit::Broken(format!("{version} breaks the invariant {name}"))
-        }
-        _ if run.differing > 0 => Exit::Differs(format!(
-            "{} of {} calls have another result with {version}",
-            run.differing, run.calls
-        )),
-        Some((Verdict::Broken, _, name)) => Exit::Broken(format!(
-            "the data breaks {name} already; `hostctl plugin blame {} {name} --with FILE` finds the cause",
-            run.plugin
-        )),
-        Some((Verdict::Unknown, _, name)) => {
-            Exit::Incomplete(format!("the invariant {name} could not be checked"))
-        }
-        _ => match omissions
-            .iter()
-            .find(|it| it.what == "rows")
-            .or(omissions.first())
-        {
-            None => return breach.map_or(Ok(()), Err),
-            Some(it) if it.what == "rows" => Exit::Incomplete(format!(
+    verdict(run, findings)
+}
+
+/// Names all that is wrong. The worst problem comes first, and gives the error its kind.
+fn verdict(run: &DryRun, findings: &Findings<'_>) -> Result<(), Exit> {
+    let (plugin, version) = (&run.plugin, format!("{} {}", run.plugin, run.candidate));
+    let mut problems = Vec::new();
+    let mut add =
+        |kind: fn(String) -> Exit, text: Option<String>| problems.extend(text.map(|it| (kind, it)));
+    let invariants = |verdict, was_broken| {
+        let all = findings.trial.iter().flat_map(|it| &it.invariants);
+        let found =
+            all.filter(|it| (coverage::verdict(it), it.was_broken) == (verdict, was_broken));
+        let names: Vec<_> = found.map(|it| &*it.checked.name).collect();
+        (!names.is_empty()).then(|| names.join(", "))
+    };
+    let breaches = findings.remarks.ownership.as_ref();
+    let [broken, unchecked] = breaches
+        .map(|it| ownership::failures(it, plugin))
+        .unwrap_or_default();
+    add(
+        Exit::Broken,
+        broken.map(|it| format!("with {version}, {it}")),
+    );
+    add(
+        Exit::Broken,
+        invariants(Verdict::Broken, false).map(|it| format!("{version} breaks the invariant {it}")),
+    );
+    add(
+        Exit::Differs,
+        (run.differing > 0).then(|| {
+            format!(
+                "{} of {} calls have another result with {version}",
+                run.differing, run.calls
+            )
+        }),
+    );
+    add(Exit::Broken, invariants(Verdict::Broken, true).map(|names| {
+        let first = names.split(',').next().unwrap_or_default();
+        format!("the data breaks {names} already; `hostctl plugin blame {plugin} {first} --with FILE` finds the cause")
+    }));
+    add(
+        Exit::Incomplete,
+        invariants(Verdict::Unknown, false)
+            .map(|it| format!("the invariant {it} could not be checked")),
+    );
+    for omission in findings.omissions(run) {
+        let text = match &*omission.what {
+            "rows" => format!(
                 "the rows that {version} writes were not compared; check them with invariants and scripts"
-            )),
-            Some(_) => Exit::Incomplete(format!(
+            ),
+            EARLIER_CALLS if run.calls > 0 => continue,
+            EARLIER_CALLS => {
+                "no call was compared, because all came before the last upgrade; use --since".into()
+            }
+            _ => format!(
                 "some calls could not be replayed; {} leaves out their period",
                 findings
                     .covered
                     .map_or("a smaller --last", |_| "a later --since")
-            )),
-        },
-    })
+            ),
+        };
+        add(Exit::Incomplete, Some(text));
+    }
+    add(Exit::Incomplete, unchecked);
+    let is_ignored = findings.has_ignored_checks && run.calls > 0;
+    add(
+        Exit::Incomplete,
+        is_ignored
+            .then(|| "ownership was not checked, because this node is too old; use --since".into()),
+    );
+    let (kinds, texts): (Vec<_>, Vec<_>) = problems.into_iter().unzip();
+    kinds
+        .first()
+        .map_or(Ok(()), |kind| Err(kind(texts.join("; "))))
 }
 
 fn page(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Page {
@@ -320,11 +366,13 @@ fn page(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Page {
         change(run.fuel_present, run.fuel_candidate)
     ));
     coverage::add_omissions(&mut page, &omissions);
-    if run.differing == 0 && omissions.is_empty() {
+    if run.differing == 0 && omissions.iter().all(|it| it.what == EARLIER_CALLS) {
         page.line(if findings.is_old {
             "no differences in replies, writes and requests; this node is too old to compare events and logins, or to check ownership"
-        } else {
+        } else if omissions.is_empty() {
             "no differences"
+        } else {
+            "no differences in the calls since the last upgrade"
         });
     }
     page
@@ -364,6 +412,7 @@ fn object(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Value {
     }
     if let Some(breaches) = &findings.remarks.ownership {
         object["ownership"] = ownership::summary_json(breaches);
+        object["ownership"]["shared"] = breaches.shared.into();
     }
     if findings.is_old {
         object["unsupported"] = json!(["events", "logins", "ownership"]);

@@ -1,5 +1,6 @@
 //! What ownership checks have found in replayed calls: a part of a dry run, and all of `hostctl plugin blame --ownership`.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Seek as _, Write as _};
 
@@ -71,28 +72,49 @@ pub(super) fn summary_json(breaches: &Breaches) -> Value {
         })
     };
     let groups: Vec<_> = breaches.groups.iter().map(group).collect();
-    json!({"calls": breaches.calls, "groups": groups, "reads_checked": false})
+    json!({"calls": breaches.calls, "broken": breaches.broken, "unchecked": breaches.unchecked, "groups": groups, "reads_checked": false})
 }
 
-/// The error for the worst group, if there is one.
-pub(super) fn failure(breaches: &Breaches) -> Option<Exit> {
-    let worst = (breaches.groups.iter().rev()).max_by_key(|it| (it.broken, it.unchecked))?;
-    let (command, table) = (&worst.command, &worst.table);
-    let others = if breaches.groups.len() > 1 {
-        ", among others"
-    } else {
-        ""
+/// The totals for the last line: of the calls that broke checks, and of those that could not be checked.
+pub(super) fn failures(breaches: &Breaches, plugin: &str) -> [Option<String>; 2] {
+    let tables = |count: fn(&BreachGroup) -> u64| {
+        let groups = breaches.groups.iter().filter(|it| count(it) > 0);
+        let names: BTreeSet<_> = groups.map(|it| &*it.table).collect();
+        Vec::from_iter(names).join(", ")
     };
-    Some(match worst.broken {
-        0 => Exit::Incomplete(format!(
-            "the ownership checks of {table} could not run for {} of {command}{others}",
-            calls(worst.unchecked)
-        )),
-        count => Exit::Broken(format!(
-            "{} of {command} broke the ownership checks of {table}{others}",
-            calls(count)
-        )),
-    })
+    let Breaches {
+        broken,
+        shared,
+        unchecked,
+        ..
+    } = *breaches;
+    let known = match shared {
+        0 => String::new(),
+        _ => format!(
+            " ({} not new: the running version does the same, see `hostctl plugin blame {plugin} --ownership`)",
+            if shared == broken {
+                "this is".into()
+            } else {
+                format!("for {shared} of them this is")
+            }
+        ),
+    };
+    [
+        (broken > 0).then(|| {
+            format!(
+                "{} broke the ownership checks of {}{known}",
+                calls(broken),
+                tables(|it| it.broken)
+            )
+        }),
+        (unchecked > 0).then(|| {
+            format!(
+                "the ownership checks of {} could not run for {}",
+                tables(|it| it.unchecked),
+                calls(unchecked)
+            )
+        }),
+    ]
 }
 
 /// Lists all breaches in the archive. They wait in a temporary file, because there can be more than fit into memory.
@@ -105,15 +127,19 @@ pub(super) async fn blame(
         |error: io::Error| Exit::Failed(format!("a temporary file for the findings: {error}"));
     let mut file = tempfile::tempfile().map_err(failed)?;
     let (mut writer, format) = (file.try_clone().map_err(failed)?, global.output);
-    let report = move |line: &LogLine, breach: &Breach| {
+    let report = move |line: &LogLine, breaches: &[Breach]| {
         writer.write_all(
             match format {
-                Format::Text => breach_lines(line, breach),
-                Format::Json => breach_json(line, breach).to_string() + "\n",
+                Format::Text => breach_lines(line, breaches),
+                Format::Json => breaches
+                    .iter()
+                    .map(|it| breach_json(line, it).to_string() + "\n")
+                    .collect(),
             }
             .as_bytes(),
         )
     };
+    let plugin = query.plugin.clone();
     let head = json!({"plugin": query.plugin, "table": query.table});
     let found = past::with(global, source, async |past| {
         Ok(past.blame_ownership(query, report).await?)
@@ -121,10 +147,15 @@ pub(super) async fn blame(
     .await?;
     file.rewind().map_err(failed)?;
     let is_whole = !found.covered.has_holes && found.covered.ends.is_some();
-    let incomplete = || {
-        Exit::Incomplete("no breach was found, but not all of the period could be checked".into())
+    let [broken, unchecked] = failures(&found.breaches, &plugin);
+    let kind = if broken.is_some() {
+        Exit::Broken
+    } else {
+        Exit::Incomplete
     };
-    let ending = failure(&found.breaches).or_else(|| (!is_whole).then(incomplete));
+    let holes = (!is_whole).then(|| "not all of the period could be checked".to_owned());
+    let problems: Vec<_> = [broken, unchecked, holes].into_iter().flatten().collect();
+    let ending = (!problems.is_empty()).then(|| kind(problems.join("; ")));
     let printed = match format {
         Format::Text => print_text(file, &found),
         Format::Json => print_json(file, &found, head, ending.as_ref()),
@@ -132,7 +163,7 @@ pub(super) async fn blame(
     ending.map_or(Ok(()), Err).and(printed.map_err(Exit::from))
 }
 
-fn breach_lines(line: &LogLine, breach: &Breach) -> String {
+fn breach_lines(line: &LogLine, breaches: &[Breach]) -> String {
     let (mut page, time) = (
         Page::default(),
         line.time.map_or_else(|| "-".into(), output::date),
@@ -141,10 +172,12 @@ fn breach_lines(line: &LogLine, breach: &Breach) -> String {
         "{}-{}  {time}  by {}  {}",
         line.index,
         line.offset,
-        breach.caller,
+        breaches.first().map_or("-", |it| &it.caller),
         call_words(&line.logged)
     ));
-    page.line(&format!("  {breach}"));
+    for text in Breach::lines(breaches) {
+        page.line(&format!("  {text}"));
+    }
     page.text().into()
 }
 

@@ -42,11 +42,11 @@ impl Past {
             .await
     }
 
-    /// Finds all writes that break ownership checks. `report` gets each breach with its call, in another thread.
+    /// Finds all writes that break ownership checks. `report` gets each call with its breaches, in another thread.
     pub async fn blame_ownership(
         &mut self,
         query: OwnershipQuery,
-        report: impl FnMut(&LogLine, &Breach) -> io::Result<()> + Send + 'static,
+        report: impl FnMut(&LogLine, &[Breach]) -> io::Result<()> + Send + 'static,
     ) -> Result<OwnershipBlame, DataError> {
         let ask = move |past: &mut ArchivedPast| past.blame_ownership(&query, report);
         self.replay(ask, |it| &mut it.covered).await

@@ -4,12 +4,19 @@ use hostd_machine::{Breach, Called};
 use hostd_protocol::Revision;
 
 use super::run::Run;
+use super::secrets::has_secret_key;
 
 /// What ownership checks have found in replayed calls.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Breaches {
     /// How many calls of end users and visitors were checked.
     pub calls: u64,
+    /// How many of them broke a check.
+    pub broken: u64,
+    /// How many of the broken ones do the same with both versions of a dry run.
+    pub shared: u64,
+    /// For how many of the others a row could not be checked.
+    pub unchecked: u64,
     /// Sorted by command and table.
     pub groups: Vec<BreachGroup>,
 }
@@ -32,9 +39,13 @@ pub struct BreachGroup {
 }
 
 impl Breaches {
-    /// Counts a run that [is checked](is_checked), with these of its breaches.
-    pub(super) fn add(&mut self, run: &Run, mut breaches: Vec<&Breach>) {
+    /// Counts a run that [is checked](is_checked), with these of its breaches. `is_shared` says that both versions do the same.
+    pub(super) fn add(&mut self, run: &Run, mut breaches: Vec<&Breach>, is_shared: bool) {
+        let is_broken = breaches.iter().any(|it| !it.is_unchecked());
         self.calls += 1;
+        self.broken += u64::from(is_broken);
+        self.shared += u64::from(is_broken && is_shared);
+        self.unchecked += u64::from(!is_broken && !breaches.is_empty());
         breaches.sort_by_key(|it| (&it.table, it.is_unchecked()));
         breaches.dedup_by_key(|it| &it.table);
         for breach in breaches {
@@ -50,7 +61,7 @@ impl Breaches {
                     command: breach.command.clone(),
                     table: breach.table.clone(),
                     first: run.revision(),
-                    example: without_secret_key(run, breach).to_string(),
+                    example: without_secret_values(run, breach).to_string(),
                     ..*group
                 };
             }
@@ -68,16 +79,20 @@ pub(super) fn is_checked(run: &Run, plugin: &str) -> bool {
         && record.has_checked_caller
 }
 
-/// The version that ran knows only its own secrets, and a later one may have marked a field of the key.
-pub(super) fn without_secret_key(run: &Run, breach: &Breach) -> Breach {
-    let schema = (run.record.plugin.as_deref()).and_then(|it| run.plugins.schema(it));
-    let is_secret = schema.is_some_and(|schema| {
-        schema.table(&breach.table).is_some_and(|table| {
-            let secrets = schema.secret_fields(&table.row);
-            table.key.iter().any(|it| secrets.contains(it.as_str()))
-        })
-    });
+/// A breach without a key or a message of the plugin that may contain a secret. The version that ran knows only its own
+/// secrets, and a later one may have marked a field of the key.
+pub(super) fn without_secret_values(run: &Run, breach: &Breach) -> Breach {
+    let plugin = run.record.plugin.as_deref().unwrap_or_default();
+    let is_secret = run.has_secret()
+        || run.plugins.schema(plugin).is_some_and(|schema| {
+            schema
+                .table(&breach.table)
+                .is_some_and(|table| has_secret_key(schema, table))
+        });
     let mut breach = breach.clone();
     breach.key.take_if(|_| is_secret);
+    if is_secret || run.plugins.has_secrets(plugin) {
+        breach.kind = breach.without_values().kind;
+    }
     breach
 }

@@ -1,13 +1,16 @@
 //! How two runs of a command or a handler differ.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
+use std::ops::Deref;
 use std::sync::Arc;
 
-use hostd_machine::{Changed, ChangedKind};
+use hostd_machine::{Called, Changed, ChangedKind};
 use hostd_protocol::json::of_reply;
-use hostd_protocol::{Difference, Outcome, Reply, WriteDifference};
+use hostd_protocol::{Difference, Logged, Outcome, Reply, WriteDifference};
 use hostd_schema::{Dates, Schema};
 
+use super::disclosure::{Disclosure, MASK};
 use super::effects::{self, Compared};
 use super::run::{Keys, Run};
 use super::words::{SHOWN_BYTES, shown_outcome};
@@ -27,31 +30,38 @@ impl Comparison {
         let [present, candidate] = runs;
         let records = runs.map(|run| run.map(|run| &run.record));
         let sides = runs.map(|run| run.map(|run| (&run.record, &*run.plugins)));
+        let disclosure = LazyCell::new(|| Disclosure::of(runs, self.dates));
         let mut writes = effects::calls(sides);
-        writes.extend(requests::differences(runs, self.dates));
-        writes.extend(effects::events(sides));
-        writes.extend(self.writes(runs));
+        writes.extend(requests::differences(runs, self.dates, &disclosure));
+        writes.extend(effects::events(sides, &disclosure));
+        writes.extend(self.writes(runs, &disclosure));
         let [one, other] = records.map(|record| record.map(|record| &record.outcome));
         if writes.is_empty() && one == other {
             return None;
         }
-        let has_secret = |run: &&Run| inner::has_secret(&run.plugins, &run.record);
-        let secret = runs.iter().flatten().any(has_secret);
-        if secret {
-            // Only the nested calls are described without it.
-            writes.retain(|write| matches!(Compared::from_key(&write.key), Compared::Call(_)));
-            if runs.iter().flatten().any(|run| !has_secret(run)) {
-                writes.clear();
-            }
+        let secret = runs.iter().flatten().any(|run| run.has_secret());
+        if secret && runs.iter().flatten().any(|run| !run.has_secret()) {
+            // The version that knows of no secret would show it in its nested calls.
+            writes.retain(|write| !matches!(Compared::from_key(&write.key), Compared::Call(_)));
         }
         let outcome = candidate.map(Run::outcome);
-        let (line, outcome) = if let Some(present) = present {
+        let (mut line, outcome) = if let Some(present) = present {
             let (own, other) = shown_outcomes(present.outcome(), outcome, secret);
             (present.line(Some(own)), other)
         } else {
             let outcome = outcome.map(|outcome| shown_outcome(outcome, secret));
             (candidate?.line(None), outcome)
         };
+        let record = &present.or(candidate)?.record;
+        if let (Called::Timer(_), Logged::Own { detail, .. }) = (&record.called, &mut line.logged)
+            && disclosure.hides_texts
+        {
+            *detail = format!(
+                "{} {} {MASK}",
+                record.plugin.as_deref().unwrap_or("-"),
+                record.called.label()
+            );
+        }
         Some(Difference {
             line,
             fuel: candidate.map_or(0, |run| run.record.fuel),
@@ -61,7 +71,11 @@ impl Comparison {
     }
 
     /// The first writes that differ: of the command's own plugin, and then of its callees.
-    fn writes(self, runs: [Option<&Run>; 2]) -> Vec<WriteDifference> {
+    fn writes(
+        self,
+        runs: [Option<&Run>; 2],
+        disclosure: &impl Deref<Target = Disclosure>,
+    ) -> Vec<WriteDifference> {
         let records = || runs.iter().flatten().map(|run| &run.record);
         let own = records().find_map(|record| record.plugin.as_deref());
         let callees = records()
@@ -92,7 +106,7 @@ impl Comparison {
                 }
                 _ => true,
             };
-            let mut differences = writes::differences(sides, is_compared, self.dates);
+            let mut differences = writes::differences(sides, is_compared, self.dates, disclosure);
             if Some(plugin) != own {
                 for write in &mut differences {
                     write.key = Compared::OfCallee(plugin, &write.key).to_key().into();

@@ -85,7 +85,8 @@ impl History {
         )?;
         (tally.report.checkpoint, tally.report.available) = (checkpoint, available);
         let wanted = calls.len();
-        if (wanted as u64) < available.min(last as u64) {
+        tally.remarks.before_upgrade = available.min(last as u64) - wanted as u64;
+        if tally.remarks.before_upgrade > 0 {
             tally.report.takes_over += "; calls before the last upgrade are left out";
         }
         // To repeat the calls, the other version takes over the state as it was before the first of them.
@@ -158,6 +159,10 @@ impl History {
         // Others come before the first call that is compared, in the same entry.
         let first = calls.front().map(|run| logged_position(&run.record));
         let mut others = BTreeMap::new();
+        // What is secret now stays hidden if the candidate omits the mark.
+        let secrets = running.secret_names();
+        let hide = |plugins: Arc<Catalogue>| (Arc::new(plugins.hiding(&secrets)), plugins);
+        let mut hiding = hide(candidate.catalogue());
         self.play(candidate, self.last, |entry, replay| {
             replay.end_turns_at(turn_ends.remove(&entry.log_id.index()).unwrap_or_default());
             let mut content = content(entry)?;
@@ -165,7 +170,11 @@ impl History {
                 ids.translate(entry);
                 retype(entry, [running, &replay.catalogue()]);
             }
-            for run in runs_of(replay, entry, &content)? {
+            for mut run in runs_of(replay, entry, &content)? {
+                if !Arc::ptr_eq(&run.plugins, &hiding.1) {
+                    hiding = hide(run.plugins);
+                }
+                run.plugins = Arc::clone(&hiding.0);
                 ids.note_candidate(&run.record);
                 let at = ids.candidate_position(&run.record);
                 let is_wanted = wanted.contains(&at) && run.record.plugin.is_some();

@@ -1,12 +1,13 @@
 //! Compares what two runs of a command did beyond their own plugin: their nested calls and their events.
 
 use std::fmt::Write as _;
+use std::ops::Deref;
 
 use hostd_machine::{CallRecord, Catalogue, NestedCall};
 use hostd_protocol::json::of_reply;
 use hostd_protocol::{Logged, WriteDifference, Written, show_bytes};
-use hostd_schema::Type;
 
+use super::disclosure::Disclosure;
 use super::inner;
 use super::secrets::HIDDEN;
 use super::writes::{WHOLE_BYTES, around_difference};
@@ -101,7 +102,10 @@ fn call_text(logged: &Logged) -> String {
 }
 
 /// The first events with another topic or payload.
-pub(super) fn events(sides: [Side<'_>; 2]) -> Vec<WriteDifference> {
+pub(super) fn events(
+    sides: [Side<'_>; 2],
+    disclosure: &impl Deref<Target = Disclosure>,
+) -> Vec<WriteDifference> {
     let lists = sides.map(|side| side.map_or(&[][..], |(record, _)| &record.effects.events));
     let differences = differing(lists, PartialEq::eq)
         .into_iter()
@@ -109,14 +113,19 @@ pub(super) fn events(sides: [Side<'_>; 2]) -> Vec<WriteDifference> {
             let texts = [0, 1].map(|side| {
                 let (_, plugins) = sides[side].filter(|_| present[side])?;
                 let (plugin, topic, payload) = &lists[side][position];
-                let payload = match plugins.schema(plugin) {
-                    // A typed payload is JSON without its secret fields.
-                    Some(schema) if schema.topic_of(topic).is_some() => {
-                        String::from_utf8_lossy(payload).into()
-                    }
-                    Some(schema) if schema.has_secret(&Type::Any) => HIDDEN.into(),
-                    _ => show_bytes(payload),
+                let schema = plugins.schema(plugin);
+                let declared = schema.and_then(|it| it.topic_of(topic));
+                let text = String::from_utf8_lossy(payload);
+                // A typed payload is JSON without its secret fields.
+                let payload = if declared.is_some() && !disclosure.has_secret {
+                    text.into()
+                } else if disclosure.allows(&text.into()) {
+                    show_bytes(payload)
+                } else {
+                    HIDDEN.into()
                 };
+                let (name, rest) = topic.split_at(declared.map_or(0, |it| it.name.len()));
+                let topic = format!("{name}{}", disclosure.parts(rest, "/"));
                 Some(format!("{topic} of {plugin}: {payload}"))
             });
             difference(Compared::Event(position + 1), &texts)

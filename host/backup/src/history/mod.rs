@@ -7,6 +7,7 @@
 
 mod breaches;
 mod comparison;
+mod disclosure;
 mod dry_run;
 mod effects;
 mod inner;

@@ -4,44 +4,46 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
+use std::ops::Deref;
 
-use hostd_machine::{Called, ChangedKind, RequestRecord};
+use hostd_machine::RequestRecord;
 use hostd_protocol::WriteDifference;
-use hostd_schema::{Dates, Schema, Type};
+use hostd_schema::Dates;
 use percent_encoding::percent_decode;
 use serde_json::Value;
 
+use super::disclosure::{Disclosure, Members, flatten};
 use super::effects::{Compared, difference, differing};
-use super::inner;
 use super::run::Run;
 use super::writes::{around_difference, remove_nulls};
 
 /// The most changed members that are shown of one request.
 const MEMBERS_MAX: usize = 10;
 
-/// The values in a body, by paths such as `items[0].price`.
-type Members = BTreeMap<String, Value>;
+/// Begins the paths of the members of a handler's context.
+const CONTEXT: &str = "(context)";
 
 /// A request with the context of its handler, if that can be shown.
 type Made<'a> = (&'a RequestRecord, Option<Value>);
 
 /// The first requests with another content.
-pub(super) fn differences(runs: [Option<&Run>; 2], dates: Dates) -> Vec<WriteDifference> {
+pub(super) fn differences(
+    runs: [Option<&Run>; 2],
+    dates: Dates,
+    disclosure: &impl Deref<Target = Disclosure>,
+) -> Vec<WriteDifference> {
     let lists = runs.map(|run| run.map_or_else(Vec::new, |run| made_by(run, dates)));
+    let open = Disclosure::default();
     let differing = differing([&lists[0], &lists[1]], |one, other| {
-        summary(one.0) == summary(other.0)
+        summary(one.0, &open) == summary(other.0, &open)
             && one.0.body == other.0.body
             && private_differences(one, other).is_empty()
     });
-    let mut disclosure = None;
     let differences = differing.into_iter().map(|(position, present)| {
         let requests = [0, 1].map(|side| lists[side].get(position).filter(|_| present[side]));
         let texts = match requests {
-            [Some(one), Some(other)] => {
-                let disclosure = disclosure.get_or_insert_with(|| Disclosure::of(runs, dates));
-                contrasted([one, other], disclosure).map(Some)
-            }
-            _ => requests.map(|request| request.map(|it| summary(it.0))),
+            [Some(one), Some(other)] => contrasted([one, other], disclosure).map(Some),
+            _ => requests.map(|request| request.map(|it| summary(it.0, disclosure))),
         };
         difference(Compared::Request(position + 1), &texts)
     });
@@ -61,9 +63,13 @@ fn made_by(run: &Run, dates: Dates) -> Vec<Made<'_>> {
     requests.map(|it| (it, context(it))).collect()
 }
 
+fn path_of(request: &RequestRecord) -> &str {
+    request.path.split('?').next().unwrap_or_default()
+}
+
 /// A request without its query, the values of its headers and its body.
-fn summary(request: &RequestRecord) -> String {
-    let path = request.path.split('?').next().unwrap_or_default();
+fn summary(request: &RequestRecord, disclosure: &Disclosure) -> String {
+    let path = disclosure.parts(path_of(request), "/");
     let names: BTreeSet<&str> = request.headers.iter().map(|(name, _)| &**name).collect();
     let mut text = format!("{} {}{path}", request.method, request.endpoint);
     let _ = write!(text, " by {}, {} bytes", request.plugin, request.body.len());
@@ -84,6 +90,7 @@ fn private_differences(one: &Made<'_>, other: &Made<'_>) -> Vec<&'static str> {
     let [query, other_query] = [one, other].map(|it| it.path.split_once('?').map(|parts| parts.1));
     let [headers, other_headers] = [one, other].map(|it| BTreeSet::from_iter(&it.headers));
     let parts = [
+        (path_of(one) != path_of(other), "another path"),
         (query != other_query, "another query"),
         (headers != other_headers, "other headers"),
         (!has_equal_context, "another context"),
@@ -98,8 +105,21 @@ fn private_differences(one: &Made<'_>, other: &Made<'_>) -> Vec<&'static str> {
 
 /// Both requests with the values in which they differ.
 fn contrasted(requests: [&Made<'_>; 2], disclosure: &Disclosure) -> [String; 2] {
-    let mut texts = requests.map(|it| summary(it.0));
-    let members = requests.map(|it| members(it.0));
+    let mut texts = requests.map(|it| summary(it.0, disclosure));
+    let members = requests.map(|it| {
+        // The call's own secret can be the name of a member too.
+        if disclosure.has_secret {
+            return Members::new();
+        }
+        let mut members = members(it.0);
+        if let Some(context) =
+            it.1.clone()
+                .filter(|_| requests.iter().all(|it| it.1.is_some()))
+        {
+            flatten(CONTEXT.into(), context, &mut members);
+        }
+        members
+    });
     let paths: BTreeSet<_> = members.iter().flat_map(Members::keys).collect();
     let is_changed = |path: &&String| members[0].get(*path) != members[1].get(*path);
     let changed: Vec<_> = paths.into_iter().filter(is_changed).collect();
@@ -113,16 +133,10 @@ fn contrasted(requests: [&Made<'_>; 2], disclosure: &Disclosure) -> [String; 2] 
     let mut others = private_differences(requests[0], requests[1]);
     if changed.len() > MEMBERS_MAX {
         others.push("more changed members");
-    } else if changed.is_empty() && requests[0].0.body != requests[1].0.body {
-        others.push("another body");
     }
-    if let [Some(one), Some(other)] = requests.map(|it| it.1.as_ref())
-        && one != other
+    if changed.iter().all(|it| it.starts_with(CONTEXT)) && requests[0].0.body != requests[1].0.body
     {
-        others.retain(|it| *it != "another context");
-        for (text, context) in texts.iter_mut().zip([one, other]) {
-            let _ = write!(text, "; context: {context}");
-        }
+        others.push("another body");
     }
     for part in others {
         let _ = write!(texts[1], "; {part}");
@@ -164,137 +178,11 @@ fn members(request: &RequestRecord) -> Members {
     members
 }
 
-fn flatten(path: String, json: Value, members: &mut Members) {
-    match json {
-        Value::Object(fields) if !fields.is_empty() => {
-            let dot = if path.is_empty() { "" } else { "." };
-            for (name, value) in fields {
-                flatten(format!("{path}{dot}{name}"), value, members);
-            }
-        }
-        Value::Array(items) if !items.is_empty() => {
-            for (position, item) in items.into_iter().enumerate() {
-                flatten(format!("{path}[{position}]"), item, members);
-            }
-        }
-        value => drop(members.insert(path, value)),
-    }
-}
-
-/// Which members can be shown. A body has no schema, and a plugin can put a secret into it under any name and in any form.
-#[derive(Default)]
-struct Disclosure {
-    /// The names of secret fields and settings, as [`letters`].
-    secret_names: BTreeSet<String>,
-    /// Whether the call can know a secret that is a text.
-    hides_texts: bool,
-    /// Whether it can know a secret of another type.
-    hides_numbers: bool,
-    /// The values that a dry run shows anyway: arguments, and the fields of changed rows that are not secret.
-    public: BTreeSet<String>,
-}
-
-impl Disclosure {
-    fn of(runs: [Option<&Run>; 2], dates: Dates) -> Self {
-        let mut own = Self::default();
-        for run @ Run {
-            record, plugins, ..
-        } in runs.into_iter().flatten()
-        {
-            // A response can have an access token.
-            own.hides_texts |=
-                record.effects.has_drawn_secret || matches!(record.called, Called::Handler { .. });
-            let callees = record.nested.iter().map(inner::callee);
-            for plugin in callees.chain(record.plugin.as_deref()) {
-                if let Some((secrets, schema)) = plugins.secrets(plugin).zip(plugins.schema(plugin))
-                {
-                    let names = secrets.names(schema).fields.into_values().flatten();
-                    own.secret_names.extend(names.map(|it| letters(&it)));
-                    own.hides_numbers |= has_secret_number(schema);
-                }
-            }
-            if let Called::Command { arguments, .. } = &record.called {
-                let texts = arguments
-                    .iter()
-                    .map(|it| String::from_utf8_lossy(it).into_owned());
-                own.public.extend(texts);
-            }
-            let changes = record.effects.changes.iter();
-            for (place, values) in changes.filter(|it| it.0.kind == ChangedKind::Key) {
-                let Some(schema) = run.schema_of(&place.plugin) else {
-                    continue;
-                };
-                let row = schema.table_of(&place.key).zip(values[1].as_ref());
-                let row = row
-                    .and_then(|((table, _), row)| schema.value_json(&table.row, row, dates).ok());
-                let mut fields = Members::new();
-                flatten(String::new(), row.unwrap_or_default(), &mut fields);
-                own.public.extend(fields.values().map(plain));
-            }
-        }
-        own.hides_texts |= !own.secret_names.is_empty();
-        own
-    }
-
-    fn shown(&self, path: &str, value: Option<&Value>) -> String {
-        let Some(value) = value else {
-            return "(absent)".into();
-        };
-        let is_suspect = match value {
-            Value::String(_) => self.hides_texts,
-            Value::Number(_) | Value::Bool(_) => self.hides_numbers,
-            _ => false,
-        };
-        let mut names = path.split(['.', '[', ']']).map(letters);
-        if names.any(|it| self.secret_names.contains(&it))
-            || (is_suspect && !self.public.contains(&plain(value)))
-        {
-            return "(may be secret)".into();
-        }
-        value.to_string()
-    }
-}
-
-/// A name without its style, so that `apiKey` is `api_key`.
-fn letters(name: &str) -> String {
-    name.replace(['_', '-'], "").to_lowercase()
-}
-
-fn plain(value: &Value) -> String {
-    value
-        .as_str()
-        .map_or_else(|| value.to_string(), str::to_owned)
-}
-
-/// Whether a secret field is something else than text or bytes.
-fn has_secret_number(schema: &Schema) -> bool {
-    let rows = schema.tables.iter().map(|it| &it.row);
-    let mut pending: Vec<_> = schema.types.values().chain(rows).collect();
-    while let Some(ty) = pending.pop() {
-        pending.extend(ty.children());
-        let (Type::Record(fields) | Type::PackedRecord(fields)) = ty else {
-            continue;
-        };
-        for field in fields.iter().filter(|it| it.secret) {
-            let ty = match schema.resolve(&field.ty) {
-                Type::Option(inner) => schema.resolve(inner),
-                ty => ty,
-            };
-            if !matches!(
-                ty,
-                Type::Text | Type::Bytes | Type::FixedBytes(_) | Type::Uuid
-            ) {
-                return true;
-            }
-        }
-    }
-    false
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
+    use super::super::disclosure::has_secret_number;
     use super::*;
 
     /// What follows the summaries of two requests with these bodies.
@@ -334,6 +222,7 @@ mod tests {
     #[test]
     fn members_that_may_be_secret_are_named_without_their_values() {
         let careful = Disclosure {
+            has_secret: false,
             secret_names: ["cardpin".to_owned()].into(),
             hides_texts: true,
             hides_numbers: false,
@@ -356,6 +245,29 @@ mod tests {
             let schema = serde_json::from_value(schema).unwrap();
             assert_eq!(has_secret_number(&schema), is_number);
         }
+    }
+
+    #[test]
+    fn paths_and_contexts_are_shown_without_what_may_be_secret() {
+        let careful = Disclosure {
+            hides_texts: true,
+            public: ["a b".to_owned()].into(),
+            ..Disclosure::default()
+        };
+        let requests = ["4242", "1111"].map(|key| RequestRecord {
+            path: format!("/hooks/{key}/a%20b"),
+            ..RequestRecord::default()
+        });
+        let made = [0, 1].map(|side| {
+            (
+                &requests[side],
+                Some(json!({"key": requests[side].path, "try": side})),
+            )
+        });
+        assert_eq!(
+            contrasted(made.each_ref(), &careful)[1],
+            " /(may be secret)/a%20b by , 0 bytes; (context).key: (may be secret); (context).try: 1; another path"
+        );
     }
 
     #[test]

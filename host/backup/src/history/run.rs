@@ -60,8 +60,12 @@ impl Run {
 
     /// Its line with its outcome, without secrets.
     pub(super) fn shown(&self) -> LogLine {
-        let secret = inner::has_secret(&self.plugins, &self.record);
-        self.line(Some(shown_outcome(self.outcome(), secret)))
+        self.line(Some(shown_outcome(self.outcome(), self.has_secret())))
+    }
+
+    /// Whether its outcome and its writes can contain a secret argument, reply or context.
+    pub(super) fn has_secret(&self) -> bool {
+        inner::has_secret(&self.plugins, &self.record)
     }
 
     /// The outcome without secret fields.

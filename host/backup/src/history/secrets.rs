@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use hostd_machine::{Called, Catalogue};
 use hostd_protocol::{Outcome, Reply};
-use hostd_schema::{COUNTER_TAG, SEQUENCE_TAG, Schema, Type};
+use hostd_schema::{COUNTER_TAG, SEQUENCE_TAG, Schema, Table, Type};
 
 /// Stands for a value or a message.
 pub(super) const HIDDEN: &str = "(not shown: it may contain a secret)";
@@ -63,6 +63,12 @@ pub(super) fn handles_secret(schema: &Schema, called: &Called) -> bool {
 pub fn stores_secret(schema: &Schema, key: &[u8]) -> bool {
     !matches!(key, [COUNTER_TAG | SEQUENCE_TAG, ..])
         && schema.has_secret(job_state(schema, key).unwrap_or(&Type::Any))
+}
+
+/// Whether a field of a table's primary key is secret.
+pub(super) fn has_secret_key(schema: &Schema, table: &Table) -> bool {
+    let secrets = schema.secret_fields(&table.row);
+    table.key.iter().any(|it| secrets.contains(it.as_str()))
 }
 
 /// The type of the state of the job with this key or timer.

@@ -18,6 +18,7 @@ use hostd_protocol::{
     migration::{MigrationDryRun, MigrationReport, UpgradeOptions},
     trial::{CallGroup, Trial, TriedInvariant},
 };
+use hostd_schema::{Schema, Secrets};
 
 use super::{
     HistoryError,
@@ -76,8 +77,8 @@ impl Tally {
             refusal: None,
             invariants: Vec::new(),
             remarks: Remarks {
-                omissions: Vec::new(),
                 ownership: (!candidate.ownership().is_empty()).then(Breaches::default),
+                ..Remarks::default()
             },
             candidate: Arc::clone(candidate),
             migration: newest.report.take(),
@@ -135,7 +136,18 @@ impl Tally {
         let plugin = self.report.plugin.clone();
         run.keys = match replay.convert(&mut run.record, &run.plugins, &self.candidate)? {
             Ok(false) => Keys::AsWritten,
-            Ok(true) => Keys::Converted(plugin, Arc::clone(self.candidate.schema())),
+            Ok(true) => {
+                // The rows are real, so what was secret stays hidden if the new version omits the mark.
+                let mut schema = Schema::clone(self.candidate.schema());
+                if let Some((secrets, old)) = run
+                    .plugins
+                    .secrets(&plugin)
+                    .zip(run.plugins.schema(&plugin))
+                {
+                    Secrets::default().add(&mut schema, &secrets.names(old));
+                }
+                Keys::Converted(plugin, Arc::new(schema))
+            }
             Err(reason) => Keys::Unconverted(plugin, reason),
         };
         Ok(())
@@ -155,6 +167,8 @@ impl Tally {
             self.remarks.omit("calls", runs[0].is_some().into(), reason);
             return None;
         }
+        let difference = comparison.difference(runs);
+        let mut is_shared = difference.is_none();
         if let Some(Keys::Unconverted(_, reason)) = runs[0].map(|run| &run.keys) {
             let is_own = |it: &Changed| it.kind == ChangedKind::Key && *it.plugin == *plugin;
             let mut changes = runs
@@ -164,11 +178,12 @@ impl Tally {
             let has_written =
                 changes.any(|(place, [before, after])| is_own(place) && before != after);
             self.remarks.omit("rows", has_written.into(), reason);
+            is_shared &= !has_written;
         }
         if let Some((run, ownership)) = runs[1].zip(self.remarks.ownership.as_mut())
             && is_checked(run, plugin)
         {
-            ownership.add(run, run.record.breaches.iter().collect());
+            ownership.add(run, run.record.breaches.iter().collect(), is_shared);
         }
         let [present, candidate] = runs.map(|run| run.map_or(0, |run| run.fuel_of(plugin)));
         report.calls += u64::from(runs[0].is_some());
@@ -186,7 +201,7 @@ impl Tally {
         }
         let group = self.groups.entry(name).or_default();
         group.calls += 1;
-        let difference = comparison.difference(runs)?;
+        let difference = difference?;
         let revision = Revision {
             index: record.index,
             position: record.offset,

@@ -11,6 +11,8 @@ use super::breaches::{BreachGroup, Breaches};
 const COMPARISON: &str = "comparison of ";
 const BREACHES: &str = "ownership in ";
 const OWNERSHIP: &str = "count of calls with ownership checks";
+const SHARED: &str = "count of breaches that both versions share";
+const BEFORE_UPGRADE: &str = "count of calls before the last upgrade";
 
 /// Something that a dry run could not compare.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +30,8 @@ pub struct Omission {
 pub struct Remarks {
     /// What was not compared.
     pub omissions: Vec<Omission>,
+    /// How many of the wanted calls are left out because an earlier version ran them.
+    pub before_upgrade: u64,
     /// `None` if the new version has no ownership checks.
     pub ownership: Option<Breaches>,
 }
@@ -62,7 +66,13 @@ impl Remarks {
                             example: text,
                         });
                 } else if checked.name == OWNERSHIP {
-                    remarks.ownership.get_or_insert_default().calls = checked.runs;
+                    let all = remarks.ownership.get_or_insert_default();
+                    (all.calls, all.broken, all.unchecked) =
+                        (checked.runs, checked.broken, checked.unknown);
+                } else if checked.name == SHARED {
+                    remarks.ownership.get_or_insert_default().shared = checked.runs;
+                } else if checked.name == BEFORE_UPGRADE {
+                    remarks.before_upgrade = checked.runs;
                 } else {
                     return true;
                 }
@@ -113,18 +123,31 @@ impl Remarks {
                 None,
             );
         }
-        let Some(Breaches { calls, groups }) = self.ownership else {
+        let shared = self.ownership.as_ref().map_or(0, |it| it.shared);
+        for (name, runs) in [(BEFORE_UPGRADE, self.before_upgrade), (SHARED, shared)] {
+            if runs > 0 {
+                add(
+                    Checked {
+                        runs,
+                        ..counted(name.into(), 0, 0)
+                    },
+                    None,
+                    None,
+                );
+            }
+        }
+        let Some(all) = self.ownership else {
             return;
         };
         add(
             Checked {
-                runs: calls,
-                ..counted(OWNERSHIP.into(), 0, 0)
+                runs: all.calls,
+                ..counted(OWNERSHIP.into(), all.broken, all.unchecked)
             },
             None,
             None,
         );
-        for it in groups {
+        for it in all.groups {
             let checked = counted(format!("{BREACHES}{}", it.command), it.broken, it.unchecked);
             add(
                 Checked {

@@ -2,6 +2,7 @@
 //! schema has decoded them. What neither version has changed is no difference, so writing an equal row is none.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
 use std::time::{Duration, UNIX_EPOCH};
 
 use hostd_machine::{Changed, ChangedKind, Effects};
@@ -12,7 +13,8 @@ use hostd_schema::{COUNTER_TAG, Dates, Job, SEQUENCE_TAG, Schema, Table};
 use serde_bytes::ByteBuf;
 use serde_json::Value;
 
-use super::secrets::{HIDDEN, stores_secret};
+use super::disclosure::{Disclosure, MASK};
+use super::secrets::{HIDDEN, has_secret_key, stores_secret};
 
 /// Begins the value of a [`Written`] if the version has left it as it was. Older clients show it as a part of the value.
 pub const UNCHANGED: &str = "unchanged: ";
@@ -69,6 +71,7 @@ pub(super) fn differences(
     sides: [Option<Writes<'_>>; 2],
     is_compared: impl Fn(&Changed) -> bool,
     dates: Dates,
+    disclosure: &impl Deref<Target = Disclosure>,
 ) -> Vec<WriteDifference> {
     let [present, candidate] = sides.map(|side| {
         let all = side.into_iter().flat_map(|side| {
@@ -92,15 +95,76 @@ pub(super) fn differences(
         if are_alike(writes, dates) {
             return None;
         }
-        let [present, candidate] = written(writes, dates);
+        let [present, candidate] = written(writes, dates, disclosure);
         Some(WriteDifference {
-            key: ByteBuf::from(name.2.clone()),
+            key: ByteBuf::from(shown_name(name, writes, disclosure)),
             timer: name.0 == ChangedKind::Timer,
             present,
             candidate,
         })
     });
     differing.take(WRITES_MAX).collect()
+}
+
+/// A name without the key or the id in it, if that may be secret.
+fn shown_name(
+    (kind, is_made_up, name): &Name,
+    writes: [Option<&Write<'_>>; 2],
+    disclosure: &Disclosure,
+) -> Vec<u8> {
+    let is_secret = |it: &&Write<'_>| matches!(it.form, Form::Row(schema, table) if has_secret_key(schema, table));
+    let is_secret = writes.iter().flatten().any(is_secret);
+    let text = String::from_utf8_lossy(name);
+    let own = split_database(name).1;
+    let is_job = *is_made_up && own.starts_with(b"job:");
+    let is_id = is_job || *kind != ChangedKind::Key;
+    if !(is_secret || disclosure.has_secret || (is_id && disclosure.hides_texts)) {
+        return name.clone();
+    }
+    // The name of the table, or the kind of the job, comes from the schema.
+    let mut ends = text.match_indices(['/', ':']).map(|it| it.0 + 1);
+    let end = ends.nth(is_job.into()).unwrap_or(text.len());
+    let (start, key) = text.split_at(if *is_made_up { end } else { 0 });
+    let key = if is_secret {
+        MASK.into()
+    } else {
+        disclosure.parts(key, if is_job { "," } else { "/" })
+    };
+    format!("{start}{key}").into()
+}
+
+/// The values of a call that has a secret. Rows keep the names of their fields, and timers their delays.
+fn masked(
+    values: &[Option<Vec<u8>>; 2],
+    forms: [Option<Form<'_>>; 2],
+    disclosure: &Disclosure,
+) -> [Option<Vec<u8>>; 2] {
+    let rows = values
+        .each_ref()
+        .map(|it| serde_json::from_slice::<Value>(it.as_ref()?).ok());
+    [0, 1].map(|side| {
+        let text = String::from_utf8_lossy(values[side].as_ref()?);
+        let text = match (forms[side]?, rows[side].clone()) {
+            (Form::Row(..), Some(Value::Object(mut fields))) => {
+                for (name, value) in fields.iter_mut().filter(|it| !disclosure.allows(it.1)) {
+                    let differs = rows[0].as_ref().is_some_and(|it| it[name] != *value);
+                    *value = if differs {
+                        "(another value, may be secret)"
+                    } else {
+                        MASK
+                    }
+                    .into();
+                }
+                Value::Object(fields).to_string()
+            }
+            (Form::Due(_), _) => match text.rsplit_once(", expires ") {
+                Some((user, due)) => format!("{}, expires {due}", disclosure.parts(user, " ")),
+                None => text.into(),
+            },
+            _ => HIDDEN.into(),
+        };
+        Some(text.into())
+    })
 }
 
 impl<'a> Writes<'a> {
@@ -290,7 +354,7 @@ pub(super) fn remove_nulls(json: &mut Value) {
     }
 }
 
-fn written(writes: [Option<&Write<'_>>; 2], dates: Dates) -> [Written; 2] {
+fn written(writes: [Option<&Write<'_>>; 2], dates: Dates, disclosure: &Disclosure) -> [Written; 2] {
     let is_secret = (writes.iter().flatten()).any(|it| matches!(it.form, Form::Secret));
     let is_json =
         (writes.iter().flatten()).all(|it| matches!(it.form, Form::Row(..) | Form::Job(..)));
@@ -304,7 +368,13 @@ fn written(writes: [Option<&Write<'_>>; 2], dates: Dates) -> [Written; 2] {
         let form = if is_secret { Form::Secret } else { write.form };
         Some(Write { form, ..write })
     });
-    let shown = |with_nulls| sides.map(|write| write?.shown(dates, with_nulls));
+    let shown = |with_nulls| {
+        let values = sides.map(|write| write?.shown(dates, with_nulls));
+        if disclosure.has_secret {
+            return masked(&values, sides.map(|it| Some(it?.form)), disclosure);
+        }
+        values
+    };
     let mut values = shown(true);
     let is_whole = is_json && values.iter().flatten().all(|it| it.len() <= WHOLE_BYTES);
     if is_json && !is_whole {
@@ -352,6 +422,14 @@ mod tests {
     }
 
     fn found(sides: [Vec<Change<'_>>; 2], schemas: [Option<&Schema>; 2]) -> Vec<WriteDifference> {
+        found_with(sides, schemas, &Disclosure::default())
+    }
+
+    fn found_with(
+        sides: [Vec<Change<'_>>; 2],
+        schemas: [Option<&Schema>; 2],
+        disclosure: &Disclosure,
+    ) -> Vec<WriteDifference> {
         let effects = sides.map(|changes| {
             let mut effects = Effects::default();
             for (kind, key, values) in changes {
@@ -375,7 +453,7 @@ mod tests {
                 time: 0,
             })
         });
-        differences(sides, |_| true, Dates::default())
+        differences(sides, |_| true, Dates::default(), &disclosure)
     }
 
     fn text(written: &Written) -> &str {
@@ -449,6 +527,61 @@ mod tests {
         let counts = [5, -1].map(i64::to_le_bytes);
         let counts = counts.each_ref().map(|count| put(b"\x01paid\0\0", count));
         assert_eq!(texts(&found(counts, schemas)), ["counter:paid", "5", "-1"]);
+    }
+
+    #[test]
+    fn a_call_with_a_secret_shows_what_differs_without_keys_and_values() {
+        let differences = |is_key_secret: bool, disclosure: &Disclosure| {
+            let id = json!({"name": "id", "type": "u32", "secret": is_key_secret});
+            let row = json!({"record": [id, {"name": "note", "type": "text"}]});
+            let schema = json!({
+                "tables": [{"name": "links", "key": ["id"], "row": row}],
+                "jobs": [{"name": "expire", "key": "text", "state": "unit"}],
+            });
+            let schema: Schema = serde_json::from_value(schema).unwrap();
+            let key = [&schema.tables[0].prefix()[..], &[0x15, 77]].concat();
+            let timer = [
+                &schema.jobs[0].prefix()[..],
+                b"sesame\0\0",
+                &[1; JOB_TOKEN_BYTES],
+            ]
+            .concat();
+            let values = [(72_u64, "sesame"), (3, "sesame!")].map(|(hours, note)| {
+                let (open, row) = (schema.revealing(), json!({"id": 77, "note": note}));
+                let row = open.encode_json(&open.tables[0].row, &row, Dates::default());
+                (row.unwrap(), (hours * 3_600_000_000_000).to_be_bytes())
+            });
+            let changes = values.each_ref().map(|(row, due)| {
+                [
+                    put(&key, row),
+                    vec![(ChangedKind::Timer, &timer[..], [None, Some(&due[..])])],
+                ]
+                .concat()
+            });
+            let found = found_with(changes, [Some(&schema); 2], disclosure);
+            [0, 1].map(|it| texts(&found[it..=it]).map(str::to_owned))
+        };
+        let mut careful = Disclosure {
+            hides_texts: true,
+            ..Disclosure::default()
+        };
+        let [row, timer] = differences(true, &careful);
+        assert_eq!(
+            [&row[0], &timer[0]],
+            ["links/(may be secret)", "job:expire:(may be secret)"]
+        );
+
+        (careful.has_secret, careful.hides_numbers) = (true, true);
+        let [row, timer] = differences(false, &careful);
+        assert_eq!(
+            row,
+            [
+                "links/(may be secret)",
+                r#"{"id":"(may be secret)","note":"(may be secret)"}"#,
+                r#"{"id":"(may be secret)","note":"(another value, may be secret)"}"#
+            ]
+        );
+        assert_eq!(timer[2], "due in 3h, at 1970-01-01T03:00:00Z");
     }
 
     #[test]

@@ -190,6 +190,12 @@ fn a_dry_run_compares_events_also_after_an_upgrade_in_the_log() {
             0,
             &format!("plugin upgrade {}", with_topic("hostile+")?),
         )?;
+        let none = run(
+            cluster,
+            4,
+            &format!("plugin upgrade {} --dry-run", with_topic("hostile=")?),
+        )?;
+        assert_eq!([&none["calls"], &none["not_compared"][0]["calls"]], [0, 1]);
         publish()?;
         let found = run(
             cluster,

@@ -85,7 +85,17 @@ fn replays_find_the_writes_that_reached_another_users_rows() {
             assert_eq!(groups_of(&found), groups, "{found}");
             assert_eq!([&found["differing"], &found["ownership"]["calls"]], [0, 8]);
             assert_eq!(found["invariants"], json!([]));
+            assert_eq!(
+                [&found["ownership"]["broken"], &found["ownership"]["shared"]],
+                [3, 3]
+            );
         }
+        let total = "3 calls broke the ownership checks of invitations, invoices";
+        let told = hostctl.run(["plugin", "upgrade", &checked, "--dry-run"])?;
+        assert!(
+            told.stderr.contains(&format!("{total} (this is not new")),
+            "{told:?}"
+        );
 
         let blame = |exit, words: &str| {
             run(

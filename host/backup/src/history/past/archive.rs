@@ -85,11 +85,11 @@ impl ArchivedPast {
         self.inquire(|it| it.blame(query))
     }
 
-    /// Finds all writes that break ownership checks. `report` gets each breach with its call, the oldest first.
+    /// Finds all writes that break ownership checks. `report` gets each call with its breaches, the oldest first.
     pub fn blame_ownership(
         &mut self,
         query: &OwnershipQuery,
-        report: impl FnMut(&LogLine, &Breach) -> io::Result<()>,
+        report: impl FnMut(&LogLine, &[Breach]) -> io::Result<()>,
     ) -> Result<OwnershipBlame> {
         let mut search = Search {
             blame: OwnershipBlame::default(),

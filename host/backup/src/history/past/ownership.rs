@@ -4,11 +4,12 @@ use std::{io, sync::Arc};
 
 use hostd_machine::{Breach, OwnershipChecks, Plugin, Replay};
 use hostd_protocol::{LogLine, Revision, backup::Target};
+use hostd_schema::{Ownership, Schema};
 
 use super::{blame::can_check, cursor::Covered, inquiry::Inquiry, source::Result};
 use crate::history::{
     HistoryError,
-    breaches::{Breaches, is_checked, without_secret_key},
+    breaches::{Breaches, is_checked, without_secret_values},
     tally::compile,
 };
 
@@ -27,6 +28,11 @@ pub struct OwnershipQuery {
 impl OwnershipQuery {
     fn concerns(&self, table: &str) -> bool {
         self.table.as_ref().is_none_or(|it| it == table)
+    }
+
+    /// A call that could not be checked at all has a breach that names no table of the schema. It concerns every table.
+    fn concerns_breach(&self, table: &str, schema: &Schema) -> bool {
+        self.concerns(table) || schema.table(table).is_none()
     }
 
     fn is_declared_by(&self, version: &Plugin) -> bool {
@@ -83,7 +89,7 @@ pub(super) struct Search<F> {
     pub(super) blame: OwnershipBlame,
     /// The last call that is counted.
     pub(super) last: Option<Revision>,
-    /// Gets each breach with its call.
+    /// Gets each call with its breaches.
     pub(super) report: F,
 }
 
@@ -91,7 +97,7 @@ impl Inquiry<'_> {
     pub(super) fn blame_ownership(
         &mut self,
         query: &OwnershipQuery,
-        search: &mut Search<impl FnMut(&LogLine, &Breach) -> io::Result<()>>,
+        search: &mut Search<impl FnMut(&LogLine, &[Breach]) -> io::Result<()>>,
     ) -> Result<()> {
         let mut covered = Covered::default();
         let (first, intervals) = self.intervals_since(query.since, &mut covered)?;
@@ -101,11 +107,19 @@ impl Inquiry<'_> {
             .as_ref()
             .map(|it| compile(&newest, it))
             .transpose()?;
-        query.check(with.as_deref().or(newest.catalogue().plugin(&query.plugin)))?;
-        drop(newest);
+        let plugins = newest.catalogue();
+        let version = with.as_deref().or(plugins.plugin(&query.plugin));
+        query.check(version)?;
+        let wanted = version.into_iter().flat_map(Plugin::ownership);
+        let wanted: Vec<_> = wanted
+            .filter(|it| query.concerns(&it.table))
+            .cloned()
+            .collect();
+        drop((newest, plugins));
+        let begin = |replay: &mut Replay| begin_checks(replay, query, with.as_ref(), &wanted);
         for interval in &intervals {
             let mut cursor = self.cursor(interval, first)?;
-            let mut lack = begin_checks(&mut cursor.player.replay, query, with.as_ref());
+            let mut lack = begin(&mut cursor.player.replay);
             while let Some(mut unit) = self.advance(&mut cursor)? {
                 covered.extend(unit.point);
                 self.source.reach(unit.point);
@@ -114,27 +128,33 @@ impl Inquiry<'_> {
                         continue;
                     }
                     search.last = Some(run.revision());
-                    if let Some(note) = &lack {
+                    if let Some((note, has_other_checks)) = &lack {
                         search.blame.left_out += 1;
                         covered.has_holes = true;
                         self.note(note);
-                        continue;
+                        if !has_other_checks {
+                            continue;
+                        }
                     }
                     let all = run.record.breaches.iter();
-                    let breaches: Vec<_> = all.filter(|it| query.concerns(&it.table)).collect();
-                    for breach in &breaches {
-                        (search.report)(
-                            &self.dated(run.shown()),
-                            &without_secret_key(&run, breach),
-                        )
-                        .map_err(|error| {
+                    let schema = run.plugins.schema(&query.plugin);
+                    let breaches = all.filter(|it| {
+                        schema.is_none_or(|schema| query.concerns_breach(&it.table, schema))
+                    });
+                    let breaches: Vec<_> = breaches.collect();
+                    if !breaches.is_empty() {
+                        let shown: Vec<_> = breaches
+                            .iter()
+                            .map(|it| without_secret_values(&run, it))
+                            .collect();
+                        (search.report)(&self.dated(run.shown()), &shown).map_err(|error| {
                             HistoryError::Absent(format!("keeping the findings: {error}"))
                         })?;
                     }
-                    search.blame.breaches.add(&run, breaches);
+                    search.blame.breaches.add(&run, breaches, false);
                 }
                 if unit.applied.is_switch {
-                    lack = begin_checks(&mut cursor.player.replay, query, with.as_ref());
+                    lack = begin(&mut cursor.player.replay);
                 }
             }
         }
@@ -144,12 +164,14 @@ impl Inquiry<'_> {
     }
 }
 
-/// Switches on the checks for the version that runs now. Returns why its calls cannot be checked, if so.
+/// Switches on the checks for the version that runs now. If it lacks some of the `wanted` ones, this returns a note,
+/// and whether any run.
 fn begin_checks(
     replay: &mut Replay,
     query: &OwnershipQuery,
     with: Option<&Arc<Plugin>>,
-) -> Option<String> {
+    wanted: &[Ownership],
+) -> Option<(String, bool)> {
     let (view, plugin) = (replay.view(), &query.plugin);
     let running = view.catalogue().plugin(plugin)?;
     let version = &running.description().version;
@@ -161,5 +183,50 @@ fn begin_checks(
         None => Err(format!("{plugin} {version} has no such checks; to check the time when it ran, add --with FILE")),
     };
     replay.check_ownership(checks.clone().ok());
-    checks.err()
+    if let Err(note) = checks {
+        return Some((note, false));
+    }
+    let table = lacking(running.ownership(), wanted).filter(|_| with.is_none())?;
+    Some((
+        format!(
+            "{plugin} {version} lacks a check of {table}; to check the time when it ran, add --with FILE"
+        ),
+        true,
+    ))
+}
+
+/// The table of the first wanted check that a version does not have.
+fn lacking<'a>(own: &[Ownership], wanted: &'a [Ownership]) -> Option<&'a str> {
+    let has = |check: &&Ownership| {
+        own.iter()
+            .any(|it| (&it.table, it.action) == (&check.table, check.action))
+    };
+    wanted.iter().find(|it| !has(it)).map(|it| &*it.table)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn calls_that_were_not_checked_for_a_table_do_not_pass() {
+        let query = OwnershipQuery {
+            plugin: "shop".into(),
+            table: Some("bills".into()),
+            with: None,
+            since: None,
+        };
+        let tables = ["bills", "teams"].map(|name| json!({"name": name, "row": "unit"}));
+        let schema = from_value(json!({"tables": tables})).unwrap();
+        let concerned =
+            ["bills", "teams", "all tables"].map(|it| query.concerns_breach(it, &schema));
+        assert_eq!(concerned, [true, false, true]);
+
+        let checks: [Ownership; 2] = ["teams", "bills"]
+            .map(|table| from_value(json!({"table": table, "action": "see"})).unwrap());
+        assert_eq!(lacking(&checks[..1], &checks), Some("bills"));
+        assert_eq!(lacking(&checks, &checks[..1]), None);
+    }
 }
