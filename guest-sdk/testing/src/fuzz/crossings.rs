@@ -11,7 +11,7 @@ use super::search::{Search, Stop};
 use super::step::{Act, Call, Caller, Step};
 use super::tenants::Tenants;
 
-/// After the first round, one step in so many is spent on two tenants.
+/// After the first round, two tenants get one in this number of steps.
 const SHARE: u64 = 4;
 
 /// A call is repeated by no more users of its own tenant, and with no more values of the other.
@@ -284,9 +284,9 @@ impl Search {
         let twin = other
             .and_then(|it| it.caller.clone())
             .filter(|it| it.claims.is_some());
-        let stranger = twin.into_iter().chain(tenants.users(&self.run, 1)).take(1);
+        let outsider = twin.into_iter().chain(tenants.users(&self.run, 1)).take(1);
         let own = tenants.users(&self.run, 0).into_iter().take(USERS_MAX);
-        let all: Vec<_> = stranger.chain([Caller::visitor()]).chain(own).collect();
+        let all: Vec<_> = outsider.chain([Caller::visitor()]).chain(own).collect();
         let others = all
             .iter()
             .filter(|it| call.caller.as_ref().is_some_and(|own| own != *it));

@@ -249,7 +249,7 @@ impl Generator {
         Some(act)
     }
 
-    /// Ends a request. So many percent are undelivered, and so many are refused.
+    /// Ends a request. The pair has the percentages of undelivered and of refused ones.
     pub(super) fn end(
         &self,
         run: &Run,

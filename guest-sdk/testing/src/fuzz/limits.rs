@@ -144,7 +144,7 @@ fn log_in(run: &Run, caller: &mut Caller, logins: &BTreeMap<usize, usize>) {
 }
 
 impl Search {
-    /// Runs a script, and repeats the call at this position so many times.
+    /// Runs a script, and makes the call at this position `times` times.
     pub(super) fn repeat_in(
         &mut self,
         (script, at): (usize, usize),

@@ -52,7 +52,7 @@ pub(super) enum Task {
     Script(usize),
     /// A script from this date on.
     Dated(usize, &'static str),
-    /// A script with the call at this position so many times.
+    /// A script and a position in it, whose call is made this number of times.
     Repeat((usize, usize), Renaming, usize),
     Sweep(Site),
 }
@@ -64,7 +64,7 @@ pub(super) enum Interest {
     Limit,
     /// It is at a deadline, or at a known limit.
     Boundary,
-    /// Its last step was the first to show so many.
+    /// Its last step has shown this number of new features.
     Features(usize),
 }
 

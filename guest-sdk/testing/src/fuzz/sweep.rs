@@ -20,7 +20,7 @@ const REST_MAX: usize = 24;
 const DRAWS_MAX: usize = 32;
 const KNOWN_DRAWS_MAX: usize = 6;
 
-/// After so many refusals and no success, a situation is left to the random search.
+/// After this number of refusals and no success, a situation is left to the random search.
 const REFUSALS_MAX: u8 = 2;
 
 pub(super) struct Site {
