@@ -63,7 +63,7 @@ pub(crate) struct Fuzz {
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
 
-    /// Search on so many threads [default: one for each core, or 1 with --seed]
+    /// Number of threads that search [default: one for each core, or 1 with --seed]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=i64::from(JOBS_MAX)))]
     jobs: Option<u8>,
 

@@ -77,7 +77,7 @@ impl Tracked {
         Ok(())
     }
 
-    /// Takes one of the noted pages for unused. Returns whether there are so many.
+    /// Takes one of the noted pages for unused. Returns whether that position exists.
     #[cfg(test)]
     pub(crate) fn overlook(&self, position: usize) -> bool {
         let mut used = self.used.lock();

@@ -36,7 +36,7 @@ const ALIKE_MAX: usize = 10;
 /// The most runs of the plugin's checks for one call.
 const QUESTIONS_MAX: u32 = 5_000;
 
-/// No further run for a call begins once those before have used the fuel of so many reads.
+/// No further run for a call begins once those before have used the fuel of this number of reads.
 const FUEL_TIMES: u64 = 4;
 
 /// The recorder's part of the checks.

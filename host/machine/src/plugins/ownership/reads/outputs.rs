@@ -6,7 +6,7 @@ use hostd_protocol::{Reply, hex};
 use hostd_schema::{Dates, Schema, Type, decimal};
 use serde_json::Value;
 
-/// Numbers are compared with so many decimals. One with more counts as its whole part.
+/// The decimals to which numbers are compared. A number with more counts as its whole part.
 const SCALE: u8 = 6;
 
 /// All texts and numbers of one output, such as the reply, a line for each.

@@ -21,7 +21,7 @@ const ROWS_MAX: usize = 1_000;
 /// The most runs with marks for a call.
 const RERUNS_MAX: u32 = 200;
 
-/// A field is not tried in further rows once its marks have [steered](Effect::Steers) the call so many times.
+/// A field is not tried in further rows once its marks have [steered](Effect::Steers) the call this often.
 const STEERS_MAX: u32 = 3;
 
 /// By how much marks differ from numbers. A number must move with both, because one can be chance. They are small, so that the call
