@@ -3,7 +3,6 @@
 
 use hostd_protocol::cluster_version::VERSION_EXACT_ROUTES;
 use hostd_protocol::{Rejection, RejectionCode, Reply};
-use serde_json::Value;
 
 use super::redirect;
 use crate::reply::{bytes_of, text_of};
@@ -135,7 +134,7 @@ impl Schema {
                 _ => (head(200), &reply),
             },
         };
-        Ok(head.with_json(&self.styled(route, ty, self.reply_json(ty, body, dates))))
+        Ok(head.with_json(self.reply_json_text(ty, body, dates, &route.style)))
     }
 
     /// The checked head and the body, if the reply is an `HttpResponse` or a typed response.
@@ -170,10 +169,10 @@ impl Schema {
 }
 
 impl Answer {
-    pub(super) fn with_json(mut self, json: &Value) -> Self {
+    pub(super) fn with_json(mut self, json: Vec<u8>) -> Self {
         let header = ("content-type".into(), "application/json".into());
         self.headers.insert(0, header);
-        self.body = json.to_string().into();
+        self.body = json;
         self
     }
 }

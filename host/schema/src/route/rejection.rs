@@ -86,6 +86,6 @@ impl Schema {
             status: declared.status,
             ..Answer::default()
         };
-        Some(head.with_json(&self.styled(route, ty, json)))
+        Some(head.with_json(self.styled(route, ty, json).to_string().into()))
     }
 }

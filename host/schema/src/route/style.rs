@@ -4,6 +4,7 @@
 use hostd_protocol::json;
 use serde_json::Value;
 
+use crate::reply::restyle;
 use crate::{Command, Invalid, Route, Schema, Style, Type};
 
 /// Changes or refuses a value, which has this type unless the JSON is invalid.
@@ -79,27 +80,11 @@ impl Schema {
 
     /// Typed JSON as a route sends it.
     pub(super) fn styled(&self, route: &Route, ty: &Type, mut json: Value) -> Value {
-        let (numbers, milliseconds) = (
-            route.has(Style::Int64Numbers),
-            route.has(Style::Milliseconds),
-        );
-        if numbers || milliseconds {
-            // This visit refuses nothing.
-            let _ = self.walk(ty, &mut json, &|ty, json| {
-                let styled = json.as_str().and_then(|text| match ty {
-                    Type::U64 if numbers => text.parse::<u64>().ok().map(Value::from),
-                    Type::I64 if numbers => text.parse::<i64>().ok().map(Value::from),
-                    Type::Timestamp | Type::Time if milliseconds && !text.contains('.') => {
-                        Some(format!("{}.000Z", text.strip_suffix('Z')?).into())
-                    }
-                    _ => None,
-                });
-                if let Some(styled) = styled {
-                    *json = styled;
-                }
-                Ok(())
-            });
-        }
+        // This visit refuses nothing.
+        let _ = self.walk(ty, &mut json, &|ty, json| {
+            restyle(&route.style, ty, json);
+            Ok(())
+        });
         json
     }
 
