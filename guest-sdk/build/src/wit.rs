@@ -49,12 +49,13 @@ pub fn parsed(world: &str) -> (Resolve, WorldId) {
 
 /// The world `backend`, without the optional exports that a module lacks. A project can have a copy of an older SDK.
 pub(crate) fn for_exports(present: &[&str]) -> (Resolve, WorldId) {
-    const OPTIONAL: [&str; 5] = [
+    const OPTIONAL: [&str; 6] = [
         "shared-buffer",
         "call-in-buffer",
         "take-result",
         "resets-memory",
         "initialize",
+        "encode-replies",
     ];
     let (mut resolve, world) = parsed("backend");
     for name in OPTIONAL.into_iter().filter(|name| !present.contains(name)) {

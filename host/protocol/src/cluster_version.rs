@@ -137,6 +137,9 @@ pub const VERSION_OWN_METER: u32 = 15;
 /// Schemas can also have passwords, and the principal of a call says which of its values a node has made of them.
 pub const VERSION_EXACT_ROUTES: u32 = 15;
 
+/// A plugin that exports `encode-replies` can reply in the value encoding.
+pub const VERSION_ENCODED_REPLIES: u32 = 15;
+
 /// An operator can have a logged command rejected.
 pub const VERSION_SKIPS: u32 = 15;
 

@@ -20,6 +20,7 @@ mod decode;
 mod defaults;
 mod document;
 mod encode;
+mod encoded_reply;
 mod id_field;
 mod index;
 mod invalid;
@@ -72,6 +73,7 @@ pub use document::{
     Kind, Missed, OnDelete, Route, RouteRejection, Schedule, Schema, Signature, SignatureStyle,
     Style, Table, Test, Topic, Totals, Type, Variant,
 };
+pub use encoded_reply::{ReplyLimits, Undecoded};
 pub use id_field::IdField;
 pub use invalid::Invalid;
 pub use invariants::Invariant;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::{
-    VERSION_OWN_METER, VERSION_PACKED_CALLS, VERSION_RESET, VERSION_SHARED_BUFFER,
-    VERSION_TRAP_FUEL,
+    VERSION_ENCODED_REPLIES, VERSION_OWN_METER, VERSION_PACKED_CALLS, VERSION_RESET,
+    VERSION_SHARED_BUFFER, VERSION_TRAP_FUEL,
 };
 use hostd_protocol::outbox::{self, HttpResponse};
 use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply};
@@ -22,6 +22,7 @@ use super::host::{
 };
 use super::meter::{Counters, Stack};
 use super::output::Message;
+use super::reply::ReplyBudget;
 use super::reset::{self, Image, Policy};
 use super::shared_buffer::{ABSENT, PACKED_BYTES_MAX, SharedBuffer};
 use super::slots::Slot;
@@ -141,6 +142,8 @@ pub(crate) struct Instance {
     call_restores: bool,
     has_restored: bool,
     take_result: Option<TypedFunc<(), CallResults>>,
+    /// Whether it was told that it may reply in the value encoding.
+    encodes_replies: bool,
     wake: TypedFunc<(Vec<u8>,), (Result<(), Refused>,)>,
     respond: Option<TypedFunc<RespondParameters, (Result<(), Refused>,)>>,
     migrate: TypedFunc<(u32, Vec<u8>), StepResults>,
@@ -203,6 +206,7 @@ impl Instance {
                 packed: Vec::new(),
                 call_restores: false,
                 has_restored: false,
+                encodes_replies: false,
                 calls: 0,
                 poisoned: false,
                 slot,
@@ -260,8 +264,16 @@ impl Instance {
                     let (bytes,) = call.call(&mut *store, (writes, bytes))?;
                     if bytes != ABSENT {
                         this.has_restored = this.call_restores;
+                        let mut fuel = store.fuel_left();
                         let [tokens] = store.data_mut().shared.read([bytes])?;
-                        return Ok(reply::decode(tokens, reply_budget));
+                        let value = reply::encoded_in_buffer(tokens);
+                        let Some(value) = value.filter(|_| this.encodes_replies) else {
+                            return Ok(reply::decode(tokens, reply_budget));
+                        };
+                        let of = (&*this.schema, command);
+                        let outcome = reply::of_encoded(of, value, reply_budget, &mut fuel);
+                        store.set_fuel_left(fuel);
+                        return Ok(outcome);
                     }
                     take_result.call(store, ())?
                 } else {
@@ -272,7 +284,7 @@ impl Instance {
                 function.call(store, (command, &arguments.collect::<Vec<_>>()))?
             };
             Ok(match result {
-                Ok(tokens) => reply::assemble(tokens, reply_budget),
+                Ok(tokens) => this.reply(command, tokens, reply_budget),
                 Err(refused) => Err(refused.of_command(&this.schema, command)),
             })
         });
@@ -280,6 +292,16 @@ impl Instance {
             patterns.learn(arguments, &keys);
         }
         finished
+    }
+
+    fn reply(&mut self, command: &str, tokens: Vec<Token>, budget: ReplyBudget) -> Outcome {
+        let Some(value) = reply::encoded(&tokens).filter(|_| self.encodes_replies) else {
+            return reply::assemble(tokens, budget);
+        };
+        let mut fuel = self.store.fuel_left();
+        let outcome = reply::of_encoded((&self.schema, command), value, budget, &mut fuel);
+        self.store.set_fuel_left(fuel);
+        outcome
     }
 
     /// Runs the timer handler.
@@ -369,6 +391,13 @@ impl Instance {
         let MemoryLimiter {
             bytes, bytes_max, ..
         } = self.store.data().memory;
+        let allow = (self.exports).get_typed_func::<(), ()>(&mut self.store, "encode-replies");
+        if let Ok(allow) = allow
+            && task.cluster_version >= VERSION_ENCODED_REPLIES
+        {
+            allow.call(&mut self.store, ())?;
+            self.encodes_replies = true;
+        }
         let initialize = self.exports.get_func(&mut self.store, reset::INITIALIZE);
         if let Some(initialize) = initialize {
             let spare_bytes = bytes_max.saturating_sub(bytes) as u32;

@@ -2,7 +2,9 @@
 
 use hostd_protocol::cause::OverLimit;
 use hostd_protocol::{Outcome, REPLY_DEPTH_MAX, Rejection, RejectionCode, Reply};
+use hostd_schema::{ReplyLimits, Schema, Undecoded};
 
+use super::errors::out_of_fuel;
 use super::types::Token;
 
 /// The size that a reply may have.
@@ -39,6 +41,49 @@ pub(super) fn decode(mut bytes: &[u8], budget: ReplyBudget) -> Outcome {
     within(reply, budget)
 }
 
+/// The reply in the value encoding, if that is what these tokens are: see `encode-replies` in `wit/world.wit`.
+pub(super) fn encoded(tokens: &[Token]) -> Option<&[u8]> {
+    match tokens {
+        [Token::Ok, Token::Bytes(value)] => Some(value),
+        _ => None,
+    }
+}
+
+/// As [`encoded`], for tokens as `call-in-buffer` writes them.
+#[inline]
+pub(super) fn encoded_in_buffer(bytes: &[u8]) -> Option<&[u8]> {
+    let (&[1, _, _, _, _, _, _, _, _, 5, ref size @ ..], value) =
+        bytes.split_first_chunk::<18>()?
+    else {
+        return None;
+    };
+    (u64::from_le_bytes(*size) == value.len() as u64).then_some(value)
+}
+
+/// Converts the encoded reply of a command, and takes the fuel for that.
+pub(super) fn of_encoded(
+    (schema, command): (&Schema, &str),
+    value: &[u8],
+    budget: ReplyBudget,
+    fuel: &mut u64,
+) -> Outcome {
+    let ty = &schema.command(command).ok_or_else(malformed)?.reply;
+    let mut left = ReplyLimits {
+        bytes: budget.bytes_max,
+        fuel: *fuel,
+    };
+    let reply = schema.decode_reply(ty, value, &mut left);
+    *fuel = left.fuel;
+    reply.map_err(|problem| match problem {
+        Undecoded::Malformed => malformed(),
+        Undecoded::TooLarge => too_large(budget),
+        Undecoded::OutOfFuel => {
+            *fuel = 0;
+            out_of_fuel()
+        }
+    })
+}
+
 #[inline]
 fn take_token(bytes: &mut &[u8]) -> Option<Token> {
     let (&[case, ref number @ ..], rest) = bytes.split_first_chunk::<9>()?;
@@ -60,14 +105,18 @@ fn take_token(bytes: &mut &[u8]) -> Option<Token> {
 
 #[inline]
 fn within(reply: Reply, budget: ReplyBudget) -> Outcome {
-    let ReplyBudget { bytes_max, grows } = budget;
-    if reply.size_bytes() > bytes_max {
-        if grows {
-            return Err(busy());
-        }
-        return Err(OverLimit::Reply(bytes_max as u64).into());
+    if reply.size_bytes() > budget.bytes_max {
+        return Err(too_large(budget));
     }
     Ok(reply)
+}
+
+fn too_large(ReplyBudget { bytes_max, grows }: ReplyBudget) -> Rejection {
+    if grows {
+        busy()
+    } else {
+        OverLimit::Reply(bytes_max as u64).into()
+    }
 }
 
 /// As [`assemble`], without a limit on the size.

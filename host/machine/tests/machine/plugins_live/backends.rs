@@ -36,7 +36,7 @@ fn install(cluster_version: u32, imports: &str, databases: u32, properties: &str
         (func (export "database-count") (result i32) (i32.const {databases}))
         (func (export "watched") (export "waiting-commands") (export "take-result") (export "shared-buffer") (export "resets-memory")
             (result i32) (i32.const 0))
-        (func (export "initialize") (param i32))
+        (func (export "initialize") (param i32)) (func (export "encode-replies"))
         (func (export "call-packed") (param i32 i32 i32) (result i32) unreachable)
         (func (export "call-in-buffer") (param i32 i32) (result i32) unreachable)
         (func (export "apply") (export "query") (param i32 i32 i32 i32) (result i32) unreachable)

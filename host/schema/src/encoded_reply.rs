@@ -1,0 +1,201 @@
+//! From a reply in the value encoding to the reply that its tokens would give. An SDK encodes values far faster than it writes
+//! tokens with the names of fields and the text of timestamps.
+
+use hostd_protocol::{REPLY_DEPTH_MAX, Reply};
+
+use crate::value::{self, tag, take_child, take_field};
+use crate::{Field, Invalid, Schema, Type, calendar, decimal, time, uuid};
+
+/// Fuel of each value and of each name of a field, and of looking at one field or variant in a search. Fixed by the cluster version.
+const ITEM_FUEL: u64 = 8;
+
+/// Why an encoded reply was not converted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Undecoded {
+    /// It is no value of its type.
+    Malformed,
+    /// It exceeds [`ReplyLimits::bytes`].
+    TooLarge,
+    /// It needs more than [`ReplyLimits::fuel`].
+    OutOfFuel,
+}
+
+impl From<Invalid> for Undecoded {
+    fn from(_: Invalid) -> Self {
+        Self::Malformed
+    }
+}
+
+/// What a conversion has left. The size of its input is no bound: one byte can stand for a record with a thousand absent fields.
+#[derive(Clone, Copy, Debug)]
+pub struct ReplyLimits {
+    /// As [`Reply::size_bytes`] counts them.
+    pub bytes: usize,
+    /// The command's fuel.
+    pub fuel: u64,
+}
+
+impl Schema {
+    /// The reply that an encoded value stands for. What it takes is subtracted from `left`.
+    pub fn decode_reply(
+        &self,
+        ty: &Type,
+        bytes: &[u8],
+        left: &mut ReplyLimits,
+    ) -> Result<Reply, Undecoded> {
+        Decoder { schema: self, left }.value(ty, bytes, 0)
+    }
+}
+
+struct Decoder<'a> {
+    schema: &'a Schema,
+    left: &'a mut ReplyLimits,
+}
+
+impl Decoder<'_> {
+    fn spend(&mut self, fuel: u64) -> Result<(), Undecoded> {
+        let left = self.left.fuel.checked_sub(fuel);
+        self.left.fuel = left.ok_or(Undecoded::OutOfFuel)?;
+        Ok(())
+    }
+
+    /// Accounts for an item without the items inside it.
+    fn count(&mut self, content_bytes: usize) -> Result<(), Undecoded> {
+        self.spend(ITEM_FUEL + content_bytes as u64 / 8)?;
+        let left = (self.left.bytes).checked_sub(Reply::Nil.size_bytes() + content_bytes);
+        self.left.bytes = left.ok_or(Undecoded::TooLarge)?;
+        Ok(())
+    }
+
+    fn text(&mut self, text: impl AsRef<str> + Into<String>) -> Result<Reply, Undecoded> {
+        self.count(text.as_ref().len())?;
+        Ok(Reply::Text(text.into()))
+    }
+
+    /// `depth` counts the arrays and maps around the value.
+    fn value(&mut self, ty: &Type, mut bytes: &[u8], depth: usize) -> Result<Reply, Undecoded> {
+        if depth > REPLY_DEPTH_MAX {
+            return Err(Undecoded::Malformed);
+        }
+        let mut ty = self.schema.resolve(ty);
+        // Each round takes a byte, so this ends.
+        while let (Type::Option(inner), [1, rest @ ..]) = (ty, bytes) {
+            (ty, bytes) = (self.schema.resolve(inner), rest);
+        }
+        let reply = match ty {
+            Type::Unit if bytes.is_empty() => Reply::Ok,
+            Type::Option(_) if bytes.is_empty() => Reply::Nil,
+            Type::Unit | Type::Option(_) => return Err(Undecoded::Malformed),
+            Type::Bool => Reply::Integer(value::boolean(bytes)?.into()),
+            Type::F32 | Type::F64 => {
+                let number = value::float(bytes)?;
+                Reply::Double(if number.is_nan() { f64::NAN } else { number })
+            }
+            Type::Text => return self.text(str::from_utf8(bytes).or(Err(Undecoded::Malformed))?),
+            Type::FixedBytes(length) if bytes.len() != *length as usize => {
+                return Err(Undecoded::Malformed);
+            }
+            Type::Bytes | Type::FixedBytes(_) => {
+                self.count(bytes.len())?;
+                return Ok(Reply::Bytes(bytes.into()));
+            }
+            Type::Uuid => return self.text(uuid::show(&value::uuid(bytes)?)),
+            Type::List(item) => {
+                let mut items = Vec::new();
+                while !bytes.is_empty() {
+                    items.push(self.child(item, &mut bytes, depth)?);
+                }
+                Reply::Array(items)
+            }
+            Type::Tuple(types) => {
+                let items = types.iter().map(|ty| self.child(ty, &mut bytes, depth));
+                let items = items.collect::<Result<_, _>>()?;
+                if !bytes.is_empty() {
+                    return Err(Undecoded::Malformed);
+                }
+                Reply::Array(items)
+            }
+            Type::Map(key, value) => {
+                let mut pairs = Vec::new();
+                while !bytes.is_empty() {
+                    let key = self.child(key, &mut bytes, depth)?;
+                    pairs.push((key, self.child(value, &mut bytes, depth)?));
+                }
+                Reply::Map(pairs)
+            }
+            Type::Record(fields) => self.record(fields, bytes, depth)?,
+            Type::Enum(variants) => {
+                self.spend(ITEM_FUEL * variants.len() as u64)?;
+                let (variant, bytes) = value::variant(variants, bytes)?;
+                let name = self.text(variant.name.as_str())?;
+                let Some(ty) = &variant.ty else {
+                    return Ok(name);
+                };
+                Reply::Map(vec![(name, self.value(ty, bytes, depth + 1)?)])
+            }
+            _ => match integer(ty, value::integer(ty, bytes)?) {
+                Reply::Text(text) => return self.text(text),
+                number => number,
+            },
+        };
+        self.count(0)?;
+        Ok(reply)
+    }
+
+    fn child(&mut self, ty: &Type, bytes: &mut &[u8], depth: usize) -> Result<Reply, Undecoded> {
+        self.value(ty, take_child(bytes)?, depth + 1)
+    }
+
+    fn record(
+        &mut self,
+        fields: &[Field],
+        mut bytes: &[u8],
+        depth: usize,
+    ) -> Result<Reply, Undecoded> {
+        let mut slots = vec![None; fields.len()];
+        // Fields usually come in their declared order, so each search begins behind the last one found.
+        let mut next = 0;
+        while !bytes.is_empty() {
+            let (stored, value) = take_field(&mut bytes)?;
+            for place in (next..fields.len()).chain(0..next) {
+                if tag(&fields[place].name) == stored {
+                    (slots[place], next) = (Some(value), place + 1);
+                    break;
+                }
+                self.spend(ITEM_FUEL)?;
+            }
+        }
+        let mut pairs = Vec::with_capacity(fields.len());
+        for (field, slot) in fields.iter().zip(slots) {
+            let (ty, is_optional) = self.schema.without_option(&field.ty);
+            let default = slot.is_none().then(|| field.default_value()).flatten();
+            self.spend(default.as_ref().map_or(0, |it| it.len() as u64))?;
+            let value = match slot.or(default.as_deref()) {
+                Some(bytes) => self.value(ty, bytes, depth + 1)?,
+                None if !is_optional => return Err(Undecoded::Malformed),
+                // Nil would be a value of this nullable field.
+                None if matches!(ty, Type::Option(_)) => {
+                    self.spend(ITEM_FUEL)?;
+                    continue;
+                }
+                None => self.value(&field.ty, &[], depth + 1)?,
+            };
+            pairs.push((self.text(field.name.as_str())?, value));
+        }
+        Ok(Reply::Map(pairs))
+    }
+}
+
+/// A value that is stored as an integer, and is in the range of its type.
+fn integer(ty: &Type, number: i128) -> Reply {
+    Reply::Text(match ty {
+        Type::Duration => time::show_duration(number as u64),
+        Type::Timestamp => calendar::show_timestamp(number),
+        Type::Date => calendar::show_date(number),
+        Type::Decimal(scale) => decimal::show(number, *scale),
+        _ => match i64::try_from(number) {
+            Ok(number) => return Reply::Integer(number),
+            Err(_) => number.to_string(),
+        },
+    })
+}
