@@ -1,4 +1,4 @@
-//! A fair queue for long queries. A few run at a time, and clients take turns: one that sends a thousand, over
+//! Fair queues for queries. A few run at a time, and clients take turns: one that sends a thousand, over
 //! however many connections, does not delay another one by more than one query.
 //!
 //! Each waiting query belongs to a round; a client has one query in each round (start-time fair queueing, Goyal, Vin
@@ -11,55 +11,87 @@ use std::sync::Arc;
 
 use hostd_gateway::ClientKey;
 use parking_lot::Mutex;
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::oneshot;
 
-/// The queue. Clones are the same one.
-#[derive(Clone, Debug)]
-pub(crate) struct FairQueue(Arc<Mutex<State>>);
-
-#[derive(Debug)]
-struct State {
+/// What waits, in the order of its turns.
+struct State<T> {
     /// Free turns.
     free: usize,
     /// The round of the query that began last.
     round: u64,
     /// Number of queries that had to wait, which orders them within a round.
     asked: u64,
-    waiting: BTreeMap<(u64, u64), oneshot::Sender<Turn>>,
+    waiting: BTreeMap<(u64, u64), T>,
     /// For each client that waits, the round of its last query.
     last: HashMap<ClientKey, u64>,
 }
 
-/// The right to run a query, until it is dropped.
-#[derive(Debug)]
-pub(crate) struct Turn(FairQueue);
-
-impl FairQueue {
-    pub(crate) fn new(at_once: usize) -> Self {
-        Self(Arc::new(Mutex::new(State {
+impl<T> State<T> {
+    fn shared(at_once: usize) -> Arc<Mutex<Self>> {
+        Arc::new(Mutex::new(Self {
             free: at_once,
             round: 0,
             asked: 0,
             waiting: BTreeMap::new(),
             last: HashMap::new(),
-        })))
+        }))
+    }
+
+    fn take_free(&mut self) -> bool {
+        let is_free = self.free > 0;
+        self.free -= usize::from(is_free);
+        is_free
+    }
+
+    fn push(&mut self, client: ClientKey, waiter: T) {
+        let last = self.last.entry(client).or_default();
+        *last = self.round.max(*last) + 1;
+        self.asked += 1;
+        self.waiting.insert((*last, self.asked), waiter);
+    }
+
+    /// Ends a turn, and returns who gets it.
+    fn pass_on(&mut self) -> Option<T> {
+        let Some(((round, _), next)) = self.waiting.pop_first() else {
+            self.last.clear();
+            self.free += 1;
+            return None;
+        };
+        if round != self.round {
+            self.round = round;
+            self.last.retain(|_, last| *last > round);
+        }
+        Some(next)
+    }
+}
+
+/// Hands out turns, for work in several steps. Clones are the same one.
+#[derive(Clone)]
+pub(crate) struct FairQueue(Arc<Mutex<State<oneshot::Sender<Turn>>>>);
+
+/// The right to run a query, until it is dropped.
+pub(crate) struct Turn(FairQueue);
+
+impl FairQueue {
+    pub(crate) fn new(at_once: usize) -> Self {
+        Self(State::shared(at_once))
+    }
+
+    /// Whether [`Self::take`] would wait.
+    pub(crate) fn is_full(&self) -> bool {
+        self.0.lock().free == 0
     }
 
     /// Waits for the turn of a client. Dropping the future leaves the queue.
     pub(crate) async fn take(&self, client: ClientKey) -> Turn {
         let turn = {
             let mut state = self.0.lock();
-            if state.free > 0 {
-                state.free -= 1;
+            if state.take_free() {
                 return Turn(self.clone());
             }
-            let last = state.last.get(&client).copied().unwrap_or(0);
-            let round = state.round.max(last) + 1;
-            state.last.insert(client, round);
-            state.asked += 1;
-            let place = (round, state.asked);
             let (sender, turn) = oneshot::channel();
-            state.waiting.insert(place, sender);
+            state.push(client, sender);
             turn
         };
         turn.await.unwrap_or_else(|_| Turn(self.clone()))
@@ -70,19 +102,61 @@ impl Drop for Turn {
     fn drop(&mut self) {
         let mut state = self.0.0.lock();
         // Skips queries whose client does not wait any more.
-        while let Some(((round, _), next)) = state.waiting.pop_first() {
-            state.round = round;
-            if next.is_closed() {
-                continue;
-            }
-            state.last.retain(|_, last| *last > round);
-            drop(state);
+        let next = std::iter::from_fn(|| state.pass_on()).find(|next| !next.is_closed());
+        drop(state);
+        if let Some(next) = next {
             // If the receiver was dropped in this moment, dropping the turn passes it on.
             drop(next.send(Turn(self.0.clone())));
-            return;
         }
-        state.last.clear();
-        state.free += 1;
+    }
+}
+
+type Job = Box<dyn FnOnce() + Send>;
+
+/// Runs jobs on threads that serve no clients. A thread goes from one job straight to the next, so under load it never sleeps.
+/// Clones are the same one.
+#[derive(Clone)]
+pub(crate) struct FairPool(Arc<Mutex<State<Job>>>);
+
+impl FairPool {
+    pub(crate) fn new(threads: usize) -> Self {
+        Self(State::shared(threads))
+    }
+
+    /// Runs a job in its client's turn. `None` if it has panicked. If the future is dropped, a job that still waits does not run.
+    pub(crate) async fn run<T: Send + 'static>(
+        &self,
+        client: ClientKey,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
+            // A simulator has one thread and must not get others.
+            return Some(job());
+        }
+        let (sender, result) = oneshot::channel();
+        let job = move || {
+            if !sender.is_closed() {
+                drop(sender.send(job()));
+            }
+        };
+        self.submit(client, Box::new(job));
+        result.await.ok()
+    }
+
+    fn submit(&self, client: ClientKey, first: Job) {
+        let mut state = self.0.lock();
+        if !state.take_free() {
+            return state.push(client, first);
+        }
+        drop(state);
+        let state = Arc::clone(&self.0);
+        tokio::task::spawn_blocking(move || {
+            let later = std::iter::from_fn(|| state.lock().pass_on());
+            for job in std::iter::once(first).chain(later) {
+                // In a program that embeds hostd, a panic need not end the process, and the other jobs still wait.
+                drop(std::panic::catch_unwind(std::panic::AssertUnwindSafe(job)));
+            }
+        });
     }
 }
 
@@ -134,5 +208,28 @@ mod tests {
         drop(second.await);
         assert_eq!(fair_queue.0.lock().free, 1);
         assert!(fair_queue.0.lock().last.is_empty());
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn a_pool_runs_jobs_in_turns_without_the_cancelled_ones_and_survives_a_panic() {
+        let (pool, order) = (FairPool::new(1), Arc::new(Mutex::new(Vec::new())));
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        let mut first = Box::pin(pool.run(client(1), move || released.recv().unwrap()));
+        assert!((&mut first).now_or_never().is_none());
+        let mut jobs = Vec::new();
+        for last in [1, 1, 2, 3, 2] {
+            let order = Arc::clone(&order);
+            let mut job = Box::pin(pool.run(client(last), move || order.lock().push(last)));
+            assert!((&mut job).now_or_never().is_none());
+            jobs.push(job);
+        }
+        drop(jobs.remove(3));
+        // This makes the first job panic.
+        drop(release);
+        assert!(first.await.is_none());
+        for job in jobs {
+            assert!(job.await.is_some());
+        }
+        assert_eq!(*order.lock(), [1, 2, 1, 2]);
     }
 }

@@ -88,7 +88,7 @@ pub(crate) struct Service {
     pub(crate) readiness: Readiness,
     /// A [`Serving`].
     serving: Arc<AtomicU8>,
-    long_queries: query::LongQueries,
+    lanes: query::Lanes,
     past: hostd_backup::NodePast,
     replays: hostd_backup::Replays,
     snapshots: hostd_backup::Snapshots,
@@ -158,11 +158,8 @@ impl Service {
         let budget = Budget::of(config);
         let views = replica.views();
         let issuer = Issuer::open(&replica, config);
-        let long_queries = query::LongQueries::new(LONG_QUERIES_MAX);
-        replica.answer_reads(query::pipelined_reader(
-            long_queries.clone(),
-            budget.pipelines,
-        ));
+        let lanes = query::Lanes::new(LONG_QUERIES_MAX);
+        replica.answer_reads(query::pipelined_reader(lanes.clone(), budget.pipelines));
         let end_users = EndUsers::start(config.all_jwt_providers(), &replica);
         let measures = Arc::clone(replica.measures());
         let warner = certificates::warner(config, credentials.clone(), end_users.clone(), measures);
@@ -194,7 +191,7 @@ impl Service {
                 Serving::Nobody as u8
             })),
             redirect: config.redirect,
-            long_queries,
+            lanes,
             past: hostd_backup::NodePast::default(),
             replays,
             snapshots,

@@ -1,7 +1,7 @@
-//! Runs a read command on a view: briefly on the thread that serves its client, and on another thread if it takes longer.
+//! Runs a read command on a view, in a lane that fits the fuel of the command's recent runs. Each lane has its own threads and its
+//! own limit on fuel, so a read waits only for reads of its size. One that exceeds its lane's limit starts again in the next.
 
 use std::net::{IpAddr, Ipv6Addr};
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
@@ -15,17 +15,20 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::time::{Duration, Instant, timeout_at};
 
 use super::{failure, unreadable};
-use crate::fair_queue::FairQueue;
+use crate::fair_queue::{FairPool, FairQueue};
 
 /// How long reads run before other tasks get the thread.
 pub(super) const SLICE: Duration = Duration::from_micros(500);
 
-/// How long a command that was long waits for a turn before it tries a short run.
-const TURN_WAIT: Duration = Duration::from_millis(5);
+/// Below this fuel, a change of thread costs more than it gains.
+const TINY_FUEL: u64 = 40_000;
 
-/// A command that was long counts as short again below this fuel. Without the gap, one whose fuel varies around the short
-/// budget would often run twice.
-const SHORT_AGAIN_FUEL: u64 = Budget::SHORT_FUEL / 4 * 3;
+/// Each run lowers a command's expected fuel by this part, if it has used less. So a command whose fuel varies stays in the
+/// lane of its larger runs, and seldom starts again.
+const DECAY: u64 = 64;
+
+/// Commands with the same hash share their expected fuel. A wrong guess costs a change of thread, or a second run.
+const COMMAND_SLOTS: usize = 1021;
 
 /// Memory for the replies to the reads of one pipeline.
 const REPLIES_BYTES_MAX: usize = 64 << 20;
@@ -37,40 +40,64 @@ const REPLIES_BYTES_MIN: usize = 64 << 10;
 /// turns.
 const FROM: ClientKey = ClientKey::Network(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
 
-/// The queries that run on other threads. Clones are the same.
-#[derive(Clone, Debug)]
-pub(super) struct LongQueries {
-    pub(super) turns: FairQueue,
-    /// A bit for the hash of each command whose last run was long. A wrong guess costs a change of thread, or
-    /// [`TURN_WAIT`].
-    commands: Arc<AtomicU64>,
+/// The lanes of a node's reads. Clones are the same.
+#[derive(Clone)]
+pub(super) struct Lanes {
+    short: FairPool,
+    medium: FairPool,
+    /// Also for SQL, exports and live queries.
+    pub(super) long: FairQueue,
+    /// Each short read that is not tiny has a clone while it waits or runs.
+    short_reads: Arc<Arc<()>>,
+    expected_fuel: Arc<[AtomicU64]>,
 }
 
-impl LongQueries {
-    pub(super) fn new(at_once: usize) -> Self {
+impl Lanes {
+    pub(super) fn new(long_at_once: usize) -> Self {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Self {
-            turns: FairQueue::new(at_once),
-            commands: Arc::default(),
+            short: FairPool::new(cores),
+            medium: FairPool::new(cores),
+            long: FairQueue::new(long_at_once),
+            short_reads: Arc::default(),
+            expected_fuel: (0..COMMAND_SLOTS).map(|_| AtomicU64::new(0)).collect(),
         }
     }
 
-    fn was_long(&self, command: &str) -> bool {
-        let commands = self.commands.load(Ordering::Relaxed);
-        commands != 0 && commands & bit_of(command) != 0
-    }
-
-    fn note(&self, command: &str, fuel: u64) {
-        if fuel > Budget::SHORT_FUEL {
-            self.commands.fetch_or(bit_of(command), Ordering::Relaxed);
-        } else if fuel < SHORT_AGAIN_FUEL {
-            self.commands.fetch_and(!bit_of(command), Ordering::Relaxed);
-        }
+    fn history(&self, call: &Call) -> History<'_> {
+        let plugin = call.plugin.as_deref().unwrap_or_default();
+        let add = |hash: usize, byte| hash.wrapping_mul(257) ^ usize::from(byte);
+        let hash = plugin.bytes().chain(call.command.bytes()).fold(0, add);
+        History(&self.expected_fuel[hash % COMMAND_SLOTS])
     }
 }
 
-fn bit_of(command: &str) -> u64 {
-    let add = |hash: u64, byte| hash.wrapping_mul(257) ^ u64::from(byte);
-    1 << (command.bytes().fold(0, add) % 61)
+/// The most fuel that the recent runs of a command have used.
+#[derive(Clone, Copy)]
+struct History<'a>(&'a AtomicU64);
+
+impl History<'_> {
+    fn expected(self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    /// The smallest budget that leaves room for a larger run.
+    fn budget(self) -> Budget {
+        match self.expected() {
+            fuel if fuel <= Budget::SHORT_FUEL / 4 * 3 => Budget::Short,
+            fuel if fuel <= Budget::MEDIUM_FUEL / 4 * 3 => Budget::Medium,
+            _ => Budget::Full,
+        }
+    }
+
+    fn note(self, fuel: u64) {
+        let before = self.expected();
+        // Tiny reads write nothing that all threads share.
+        if before.max(fuel) > TINY_FUEL {
+            let expected = fuel.max(before - before / DECAY);
+            self.0.store(expected, Ordering::Relaxed);
+        }
+    }
 }
 
 /// A read to run.
@@ -99,62 +126,101 @@ impl<'a> Query<'a> {
         &self,
         time: QueryTime,
         view: impl Fn() -> Arc<View>,
-        long_queries: &LongQueries,
+        lanes: &Lanes,
     ) -> Result<Option<Found>, CallError> {
-        let was_long = long_queries.was_long(&self.call.command);
-        if !was_long {
-            let found = self.run_short(time, &view())?;
-            if !found.as_ref().is_some_and(Found::is_out_of_fuel) {
+        let history = lanes.history(self.call);
+        let mut budget = history.budget();
+        if history.expected() <= TINY_FUEL {
+            let found = self.run_here(time, &view())?;
+            if is_final(found.as_ref(), history) {
+                return Ok(found);
+            }
+            budget = Budget::Medium;
+        }
+        // Boxed because it is large, and most reads are tiny.
+        Box::pin(self.run_in_lanes(budget, time, view, lanes)).await
+    }
+
+    async fn run_in_lanes(
+        &self,
+        budget: Budget,
+        time: QueryTime,
+        view: impl Fn() -> Arc<View>,
+        lanes: &Lanes,
+    ) -> Result<Option<Found>, CallError> {
+        let history = lanes.history(self.call);
+        // A short call of a long command must not wait behind long ones. For a long call, the attempt is a small part.
+        if budget == Budget::Short || (budget == Budget::Full && lanes.long.is_full()) {
+            let found = self.run_short(time, &view, lanes).await?;
+            if is_final(found.as_ref(), history) {
                 return Ok(found);
             }
         }
-        // Boxed because it is large, and most reads are short.
-        Box::pin(self.run_long(was_long, time, view, long_queries)).await
+        if budget != Budget::Full {
+            let job = self.job(time, view(), Budget::Medium);
+            let found = lanes.medium.run(self.from.clone(), job).await;
+            let found = found.ok_or_else(crashed)??;
+            if is_final(found.as_ref(), history) {
+                return Ok(found);
+            }
+        }
+        let turn = timeout_at(self.deadline, lanes.long.take(self.from.clone())).await;
+        let _turn = turn.map_err(|_| too_many_long_queries())?;
+        let found = off_thread(self.job(time, view(), Budget::Full)).await?;
+        found.iter().for_each(|found| history.note(found.fuel));
+        Ok(found)
     }
 
-    fn run_short(&self, time: QueryTime, view: &View) -> Result<Option<Found>, CallError> {
+    /// A read that is alone saves the change of thread. Several use all cores.
+    async fn run_short(
+        &self,
+        time: QueryTime,
+        view: impl Fn() -> Arc<View>,
+        lanes: &Lanes,
+    ) -> Result<Option<Found>, CallError> {
+        let counted = Arc::clone(&*lanes.short_reads);
+        if Arc::strong_count(&counted) == 2 {
+            // Lets the requests that have arrived with this one get here.
+            tokio::task::yield_now().await;
+        }
+        if Arc::strong_count(&counted) == 2 {
+            return self.run_here(time, &view());
+        }
+        let job = self.job(time, view(), Budget::Short);
+        let found = lanes.short.run(self.from.clone(), job).await;
+        found.ok_or_else(crashed)?
+    }
+
+    fn run_here(&self, time: QueryTime, view: &View) -> Result<Option<Found>, CallError> {
         let caller = (self.principal, self.claims);
         run_query(view, time, caller, self.call, Budget::Short)
     }
 
-    /// Runs it on another thread when its turn comes. One that `may_be_short` tries a short run if that is not soon, and keeps
-    /// its place in the queue meanwhile.
-    async fn run_long(
+    /// A run for another thread.
+    fn job(
         &self,
-        may_be_short: bool,
         time: QueryTime,
-        view: impl Fn() -> Arc<View>,
-        long_queries: &LongQueries,
-    ) -> Result<Option<Found>, CallError> {
-        let mut place = pin!(long_queries.turns.take(self.from.clone()));
-        let soon = self.deadline.min(Instant::now() + TURN_WAIT);
-        let _turn = if let Ok(turn) = timeout_at(soon, &mut place).await {
-            turn
-        } else {
-            if may_be_short {
-                let found = self.run_short(time, &view())?;
-                if !found.as_ref().is_some_and(Found::is_out_of_fuel) {
-                    // The next call must not wait in vain too.
-                    long_queries.note(&self.call.command, 0);
-                    return Ok(found);
-                }
-            }
-            let turn = timeout_at(self.deadline, place).await;
-            turn.map_err(|_| too_many_long_queries())?
-        };
-        let view = view();
+        view: Arc<View>,
+        budget: Budget,
+    ) -> impl FnOnce() -> Result<Option<Found>, CallError> + use<> {
         let (principal, claims) = (self.principal.to_owned(), self.claims.map(str::to_owned));
-        let call = self.call.clone();
-        let found = off_thread(move || {
+        let (call, deadline) = (self.call.clone(), self.deadline);
+        move || {
+            if budget != Budget::Full && Instant::now() > deadline {
+                return Err(too_many_long_queries());
+            }
             let caller = (principal.as_str(), claims.as_deref());
-            run_query(&view, time, caller, &call, Budget::Full)
-        })
-        .await?;
-        if let Some(found) = &found {
-            long_queries.note(&self.call.command, found.fuel);
+            run_query(&view, time, caller, &call, budget)
         }
-        Ok(found)
     }
+}
+
+/// Whether the budget of a run was enough. Its fuel is noted in either case, so that the next calls begin in the next lane.
+fn is_final(found: Option<&Found>, history: History<'_>) -> bool {
+    found.is_none_or(|found| {
+        history.note(found.fuel);
+        !found.is_out_of_fuel()
+    })
 }
 
 /// Runs a long query on a thread that serves no clients.
@@ -218,16 +284,16 @@ pub(super) fn query_fault(fault: Fault) -> CallError {
 }
 
 /// Answers the reads between the writes of pipelines. The leader does this for the clients of all nodes.
-pub(super) fn pipelined_reader(long_queries: LongQueries, all_bytes_max: usize) -> Reader {
+pub(super) fn pipelined_reader(lanes: Lanes, all_bytes_max: usize) -> Reader {
     let all = Arc::<AtomicUsize>::default();
     Arc::new(move |reads, deadline| {
-        let long_queries = long_queries.clone();
+        let lanes = lanes.clone();
         let replies = Replies {
             all: Arc::clone(&all),
             all_bytes_max,
             bytes: 0,
         };
-        Box::pin(async move { answer_all(reads, deadline, &long_queries, replies).await })
+        Box::pin(async move { answer_all(reads, deadline, &lanes, replies).await })
     })
 }
 
@@ -261,7 +327,7 @@ impl Drop for Replies {
 async fn answer_all(
     reads: Vec<(Arc<View>, Command)>,
     deadline: Instant,
-    long_queries: &LongQueries,
+    lanes: &Lanes,
     mut replies: Replies,
 ) -> Vec<Result<Outcome, Failure>> {
     let mut answers = Vec::with_capacity(reads.len());
@@ -272,7 +338,7 @@ async fn answer_all(
             resumed = Instant::now();
         }
         let answer = if replies.has_budget() {
-            answer(&view, read, deadline, long_queries).await
+            answer(&view, read, deadline, lanes).await
         } else {
             Err(Failure::new(
                 FailureCode::Overloaded,
@@ -294,7 +360,7 @@ async fn answer(
     view: &Arc<View>,
     read: Command,
     deadline: Instant,
-    long_queries: &LongQueries,
+    lanes: &Lanes,
 ) -> Result<Outcome, Failure> {
     let Some((principal, call)) = call_of(read) else {
         return Err(Failure::new(
@@ -310,7 +376,7 @@ async fn answer(
         call: &call,
         deadline,
     };
-    let found = query.run(QueryTime::OfView, || Arc::clone(view), long_queries);
+    let found = query.run(QueryTime::OfView, || Arc::clone(view), lanes);
     match found.await {
         Ok(Some(found)) => Ok(found.outcome),
         Ok(None) => Err(Failure::new(
@@ -359,16 +425,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_stays_long_until_it_is_clearly_short() {
-        let long_queries = LongQueries::new(1);
-        let is_long_after = |fuel| {
-            long_queries.note("report", fuel);
-            long_queries.was_long("report")
+    fn a_command_stays_in_the_lane_of_its_larger_runs_until_they_are_rare() {
+        let fuel = AtomicU64::new(0);
+        let history = History(&fuel);
+        let after = |fuel, times| {
+            (0..times).for_each(|_| history.note(fuel));
+            history.budget()
         };
-        assert!(!is_long_after(Budget::SHORT_FUEL));
-        assert!(is_long_after(Budget::SHORT_FUEL + 1));
-        assert!(!long_queries.was_long("get"));
-        assert!(is_long_after(Budget::SHORT_FUEL));
-        assert!(!is_long_after(5));
+        assert_eq!(after(500_000, 1), Budget::Short);
+        assert_eq!(after(Budget::SHORT_FUEL, 1), Budget::Medium);
+        assert_eq!(after(5, 10), Budget::Medium);
+        assert_eq!(after(Budget::MEDIUM_FUEL, 1), Budget::Full);
+        assert_eq!(after(2_000_000, 100), Budget::Medium);
+        assert_eq!(after(5, 1_000), Budget::Short);
+        assert!(history.expected() <= TINY_FUEL);
     }
 }

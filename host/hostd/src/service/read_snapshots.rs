@@ -182,7 +182,7 @@ impl Service {
         caller: &Caller,
         read: impl FnOnce() -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, CallError> {
-        let turn = timeout(TIMEOUT, self.long_queries.turns.take(caller.key()));
+        let turn = timeout(TIMEOUT, self.lanes.long.take(caller.key()));
         let turn = turn.await.map_err(|_| too_many_long_queries())?;
         let read = off_thread(move || {
             let _turn = turn;

@@ -59,7 +59,7 @@ impl Service {
                 .and_then(|words| call.sibling(words))
                 .ok_or_else(malformed)?;
             let query = Query::of(submission.caller, &step, deadline);
-            let found = query.run(time, || Arc::clone(&view), &self.long_queries);
+            let found = query.run(time, || Arc::clone(&view), &self.lanes);
             let found = found.await?.ok_or_else(malformed)?;
             *revision = found.revision;
             match found.outcome.map_err(CallError::from) {

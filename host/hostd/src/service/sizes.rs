@@ -46,7 +46,7 @@ impl Service {
                 return Ok(());
             }
             while let Some(count) = rest {
-                let _turn = self.long_queries.turns.take(caller.key()).await;
+                let _turn = self.lanes.long.take(caller.key()).await;
                 let view = Arc::clone(&view);
                 let step = move || {
                     let rest = view.continue_count(count);

@@ -431,7 +431,7 @@ impl Service {
         let query = Query::of(caller, &call.call, deadline);
         loop {
             let latest = || self.views.latest();
-            if let Some(found) = query.run(time, latest, &self.long_queries).await? {
+            if let Some(found) = query.run(time, latest, &self.lanes).await? {
                 if let Some(sink) = &self.read_sink {
                     sink(&super::Read {
                         caller,

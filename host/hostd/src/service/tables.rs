@@ -72,7 +72,7 @@ impl Service {
         deadline: Instant,
     ) -> Result<TablePage, CallError> {
         self.refuse_while_quarantined()?;
-        let turn = timeout_at(deadline, self.long_queries.turns.take(caller.key()));
+        let turn = timeout_at(deadline, self.lanes.long.take(caller.key()));
         let turn = turn.await.map_err(|_| too_many_long_queries())?;
         self.check_credential(caller)?;
         let view = self.views.latest();

@@ -27,6 +27,8 @@ pub enum Budget {
     /// the full budget elsewhere. A query has no effects, so running it twice does no harm. The same happens
     /// if it would have to wait for an instance.
     Short,
+    /// As [`Budget::Short`], with [`Budget::MEDIUM_FUEL`].
+    Medium,
     /// Ten times what a command may use.
     Full,
 }
@@ -34,6 +36,8 @@ pub enum Budget {
 impl Budget {
     /// Fuel of a query that must not block its thread: about a millisecond.
     pub const SHORT_FUEL: u64 = 1_000_000;
+    /// Fuel of a query that must not keep the pages of an application waiting: some tens of milliseconds.
+    pub const MEDIUM_FUEL: u64 = 64_000_000;
 }
 
 /// The time that a query sees. It always sees the state of its view.
@@ -319,7 +323,7 @@ impl View {
         loop {
             let ran = self.run_plugin((target, database), query, run.clone(), reserved)?;
             reserved = ran.slots_needed;
-            if reserved.is_none() || run.budget == Budget::Short {
+            if reserved.is_none() || run.budget != Budget::Full {
                 return Ok(ran);
             }
         }
@@ -361,9 +365,11 @@ impl View {
         let mut task = self.read_task((installed, database), (time, number), layers, instances);
         task.caller = installed.plugin.caller(query.principal);
         task.claims = installed.plugin.claims(query.claims);
-        if budget == Budget::Short {
-            task.fuel_max = limits.fuel_per_command.min(Budget::SHORT_FUEL);
-        }
+        task.fuel_max = match budget {
+            Budget::Short => limits.fuel_per_command.min(Budget::SHORT_FUEL),
+            Budget::Medium => task.fuel_max.min(Budget::MEDIUM_FUEL),
+            Budget::Full => task.fuel_max,
+        };
         let command = &target.description().name;
         let counters = &target.usage.queried;
         let sample = counters.begin_sample(self.engine.stopwatch);

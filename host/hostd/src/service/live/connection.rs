@@ -279,7 +279,7 @@ impl Connection {
         view: &Arc<View>,
         sender: RunSender,
     ) -> impl Future<Output = ()> + use<> {
-        let (live, queue) = (self.live().clone(), self.service.long_queries.turns.clone());
+        let (live, queue) = (self.live().clone(), self.service.lanes.long.clone());
         let (client, identity) = (
             self.caller.key(),
             self.identity.with_subscription(Some(task.subscription)),
