@@ -35,7 +35,7 @@ jobs:
           node-version: 20
       - uses: actions/setup-go@v5
         with:
-          go-version-file: bench/etcd/go.mod
+          go-version-file: bench/pocketbase/go.mod
           cache: false
       # Tools that Debian lacks, and an old glibc, come from conda-forge.
       - uses: mamba-org/setup-micromamba@v2

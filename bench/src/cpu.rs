@@ -11,16 +11,12 @@ use anyhow::{Context, Result};
 /// hostd is built for (`man 5 proc_pid_stat`).
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// The name of the thread in which hostd applies its log.
-const APPLY_THREAD: &str = "apply";
-
 /// Measures the CPU time of the servers under load, of this process, and of the whole machine.
 #[derive(Debug)]
 pub(crate) struct Meter {
     pids: Vec<u32>,
     start: Instant,
-    servers: Vec<f64>,
-    applying: Vec<f64>,
+    servers: f64,
     own: f64,
     machine: f64,
 }
@@ -28,10 +24,8 @@ pub(crate) struct Meter {
 /// The result of a [`Meter`], in seconds of CPU time.
 #[derive(Clone, Debug)]
 pub(crate) struct Used {
-    /// Of each server with its child processes, in the given order.
-    pub(crate) servers: Vec<f64>,
-    /// Of each server's [`APPLY_THREAD`]; 0 if it has none.
-    applying: Vec<f64>,
+    /// Of all servers with their child processes.
+    pub(crate) servers: f64,
     /// Of this process and the load generators that it started.
     pub(crate) own: f64,
     /// The share of the machine's CPUs that other processes used: from 0 to 1.
@@ -40,30 +34,13 @@ pub(crate) struct Used {
     pub(crate) elapsed: Duration,
 }
 
-impl Used {
-    /// Of all servers together.
-    pub(crate) fn all_servers(&self) -> f64 {
-        self.servers.iter().sum()
-    }
-
-    /// The time to apply the log: the mean of the followers, which do little else, or that of the only server.
-    pub(crate) fn applying(&self) -> f64 {
-        match &self.applying[..] {
-            [] => 0.0,
-            [alone] => *alone,
-            [_leader, followers @ ..] => followers.iter().sum::<f64>() / followers.len() as f64,
-        }
-    }
-}
-
 impl Meter {
     /// Starts metering these processes and the machine.
     pub(crate) fn start(pids: &[u32]) -> Result<Self> {
         Ok(Self {
             pids: pids.to_vec(),
             start: Instant::now(),
-            servers: each(pids)?,
-            applying: pids.iter().copied().map(applying).collect(),
+            servers: total(pids)?,
             own: own()?,
             machine: machine()?,
         })
@@ -72,20 +49,12 @@ impl Meter {
     /// The CPU time since the start.
     pub(crate) fn stop(self) -> Result<Used> {
         let elapsed = self.start.elapsed();
-        let servers: Vec<f64> = each(&self.pids)?
-            .iter()
-            .zip(&self.servers)
-            .map(|(now, before)| now - before)
-            .collect();
+        let servers = total(&self.pids)? - self.servers;
         let own = own()? - self.own;
-        let foreign = machine()? - self.machine - servers.iter().sum::<f64>() - own;
+        let foreign = machine()? - self.machine - servers - own;
         let cores = std::thread::available_parallelism().map_or(1, usize::from) as f64;
-        let before = self.pids.iter().zip(&self.applying);
         Ok(Used {
             servers,
-            applying: before
-                .map(|(pid, before)| applying(*pid) - before)
-                .collect(),
             own,
             foreign_share: (foreign / elapsed.as_secs_f64() / cores).clamp(0.0, 1.0),
             elapsed,
@@ -104,16 +73,16 @@ pub(crate) async fn settle(pids: &[u32]) -> Result<()> {
         let meter = Meter::start(pids)?;
         tokio::time::sleep(WINDOW).await;
         let used = meter.stop()?;
-        if used.all_servers() / used.elapsed.as_secs_f64() < idle_share {
+        if used.servers / used.elapsed.as_secs_f64() < idle_share {
             break;
         }
     }
     Ok(())
 }
 
-/// The CPU time of each process since its start, with that of its children.
-pub(crate) fn each(pids: &[u32]) -> Result<Vec<f64>> {
-    pids.iter().map(|pid| of(*pid)).collect()
+/// The CPU time of these processes since their start, with that of their children.
+pub(crate) fn total(pids: &[u32]) -> Result<f64> {
+    pids.iter().map(|pid| of(*pid)).sum()
 }
 
 /// The CPU time of a process and its children, living or ended. PostgreSQL has a child for each connection.
@@ -132,22 +101,6 @@ fn of(pid: u32) -> Result<f64> {
             return Ok((after.iter().sum::<f64>() + living) / TICKS_PER_SECOND);
         }
     }
-}
-
-/// The CPU time of a process's [`APPLY_THREAD`].
-fn applying(pid: u32) -> f64 {
-    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter();
-    threads
-        .flatten()
-        .filter_map(|thread| Some(thread.ok()?.path()))
-        .filter(|thread| {
-            fs::read_to_string(thread.join("comm"))
-                .is_ok_and(|name| name.trim_end() == APPLY_THREAD)
-        })
-        .filter_map(|thread| ticks(&thread).ok())
-        .fold(0.0, |sum, [user, system, ..]| {
-            sum + (user + system) / TICKS_PER_SECOND
-        })
 }
 
 /// The CPU time of each living thread of a process, in nanoseconds: for loads that take only a few ticks.
@@ -254,6 +207,6 @@ mod tests {
         while start.elapsed() < Duration::from_millis(200) {
             x = std::hint::black_box(x.wrapping_add(1));
         }
-        assert!(meter.stop().unwrap().all_servers() > 0.0);
+        assert!(meter.stop().unwrap().servers > 0.0);
     }
 }

@@ -1,12 +1,10 @@
 //! Named figures of a long scenario. Each is printed as soon as it is known, so that a later failure does not lose it.
 
-use serde::Serialize;
-
 use crate::progress::say;
 use crate::report::format::figure;
 
 /// The figures of one system or size: a column of a table.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug)]
 pub(crate) struct Figures {
     pub(crate) title: String,
     /// Names, which end with the unit, and values.

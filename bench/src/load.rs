@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use serde::Deserialize;
 use tokio::task::JoinSet;
 
 use crate::options::Timing;
@@ -27,16 +26,13 @@ pub(crate) trait Pipeline: Send + 'static {
 }
 
 /// The result of a load. All figures but `total` are those of the measured time only.
-///
-/// Other load generators print it as JSON.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Measured {
     /// Answered requests.
     pub(crate) operations: u64,
     /// Requests that failed.
     pub(crate) errors: u64,
     /// The first failure's text.
-    #[serde(default)]
     pub(crate) first_error: String,
     /// Length of the measured time.
     pub(crate) seconds: f64,

@@ -1,12 +1,10 @@
 //! Describes the machine, without names and dates.
 
-use std::fs;
 use std::path::Path;
-
-use serde::Serialize;
+use std::{fmt, fs};
 
 /// What influences the figures.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug)]
 pub(crate) struct Machine {
     /// CPUs this process may use.
     pub(crate) cpus: usize,
@@ -18,8 +16,6 @@ pub(crate) struct Machine {
     pub(crate) kernel: String,
     /// Type of the filesystem the data was on.
     pub(crate) filesystem: String,
-    /// Load averages of 1, 5 and 15 minutes before the run.
-    pub(crate) load_before: String,
 }
 
 impl Machine {
@@ -33,15 +29,24 @@ impl Machine {
                 / f64::from(1 << 20),
             kernel: read("/proc/sys/kernel/osrelease").trim().to_owned(),
             filesystem: filesystem(dir, &read("/proc/self/mounts")),
-            load_before: load_average(),
         }
     }
 }
 
-/// Load averages of 1, 5 and 15 minutes now.
-pub(crate) fn load_average() -> String {
-    let text = fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    text.split(' ').take(3).collect::<Vec<_>>().join(" ")
+impl fmt::Display for Machine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            cpus,
+            cpu,
+            memory_gib,
+            kernel,
+            filesystem,
+        } = self;
+        write!(
+            f,
+            "{cpus} CPUs ({cpu}), {memory_gib:.0} GiB, Linux {kernel} and {filesystem}"
+        )
+    }
 }
 
 /// A size from `/proc/meminfo`.

@@ -1,4 +1,4 @@
-//! The median of several rounds.
+//! The median and the range of several rounds.
 
 /// The median. For an even number of values it is the mean of the two in the middle, and for none 0.
 pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> f64 {
@@ -9,6 +9,15 @@ pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> f64 {
         odd if odd % 2 == 1 => values[odd / 2],
         even => f64::midpoint(values[even / 2 - 1], values[even / 2]),
     }
+}
+
+/// The least and the greatest of values that are not negative.
+pub(crate) fn range(values: impl IntoIterator<Item = f64>) -> (f64, f64) {
+    values
+        .into_iter()
+        .fold((f64::INFINITY, 0.0), |(least, most), it| {
+            (it.min(least), it.max(most))
+        })
 }
 
 #[cfg(test)]

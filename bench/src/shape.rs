@@ -3,8 +3,6 @@
 use std::fmt;
 use std::str::FromStr;
 
-use serde::{Serialize, Serializer};
-
 /// Every client keeps a fixed number of requests in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Shape {
@@ -45,12 +43,6 @@ impl FromStr for Shape {
             Ok(number) => Ok(number),
         };
         Ok(Self::new(number(clients)?, number(in_flight)?))
-    }
-}
-
-impl Serialize for Shape {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&format!("{}x{}", self.clients, self.in_flight))
     }
 }
 

@@ -26,7 +26,7 @@ impl Usage {
     /// Since the start of the processes.
     pub(crate) fn of(pids: &[u32]) -> Result<Self> {
         Ok(Self {
-            cpu_seconds: cpu::each(pids)?.iter().sum(),
+            cpu_seconds: cpu::total(pids)?,
             read_bytes: total(pids, "io", "rchar:"),
             written_bytes: total(pids, "io", "wchar:"),
         })
@@ -66,15 +66,6 @@ pub(crate) fn take_peak_bytes(pid: u32) -> u64 {
 
 /// Waits until the servers have finished their background work, such as merges, and returns their counters.
 pub(crate) async fn when_idle(pids: &[u32]) -> Result<Usage> {
-    when_below(pids, IDLE_SHARE).await
-}
-
-/// Waits until the servers neither read nor write. Under valgrind, an idle server uses much of a CPU.
-pub(crate) async fn when_disk_is_idle(pids: &[u32]) -> Result<()> {
-    when_below(pids, 0.5).await.map(drop)
-}
-
-async fn when_below(pids: &[u32], cpu_share: f64) -> Result<Usage> {
     const WINDOW: Duration = Duration::from_secs(2);
     const WITHIN: Duration = Duration::from_mins(30);
     let begun = Instant::now();
@@ -84,7 +75,7 @@ async fn when_below(pids: &[u32], cpu_share: f64) -> Result<Usage> {
         let now = Usage::of(pids)?;
         let used = now.since(before);
         let share = used.cpu_seconds / WINDOW.as_secs_f64() / pids.len() as f64;
-        if share < cpu_share && used.read_bytes + used.written_bytes < IDLE_BYTES {
+        if share < IDLE_SHARE && used.read_bytes + used.written_bytes < IDLE_BYTES {
             return Ok(now);
         }
         ensure!(

@@ -1,5 +1,6 @@
 //! Builds and runs the benchmark, which is a separate program.
 
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::Result;
@@ -16,28 +17,58 @@ pub(crate) struct Options {
     arguments: Vec<String>,
 }
 
-/// Builds what is measured, then measures.
+/// Builds what is measured, unless the arguments name it, and then measures.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    build::release()?;
-    plugins::build_for_bench()?;
-    // Only then, because they need Go and Node.js.
-    let has = |flag| options.arguments.iter().any(|it| it == flag);
-    if has("--json") {
-        plugins::build_named(&["bank-json-go", "bank-json-typescript"])?;
-    } else if has("--languages") || options.arguments.iter().any(|it| targets_twins(it)) {
-        plugins::build_named(&["bank-go", "bank-typescript"])?;
+    let has = |flag| {
+        options
+            .arguments
+            .iter()
+            .any(|it| it.split('=').next() == Some(flag))
+    };
+    let is_help = has("--help") || has("-h");
+    if is_help || has("--hostd") {
+        run::run(&mut run::cargo(&[
+            "build",
+            "--release",
+            "-p",
+            "hostd-bench",
+        ]))?;
+    } else {
+        build::release_programs()?;
     }
-    let mut command = Command::new(target_directory().join("release/hostd-bench"));
-    run::run(
+    let bench = || {
+        let mut command = Command::new(target_directory().join("release/hostd-bench"));
         command
             .args(&options.arguments)
-            .current_dir(workspace_root()),
-    )
+            .current_dir(workspace_root());
+        command
+    };
+    if !is_help && !has("--plugins") {
+        build_plugins(bench())?;
+    }
+    run::run(&mut bench())
 }
 
-/// Whether this argument selects a target with a plugin in Go or TypeScript.
-fn targets_twins(argument: &str) -> bool {
-    let groups = argument.strip_prefix("--targets=").unwrap_or_default();
-    let has_twins = |group| matches!(group, "all" | "application" | "languages" | "nodejs");
-    argument == "--targets" || groups.split(',').any(has_twins)
+/// Builds the plugins for these arguments, which have spaces between them. Returns the command that runs the benchmark of the profile
+/// `quick` with them, on the programs in `binaries`.
+pub(crate) fn quick(arguments: &str, binaries: &Path) -> Result<Command> {
+    let bench = || {
+        let mut command = Command::new(build::quick_directory().join("hostd-bench"));
+        command
+            .args(arguments.split(' '))
+            .arg("--hostd")
+            .arg(binaries.join("hostd"));
+        command
+    };
+    build_plugins(bench())?;
+    Ok(bench())
+}
+
+/// Builds only the plugins that this run needs, because some of the others need Go or Node.js.
+fn build_plugins(mut bench: Command) -> Result<()> {
+    let names = run::output(bench.arg("--print-plugins"))?;
+    match &names.split_whitespace().collect::<Vec<_>>()[..] {
+        [] => Ok(()),
+        names => plugins::build_named(names),
+    }
 }

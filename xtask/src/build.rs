@@ -102,6 +102,12 @@ impl Build {
 
 /// The binaries for use and for measurements, and the plugins.
 pub(crate) fn release() -> Result<()> {
+    release_programs()?;
+    plugins::build_all()
+}
+
+/// The binaries for use and for measurements.
+pub(crate) fn release_programs() -> Result<()> {
     let choice = [
         "-p",
         "hostd",
@@ -111,6 +117,5 @@ pub(crate) fn release() -> Result<()> {
         "hostd-bench",
         "--bins",
     ];
-    run::run(run::cargo(&["build", "--release"]).args(choice))?;
-    plugins::build_all()
+    run::run(run::cargo(&["build", "--release"]).args(choice))
 }

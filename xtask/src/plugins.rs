@@ -9,7 +9,7 @@ use hostd_plugin_build::{Language, Options as BuildOptions, Toolchain};
 /// `cargo xtask plugins`
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Which ones; all of plugins/ when none is named. NAME-go and NAME-typescript are examples of these SDKs
+    /// Which ones; all of plugins/ when none is named. NAME-go and NAME-typescript are examples of these SDKs, and conduit is that application
     names: Vec<String>,
     /// The fixtures of tests/fixtures too
     #[arg(long)]
@@ -44,13 +44,15 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     build(&chosen)
 }
 
-/// The language and the directory of an example such as `bank-go`, or of such a plugin of the benchmark.
+/// The language and the directory of an example such as `bank-go`, of such a plugin of the benchmark, or of an application's plugin.
 fn twin(name: &str) -> Option<(Language, PathBuf)> {
-    let (stem, language) = name.rsplit_once('-')?;
-    let example = format!("guest-sdk/{language}/examples/{stem}");
-    let directories =
-        [example, format!("bench/{stem}/{language}")].map(|it| workspace_root().join(it));
-    (directories.into_iter()).find_map(|it| Some((Language::of(&it).ok()?, it)))
+    let mut directories = vec![format!("examples/{name}/plugin")];
+    if let Some((stem, language)) = name.rsplit_once('-') {
+        directories.push(format!("guest-sdk/{language}/examples/{stem}"));
+        directories.push(format!("bench/{stem}/{language}"));
+    }
+    let mut directories = directories.iter().map(|it| workspace_root().join(it));
+    directories.find_map(|it| Some((Language::of(&it).ok()?, it)))
 }
 
 /// Builds some plugins by name, and prints nothing unless that fails.
@@ -87,11 +89,6 @@ pub(crate) fn build_all() -> Result<()> {
         names: Vec::new(),
         all: true,
     })
-}
-
-/// Builds the plugins that only the benchmark uses.
-pub(crate) fn build_for_bench() -> Result<()> {
-    build(&crates_in("bench/plugins")?)
 }
 
 fn build(crates: &[PathBuf]) -> Result<()> {

@@ -1,6 +1,6 @@
 //! A table with a row for each named figure.
 
-use super::format::{exact_times, figure};
+use super::format::{figure, times};
 use super::table::Table;
 use crate::figures::Figures;
 
@@ -25,7 +25,7 @@ pub(crate) fn table(columns: &[Figures]) -> Table {
         cells.extend(values.map(|value| value.map(figure).unwrap_or_default()));
         cells.extend(compared.map(|(last, first)| {
             let both = last.get(name).zip(first.get(name));
-            both.map_or_else(String::new, |(last, first)| exact_times(last / first))
+            both.map_or_else(String::new, |(last, first)| times(last / first))
         }));
         table.row(cells);
     }

@@ -35,38 +35,10 @@ pub(crate) fn micros(value: f64) -> String {
     }
 }
 
-/// Seconds in a fitting unit.
-pub(crate) fn seconds(value: f64) -> String {
-    if value < 1.0 {
-        micros(value * 1e6)
-    } else {
-        format!("{value:.2} s")
-    }
-}
-
-/// CPU time of each server, in microseconds: `12.5 + 7.1 + 7.3`.
-pub(crate) fn cpu(servers_us: &[f64]) -> String {
-    let each: Vec<String> = servers_us.iter().map(|us| format!("{us:.1}")).collect();
-    each.join(" + ")
-}
-
-/// A factor: `0.17×`, `5.3×`.
+/// A factor: `0.17×`, `5.30×`. Empty if the divisor was 0.
 pub(crate) fn times(value: f64) -> String {
-    if value < 1.0 {
-        format!("{value:.2}×")
-    } else if value < 100.0 {
-        format!("{value:.1}×")
-    } else {
-        format!("{value:.0}×")
-    }
-}
-
-/// A factor with two decimals, for ratios near their target. Empty if the divisor was 0.
-pub(crate) fn exact_times(value: f64) -> String {
-    if value < 10.0 {
-        format!("{value:.2}×")
-    } else if value.is_finite() {
-        times(value)
+    if value.is_finite() {
+        format!("{}×", figure(value))
     } else {
         String::new()
     }
@@ -93,7 +65,5 @@ mod tests {
         assert_eq!(micros(430.4), "430 µs");
         assert_eq!(micros(5_600.0), "5.6 ms");
         assert_eq!(micros(120_000.0), "120 ms");
-        assert_eq!(seconds(0.75), "750 ms");
-        assert_eq!(seconds(1.5), "1.50 s");
     }
 }

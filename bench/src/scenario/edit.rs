@@ -1,7 +1,6 @@
 //! Measures how long an author waits in `hostd dev`, from saving a file to the first reply of the new version.
 //!
-//! The edit changes one word of a message in `bank`, and its length. The hostctl beside each hostd makes the project, so a
-//! baseline has its own SDK.
+//! The edit changes one word of a message in `bank`, and its length. The hostctl beside hostd makes the project.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -16,6 +15,7 @@ use tokio::time::{Instant, sleep};
 use crate::figures::Figures;
 use crate::median::median;
 use crate::options::Options;
+use crate::report::Report;
 use crate::system::hostd::Binaries;
 use crate::system::resp::{Connection, RespReply};
 use crate::usage::Usage;
@@ -34,34 +34,26 @@ const CALL_EVERY: Duration = Duration::from_millis(20);
 /// After an activation, `hostd dev` lists the plugin's files.
 const PAUSE: Duration = Duration::from_millis(1_500);
 
-/// Returns a column for the baseline, if there is one, and one for hostd.
+/// Makes a project for each language in `dir`, and edits it in each round.
 pub(crate) async fn run(
     options: &Options,
     binaries: &Binaries,
     dir: &Path,
-) -> Result<Vec<Figures>> {
-    let baseline = binaries.baseline(options)?;
-    let baseline = baseline.iter().map(|it| (it, Figures::new("baseline")));
-    let (systems, mut columns): (Vec<_>, Vec<_>) =
-        baseline.chain([(binaries, Figures::new("hostd"))]).unzip();
+    report: &mut Report,
+) -> Result<()> {
+    let mut figures = Figures::new("hostd");
     for (name, file) in LANGUAGES {
         let language = name.to_lowercase();
-        let mut projects = Vec::new();
-        for (number, binaries) in systems.iter().enumerate() {
-            let dir = paths::sub(dir, &format!("{language}-{number}"))?;
-            projects.push(Project::start(binaries, &dir, &language, file).await?);
-        }
+        let mut project =
+            Project::start(binaries, &paths::sub(dir, &language)?, &language, file).await?;
         for round in 0..options.rounds() {
-            for project in &mut projects {
-                project.edit(round).await?;
-            }
+            project.edit(round).await?;
         }
-        for (project, column) in projects.into_iter().zip(&mut columns) {
-            column.add(format!("{name}: wait, s"), median(project.seconds));
-            column.add(format!("{name}: CPU time, s"), median(project.cpu_seconds));
-        }
+        figures.add(format!("{name}: wait, s"), median(project.seconds));
+        figures.add(format!("{name}: CPU time, s"), median(project.cpu_seconds));
     }
-    Ok(columns)
+    report.columns("An edit in hostd dev", &[figures]);
+    Ok(())
 }
 
 /// A plugin in `hostd dev`, and the figures of its edits.

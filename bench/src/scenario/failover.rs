@@ -5,19 +5,20 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use hostd_client::Client;
-use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
-use crate::load::Lane;
-use crate::median::median;
-use crate::shape::Shape;
-use crate::system::hostd::{Binaries, Caller, Hostd, NODES, Via};
-use crate::system::{Rows, Work};
+use crate::figures::Figures;
+use crate::median::{median, range};
+use crate::options::Options;
+use crate::random::Random;
+use crate::report::Report;
+use crate::system::hostd::{Binaries, Hostd, NODES};
+use crate::system::{Rows, key};
 
 /// Clients that write all the time.
-const LOAD: Shape = Shape::new(16, 1);
+const CLIENTS: usize = 16;
 
 /// A new write begins this often, whether or not the ones before have ended, so that the end of the outage is noticed at once.
 const PROBE_EVERY: Duration = Duration::from_millis(5);
@@ -25,36 +26,17 @@ const PROBE_EVERY: Duration = Duration::from_millis(5);
 /// An outage that is longer is a failure.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 
-/// The results.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Failover {
-    /// From the kill to the first acknowledgement of a write begun after it, for each repetition.
-    pub(crate) seconds: Vec<f64>,
-    /// From the kill until every client of the load has had a write acknowledged.
-    pub(crate) everybody_seconds: Vec<f64>,
-}
-
-impl Failover {
-    /// The longest outage.
-    pub(crate) fn max(&self) -> f64 {
-        self.seconds.iter().copied().fold(0.0, f64::max)
-    }
-
-    /// The middle one.
-    pub(crate) fn median(&self) -> f64 {
-        median(self.seconds.iter().copied())
-    }
-}
-
-/// Starts a cluster in `dir`, and kills its leader this many times.
-pub(crate) async fn run(binaries: &Binaries, dir: &Path, repetitions: usize) -> Result<Failover> {
-    let mut cluster = Hostd::start(binaries, dir, NODES).await?;
+/// Starts a cluster in `dir`, and kills its leader in each round.
+pub(crate) async fn run(
+    options: &Options,
+    binaries: &Binaries,
+    dir: &Path,
+    report: &mut Report,
+) -> Result<()> {
+    let mut cluster = Hostd::start(&binaries.with(&["kv", "ticket"])?, dir, NODES).await?;
     cluster.fill(Rows::USUAL).await?;
-    let mut failover = Failover {
-        seconds: Vec::new(),
-        everybody_seconds: Vec::new(),
-    };
-    for _ in 0..repetitions {
+    let (mut first_seconds, mut everybody_seconds) = (Vec::new(), Vec::new());
+    for _ in 0..options.rounds() {
         let leader = cluster.leader().await?;
         let mut load = Load::start(&cluster).await?;
         sleep(Duration::from_secs(1)).await;
@@ -64,13 +46,20 @@ pub(crate) async fn run(binaries: &Binaries, dir: &Path, repetitions: usize) -> 
         let everybody = load.everybody(killed).await?;
         let probed = probed.await?.context("probe after the kill")?;
         drop(load);
-        failover
-            .seconds
-            .push(probed.duration_since(killed).as_secs_f64());
-        failover.everybody_seconds.push(everybody.as_secs_f64());
+        first_seconds.push(probed.duration_since(killed).as_secs_f64());
+        everybody_seconds.push(everybody.as_secs_f64());
         cluster.restart(leader).await?;
     }
-    Ok(failover)
+    let mut figures = Figures::new(Hostd::name(NODES));
+    for (until, seconds) in [
+        ("the next acknowledged write", first_seconds),
+        ("a write of every client", everybody_seconds),
+    ] {
+        figures.add(format!("until {until}: median, s"), median(seconds.clone()));
+        figures.add(format!("until {until}: longest, s"), range(seconds).1);
+    }
+    report.columns("SIGKILL of the leader", &[figures]);
+    Ok(())
 }
 
 /// Clients that write all the time until dropped, and report when each write was acknowledged.
@@ -84,11 +73,10 @@ impl Load {
     async fn start(cluster: &Hostd) -> Result<Self> {
         let (sender, acknowledged) = mpsc::unbounded_channel();
         let mut tasks = JoinSet::new();
-        let lanes = cluster
-            .lanes(Work::Set, LOAD, LOAD.clients, Via::Leader, 1_000)
-            .await?;
-        for (number, lane) in lanes.into_iter().enumerate() {
-            tasks.spawn(write_on(number, lane, sender.clone()));
+        for number in 0..CLIENTS {
+            let client = cluster.client().await?;
+            client.prepare().await?;
+            tasks.spawn(write_on(number, client, sender.clone()));
         }
         let probe = cluster.client().await?;
         probe.prepare().await?;
@@ -101,7 +89,7 @@ impl Load {
 
     /// Time from `killed` until each client has had a write acknowledged that began later, or whose answer was still missing then.
     async fn everybody(&mut self, killed: Instant) -> Result<Duration> {
-        let mut missing = [true; LOAD.clients];
+        let mut missing = [true; CLIENTS];
         while missing.contains(&true) {
             let next = timeout(GIVE_UP_AFTER, self.acknowledged.recv()).await;
             let Ok(Some((client, begun, ended))) = next else {
@@ -127,12 +115,14 @@ impl Drop for Load {
 
 async fn write_on(
     number: usize,
-    mut lane: Caller,
+    client: Client,
     acknowledged: mpsc::UnboundedSender<(usize, Instant, Instant)>,
 ) {
+    let (mut random, value) = (Random::fresh(), "x".repeat(Rows::USUAL.value_bytes));
     loop {
-        let begun = Instant::now();
-        if lane.once().await.is_ok() && acknowledged.send((number, begun, Instant::now())).is_err()
+        let (key, begun) = (key(random.below(1_000)), Instant::now());
+        if client.call("set", [&key, &value]).await.is_ok()
+            && acknowledged.send((number, begun, Instant::now())).is_err()
         {
             return;
         }

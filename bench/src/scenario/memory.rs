@@ -6,19 +6,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
-use serde::Serialize;
 use tokio::time::sleep;
 
-use crate::channel::Channel;
 use crate::cpu;
+use crate::figures::Figures;
 use crate::load::{self, Lane};
 use crate::options::Options;
 use crate::progress::say;
 use crate::random::Random;
+use crate::report::Report;
 use crate::shape::Shape;
-use crate::system::hostd::{Binaries, Hostd, Via};
+use crate::system::hostd::{Binaries, Hostd};
 use crate::system::resp::{Connection, RespReply};
-use crate::system::{Rows, Work, key};
+use crate::system::{Rows, key};
 
 /// Keys that are written again and again.
 const KEYS: u64 = 1_000;
@@ -26,72 +26,40 @@ const KEYS: u64 = 1_000;
 /// Parts of the load; memory is measured after each.
 const PARTS: u64 = 10;
 
-/// The results in MiB, of the node that uses most.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Memory {
-    /// With an empty state, at rest.
-    pub(crate) empty_mib: f64,
-    /// Writes.
-    pub(crate) commands: u64,
-    /// Memory of the largest node after each tenth of the writes.
-    pub(crate) series_mib: Vec<f64>,
-    /// Some seconds after the last write.
-    pub(crate) after_mib: f64,
-    /// The peak.
-    pub(crate) peak_mib: f64,
-}
-
-impl Memory {
-    /// Growth from the second tenth of the writes to the last. By the second tenth, buffers and caches are full and the first
-    /// checkpoints are done.
-    pub(crate) fn growth_mib(&self) -> f64 {
-        match self.series_mib[..] {
-            [_, first, .., last] => last - first,
-            _ => 0.0,
-        }
-    }
-}
-
 /// Starts a cluster in `dir` and writes.
-pub(crate) async fn run(options: &Options, binaries: &Binaries, dir: &Path) -> Result<Memory> {
+pub(crate) async fn run(
+    options: &Options,
+    binaries: &Binaries,
+    dir: &Path,
+    report: &mut Report,
+) -> Result<()> {
     let usual = if options.quick { 100_000 } else { 1_000_000 };
     let commands = options.memory_writes.unwrap_or(usual);
     let shape = options.shapes.first().copied().unwrap_or(Shape::PIPELINED);
-    let channel = match options.channels[..] {
-        [channel @ (Channel::RESP | Channel::QUIC)] => channel,
-        [_, ..] if options.scenarios.len() == 1 => bail!("--protocol must be either quic or resp"),
-        _ => Channel::QUIC,
-    };
-    say(&format!("memory over {commands} writes, {channel} {shape}"));
-    let cluster = Hostd::start(binaries, dir, options.nodes[0]).await?;
+    let cluster = Hostd::start(&binaries.with_only("kv")?, dir, options.nodes[0]).await?;
     let pids = cluster.pids();
     cpu::settle(&pids).await?;
-    let (empty_mib, _) = largest(&cluster)?;
+    let mut figures = Figures::new(format!("{commands} writes, {shape}"));
+    figures.add("empty, MiB", largest(&cluster)?.0);
 
-    let series_mib = if channel == Channel::RESP {
-        let (leader, _) = cluster.leader_first().await?;
-        let mut lanes = Vec::new();
-        for _ in 0..shape.clients {
-            lanes.push(Writer {
-                connection: Connection::open(leader).await?,
-                in_flight: shape.in_flight,
-                random: Random::fresh(),
-            });
-        }
-        write(&cluster, lanes, commands.div_ceil(shape.in_flight as u64)).await?
-    } else {
-        let lanes = cluster.lanes(Work::Set, shape, 8, Via::Leader, KEYS);
-        write(&cluster, lanes.await?, commands).await?
-    };
+    let ((leader, _), mut lanes) = (cluster.leader_first().await?, Vec::new());
+    for _ in 0..shape.clients {
+        lanes.push(Writer {
+            connection: Connection::open(leader).await?,
+            in_flight: shape.in_flight,
+            random: Random::fresh(),
+        });
+    }
+    let series_mib = write(&cluster, lanes, commands.div_ceil(shape.in_flight as u64)).await?;
+    for (part, mib) in (1..).zip(series_mib) {
+        figures.add(format!("after {part}/{PARTS} of the writes, MiB"), mib);
+    }
     cpu::settle(&pids).await?;
     let (after_mib, peak_mib) = largest(&cluster)?;
-    Ok(Memory {
-        empty_mib,
-        commands,
-        series_mib,
-        after_mib,
-        peak_mib,
-    })
+    figures.add("at rest after them, MiB", after_mib);
+    figures.add("peak, MiB", peak_mib);
+    report.columns("Memory of the largest node", &[figures]);
+    Ok(())
 }
 
 /// A client of the Redis protocol, whose request is a whole pipeline.

@@ -1,43 +1,97 @@
-//! Compares systems with redis-benchmark: Redis, any peer, one hostd node, and the leader of three. etcd gets a similar load
-//! over its own protocol.
+//! SET and GET from redis-benchmark, on the plugin kv and on Redis.
 
-use crate::case::{Case, Contender};
+use std::net::SocketAddr;
+use std::path::Path;
+
+use anyhow::Result;
+
+use crate::comparison::{self, Case};
+use crate::options::{Options, System, Timing, given_or};
+use crate::paths::sub;
+use crate::report::Report;
+use crate::sample::Sample;
 use crate::shape::Shape;
-use crate::system::peer::Peer;
-use crate::system::{REDIS_CLIENTS, Work};
+use crate::system::hostd::{Binaries, Hostd};
+use crate::system::redis::Redis;
+use crate::system::redis_benchmark::Benchmark;
+use crate::system::{Rows, resp};
 
-/// Many clients that each wait, many that pipeline, and one alone.
-const SHAPES: [Shape; 3] = [
-    Shape::new(REDIS_CLIENTS, 1),
-    Shape::new(REDIS_CLIENTS, 16),
-    Shape::SINGLE,
-];
+/// redis-benchmark's own number of clients, which wait or pipeline.
+const SHAPES: [Shape; 2] = [Shape::new(50, 1), Shape::new(50, 16)];
 
-/// One client with a pipeline. Its writes alone show what the reads between them cost.
-const ONE_PIPELINE: Shape = Shape::new(1, 16);
+/// Starts all systems in `dir`, and lets them take turns.
+pub(crate) async fn run(
+    options: &Options,
+    binaries: Option<&Binaries>,
+    dir: &Path,
+    report: &mut Report,
+) -> Result<()> {
+    let (mut clusters, mut servers, mut redis) = (Vec::new(), Vec::new(), None);
+    for &nodes in &options.nodes {
+        if let Some(binaries) = binaries {
+            let hostd = Hostd::start(
+                &binaries.with_only("kv")?,
+                &sub(dir, &format!("hostd-{nodes}"))?,
+                nodes,
+            )
+            .await?;
+            servers.push((Hostd::name(nodes), hostd.leader_first().await?));
+            clusters.push(hostd);
+        }
+    }
+    if options.includes(System::Redis) {
+        redis = report.kept(Redis::start(&sub(dir, "redis")?).await, Redis::NAME);
+    }
+    if let Some(redis) = &redis {
+        report.note(redis.note());
+        servers.push((Redis::NAME, (redis.address, redis.pids())));
+    }
+    let (mut cases, mut all) = (Vec::new(), Vec::new());
+    for (_, (address, pids)) in &servers {
+        resp::fill(*address, Rows::USUAL).await?;
+        all.extend(pids);
+    }
+    for &shape in given_or(&options.shapes, &SHAPES) {
+        for test in ["set", "get"] {
+            for (name, (address, pids)) in &servers {
+                let benchmark = Benchmark::find(test, shape)?;
+                cases.push(Load {
+                    benchmark,
+                    name,
+                    address: *address,
+                    pids,
+                });
+            }
+        }
+    }
+    report.comparison(
+        "SET and GET",
+        &comparison::run(&cases, &all, options).await?,
+    );
+    Ok(())
+}
 
-/// The loads.
-pub(crate) fn cases(peers: &[Peer]) -> Vec<Case> {
-    let contenders: Vec<Contender> = [Contender::Redis]
-        .into_iter()
-        .chain(peers.iter().copied().map(Contender::Peer))
-        .chain([
-            Contender::Etcd,
-            Contender::HostdRespAlone,
-            Contender::HostdResp,
-        ])
-        .collect();
-    let loads = SHAPES
-        .into_iter()
-        .flat_map(|shape| [(Work::Set, shape), (Work::Get, shape)])
-        .chain([(Work::Set, ONE_PIPELINE), (Work::Pairs, ONE_PIPELINE)]);
-    loads
-        .flat_map(|(work, shape)| {
-            contenders
-                .iter()
-                .map(move |contender| Case::new(work, shape, *contender))
-        })
-        // etcd has no pipelines of writes and reads.
-        .filter(|case| (case.work, case.contender) != (Work::Pairs, Contender::Etcd))
-        .collect()
+struct Load<'a> {
+    benchmark: Benchmark,
+    name: &'a str,
+    address: SocketAddr,
+    pids: &'a [u32],
+}
+
+impl Case for Load<'_> {
+    fn load(&self) -> String {
+        format!("{} {}", self.benchmark.test, self.benchmark.shape)
+    }
+
+    fn system(&self) -> String {
+        self.name.to_owned()
+    }
+
+    fn is_compared_with(&self, other: &Self) -> bool {
+        other.name == Redis::NAME
+    }
+
+    async fn sample(&self, timing: Timing) -> Result<Sample> {
+        comparison::measure(self.pids, self.benchmark.run(self.address, timing)).await
+    }
 }

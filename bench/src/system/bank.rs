@@ -15,37 +15,26 @@ use super::issuer::Issuer;
 use super::resp::{self, Connection, RespReply};
 use super::socket::Socket;
 use super::wire::Server;
-use crate::accounts::{self, Accounts, BankCall, OPENING_BALANCE, Operation, Picker};
-use crate::case::{Cluster, Language};
+use crate::accounts::{self, BankCall, OPENING_BALANCE, Operation, Picker};
 use crate::channel::{Channel, Protocol};
 use crate::load::Pipeline;
-use crate::options::Options;
 
 /// Accounts that one connection opens or reads in one pipeline.
 const AT_ONCE: u64 = 256;
 
-/// Starts a cluster with `plugins/recipes/bank` or a twin of it, and opens so many accounts.
+/// Starts a cluster whose plugin is `plugins/recipes/bank` or a twin of it, and opens so many accounts.
 pub(crate) async fn start(
-    cluster: Cluster,
-    accounts: u64,
-    options: &Options,
-    binaries: &Binaries,
+    binaries: Binaries,
     dir: &Path,
+    nodes: usize,
+    end_users: bool,
+    accounts: u64,
 ) -> Result<Hostd> {
-    let json = if options.json { "json-" } else { "" };
-    let mut binaries = match cluster.language {
-        Language::Rust => binaries.with_only("bank")?,
-        Language::Lua => binaries.with_only("kv")?,
-        twin => binaries.with_only(&format!("bank-{json}{}", twin.id()))?,
-    };
-    if cluster.baseline {
-        binaries = binaries.baseline(options)?.unwrap_or(binaries);
-    }
-    let issuer = cluster.end_users.then(Issuer::new).transpose()?;
-    let hostd = Hostd::start_for_bank(binaries, dir, cluster.nodes, issuer).await?;
-    let (bank, _) = Bank::of(&hostd, cluster).await?;
+    let issuer = end_users.then(Issuer::new).transpose()?;
+    let hostd = Hostd::start_sharing(binaries, dir, nodes, issuer).await?;
+    let bank = Bank::of(&hostd).await?;
     bank.open(accounts).await?;
-    if cluster.end_users {
+    if end_users {
         let anonymous = Bank::at(bank.address).sum(1).await;
         ensure!(anonymous.is_err(), "a client without a token was served");
     }
@@ -56,7 +45,7 @@ pub(crate) async fn start(
 #[derive(Clone, Debug)]
 pub(crate) struct Bank<'a> {
     address: SocketAddr,
-    /// For Redis and kv, the hash of the Lua script that transfers. Other servers have the three commands.
+    /// For Redis, the hash of the Lua script that transfers. Other servers have the three commands.
     script: Option<Vec<u8>>,
     /// The source of certificates and tokens.
     hostd: Option<&'a Hostd>,
@@ -84,15 +73,13 @@ impl<'a> Bank<'a> {
         }
     }
 
-    /// The leader of a cluster, and the nodes' process ids with the leader's first.
-    pub(crate) async fn of(hostd: &'a Hostd, cluster: Cluster) -> Result<(Self, Vec<u32>)> {
-        let (leader, pids) = hostd.leader_first().await?;
-        let mut bank = match cluster.language {
-            Language::Lua => Self::with_script(leader).await?,
-            _ => Self::at(leader),
-        };
-        bank.hostd = Some(hostd);
-        Ok((bank, pids))
+    /// The leader of a cluster.
+    pub(crate) async fn of(hostd: &'a Hostd) -> Result<Self> {
+        let (leader, _) = hostd.leader_first().await?;
+        Ok(Self {
+            hostd: Some(hostd),
+            ..Self::at(leader)
+        })
     }
 
     /// Where access rules exist, only the admin's certificate reaches all commands.
@@ -152,16 +139,16 @@ impl<'a> Bank<'a> {
         &self,
         channel: Channel,
         operation: Operation,
-        accounts: Accounts,
+        accounts: u64,
         count: usize,
     ) -> Result<Vec<Customer>> {
         let mut clients = Vec::new();
-        for (user, picker) in Picker::many(accounts).take(count).enumerate() {
+        for user in 0..count {
             let link = Box::pin(self.connect(channel, operation, user)).await?;
             clients.push(Customer {
                 link,
                 operation,
-                picker,
+                picker: Picker::new(accounts),
             });
         }
         Ok(clients)
@@ -201,7 +188,7 @@ impl<'a> Bank<'a> {
 pub(crate) struct Customer {
     link: Link,
     operation: Operation,
-    pub(crate) picker: Picker,
+    picker: Picker,
 }
 
 #[derive(Debug)]
@@ -283,12 +270,11 @@ fn add(connection: &mut Connection, script: Option<&[u8]>, call: &BankCall) {
 mod tests {
     use super::super::resp::tests::saying;
     use super::*;
-    use crate::accounts::Sum;
 
     /// The check of a server with two accounts that gives these answers.
     async fn is_right(answers: &'static str) -> bool {
         let found = Bank::at(saying(answers).await).sum(2).await;
-        Sum::new(String::new(), 2, found).is_right()
+        found.and_then(|sum| accounts::check_sum(sum, 2)).is_ok()
     }
 
     #[tokio::test]

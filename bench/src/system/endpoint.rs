@@ -1,19 +1,17 @@
 //! An endpoint for the outbox, in this process. It shares the cores with the servers, so it reads no more of HTTP/1.1 than
 //! the length of a body.
 
+use std::collections::HashSet;
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
 
 use anyhow::{Context, Result};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-/// The number with which a request's body begins, and when it arrived.
-pub(crate) type Arrival = (u64, Instant);
-
-type Arrivals = Arc<Mutex<Vec<Arrival>>>;
+/// The numbers with which the bodies of requests begin.
+type Arrivals = Arc<Mutex<HashSet<u64>>>;
 
 /// Answers every request at once, until it is dropped.
 #[derive(Debug)]
@@ -25,18 +23,16 @@ pub(crate) struct Mock {
 }
 
 impl Mock {
-    /// Starts one that answers with this status, such as `200 OK`.
-    pub(crate) async fn start(status: &str) -> Result<Self> {
+    pub(crate) async fn start() -> Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let url = format!("http://{}/", listener.local_addr()?);
-        let response = format!("HTTP/1.1 {status}\r\ncontent-length: 0\r\n\r\n");
         let arrivals = Arrivals::default();
         let (noted, mut server) = (Arc::clone(&arrivals), JoinSet::new());
         server.spawn(async move {
-            // A connection that fails shows as a request that is missing or repeated.
+            // A connection that fails shows as a request that is missing.
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
-                connections.spawn(serve(stream, response.clone(), Arc::clone(&noted)));
+                connections.spawn(serve(stream, Arc::clone(&noted)));
             }
         });
         Ok(Self {
@@ -46,13 +42,17 @@ impl Mock {
         })
     }
 
-    /// The requests since the last call, in the order of their arrival.
-    pub(crate) fn take_arrivals(&self) -> Vec<Arrival> {
-        std::mem::take(&mut self.arrivals.lock().unwrap_or_else(PoisonError::into_inner))
+    /// The number of different requests since the last call.
+    pub(crate) fn take_arrivals(&self) -> usize {
+        self.arrivals
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .drain()
+            .count()
     }
 }
 
-async fn serve(stream: TcpStream, response: String, arrivals: Arrivals) -> Result<()> {
+async fn serve(stream: TcpStream, arrivals: Arrivals) -> Result<()> {
     stream.set_nodelay(true)?;
     let mut stream = BufReader::new(stream);
     let (mut line, mut body) = (String::new(), Vec::new());
@@ -62,9 +62,11 @@ async fn serve(stream: TcpStream, response: String, arrivals: Arrivals) -> Resul
         } else if line == "\r\n" {
             stream.read_exact(&mut body).await?;
             let number = str::from_utf8(&body)?.split(' ').next();
-            let arrival = (number.context("no body")?.parse()?, Instant::now());
-            (arrivals.lock().unwrap_or_else(PoisonError::into_inner)).push(arrival);
-            stream.write_all(response.as_bytes()).await?;
+            let arrival = number.context("no body")?.parse()?;
+            (arrivals.lock().unwrap_or_else(PoisonError::into_inner)).insert(arrival);
+            stream
+                .write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n")
+                .await?;
         }
         line.clear();
     }

@@ -1,5 +1,4 @@
-//! Three hostd nodes on loopback with their defaults: mutual TLS and fsync. Clients use the client library, and can share
-//! connections.
+//! hostd nodes on loopback with their defaults: mutual TLS and fsync.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -8,15 +7,13 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use cluster_tests::{Launch, Node, Process, share_compiled};
 use hostd_client::{Client, Credentials, NodeStatus};
-use hostd_protocol::{Health, PluginChange, PluginInfo, Reply, Role};
+use hostd_protocol::{Health, PluginChange, PluginInfo, Role};
 use tokio::time::{Instant, sleep};
 
 use super::issuer::Issuer;
-use super::{Rows, Work, key, resp};
-use crate::load::Lane;
+use super::site::Site;
+use super::{Rows, resp};
 use crate::options::Options;
-use crate::random::Random;
-use crate::shape::Shape;
 use crate::usage::{self, Usage};
 
 /// Nodes of a cluster, unless a scenario has another number.
@@ -32,12 +29,15 @@ const CHECKPOINT_WITHIN: Duration = Duration::from_mins(10);
 #[derive(Clone, Debug)]
 pub(crate) struct Binaries {
     pub(crate) hostd: PathBuf,
+    /// Where all plugins are.
+    dir: PathBuf,
+    /// Those that a new cluster gets.
     plugins: Vec<PathBuf>,
     flags: Vec<String>,
 }
 
 impl Binaries {
-    /// Finds hostd and its plugins, or says how to build them.
+    /// Finds hostd, or says how to build it.
     pub(crate) fn find(options: &Options) -> Result<Self> {
         let target = crate::paths::target();
         let hostd = options
@@ -48,22 +48,19 @@ impl Binaries {
             .plugins
             .clone()
             .unwrap_or_else(|| target.join("plugins"));
-        let plugins = vec![dir.join("ticket.wasm"), dir.join("kv.wasm")];
-        for file in plugins.iter().chain([&hostd]) {
-            ensure!(
-                file.is_file(),
-                "{} is missing: `cargo xtask bench` builds it first, or name another with \
-                 --hostd and --plugins",
-                file.display()
-            );
-        }
+        ensure!(
+            hostd.is_file(),
+            "{} is missing: `cargo xtask bench` builds it first, or name another with --hostd",
+            hostd.display()
+        );
         let mut flags = options.node_flags.clone();
         if !flags.iter().any(|flag| flag.starts_with("--log-level")) {
             flags.extend(["--log-level".into(), "warn".into()]);
         }
         Ok(Self {
             hostd,
-            plugins,
+            dir,
+            plugins: Vec::new(),
             flags,
         })
     }
@@ -82,10 +79,9 @@ impl Binaries {
         })
     }
 
-    /// The same hostd with a continuous backup to this directory.
-    pub(crate) fn with_backup(mut self, archive: &Path) -> Self {
-        self.flags
-            .push(format!("--backup-to={}", archive.display()));
+    /// The same hostd with one more flag.
+    pub(crate) fn with_flag(mut self, flag: String) -> Self {
+        self.flags.push(flag);
         self
     }
 
@@ -96,8 +92,7 @@ impl Binaries {
 
     /// The file of a plugin.
     pub(crate) fn plugin(&self, name: &str) -> Result<PathBuf> {
-        let beside = self.plugins.first().context("no plugin is known")?;
-        let file = beside.with_file_name(format!("{name}.wasm"));
+        let file = self.dir.join(format!("{name}.wasm"));
         ensure!(
             file.is_file(),
             "{} is missing: `cargo xtask plugins {name}` builds it",
@@ -105,34 +100,9 @@ impl Binaries {
         );
         Ok(file)
     }
-
-    /// The hostd of `--baseline`, if there is one, with its builds of the same plugins.
-    pub(crate) fn baseline(&self, options: &Options) -> Result<Option<Self>> {
-        let Some(hostd) = options.baseline.clone() else {
-            return Ok(None);
-        };
-        let mut plugins = self.plugins.clone();
-        if let Some(dir) = &options.baseline_plugins {
-            for plugin in &mut plugins {
-                *plugin = dir.join(plugin.file_name().unwrap_or_default());
-            }
-        }
-        for file in plugins.iter().chain([&hostd]) {
-            ensure!(
-                file.is_file(),
-                "{} is missing: correct --baseline or --baseline-plugins",
-                file.display()
-            );
-        }
-        Ok(Some(Self {
-            hostd,
-            plugins,
-            ..self.clone()
-        }))
-    }
 }
 
-/// A running cluster. Its status comes from the client library, because `--hostd` and `--baseline` name no hostctl.
+/// A running cluster.
 #[derive(Debug)]
 pub(crate) struct Hostd {
     dir: PathBuf,
@@ -141,16 +111,16 @@ pub(crate) struct Hostd {
     pub(super) issuer: Option<Issuer>,
 }
 
-/// Which node the clients of a load are connected to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Via {
-    /// The leader, as the client library does by itself.
-    Leader,
-    /// A follower, which forwards.
-    Follower,
-}
-
 impl Hostd {
+    /// The name in the tables of a cluster with so many nodes.
+    pub(crate) fn name(nodes: usize) -> &'static str {
+        if nodes == 1 {
+            "hostd, one node"
+        } else {
+            "hostd, three nodes"
+        }
+    }
+
     /// Starts so many nodes in `dir`, and waits until all are voters and in sync.
     pub(crate) async fn start(binaries: &Binaries, dir: &Path, nodes: usize) -> Result<Self> {
         let mut cluster = Self {
@@ -165,8 +135,8 @@ impl Hostd {
         Ok(cluster)
     }
 
-    /// Starts a cluster for a bank. A run has many of them, so they share compiled plugins, also with later runs.
-    pub(super) async fn start_for_bank(
+    /// Starts one of the many clusters of a run. They share compiled plugins, also with later runs.
+    pub(crate) async fn start_sharing(
         mut binaries: Binaries,
         dir: &Path,
         nodes: usize,
@@ -232,11 +202,31 @@ impl Hostd {
         self.nodes.iter().filter_map(Node::process)
     }
 
-    /// The nodes' numbers and addresses.
-    pub(crate) fn addresses(&self) -> impl Iterator<Item = (u64, SocketAddr)> {
-        self.nodes
-            .iter()
-            .map(|node| (node.launch.id, node.launch.listen))
+    /// The nodes as a web application, whose paths begin with `prefix`.
+    pub(crate) fn site(&self, prefix: &str) -> Site {
+        Site {
+            name: Self::name(self.nodes.len()).to_owned(),
+            is_hostd: true,
+            is_replicated: self.nodes.len() > 1,
+            addresses: self.nodes.iter().map(|node| node.launch.listen).collect(),
+            pids: self.pids(),
+            prefix: prefix.to_owned(),
+            tokens: Vec::new(),
+        }
+    }
+
+    /// The start of a command of hostctl, as the admin of this cluster.
+    pub(crate) fn hostctl(&self, binaries: &Binaries) -> tokio::process::Command {
+        let mut hostctl = tokio::process::Command::new(binaries.hostctl());
+        hostctl.args([
+            "--server",
+            &self.nodes[0].launch.address(),
+            "--identity=admin",
+            "--timeout=5m",
+            "--pki",
+        ]);
+        hostctl.arg(self.pki());
+        hostctl
     }
 
     /// A client that connects to the leader.
@@ -292,13 +282,6 @@ impl Hostd {
         self.wait_whole().await
     }
 
-    /// Kills a node, and starts it through another program.
-    pub(crate) async fn restart_through(&mut self, id: u64, words: Vec<String>) -> Result<()> {
-        self.kill(id)?;
-        self.node(id)?.launch.through = words;
-        self.restart(id).await
-    }
-
     /// Writes every row once.
     pub(crate) async fn fill(&self, rows: Rows) -> Result<()> {
         let (leader, _) = self.leader_first().await?;
@@ -323,7 +306,7 @@ impl Hostd {
     /// Makes a checkpoint of all writes.
     ///
     /// A snapshot or a verification would read all rows. So this lowers the limit on changes, which makes a checkpoint due.
-    /// With hardly any changes, and in hostd 0.3.0, it comes only after its usual 30 s.
+    /// With hardly any changes, it comes only after its usual 30 s.
     pub(crate) async fn checkpoint(&self) -> Result<()> {
         let limit = |bytes: Option<u64>| PluginChange::Limit {
             plugin: None,
@@ -339,62 +322,6 @@ impl Hostd {
         client.change_plugins(limit(None)).await?;
         client.close().await;
         Ok(())
-    }
-
-    /// The lanes of a load over this many keys: clients that share this many connections, each
-    /// with a session open.
-    pub(crate) async fn lanes(
-        &self,
-        work: Work,
-        shape: Shape,
-        connections: usize,
-        via: Via,
-        keys: u64,
-    ) -> Result<Vec<Caller>> {
-        let shared = self.clients(connections, via).await?;
-        let lanes = (0..shape.clients * shape.in_flight).map(|lane| Caller {
-            client: shared[lane % connections].clone(),
-            work,
-            keys,
-            random: Random::new(lane as u64),
-        });
-        Ok(lanes.collect())
-    }
-
-    /// Clients with a connection and an open session each.
-    pub(crate) async fn clients(&self, count: usize, via: Via) -> Result<Vec<Client>> {
-        let follower = match via {
-            Via::Leader => None,
-            Via::Follower => Some(self.follower().await?),
-        };
-        let mut clients = Vec::new();
-        for _ in 0..count {
-            let client = match follower {
-                None => self.client().await?,
-                Some(address) => self.client_at(address).await?,
-            };
-            client.prepare().await?;
-            clients.push(client);
-        }
-        Ok(clients)
-    }
-
-    async fn follower(&self) -> Result<SocketAddr> {
-        let leader = self.leader().await?;
-        let follower = self.nodes.iter().find(|node| node.launch.id != leader);
-        Ok(follower.context("no follower")?.launch.listen)
-    }
-
-    /// A client that stays connected to one node. The client library moves to the leader, except in a client for a single call.
-    /// Such a client marks its writes with random keys instead of numbers of a session, so they are a little larger.
-    async fn client_at(&self, address: SocketAddr) -> Result<Client> {
-        let client = Client::builder()
-            .servers([address.to_string()])
-            .credentials(self.credentials()?)
-            .one_shot()
-            .connect()
-            .await?;
-        Ok(client)
     }
 
     /// The directory of the certificates.
@@ -470,36 +397,5 @@ fn is_whole(rows: &[NodeStatus], nodes: usize, plugins: usize) -> bool {
         && rows.iter().filter(|row| row.leader).count() == 1
         && rows
             .iter()
-            .all(|row| row.health == Health::Ok && voter(row) && row.plugins.len() == plugins)
-}
-
-/// One call in flight at a time.
-#[derive(Debug)]
-pub(crate) struct Caller {
-    client: Client,
-    work: Work,
-    keys: u64,
-    random: Random,
-}
-
-impl Lane for Caller {
-    async fn once(&mut self) -> Result<()> {
-        let value = [b'x'; Rows::USUAL.value_bytes];
-        let key = key(self.random.below(self.keys));
-        let reply = match self.work {
-            Work::Ticket => self.client.call("ticket", [""; 0]).await?,
-            Work::Set => self.client.call("set", [key.as_bytes(), &value]).await?,
-            Work::Get => self.client.call("get", [key]).await?,
-            Work::Pairs | Work::Incr | Work::Transfer(_) | Work::Balance(_) => {
-                bail!("this lane is not for {}", self.work.name())
-            }
-        };
-        let expected = match (self.work, &reply) {
-            (Work::Ticket, Reply::Integer(_)) | (Work::Set, Reply::Ok) => true,
-            (Work::Get, Reply::Bytes(bytes)) => bytes.len() == Rows::USUAL.value_bytes,
-            _ => false,
-        };
-        ensure!(expected, "{} answered {reply:?}", self.work.name());
-        Ok(())
-    }
+            .all(|row| row.health == Health::Ok && voter(row) && row.plugins.len() >= plugins)
 }

@@ -1,9 +1,9 @@
-//! Clients that call `bank` over HTTP/1.1 and HTTP/2.
+//! Clients that call `bank` over HTTP/1.1 and HTTP/2, and the parser of all responses of HTTP/1.1.
 
 use std::collections::VecDeque;
 use std::io::Write;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use h2::client::{ResponseFuture, SendRequest};
 use hyper::body::Bytes;
 use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE};
@@ -66,25 +66,58 @@ impl Http1 {
     }
 }
 
-/// Parses a response of HTTP/1.1, and passes its status and body to `check`.
-pub(super) fn response<T>(bytes: &[u8], check: impl Fn(u16, &[u8]) -> T) -> Parsed<T> {
+/// Parses a response of HTTP/1.1, and passes its status and the parts of its body to `check`.
+pub(super) fn response<T>(bytes: &[u8], check: impl Fn(u16, &[&[u8]]) -> T) -> Parsed<T> {
     let mut headers = [httparse::EMPTY_HEADER; 24];
     let mut response = httparse::Response::new(&mut headers);
     let httparse::Status::Complete(start) = response.parse(bytes)? else {
         return Ok(None);
     };
     let status = response.code.context("the response has no status")?;
-    let mut headers = response.headers.iter();
-    let end = match headers.find(|it| it.name.eq_ignore_ascii_case("content-length")) {
+    let header = |name| {
+        response
+            .headers
+            .iter()
+            .find(|it| it.name.eq_ignore_ascii_case(name))
+    };
+    if header("transfer-encoding").is_some() {
+        return Ok(
+            chunks(&bytes[start..])?.map(|(parts, length)| (check(status, &parts), start + length))
+        );
+    }
+    let end = match header("content-length") {
         Some(length) => start + str::from_utf8(length.value)?.parse::<usize>()?,
         None => start,
     };
-    Ok(bytes.get(start..end).map(|body| (check(status, body), end)))
+    Ok(bytes
+        .get(start..end)
+        .map(|body| (check(status, &[body]), end)))
+}
+
+/// A chunked body without trailers.
+fn chunks(bytes: &[u8]) -> Parsed<Vec<&[u8]>> {
+    let (mut parts, mut end) = (Vec::new(), 0);
+    loop {
+        let size = httparse::parse_chunk_size(&bytes[end..])
+            .map_err(|_| anyhow!("a chunk has no size"))?;
+        let httparse::Status::Complete((head, length)) = size else {
+            return Ok(None);
+        };
+        let (start, length) = (end + head, usize::try_from(length)?);
+        end = start + length + "\r\n".len();
+        if end > bytes.len() {
+            return Ok(None);
+        }
+        if length == 0 {
+            return Ok(Some((parts, end)));
+        }
+        parts.push(&bytes[start..start + length]);
+    }
 }
 
 /// Accepts a balance: a number, or a string in typed JSON.
-fn check(status: u16, body: &[u8]) -> Result<()> {
-    let body = str::from_utf8(body)?;
+fn check(status: u16, parts: &[&[u8]]) -> Result<()> {
+    let body = String::from_utf8(parts.concat())?;
     let is_balance = body.trim_matches('"').parse::<u64>().is_ok();
     ensure!(status == 200 && is_balance, "status {status}: {body}");
     Ok(())
@@ -141,7 +174,7 @@ impl Http2 {
             stream.flow_control().release_capacity(part.len())?;
             body.extend_from_slice(&part);
         }
-        Ok(check(head.status.as_u16(), &body))
+        Ok(check(head.status.as_u16(), &[&body]))
     }
 }
 
@@ -161,5 +194,14 @@ mod tests {
             let parsed = response(text.as_bytes(), check).unwrap();
             assert_eq!(parsed.map(|it| it.0.is_ok()), expected, "{text}");
         }
+    }
+
+    #[test]
+    fn a_chunked_response_ends_with_its_empty_chunk() {
+        let whole =
+            b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n2\r\nbc\r\n0\r\n\r\n";
+        let parse = |bytes| response(bytes, |_, parts| parts.concat()).unwrap();
+        assert!((0..whole.len()).all(|length| parse(&whole[..length]).is_none()));
+        assert_eq!(parse(whole), Some((b"abc".to_vec(), whole.len())));
     }
 }

@@ -14,7 +14,7 @@ const URL: &str = "https://login.example.com";
 const RULES: &str = "admin admin\njwt:* call bank.transfer\njwt:* call bank.balance\n";
 
 #[derive(Debug)]
-pub(super) struct Issuer(Ed25519KeyPair);
+pub(crate) struct Issuer(Ed25519KeyPair);
 
 impl Issuer {
     pub(super) fn new() -> Result<Self> {

@@ -4,15 +4,16 @@ use std::net::SocketAddr;
 use std::str::FromStr;
 
 use anyhow::{Context, Result, bail, ensure};
-use serde::Serialize;
 
 use super::resp::{Connection, RespReply};
-use super::{Rows, key};
 use crate::accounts::{self, OPENING_BALANCE};
 use crate::listener;
 
+/// The commands that a peer must have.
+const NEEDED: &str = "`open NAME BALANCE`, `transfer FROM TO AMOUNT` and `balance NAME`";
+
 /// A server to compare with.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Peer {
     /// The name in the tables. It is never freed, so that loads can be copied.
     pub(crate) name: &'static str,
@@ -33,7 +34,7 @@ impl FromStr for Peer {
         let addresses: &'static [SocketAddr] = addresses.map_err(|_| expected)?.leak();
         let (address, followers) = addresses.split_first().ok_or(expected)?;
         if name.is_empty() || name.contains(['|', '\n']) {
-            return Err("NAME becomes the head of a table's column".to_owned());
+            return Err("NAME becomes a cell of a table".to_owned());
         }
         Ok(Self {
             name: name.to_owned().leak(),
@@ -54,32 +55,9 @@ impl Peer {
             .unwrap_or_default()
     }
 
-    /// Checks that it answers SET and GET as the loads need, or says what to do.
-    pub(crate) async fn check(self) -> Result<()> {
-        let Self { name, address, .. } = self;
-        let row = key(0);
-        let value = vec![b'x'; Rows::USUAL.value_bytes];
-        let commands: [&[&[u8]]; 2] =
-            [&[b"SET", row.as_bytes(), &value], &[b"GET", row.as_bytes()]];
-        let expected = [
-            RespReply::Status("OK".to_owned()),
-            RespReply::Value(Some(value.clone())),
-        ];
-        for (command, expected) in commands.into_iter().zip(expected) {
-            let answer = self.ask(command, "SET and GET").await?;
-            ensure!(
-                answer == expected,
-                "{name} at {address} answered {answer:?} where Redis answers {expected:?}; \
-                 leave it out"
-            );
-        }
-        Ok(())
-    }
-
     /// Checks that a transfer moves its amount, or says what to do. The sum of all balances alone would be right on a server
     /// that does nothing.
-    pub(crate) async fn check_bank(self) -> Result<()> {
-        const NEEDED: &str = "`open NAME BALANCE`, `transfer FROM TO AMOUNT` and `balance NAME`";
+    pub(crate) async fn check(self) -> Result<()> {
         let (from, to) = (accounts::name(0), accounts::name(1));
         let balance = OPENING_BALANCE.to_string();
         let opening = i64::from(OPENING_BALANCE);
@@ -91,7 +69,7 @@ impl Peer {
         ];
         for (command, expected) in steps {
             let words: Vec<&[u8]> = command.iter().map(|word| word.as_bytes()).collect();
-            let answer = self.ask(&words, NEEDED).await?;
+            let answer = self.ask(&words).await?;
             if let Some(expected) = expected {
                 ensure!(
                     answer.number() == Some(expected),
@@ -104,8 +82,8 @@ impl Peer {
         Ok(())
     }
 
-    /// Sends one of the `needed` commands. An error says what to do.
-    async fn ask(self, command: &[&[u8]], needed: &str) -> Result<RespReply> {
+    /// Sends a command. An error says what to do.
+    async fn ask(self, command: &[&[u8]]) -> Result<RespReply> {
         let Self { name, address, .. } = self;
         let mut connection = Connection::open(address).await.with_context(|| {
             format!("{name} does not listen on {address}; start it first, or correct --peer")
@@ -114,13 +92,13 @@ impl Peer {
             format!("{name} at {address} must speak the Redis protocol, without TLS")
         })?;
         match answer {
-            RespReply::Error(error) => bail!(self.refusal(&error, needed)),
+            RespReply::Error(error) => bail!(self.refusal(&error)),
             answer => Ok(answer),
         }
     }
 
     /// What to do about an error.
-    fn refusal(self, error: &str, needed: &str) -> String {
+    fn refusal(self, error: &str) -> String {
         let Self { name, address, .. } = self;
         let mut words = error.split(' ');
         let elsewhere = match words.next() {
@@ -134,7 +112,7 @@ impl Peer {
                  --peer '{name}={leader}'"
             ),
             None => format!(
-                "{name} at {address} answered `{error}`; it must take {needed} from a \
+                "{name} at {address} answered `{error}`; it must take {NEEDED} from a \
                  client that does not log in"
             ),
         }
@@ -201,7 +179,7 @@ mod tests {
             (":1000000000\r\n", "instead of 999999999"),
         ] {
             let peer: Peer = format!("it={}", saying(answer).await).parse().unwrap();
-            let complaint = peer.check_bank().await.unwrap_err().to_string();
+            let complaint = peer.check().await.unwrap_err().to_string();
             assert!(complaint.contains(advice), "{answer:?}: {complaint}");
         }
     }

@@ -1,4 +1,4 @@
-//! PostgreSQL on loopback, empty or with the accounts of `transfer.sql`: alone, or with synchronous standbys.
+//! PostgreSQL on loopback: alone, or with synchronous standbys.
 //!
 //! A commit is synced before it is answered, which is the default; with standbys, on one of them too.
 
@@ -16,10 +16,8 @@ use tokio::time::{Instant, sleep};
 
 use super::pgbench;
 use super::sql::Session;
-use crate::accounts::{Accounts, OPENING_BALANCE};
 use crate::load::Measured;
 use crate::options::Timing;
-use crate::shape::Shape;
 use crate::{tool, usage};
 
 /// A server that starts more slowly counts as broken.
@@ -28,13 +26,17 @@ const START_WITHIN: Duration = Duration::from_mins(1);
 /// The user and group `nobody`. PostgreSQL refuses to run as root.
 const NOBODY: u32 = 65_534;
 
-/// What differs from the defaults. The table stays in memory, as in the other systems, and only time starts a checkpoint.
-const SETTINGS: [&str; 5] = [
+/// What differs from the defaults. The tables stay in memory, as in the other systems, and only time starts a checkpoint. A prepared
+/// statement is planned once.
+const SETTINGS: [&str; 8] = [
     "listen_addresses=127.0.0.1",
     "unix_socket_directories=",
     "max_connections=300",
-    "shared_buffers=512MB",
+    "shared_buffers=1GB",
     "max_wal_size=4GB",
+    "jit=off",
+    "random_page_cost=1.1",
+    "plan_cache_mode=force_generic_plan",
 ];
 
 /// A running primary, and its standbys.
@@ -53,11 +55,13 @@ pub(crate) struct Postgres {
 }
 
 impl Postgres {
-    /// Starts PostgreSQL in `dir` with so many accounts.
-    pub(crate) async fn start(dir: &Path, accounts: u64, standby: bool) -> Result<Self> {
+    /// Starts PostgreSQL in `dir`, and fills it with the statements `sql`.
+    pub(crate) async fn start(dir: &Path, sql: &str, standby: bool) -> Result<Self> {
         let mut postgres = Self::start_empty(dir, Vec::new()).await?;
-        postgres.open(accounts).await?;
+        postgres.sql(sql).await?;
+        postgres.sql("VACUUM (FREEZE, ANALYZE)").await?;
         postgres.add_standbys(standby.into()).await?;
+        postgres.checkpoint().await?;
         Ok(postgres)
     }
 
@@ -81,6 +85,7 @@ impl Postgres {
             "--username=postgres",
             "--auth=trust",
             "--no-locale",
+            "--encoding=UTF8",
             "--no-sync",
         ]);
         initdb.arg(dir.join("primary"));
@@ -100,35 +105,19 @@ impl Postgres {
         servers.map(|(process, _)| process.pid()).collect()
     }
 
-    /// Puts the primary under load.
-    pub(crate) async fn run(
+    /// The directory of its data and its logs.
+    pub(super) fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    /// Lets so many clients transfer between the accounts of `bank.sql`.
+    pub(crate) async fn pgbench(
         &self,
-        accounts: Accounts,
-        shape: Shape,
+        accounts: u64,
+        clients: usize,
         timing: Timing,
     ) -> Result<Measured> {
-        pgbench::run(self.client("pgbench"), &self.dir, accounts, shape, timing).await
-    }
-
-    /// The sum of all balances.
-    pub(crate) async fn sum(&self) -> Result<i64> {
-        let sum = self.sql("SELECT sum(balance) FROM accounts").await?;
-        sum.parse().with_context(|| format!("the sum is `{sum}`"))
-    }
-
-    async fn open(&self, accounts: u64) -> Result<()> {
-        let fill = format!(
-            "INSERT INTO accounts SELECT 'account:' || number, {OPENING_BALANCE} \
-             FROM generate_series(0, {accounts} - 1) AS number"
-        );
-        for sql in [
-            include_str!("transfer.sql"),
-            &fill,
-            "VACUUM ANALYZE accounts",
-        ] {
-            self.sql(sql).await?;
-        }
-        Ok(())
+        pgbench::run(self.client("pgbench"), &self.dir, accounts, clients, timing).await
     }
 
     /// Adds so many standbys. A commit waits for any one of them, which makes a majority of three servers.

@@ -24,11 +24,13 @@ pub(crate) struct Redis {
     server: Process,
     /// Where it listens.
     pub(crate) address: SocketAddr,
-    /// Redis's version.
-    pub(crate) version: String,
+    version: String,
 }
 
 impl Redis {
+    /// The name in the tables.
+    pub(crate) const NAME: &str = "Redis";
+
     /// Finds Redis, or says what to install, and starts a server in `dir`.
     pub(crate) async fn start(dir: &Path) -> Result<Self> {
         let program = tool::find("redis-server", &["/usr/bin/redis-server"]).context(
@@ -43,6 +45,14 @@ impl Redis {
         };
         redis.wait_ready().await?;
         Ok(redis)
+    }
+
+    /// Its version and settings, for the report.
+    pub(crate) fn note(&self) -> String {
+        format!(
+            "{}: appendfsync always, without snapshots and rewrites of its log.",
+            self.version
+        )
     }
 
     /// The server's process id.

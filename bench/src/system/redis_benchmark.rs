@@ -1,80 +1,63 @@
 //! redis-benchmark against any server that speaks the Redis protocol.
 
-use std::collections::HashMap;
+use std::cell::Cell;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Mutex;
 
 use anyhow::{Context, Result};
 use tokio::process::Command;
 
 use super::Rows;
-use crate::case::Case;
 use crate::load::Measured;
 use crate::options::Timing;
 use crate::shape::Shape;
 use crate::tool;
 
-/// The load generator.
+/// One of redis-benchmark's tests, for one server with the usual rows.
 #[derive(Debug)]
 pub(crate) struct Benchmark {
     program: PathBuf,
-    /// Requests per second of earlier runs: redis-benchmark is told a number, not a time.
-    rates: Mutex<HashMap<Case, f64>>,
+    pub(crate) test: &'static str,
+    pub(crate) shape: Shape,
+    /// Requests per second of the last run: redis-benchmark is told a number, not a time.
+    rate: Cell<Option<f64>>,
 }
 
 impl Benchmark {
     /// Finds it, or says what to install.
-    pub(crate) fn find() -> Result<Self> {
+    pub(crate) fn find(test: &'static str, shape: Shape) -> Result<Self> {
         let program = tool::find("redis-benchmark", &["/usr/bin/redis-benchmark"]).context(
             "redis-benchmark is missing: `apt-get install --no-install-recommends redis-tools` \
              installs it",
         )?;
         Ok(Self {
             program,
-            rates: Mutex::default(),
+            test,
+            shape,
+            rate: Cell::new(None),
         })
     }
 
     /// Puts a server under load for about as long as `timing` says. A short run before it serves as warm-up.
-    pub(crate) async fn run(
-        &self,
-        case: Case,
-        address: SocketAddr,
-        rows: Rows,
-        timing: Timing,
-    ) -> Result<Measured> {
-        let known = self.rates().get(&case).copied();
-        let pilot = match known {
+    pub(crate) async fn run(&self, address: SocketAddr, timing: Timing) -> Result<Measured> {
+        let pilot = match self.rate.get() {
             Some(rate) => rate * timing.warmup.as_secs_f64(),
             // One client alone may need a millisecond for each.
-            None => 500.0 * case.shape.clients.min(8) as f64,
+            None => 500.0 * self.shape.clients.min(8) as f64,
         };
-        let test = case.work.name();
-        let run = |count| self.run_many(&test, case.shape, address, rows, count);
-        let pilot = run(at_least_one(pilot)).await?;
-        let rate = known.unwrap_or_else(|| pilot.per_second());
-        let mut measured = run(at_least_one(rate * timing.duration.as_secs_f64())).await?;
-        self.rates().insert(case, measured.per_second());
+        let pilot = self.send(address, at_least_one(pilot)).await?;
+        let rate = self.rate.get().unwrap_or_else(|| pilot.per_second());
+        let mut measured = self
+            .send(address, at_least_one(rate * timing.duration.as_secs_f64()))
+            .await?;
+        self.rate.set(Some(measured.per_second()));
         measured.total += pilot.total;
         Ok(measured)
     }
 
-    fn rates(&self) -> std::sync::MutexGuard<'_, HashMap<Case, f64>> {
-        self.rates
-            .lock()
-            .expect("nothing panics while it holds the lock")
-    }
-
-    /// Sends so many requests of one of redis-benchmark's tests.
-    pub(crate) async fn run_many(
-        &self,
-        test: &str,
-        shape: Shape,
-        address: SocketAddr,
-        rows: Rows,
-        count: u64,
-    ) -> Result<Measured> {
+    /// Sends so many requests.
+    async fn send(&self, address: SocketAddr, count: u64) -> Result<Measured> {
+        let (test, shape, rows) = (self.test, self.shape, Rows::USUAL);
         let printed = tool::run(
             Command::new(&self.program)
                 .args(["-h", &address.ip().to_string()])
@@ -95,8 +78,7 @@ fn at_least_one(count: f64) -> u64 {
     (count as u64).max(1)
 }
 
-/// Reads the result of a run with `--csv`: a line of names, then lines of values, quoted. The last one counts, because an
-/// LRANGE test first reports the LPUSH that fills its list.
+/// Reads the result of a run with `--csv`: a line of names, then a line of values, quoted.
 fn parse(printed: &str, count: u64) -> Option<Measured> {
     let mut lines = printed.lines().map(|line| {
         line.split(',')
@@ -127,8 +109,7 @@ mod tests {
     fn the_csv_of_redis_benchmark_7_is_understood() {
         let printed = "\"test\",\"rps\",\"avg_latency_ms\",\"min_latency_ms\",\"p50_latency_ms\",\
             \"p95_latency_ms\",\"p99_latency_ms\",\"max_latency_ms\"\n\
-            \"LPUSH (needed to benchmark LRANGE)\",\"1.00\",\"1\",\"1\",\"1\",\"1\",\"1\",\"1\"\n\
-            \"LRANGE_100 (first 100 elements)\",\"12500.00\",\"3.9\",\"0.1\",\"3.5\",\"5.0\",\"8.25\",\"9.9\"\n";
+            \"GET\",\"12500.00\",\"3.9\",\"0.1\",\"3.5\",\"5.0\",\"8.25\",\"9.9\"\n";
         let measured = parse(printed, 25_000).unwrap();
         assert!((measured.per_second() - 12_500.0).abs() < 0.1);
         assert!((measured.p50_us - 3_500.0).abs() < 0.1);

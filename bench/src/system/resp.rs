@@ -11,7 +11,6 @@ use tokio::task::JoinSet;
 
 use super::wire::{Parsed, Server, Wire};
 use super::{Rows, key};
-use crate::load::Pipeline;
 
 /// Connections that fill or read a whole server, and the bytes of values that each has in flight.
 const FILLERS: usize = 8;
@@ -91,47 +90,6 @@ fn parse(bytes: &[u8]) -> Parsed<RespReply> {
     match Reply::read(&mut rest) {
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(None),
         reply => Ok(Some((RespReply::of(reply?)?, bytes.len() - rest.len()))),
-    }
-}
-
-/// A client that sends one command again and again, and takes any answer but an error.
-#[derive(Debug)]
-pub(crate) struct Repeater {
-    connection: Connection,
-    /// The command, encoded.
-    request: Vec<u8>,
-}
-
-/// Connects so many clients for a command, whose words have spaces between them.
-pub(crate) async fn repeaters(
-    address: SocketAddr,
-    command: &str,
-    count: usize,
-) -> Result<Vec<Repeater>> {
-    let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
-    let mut clients = Vec::new();
-    for _ in 0..count {
-        clients.push(Repeater {
-            connection: Connection::open(address).await?,
-            request: resp::command(&words),
-        });
-    }
-    Ok(clients)
-}
-
-impl Pipeline for Repeater {
-    async fn send(&mut self, requests: usize) -> Result<()> {
-        for _ in 0..requests {
-            self.connection.0.unsent.extend_from_slice(&self.request);
-        }
-        self.connection.flush().await
-    }
-
-    async fn receive(&mut self) -> Result<Result<()>> {
-        Ok(match self.connection.answer().await? {
-            RespReply::Error(error) => Err(anyhow::Error::msg(error)),
-            _ => Ok(()),
-        })
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::Process;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -123,6 +124,18 @@ impl Wire {
             ensure!(count > 0, "the server closed the connection");
         }
     }
+}
+
+/// Waits until a server that has just been started accepts connections.
+pub(super) async fn wait_listening(server: &mut Process, address: SocketAddr) -> Result<()> {
+    let listens = async {
+        while TcpStream::connect(address).await.is_err() {
+            server.check_running()?;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        Ok(())
+    };
+    in_time(listens).await?
 }
 
 /// Fails if the server takes too long.

@@ -14,11 +14,10 @@ const PYTHON_CLIENT: &str = "client/python";
 
 /// Packages of npm whose script `check` runs tsc. `hostctl plugin build` checks the types of plugins, and the tests of
 /// the examples check theirs, which need a generated client.
-const TYPESCRIPT_PACKAGES: [&str; 5] = [
+const TYPESCRIPT_PACKAGES: [&str; 4] = [
     "client/typescript",
     "guest-sdk/typescript",
     "bench/bugs/studio",
-    "bench/clients/typescript",
     "bench/node-postgres",
 ];
 
@@ -91,8 +90,7 @@ fn python(place: &Path) -> Result<Outcome> {
     passes(mypy().current_dir(workspace_root().join(PYTHON_CLIENT)))?;
     let scripts = ["bench/bugs/find.py", "bench/login-flood.py"];
     passes(mypy().arg("tests/containers").args(scripts))?;
-    let programs = [PYTHON_PLUGIN, "bench/clients/python"];
-    passes(mypy().args(programs).env("MYPYPATH", bindings))
+    passes(mypy().arg(PYTHON_PLUGIN).env("MYPYPATH", bindings))
 }
 
 fn javascript(place: &Path) -> Result<Outcome> {

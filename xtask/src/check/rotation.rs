@@ -172,6 +172,10 @@ pub(super) const ROTATING: &[Check] = &[
          host/machine/tests/machine/meter.rs host/machine/tests/machine/recorded tests/modules",
     ),
     check(
+        &steps::BENCH,
+        "bench/list bench/node-postgres bench/plugins bench/src examples/conduit/plugin/src xtask/src/bench.rs",
+    ),
+    check(
         &steps::MACOS,
         "host/files/src/system xtask/src/check/macos.rs",
     ),

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::build::{self, Build};
 use crate::package::{self, Compression};
-use crate::{compat, demo, release, run, sim};
+use crate::{bench, compat, demo, release, run, sim};
 
 /// `cargo xtask test`. It needs only Rust, and builds only what it runs.
 pub(super) const SHORT: &[&Step] = &[
@@ -330,6 +330,32 @@ pub(super) const EXAMPLES: Step = Step {
     lane: Lane::Nodes,
     targets: &["--test=box_office"],
     run: |step, build| tests(build, step.targets, &["--test-threads=2"]),
+};
+
+/// The scenarios that take only seconds when they are small. PocketBase would have to be built, so only the linter checks it.
+const QUICK_BENCH: &str = "conduit list transfer resp live outbox failover memory --quick --only=hostd,nodejs,postgres,redis \
+                           --nodes=1 --shape=8x1 --accounts=1000 --memory-writes=1000 --processes=1 --pool=4";
+
+pub(super) const BENCH: Step = Step {
+    name: "bench",
+    what: "the benchmark's scenarios run, and Node.js gives the same answers as hostd",
+    lane: Lane::Nodes,
+    targets: &["--bin=hostd-bench"],
+    run: |_, _| {
+        if !has(&[
+            Tool::GO,
+            Tool::NODE,
+            Tool::POSTGRESQL,
+            Tool::REDIS_CLI,
+            Tool::REDIS_SERVER,
+        ]) {
+            return Ok(Outcome::Skipped);
+        }
+        // Under root, PostgreSQL runs as another user, who may not reach the target directory.
+        let data = tempfile::Builder::new().prefix("hostd-bench-").tempdir()?;
+        let mut bench = bench::quick(QUICK_BENCH, &build::quick_directory())?;
+        passes(bench.arg("--dir").arg(data.path()))
+    },
 };
 
 pub(super) const WEB_TEMPLATE: Step = Step {

@@ -2,7 +2,6 @@
 //! and in a cluster, with few and with many at a time.
 
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Result, ensure};
 use cluster_tests::resp::{Resp, encode};
@@ -10,12 +9,16 @@ use cluster_tests::{Artifacts, Cluster};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
-use crate::build::{self, Build};
-use crate::plugins;
+use crate::bench;
+use crate::build::Build;
 
-/// The benchmark's load of an application, with tables and end users. The compiler optimises code that has not run for size.
-const APPLICATION: &str = "transfer --only=hostd --nodes=1 --distribution=uniform --shape=64x1 --operation=transfer,balance \
-                           --protocol=http,http-get,http2+tls+token,socket+token --rounds=1 --seconds=5";
+/// The benchmark's loads of an application: small calls with tables and end users, and a page of rows. The compiler optimises code that
+/// has not run for size.
+const APPLICATIONS: [&str; 2] = [
+    "transfer --only=hostd --nodes=1 --shape=64x1 --operation=transfer,balance --protocol=http,http-get,http2+tls+token,socket+token \
+     --rounds=1 --seconds=5",
+    "list --only=hostd --language=rust --clients=1,64 --rounds=1 --seconds=5",
+];
 
 /// Keys that are read and written.
 const KEYS: u64 = 100_000;
@@ -53,11 +56,11 @@ pub(super) fn run(binaries: &Path) -> Result<()> {
         }
         cluster.stop()?;
     }
-    plugins::build_named(&["bank"])?;
     crate::run::run(&mut Build::Incremental.cargo("build", &["--bin=hostd-bench"]))?;
-    let mut bench = Command::new(build::quick_directory().join("hostd-bench"));
-    bench.args(APPLICATION.split(' '));
-    crate::run::run(bench.arg("--hostd").arg(binaries.join("hostd")))
+    for arguments in APPLICATIONS {
+        crate::run::run(&mut bench::quick(arguments, binaries)?)?;
+    }
+    Ok(())
 }
 
 /// Has clients send requests over the Redis protocol, so many at a time.

@@ -15,7 +15,9 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::figures::{Figures, mib};
 use crate::median::median;
 use crate::options::{Options, Phase};
+use crate::paths::sub;
 use crate::progress::say;
+use crate::report::Report;
 use crate::report::format::count;
 use crate::system::Rows;
 use crate::system::hostd::{Binaries, Hostd};
@@ -29,13 +31,25 @@ const WORK_WITHIN: Duration = Duration::from_hours(1);
 const SHRINK_WITHIN: Duration = Duration::from_mins(10);
 const SHRINK_TO: f64 = 3.0;
 
-/// Starts a node in `dir`, and runs the selected phases on so many orders.
+/// Measures each size on a new node.
 pub(crate) async fn run(
     options: &Options,
     binaries: &Binaries,
     dir: &Path,
-    rows: Rows,
-) -> Result<Figures> {
+    report: &mut Report,
+) -> Result<()> {
+    let mut columns = Vec::new();
+    for rows in options.sizes() {
+        let dir = sub(dir, "node")?;
+        columns.push(Box::pin(grow(options, binaries, &dir, rows)).await?);
+        std::fs::remove_dir_all(dir)?;
+    }
+    report.columns("Growth", &columns);
+    Ok(())
+}
+
+/// Starts a node in `dir`, and runs the selected phases on so many orders.
+async fn grow(options: &Options, binaries: &Binaries, dir: &Path, rows: Rows) -> Result<Figures> {
     let indexed = std::fs::read(binaries.plugin("sales-indexed")?)?;
     let hostd = Hostd::start(&binaries.with_only("sales-bench")?, dir, 1).await?;
     let (address, pids) = hostd.leader_first().await?;
@@ -138,7 +152,7 @@ impl Growth<'_> {
     /// Each round begins with a restart, which empties the node's caches and not the kernel's.
     async fn read(&mut self) -> Result<()> {
         let mut rounds = Vec::new();
-        for _ in 0..self.options.few_rounds() {
+        for _ in 0..self.options.rounds() {
             self.hostd.kill(1)?;
             self.hostd.restart(1).await?;
             let pids = self.hostd.pids();
@@ -272,10 +286,7 @@ impl Growth<'_> {
         self.orders.count = all.div_ceil(10);
         let deleted = self.orders.cancel(self.orders.count..all);
         self.record(under_load(self.options, self.orders, deleted).await?);
-        let (begun, within) = (
-            Instant::now(),
-            self.options.minutes.unwrap_or(SHRINK_WITHIN),
-        );
+        let (begun, within) = (Instant::now(), SHRINK_WITHIN);
         let left = self.hostd.plugin().await?;
         ensure!(
             left.keys == keys_per_order * self.orders.count,

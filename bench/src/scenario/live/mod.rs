@@ -1,142 +1,112 @@
-//! Live queries on one node: the time from a write to its subscribers, and what subscribers cost the writers.
+//! Live queries on one node: the time from a write to its subscribers, and what subscribers cost the node.
 //!
-//! Three nodes, each a cluster of its own, take turns: one without subscribers, one with few, and one with many.
+//! Two nodes, each a cluster of its own, take turns: one without subscribers, and one with many.
 
 mod node;
 mod subscribers;
 
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use serde::Serialize;
 
 use self::node::Node;
 use self::subscribers::Audience;
-use crate::options::{Options, Timing};
+use crate::figures::Figures;
+use crate::load::quantile;
+use crate::options::Options;
 use crate::paths::sub;
 use crate::progress::say;
+use crate::report::Report;
 use crate::system::hostd::Binaries;
-use crate::turns::{Delay, Latencies, Percentiles, Rounds};
 
-/// Of one load in one round, unless the options say otherwise.
-const TIMING: Timing = Timing {
-    warmup: Duration::from_millis(300),
-    duration: Duration::from_secs(3),
-};
-
-/// The fixed rate of the writes that touch a query.
+/// The fixed rate of the writes, which each affect one query.
 const WRITES_PER_SECOND: u32 = 1_000;
 
 /// Subscribers of each query.
-pub(crate) const SHARING: usize = 10;
+const SHARING: usize = 10;
 
-/// Subscribers of the node that has few.
-pub(crate) const FEW: usize = 100;
-
-/// The results.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Live {
-    pub(crate) subscribers: usize,
-    pub(crate) queries: usize,
-    /// Writes at the fixed rate: without subscribers, with them, and with an expensive query beside them.
-    pub(crate) alone: Touching,
-    pub(crate) subscribed: Touching,
-    pub(crate) with_expensive: Touching,
-    /// From the expensive query's connecting to its first reply.
-    pub(crate) expensive_first: Percentiles,
-    /// Writes that touch no query, with [`FEW`] subscribers and with all.
-    pub(crate) missing_few: Rounds,
-    pub(crate) missing_many: Rounds,
-    /// The node's memory for each subscriber of the first half, and of the second. The first may use memory that the node
-    /// has freed before.
-    pub(crate) idle_kib: [f64; 2],
+/// The writes of all rounds on one node.
+#[derive(Default)]
+struct Writes {
+    seconds: f64,
+    node_cpu_seconds: f64,
+    /// From sending a write to its reply.
+    replies_us: Vec<u32>,
+    /// From sending a write to each of its subscribers.
+    deliveries_us: Vec<u32>,
 }
 
-/// Writes that touch one query each, of all rounds together.
-#[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct Touching<T = Percentiles> {
-    pub(crate) seconds: f64,
-    pub(crate) node_cpu_seconds: f64,
-    /// From sending to reply.
-    pub(crate) writes: T,
-    /// To each subscriber of the cheap queries.
-    pub(crate) delay: Delay<T>,
-    pub(crate) expensive_replies: usize,
-}
-
-impl Touching<Latencies> {
+impl Writes {
     /// Fails unless each write has reached so many subscribers.
-    fn finish(self, subscribers: usize) -> Result<Touching> {
-        let (writes, delay) = (self.writes.percentiles(), self.delay.percentiles());
-        let (written, reached) = (writes.count, delay.from_reply.count);
+    fn figures(self, title: String, subscribers: usize) -> Result<Figures> {
+        let (written, reached) = (self.replies_us.len(), self.deliveries_us.len());
         ensure!(
             reached == written * subscribers,
             "{written} writes with {subscribers} subscribers each have reached {reached}"
         );
-        Ok(Touching {
-            seconds: self.seconds,
-            node_cpu_seconds: self.node_cpu_seconds,
-            writes,
-            delay,
-            expensive_replies: self.expensive_replies,
-        })
+        let mut figures = Figures::new(title);
+        figures.add("writes a second", written as f64 / self.seconds);
+        for (name, mut times_us) in [
+            ("its reply", self.replies_us),
+            ("its subscribers", self.deliveries_us),
+        ] {
+            times_us.sort_unstable();
+            if !times_us.is_empty() {
+                figures.add(
+                    format!("from a write to {name}: median, µs"),
+                    quantile(&times_us, 0.5),
+                );
+                figures.add(
+                    format!("from a write to {name}: p99, µs"),
+                    quantile(&times_us, 0.99),
+                );
+            }
+        }
+        figures.add(
+            "the node's CPU, % of a core",
+            100.0 * self.node_cpu_seconds / self.seconds,
+        );
+        Ok(figures)
     }
 }
 
 /// Starts the nodes in `dir`, and measures them in turns.
-pub(crate) async fn run(options: &Options, binaries: &Binaries, dir: &Path) -> Result<Live> {
-    let (rounds, timing) = options.short_rounds(TIMING);
+pub(crate) async fn run(
+    options: &Options,
+    binaries: &Binaries,
+    dir: &Path,
+    report: &mut Report,
+) -> Result<()> {
+    let (rounds, timing) = (options.rounds(), options.timing());
     let queries = options.subscribers().div_ceil(SHARING);
     let subscribers = queries * SHARING;
-    let mut audience = Audience::new(subscribers + FEW)?;
+    let mut audience = Audience::new(subscribers)?;
     let mut none = Node::start(binaries, &sub(dir, "none")?, queries).await?;
-    let mut few = Node::start(binaries, &sub(dir, "few")?, FEW / SHARING).await?;
     let mut many = Node::start(binaries, &sub(dir, "many")?, queries).await?;
 
-    say(&format!("{subscribers} subscribers of {queries} queries"));
-    subscribe(&mut few, &mut audience, FEW).await?;
-    let idle_kib = [
-        subscribe(&mut many, &mut audience, subscribers / 2).await?,
-        subscribe(&mut many, &mut audience, subscribers / 2).await?,
-    ];
+    // The first half may use memory that the node has freed before.
+    let first_kib = many.subscribe(&mut audience, subscribers / 2).await?;
+    let second_kib = many.subscribe(&mut audience, subscribers / 2).await?;
 
-    let [mut alone, mut subscribed, mut with_expensive] = <[Touching<Latencies>; 3]>::default();
-    let (mut missing_few, mut missing_many) = (Rounds::default(), Rounds::default());
-    let mut expensive_first = Latencies::default();
+    let [mut alone, mut subscribed] = <[Writes; 2]>::default();
     for round in 1..=rounds {
         say(&format!("round {round} of {rounds}: live queries"));
-        none.touch(timing, None, &mut alone).await?;
-        many.touch(timing, None, &mut subscribed).await?;
-        let begun = Instant::now();
-        let expensive = audience.subscribe(many.address, [many.expensive_query()]);
-        let expensive = expensive.await?;
-        expensive_first.add(begun.elapsed());
-        many.touch(timing, expensive.first(), &mut with_expensive)
-            .await?;
-        drop(expensive);
-        few.miss(timing, &mut missing_few).await?;
-        many.miss(timing, &mut missing_many).await?;
+        none.measure(timing, &mut alone).await?;
+        many.measure(timing, &mut subscribed).await?;
     }
-    Ok(Live {
-        subscribers,
-        queries,
-        alone: alone.finish(0)?,
-        subscribed: subscribed.finish(SHARING)?,
-        with_expensive: with_expensive.finish(SHARING)?,
-        expensive_first: expensive_first.percentiles(),
-        missing_few,
-        missing_many,
-        idle_kib,
-    })
-}
-
-/// Adds so many subscribers of cheap queries. Returns the node's memory for each, in KiB.
-async fn subscribe(node: &mut Node, audience: &mut Audience, count: usize) -> Result<f64> {
-    let before = node.resident_kib().await?;
-    let numbers = (node.subscribers.len()..).take(count);
-    let queries: Vec<_> = numbers.map(|number| node.cheap_query(number)).collect();
-    let added = audience.subscribe(node.address, queries).await?;
-    node.subscribers.extend(added);
-    Ok((node.resident_kib().await? - before) / count as f64)
+    let alone = alone.figures("no subscribers".to_owned(), 0)?;
+    let mut subscribed = subscribed.figures(
+        format!("{subscribers} subscribers of {queries} queries"),
+        SHARING,
+    )?;
+    subscribed.add(
+        "memory of an idle subscriber, KiB",
+        first_kib.max(second_kib),
+    );
+    report.columns("Live queries", &[alone, subscribed]);
+    report.note(
+        "Each subscriber has a WebSocket without TLS. Percentiles are over all rounds. Memory is the node's, without the kernel's. After \
+         each round, every subscriber had the true value, and none had gone back.",
+    );
+    Ok(())
 }

@@ -13,18 +13,12 @@ use hostd_client::Client;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, sleep_until};
 
-use super::subscribers::{Query, Subscriber};
-use super::{Touching, WRITES_PER_SECOND};
+use super::subscribers::{Audience, Subscriber, key};
+use super::{WRITES_PER_SECOND, Writes};
 use crate::cpu::{self, Meter};
-use crate::load;
 use crate::options::Timing;
-use crate::shape::Shape;
 use crate::system::hostd::{Binaries, Hostd};
 use crate::system::resp;
-use crate::turns::{Latencies, Rounds};
-
-/// Reads of a row with which the expensive query spends its time.
-const EXPENSIVE_READS: usize = 20_000;
 
 /// A subscriber that lacks the true value this long after the last write never gets it.
 const CURRENT_WITHIN: Duration = Duration::from_mins(1);
@@ -33,19 +27,19 @@ const CURRENT_WITHIN: Duration = Duration::from_mins(1);
 pub(super) struct Node {
     hostd: Hostd,
     client: Client,
-    pub(super) address: SocketAddr,
+    address: SocketAddr,
     /// The number of the last write to each key.
     values: Vec<u64>,
-    pub(super) subscribers: Vec<Subscriber>,
+    subscribers: Vec<Subscriber>,
 }
 
 /// The time from sending to reply, by the numbers of writes.
-type Writes = HashMap<u64, Range<Instant>>;
+type Times = HashMap<u64, Range<Instant>>;
 
 impl Node {
     /// Starts it in `dir`, and writes each key once.
     pub(super) async fn start(binaries: &Binaries, dir: &Path, keys: usize) -> Result<Self> {
-        let mut hostd = Hostd::start(&binaries.with(&["kv", "caller"])?, dir, 1).await?;
+        let mut hostd = Hostd::start(&binaries.with_only("kv")?, dir, 1).await?;
         // With its plugins from the code cache, it has no memory left from compiling, in which subscribers would hide.
         hostd.kill(1)?;
         hostd.restart(1).await?;
@@ -67,83 +61,42 @@ impl Node {
         })
     }
 
-    /// The query of the subscriber with this number: GET of one key.
-    pub(super) fn cheap_query(&self, subscriber: usize) -> Query {
-        let index = subscriber % self.values.len();
-        Query {
-            plugin: "kv",
-            command: "get",
-            args: vec![key(index)],
-            keys: vec![index],
-        }
-    }
-
-    /// A script for the fixture `caller` that is slow, and reads every tenth key.
-    pub(super) fn expensive_query(&self) -> Query {
-        let keys: Vec<usize> = (0..self.values.len()).step_by(10).collect();
-        let mut script = vec![format!("repeat {EXPENSIVE_READS} [ get row ]")];
-        script.extend(
-            keys.iter()
-                .map(|it| format!("call kv.get [ {} ]", key(*it))),
-        );
-        Query {
-            plugin: "relay-x",
-            command: "look",
-            args: script.join(" ").split(' ').map(str::to_owned).collect(),
-            keys,
-        }
+    /// Adds so many subscribers, each of one key. Returns the node's memory for each, in KiB.
+    pub(super) async fn subscribe(&mut self, audience: &mut Audience, count: usize) -> Result<f64> {
+        let before = self.resident_kib().await?;
+        let keys = (self.subscribers.len()..)
+            .take(count)
+            .map(|number| number % self.values.len());
+        let added = audience.subscribe(self.address, keys.collect()).await?;
+        self.subscribers.extend(added);
+        Ok((self.resident_kib().await? - before) / count as f64)
     }
 
     /// Resident memory, once the node is idle.
-    pub(super) async fn resident_kib(&self) -> Result<f64> {
+    async fn resident_kib(&self) -> Result<f64> {
         cpu::settle(&self.hostd.pids()).await?;
         let process = self.hostd.processes().next().context("no node")?;
         Ok(process.memory()?.resident_kib as f64)
     }
 
-    /// Measures writes as fast as they go, to a key that no query reads.
-    pub(super) async fn miss(&self, timing: Timing, rounds: &mut Rounds) -> Result<()> {
-        let (pids, shape) = (self.hostd.pids(), Shape::MANY);
-        let clients = || resp::repeaters(self.address, "incr unread", shape.clients);
-        let (warm, clients) = (clients().await?, clients().await?);
-        cpu::settle(&pids).await?;
-        load::run_pipelines(warm, shape.in_flight, timing.only_warmup()).await?;
-        let meter = Meter::start(&pids)?;
-        let measured = load::run_pipelines(clients, shape.in_flight, timing.without_warmup());
-        rounds.add(&measured.await?, &meter.stop()?)?;
-        let is_quiet = |it: &Subscriber| it.received().updates.is_empty();
-        ensure!(
-            self.subscribers.iter().all(is_quiet),
-            "a subscriber got a reply although its key was not written"
-        );
-        Ok(())
-    }
-
-    /// Measures writes at the fixed rate, until all subscribers and the `expensive` one have the true values.
-    pub(super) async fn touch(
-        &mut self,
-        timing: Timing,
-        expensive: Option<&Subscriber>,
-        into: &mut Touching<Latencies>,
-    ) -> Result<()> {
+    /// Measures writes at the fixed rate, until all subscribers have the true values.
+    pub(super) async fn measure(&mut self, timing: Timing, into: &mut Writes) -> Result<()> {
         let pids = self.hostd.pids();
         cpu::settle(&pids).await?;
         self.write(timing.warmup).await?;
-        self.wait_until_current(expensive).await?;
-        for subscriber in self.subscribers.iter().chain(expensive) {
+        self.wait_until_current().await?;
+        for subscriber in &self.subscribers {
             subscriber.received().updates.clear();
         }
         let meter = Meter::start(&pids)?;
         let writes = self.write(timing.duration).await?;
         let used = meter.stop()?;
-        self.wait_until_current(expensive).await?;
+        self.wait_until_current().await?;
 
         into.seconds += used.elapsed.as_secs_f64();
-        into.node_cpu_seconds += used.all_servers();
-        into.expensive_replies += expensive.map_or(0, |it| it.received().updates.len());
-        for write in writes.values() {
-            into.writes.add(write.end - write.start);
-        }
+        into.node_cpu_seconds += used.servers;
+        into.replies_us
+            .extend(writes.values().map(|write| micros(write.end - write.start)));
         let keys = self.values.len() as u64;
         for subscriber in &self.subscribers {
             let mut before = None;
@@ -152,7 +105,7 @@ impl Node {
                 let earlier = std::iter::successors(Some(newest), |it| it.checked_sub(keys));
                 let included = earlier.take_while(|number| Some(*number) > before);
                 for write in included.map_while(|number| writes.get(&number)) {
-                    into.delay.add(write, arrived);
+                    into.deliveries_us.push(micros(arrived - write.start));
                 }
                 before = Some(newest);
             }
@@ -161,7 +114,7 @@ impl Node {
     }
 
     /// Writes the keys in turn. A write waits only for the one before it to the same key.
-    async fn write(&mut self, duration: Duration) -> Result<Writes> {
+    async fn write(&mut self, duration: Duration) -> Result<Times> {
         let first = self.values.iter().max().context("no key")? + 1;
         let end = first + (duration.as_secs_f64() * f64::from(WRITES_PER_SECOND)) as u64;
         let (keys, start) = (self.values.len(), Instant::now());
@@ -180,7 +133,7 @@ impl Node {
                 anyhow::Ok(writes)
             });
         }
-        let mut writes = Writes::new();
+        let mut writes = Times::new();
         while let Some(lane) = lanes.join_next().await {
             for (number, write) in lane?? {
                 self.values[number as usize % keys] = number;
@@ -190,22 +143,22 @@ impl Node {
         Ok(writes)
     }
 
-    /// Waits until every subscriber has the last write of each of its keys.
-    async fn wait_until_current(&self, expensive: Option<&Subscriber>) -> Result<()> {
+    /// Waits until every subscriber has the last write of its key.
+    async fn wait_until_current(&self) -> Result<()> {
         let deadline = Instant::now() + CURRENT_WITHIN;
-        for subscriber in self.subscribers.iter().chain(expensive) {
-            let truth: Vec<u64> = subscriber.keys.iter().map(|it| self.values[*it]).collect();
+        for subscriber in &self.subscribers {
+            let truth = self.values[subscriber.key];
             loop {
                 let (last, error) = {
                     let received = subscriber.received();
-                    (received.last.clone(), received.error.clone())
+                    (received.last, received.error.clone())
                 };
                 match error {
                     Some(error) => bail!("a subscriber has stopped: {error}"),
                     None if last == truth => break,
                     None => ensure!(
                         Instant::now() < deadline,
-                        "a subscriber ends at {last:?}, and the true value is {truth:?}"
+                        "a subscriber ends at {last}, and the true value is {truth}"
                     ),
                 }
                 sleep(Duration::from_millis(5)).await;
@@ -215,6 +168,6 @@ impl Node {
     }
 }
 
-fn key(index: usize) -> String {
-    format!("live:{index}")
+fn micros(time: Duration) -> u32 {
+    u32::try_from(time.as_micros()).unwrap_or(u32::MAX)
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use futures_util::{SinkExt as _, StreamExt as _};
-use rustix::process::{Resource, getrlimit, setrlimit};
+use rustix::process::{Resource, getrlimit};
 use serde_json::{Value, json};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::runtime::{self, Runtime};
@@ -31,22 +31,17 @@ const OTHER_FILES: u64 = 1_000;
 
 type Socket = WebSocketStream<TcpStream>;
 
-/// A read whose reply is the number of the last write to its keys, or a list of such numbers.
-#[derive(Clone, Debug)]
-pub(super) struct Query {
-    pub(super) plugin: &'static str,
-    pub(super) command: &'static str,
-    pub(super) args: Vec<String>,
-    /// The indexes of the keys that it reads.
-    pub(super) keys: Vec<usize>,
+/// The name of a key, whose value is the number of the last write to it.
+pub(super) fn key(index: usize) -> String {
+    format!("live:{index}")
 }
 
 /// What a subscriber has received.
 #[derive(Debug, Default)]
 pub(super) struct Received {
-    /// The numbers of its last reply, one for each key.
-    pub(super) last: Vec<u64>,
-    /// The greatest number of each reply after the first, and when it came.
+    /// The number in its last reply.
+    pub(super) last: u64,
+    /// The number in each reply after the first, and when it came.
     pub(super) updates: Vec<(u64, Instant)>,
     /// Why it has stopped.
     pub(super) error: Option<String>,
@@ -55,7 +50,8 @@ pub(super) struct Received {
 /// A connection with one query, until it is dropped.
 #[derive(Debug)]
 pub(super) struct Subscriber {
-    pub(super) keys: Vec<usize>,
+    /// The index of the key that it reads.
+    pub(super) key: usize,
     received: Arc<Mutex<Received>>,
     task: JoinHandle<()>,
 }
@@ -83,14 +79,12 @@ pub(super) struct Audience {
 impl Audience {
     /// Makes room for so many subscribers.
     pub(super) fn new(subscribers: usize) -> Result<Self> {
-        let mut limit = getrlimit(Resource::Nofile);
+        let limit = getrlimit(Resource::Nofile);
         let needed = subscribers as u64 + OTHER_FILES;
         ensure!(
             limit.maximum.is_none_or(|files| files >= needed),
             "{subscribers} subscribers need {needed} open files: raise `ulimit -Hn`, or lower --subscribers"
         );
-        limit.current = limit.maximum;
-        setrlimit(Resource::Nofile, limit).context("raise the limit of open files")?;
         let mut builder = runtime::Builder::new_multi_thread();
         Ok(Self {
             runtime: Some(builder.worker_threads(1).enable_all().build()?),
@@ -98,15 +92,15 @@ impl Audience {
         })
     }
 
-    /// Connects a subscriber for each query, and waits for their first replies.
+    /// Connects a subscriber for each of these keys, and waits for their first replies.
     pub(super) async fn subscribe(
         &mut self,
         node: SocketAddr,
-        queries: impl IntoIterator<Item = Query>,
+        keys: Vec<usize>,
     ) -> Result<Vec<Subscriber>> {
         let handle = self.runtime.as_ref().context("no runtime")?.handle();
         let (mut connecting, mut subscribers) = (JoinSet::new(), Vec::new());
-        for query in queries {
+        for index in keys {
             if connecting.len() >= CONNECTING_MAX
                 && let Some(connected) = connecting.join_next().await
             {
@@ -115,7 +109,7 @@ impl Audience {
             let own = Ipv4Addr::from_bits(FIRST_ADDRESS.to_bits() + self.addresses);
             self.addresses += 1;
             let connect = async move {
-                let connected = timeout(FIRST_REPLY_WITHIN, connect(own, node, query)).await;
+                let connected = timeout(FIRST_REPLY_WITHIN, connect(own, node, index)).await;
                 connected?.with_context(|| format!("subscribe from {own}"))
             };
             connecting.spawn_on(connect, handle);
@@ -136,7 +130,7 @@ impl Drop for Audience {
     }
 }
 
-async fn connect(own: Ipv4Addr, node: SocketAddr, query: Query) -> Result<Subscriber> {
+async fn connect(own: Ipv4Addr, node: SocketAddr, index: usize) -> Result<Subscriber> {
     let tcp = TcpSocket::new_v4()?;
     tcp.bind((own, 0).into())?;
     let tcp = tcp.connect(node).await?;
@@ -147,16 +141,15 @@ async fn connect(own: Ipv4Addr, node: SocketAddr, query: Query) -> Result<Subscr
     let (mut socket, _) = client_async_with_config(url, tcp, Some(config)).await?;
     send(&mut socket, json!({"id": 1, "op": "hello"})).await?;
     receive(&mut socket).await?;
-    let (plugin, command, args) = (query.plugin, query.command, query.args);
     let request =
-        json!({"id": 2, "op": "subscribe", "plugin": plugin, "command": command, "args": args});
+        json!({"id": 2, "op": "subscribe", "plugin": "kv", "command": "get", "args": [key(index)]});
     send(&mut socket, request).await?;
     let received = Arc::new(Mutex::new(Received {
         last: next_reply(&mut socket).await?,
         ..Received::default()
     }));
     Ok(Subscriber {
-        keys: query.keys,
+        key: index,
         task: tokio::spawn(listen(socket, Arc::clone(&received))),
         received,
     })
@@ -167,7 +160,7 @@ async fn listen(mut socket: Socket, received: Arc<Mutex<Received>>) {
         let reply = next_reply(&mut socket).await;
         let now = Instant::now();
         let mut received = received.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Err(error) = reply.and_then(|numbers| received.add(numbers, now)) {
+        if let Err(error) = reply.and_then(|number| received.add(number, now)) {
             received.error = Some(format!("{error:#}"));
             return;
         }
@@ -175,16 +168,10 @@ async fn listen(mut socket: Socket, received: Arc<Mutex<Received>>) {
 }
 
 impl Received {
-    fn add(&mut self, numbers: Vec<u64>, now: Instant) -> Result<()> {
-        let last = &self.last;
-        let goes_back = numbers.iter().zip(last).any(|(new, old)| new < old);
-        ensure!(
-            !goes_back && numbers != *last,
-            "{numbers:?} came after {last:?}"
-        );
-        let greatest = numbers.iter().max().context("an empty reply")?;
-        self.updates.push((*greatest, now));
-        self.last = numbers;
+    fn add(&mut self, number: u64, now: Instant) -> Result<()> {
+        ensure!(number > self.last, "{number} came after {}", self.last);
+        self.updates.push((number, now));
+        self.last = number;
         Ok(())
     }
 }
@@ -193,16 +180,12 @@ async fn send(socket: &mut Socket, request: Value) -> Result<()> {
     Ok(socket.send(Message::text(request.to_string())).await?)
 }
 
-/// The numbers of the next reply.
-async fn next_reply(socket: &mut Socket) -> Result<Vec<u64>> {
+/// The number in the next reply.
+async fn next_reply(socket: &mut Socket) -> Result<u64> {
     let event = receive(socket).await?;
     ensure!(event["event"] == "reply", "the node sent {event}");
-    let number = |value: &Value| value.as_str()?.parse().ok();
-    let numbers = match &event["data"] {
-        Value::Array(values) => values.iter().map(number).collect(),
-        value => number(value).map(|number| vec![number]),
-    };
-    numbers.with_context(|| format!("{event} has no numbers of writes"))
+    let number = event["data"].as_str().and_then(|text| text.parse().ok());
+    number.with_context(|| format!("{event} has no number of a write"))
 }
 
 /// The last answer or event of the next message.
@@ -229,12 +212,12 @@ mod tests {
     #[test]
     fn a_reply_that_repeats_or_goes_back_is_an_error() {
         let mut received = Received {
-            last: vec![1, 2],
+            last: 2,
             ..Received::default()
         };
-        let mut add = |numbers: [u64; 2]| received.add(numbers.into(), Instant::now()).is_ok();
-        assert!(add([3, 2]));
-        assert!(!add([3, 2]));
-        assert!(!add([1, 4]));
+        let mut add = |number| received.add(number, Instant::now()).is_ok();
+        assert!(add(3));
+        assert!(!add(3));
+        assert!(!add(1));
     }
 }

@@ -20,7 +20,7 @@ pub(super) enum Database {
 }
 
 /// Starts so many hostd nodes, and fills them.
-pub(crate) async fn filled_hostd(
+pub(super) async fn filled_hostd(
     binaries: &Binaries,
     dir: &Path,
     nodes: usize,
@@ -41,9 +41,6 @@ pub(super) async fn filled_postgres(
     let settings = vec![
         format!("shared_buffers={}MB", 256 * scale.warehouses),
         format!("max_connections={}", 2 * clients + 10),
-        "jit=off".into(),
-        "random_page_cost=1.1".into(),
-        "plan_cache_mode=force_generic_plan".into(),
         // Otherwise each rollback writes to the server's log.
         "log_min_messages=fatal".into(),
     ];

@@ -1,9 +1,9 @@
 //! A workload after TPC-C, without keying and think times, on hostd and PostgreSQL in turns.
 
 mod backup;
-pub(super) mod database;
+mod database;
 mod population;
-pub(super) mod workload;
+mod workload;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,16 +14,16 @@ use anyhow::{Context, Result, ensure};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use crate::cpu::Meter;
+use crate::comparison;
 use crate::figures::{Figures, mib};
 use crate::load::{self, Lane, Measured};
-use crate::median::median;
-use crate::notes::kept;
+use crate::median::{median, range};
 use crate::options::{Options, System, Timing};
 use crate::paths::sub;
 use crate::progress::say;
+use crate::report::Report;
+use crate::sample::Rounds;
 use crate::system::hostd::Binaries;
-use crate::turns::Rounds;
 use crate::usage::{self, Usage};
 use backup::Backup;
 use database::{Database, Link};
@@ -32,27 +32,39 @@ use workload::{Call, DISTRICTS, Scale, Terminal};
 /// How often each number of clients is tried, for a quarter of a round's time.
 const TRIALS: usize = 3;
 
-/// Measures both systems with so many nodes each. PostgreSQL's figures come first, or those of `--baseline`, or
-/// with `--backup` those without one.
+/// Measures each size of the clusters on new servers.
 pub(crate) async fn run(
     options: &Options,
     binaries: Option<&Binaries>,
     dir: &Path,
+    report: &mut Report,
+) -> Result<()> {
+    for &nodes in &options.nodes {
+        let dir = sub(dir, "servers")?;
+        let columns = Box::pin(compare(options, binaries, &dir, nodes, report)).await?;
+        report.columns("TPC-C", &columns);
+        std::fs::remove_dir_all(dir)?;
+    }
+    Ok(())
+}
+
+/// Measures both systems with so many nodes each. PostgreSQL's figures come first, or with `--backup` those without one.
+async fn compare(
+    options: &Options,
+    binaries: Option<&Binaries>,
+    dir: &Path,
     nodes: usize,
-    notes: &mut Vec<String>,
+    report: &mut Report,
 ) -> Result<Vec<Figures>> {
-    let (percent, compared, seconds) = if options.quick {
-        (1, 500, 1)
+    let (percent, compared) = if options.quick {
+        (1, 500)
     } else {
-        (100, 2_000, 20)
+        (100, 2_000)
     };
     let scale = Scale::new(options.warehouses, percent);
-    let mut sides = Box::pin(fill(options, binaries, dir, nodes, scale, notes)).await?;
+    let mut sides = Box::pin(fill(options, binaries, dir, nodes, scale, report)).await?;
     compare_replies(&sides, scale, compared).await?;
-    let (rounds, timing) = options.short_rounds(Timing {
-        duration: Duration::from_secs(seconds),
-        ..options.timing()
-    });
+    let (rounds, timing) = (options.rounds(), options.timing());
     let mut before = Vec::new();
     // hostd comes to rest first, so that it does not disturb PostgreSQL's trials.
     for side in sides.iter_mut().rev() {
@@ -77,18 +89,18 @@ pub(crate) async fn run(
         }
     }
     if let [other, hostd] = &mut sides[..] {
-        let ratio = hostd.rounds.ratio(&other.rounds, |it| it.per_second);
-        let other = if options.backup {
-            "no backup"
-        } else if options.baseline.is_some() {
-            "the baseline"
-        } else {
-            "PostgreSQL"
-        };
-        hostd
-            .figures
-            .add(format!("over {other}, median of the rounds"), ratio);
-        notes.push(format!(
+        let ratios = hostd.rounds.ratios(&other.rounds, |it| it.per_second);
+        let (least, most) = range(ratios.clone());
+        for (name, ratio) in [
+            ("median", median(ratios)),
+            ("least", least),
+            ("greatest", most),
+        ] {
+            hostd
+                .figures
+                .add(format!("{name} of the rounds' ratios of throughput"), ratio);
+        }
+        report.note(format!(
             "TPC-C, {}: both systems gave the same replies to {compared} calls.",
             size(nodes)
         ));
@@ -97,7 +109,7 @@ pub(crate) async fn run(
         side.restart(timing).await?;
         let title = &side.figures.title;
         side.audit().await.with_context(|| side.describe())?;
-        notes.push(format!("{title}: consistency conditions 1 to 4 hold, and it has as many orders as it acknowledged."));
+        report.note(format!("{title}: consistency conditions 1 to 4 hold, and it has as many orders as it acknowledged."));
     }
     Ok(sides.into_iter().map(|side| side.figures).collect())
 }
@@ -117,35 +129,26 @@ async fn fill(
     dir: &Path,
     nodes: usize,
     scale: Scale,
-    notes: &mut Vec<String>,
+    report: &mut Report,
 ) -> Result<Vec<Side>> {
-    let clients = options.clients.unwrap_or(DISTRICTS * scale.warehouses);
+    let clients = options
+        .clients
+        .first()
+        .map_or(DISTRICTS * scale.warehouses, |clients| *clients as u64);
     let side = |name: &str, database: Database, clients: u64| {
         let title = format!("{name}, {}", size(nodes));
         say(&format!("{title}: filled, runs as {:?}", database.pids()));
         Side::new(title, database, scale, clients)
     };
     let postgres = async {
-        let is_wanted = !options.backup
-            && options.baseline.is_none()
-            && options.includes(System::Postgres)
-            && (nodes == 1 || options.includes(System::PostgresStandby));
-        if !is_wanted {
+        if options.backup || !options.includes(System::Postgres) {
             return anyhow::Ok(None);
         }
         let most = options.postgres_clients.iter().copied().max();
         let clients = most.unwrap_or(clients);
         let filled = database::filled_postgres(&sub(dir, "postgres")?, nodes, scale, clients).await;
-        let filled = kept(filled, "PostgreSQL", notes);
+        let filled = report.kept(filled, "PostgreSQL");
         Ok(filled.map(|it| side("PostgreSQL", Database::Postgres(it), clients)))
-    };
-    let baseline = async {
-        let Some(baseline) = binaries.map_or(Ok(None), |it| it.baseline(options))? else {
-            return anyhow::Ok(None);
-        };
-        let filled =
-            database::filled_hostd(&baseline, &sub(dir, "baseline")?, nodes, scale).await?;
-        Ok(Some(side("baseline", Database::Hostd(filled), clients)))
     };
     let hostd = async {
         let Some(binaries) = binaries else {
@@ -158,7 +161,9 @@ async fn fill(
         let Some(binaries) = binaries.filter(|_| options.backup) else {
             return anyhow::Ok(None);
         };
-        let binaries = binaries.clone().with_backup(&sub(dir, "archive")?);
+        let binaries = binaries
+            .clone()
+            .with_flag(format!("--backup-to={}", sub(dir, "archive")?.display()));
         let filled = database::filled_hostd(&binaries, &sub(dir, "backup")?, nodes, scale).await?;
         Ok(Some(Side {
             backup: Some(Backup::new(filled.client().await?)),
@@ -166,8 +171,8 @@ async fn fill(
         }))
     };
     say(&format!("filling {} warehouses", scale.warehouses));
-    let sides = tokio::try_join!(postgres, baseline, hostd, with_backup)?;
-    Ok(<[_; 4]>::from(sides).into_iter().flatten().collect())
+    let sides = tokio::try_join!(postgres, hostd, with_backup)?;
+    Ok(<[_; 3]>::from(sides).into_iter().flatten().collect())
 }
 
 /// Sends the same calls to all systems, one at a time.
@@ -290,14 +295,13 @@ impl Side {
 
     async fn round(&mut self, round: usize, timing: Timing) -> Result<()> {
         self.load(timing.only_warmup()).await?;
-        let meter = Meter::start(&self.database.pids())?;
-        let measured = self.load(timing.without_warmup()).await?;
-        self.rounds.add(&measured, &meter.stop()?)?;
+        let sample =
+            comparison::measure(&self.database.pids(), self.load(timing.without_warmup())).await?;
         say(&format!(
             "{}, round {round}: {:.0} a second",
-            self.figures.title,
-            measured.per_second()
+            self.figures.title, sample.per_second
         ));
+        self.rounds.0.push(sample);
         Ok(())
     }
 
