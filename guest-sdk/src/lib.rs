@@ -171,6 +171,7 @@ mod databases;
 pub mod decimal;
 mod describe;
 mod dispatch;
+mod encoded_reply;
 mod events;
 mod from_reply;
 mod invariants;
@@ -277,6 +278,7 @@ pub mod __private {
         pub use crate::arguments::{Compound, Errors};
         pub use crate::describe::Kind;
         pub use crate::dispatch::{Runner, Slot, slot_count, slots};
+        pub use crate::encoded_reply::{Tally, write_compound, write_value};
         pub use crate::from_reply::{Fields, items, unknown_variant, variant};
         pub use crate::invariants::{CheckedRow, InvariantInfo, InvariantResult, all_invariants};
         pub use crate::ownership::{OwnershipInfo, OwnershipResult, all_ownership, decode_change};

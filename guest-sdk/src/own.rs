@@ -2,6 +2,7 @@
 
 use crate::arguments::Arguments;
 use crate::dispatch::{self, Entry, Runner, Tokens};
+use crate::encoded_reply::with_tokens;
 use crate::plugin::Plugin;
 use crate::redis::{Blocking, RedisInfo, ReplyShape};
 use crate::state::read_cache;
@@ -104,10 +105,10 @@ impl<P: Plugin> OwnCommand<P> {
     pub fn write(&self, ctx: &Context, arguments: Vec<Vec<u8>>) -> Result<Reply> {
         read_cache::turn_on();
         let arguments = &mut Arguments::new(arguments, P::ERRORS);
-        let tokens = match self.entry.runner {
+        let tokens = with_tokens(|| match self.entry.runner {
             Runner::Write(run) => run(&mut Context::new(), arguments),
             Runner::Read(run) => run(ctx, arguments),
-        };
+        });
         tokens.map(reply)
     }
 
@@ -120,7 +121,7 @@ impl<P: Plugin> OwnCommand<P> {
             panic!("the command writes");
         };
         read_cache::turn_on();
-        run(view, &mut Arguments::new(arguments, P::ERRORS)).map(reply)
+        with_tokens(|| run(view, &mut Arguments::new(arguments, P::ERRORS))).map(reply)
     }
 }
 

@@ -15,7 +15,7 @@ use crate::redis::RedisInfo;
 use crate::replies::ReplyBuffer;
 use crate::schema::{SettingInfo, Types};
 use crate::state::read_cache;
-use crate::{Context, IntoReply, Rejection, Result, View, Watched, shared_buffer};
+use crate::{Context, IntoReply, Rejection, Result, View, Watched, encoded_reply, shared_buffer};
 
 /// A table of commands: what `#[plugin]` and `#[commands]` make of an `impl` block.
 pub trait Commands {
@@ -167,6 +167,10 @@ impl<P: Plugin> Guest for P {
         crate::shared_buffer::lend_call_area();
     }
 
+    fn encode_replies() {
+        encoded_reply::allow();
+    }
+
     fn database_count() -> u32 {
         P::INFO.databases
     }
@@ -295,6 +299,11 @@ fn start<P: Plugin>() {
 /// Makes a reply of what a command returned.
 #[inline]
 pub fn finish(value: impl IntoReply) -> Result<Tokens> {
+    if let Some(tokens) = encoded_reply::encode(&value) {
+        // hostd allows such replies only if it resets the memory, which frees the value at no cost.
+        core::mem::forget(value);
+        return Ok(tokens);
+    }
     let mut out = ReplyBuffer::new();
     value.into_reply(&mut out)?;
     Ok(out.into_tokens())

@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use std::vec;
 
 use crate::bindings::hostd::plugin::types::Token;
+use crate::encoded_reply::{Tally, encoded_as_bytes, write_compound, write_item, write_value};
 use crate::schema::{Type, Types};
-use crate::{Key, Rejection, Result, Time};
+use crate::{__encoded_as_value, Key, Rejection, Result, Time};
 
 /// A reply whose shape is not known from the command's type. Most commands return plain types.
 #[derive(Clone, Debug, PartialEq)]
@@ -117,6 +118,16 @@ pub trait IntoReply {
         let _ = types;
         Type::Any
     }
+
+    /// Counts it as a part of a reply. Only a type whose tokens are those of its encoding overrides this and the next method.
+    #[doc(hidden)]
+    fn __tally_reply(&self, tally: &mut Tally) {
+        tally.need_tokens();
+    }
+
+    /// Appends its value encoding, as the field with this tag if there is one.
+    #[doc(hidden)]
+    fn __encode_reply(&self, _tag: Option<u32>, _out: &mut Vec<u8>) {}
 }
 
 /// A reply in the making: values in prefix order. [`IntoReply::into_reply`] appends a value.
@@ -193,6 +204,8 @@ impl IntoReply for Reply {
 }
 
 impl IntoReply for () {
+    __encoded_as_value!();
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         out.push(Token::Ok);
         Ok(())
@@ -204,6 +217,8 @@ impl IntoReply for () {
 }
 
 impl IntoReply for bool {
+    __encoded_as_value!();
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         i64::from(self).into_reply(out)
     }
@@ -214,6 +229,8 @@ impl IntoReply for bool {
 }
 
 impl IntoReply for i64 {
+    __encoded_as_value!();
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         out.push(Token::Integer(self));
         Ok(())
@@ -227,6 +244,8 @@ impl IntoReply for i64 {
 macro_rules! smaller_numbers {
     ($wide:ty, $($type:ty: $described:ident),*) => {$(
         impl IntoReply for $type {
+            __encoded_as_value!();
+
             fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
                 <$wide>::from(self).into_reply(out)
             }
@@ -243,6 +262,8 @@ smaller_numbers!(i64, i8: I8, i16: I16, i32: I32, u16: U16, u32: U32);
 smaller_numbers!(f64, f32: F32);
 
 impl IntoReply for u64 {
+    __encoded_as_value!();
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         match i64::try_from(self) {
             Ok(number) => number.into_reply(out),
@@ -256,6 +277,14 @@ impl IntoReply for u64 {
 }
 
 impl IntoReply for usize {
+    fn __tally_reply(&self, tally: &mut Tally) {
+        tally.item(size_of::<Self>());
+    }
+
+    fn __encode_reply(&self, tag: Option<u32>, out: &mut Vec<u8>) {
+        write_value(&(*self as u64), tag, out);
+    }
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         (self as u64).into_reply(out)
     }
@@ -267,6 +296,8 @@ impl IntoReply for usize {
 }
 
 impl IntoReply for f64 {
+    __encoded_as_value!();
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         out.push(Token::Double(self));
         Ok(())
@@ -278,6 +309,8 @@ impl IntoReply for f64 {
 }
 
 impl IntoReply for String {
+    __encoded_as_value!();
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         out.push(Token::Text(self));
         Ok(())
@@ -289,6 +322,8 @@ impl IntoReply for String {
 }
 
 impl IntoReply for &str {
+    encoded_as_bytes!(|text| text.as_bytes());
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         self.to_owned().into_reply(out)
     }
@@ -299,6 +334,8 @@ impl IntoReply for &str {
 }
 
 impl IntoReply for Vec<u8> {
+    __encoded_as_value!();
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         out.push(Token::Bytes(self));
         Ok(())
@@ -310,6 +347,8 @@ impl IntoReply for Vec<u8> {
 }
 
 impl IntoReply for &[u8] {
+    encoded_as_bytes!(|bytes| bytes);
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         self.to_vec().into_reply(out)
     }
@@ -320,6 +359,8 @@ impl IntoReply for &[u8] {
 }
 
 impl<const N: usize> IntoReply for [u8; N] {
+    __encoded_as_value!();
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         self.to_vec().into_reply(out)
     }
@@ -330,6 +371,8 @@ impl<const N: usize> IntoReply for [u8; N] {
 }
 
 impl IntoReply for Key {
+    __encoded_as_value!();
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         self.0.into_reply(out)
     }
@@ -340,6 +383,8 @@ impl IntoReply for Key {
 }
 
 impl IntoReply for Time {
+    __encoded_as_value!();
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         self.as_nanos().into_reply(out)
     }
@@ -350,6 +395,8 @@ impl IntoReply for Time {
 }
 
 impl IntoReply for Duration {
+    __encoded_as_value!();
+
     /// As one word that can be an argument again, in units that are always as long.
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         const UNITS: [(&str, u128); 6] = [
@@ -382,6 +429,14 @@ impl IntoReply for Duration {
 
 /// So that a call can borrow its arguments.
 impl<T: IntoReply + Clone> IntoReply for &T {
+    fn __tally_reply(&self, tally: &mut Tally) {
+        T::__tally_reply(self, tally);
+    }
+
+    fn __encode_reply(&self, tag: Option<u32>, out: &mut Vec<u8>) {
+        T::__encode_reply(self, tag, out);
+    }
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         T::clone(self).into_reply(out)
     }
@@ -392,6 +447,19 @@ impl<T: IntoReply + Clone> IntoReply for &T {
 }
 
 impl<T: IntoReply> IntoReply for Option<T> {
+    fn __tally_reply(&self, tally: &mut Tally) {
+        tally.option(self.as_ref(), T::__tally_reply);
+    }
+
+    fn __encode_reply(&self, tag: Option<u32>, out: &mut Vec<u8>) {
+        if let Some(value) = self {
+            if tag.is_none() {
+                out.push(1);
+            }
+            value.__encode_reply(tag, out);
+        }
+    }
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         if let Some(value) = self {
             return value.into_reply(out);
@@ -414,6 +482,19 @@ fn nil_or(ty: Type) -> Type {
 }
 
 impl<T: IntoReply, E: Into<Rejection>> IntoReply for Result<T, E> {
+    fn __tally_reply(&self, tally: &mut Tally) {
+        match self {
+            Ok(value) => value.__tally_reply(tally),
+            Err(_) => tally.need_tokens(),
+        }
+    }
+
+    fn __encode_reply(&self, tag: Option<u32>, out: &mut Vec<u8>) {
+        if let Ok(value) = self {
+            value.__encode_reply(tag, out);
+        }
+    }
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         self.map_err(Into::into)?.into_reply(out)
     }
@@ -424,6 +505,21 @@ impl<T: IntoReply, E: Into<Rejection>> IntoReply for Result<T, E> {
 }
 
 impl<T: IntoReply> IntoReply for Vec<T> {
+    fn __tally_reply(&self, tally: &mut Tally) {
+        tally.item(0);
+        for item in self {
+            item.__tally_reply(tally);
+        }
+    }
+
+    fn __encode_reply(&self, tag: Option<u32>, out: &mut Vec<u8>) {
+        write_compound(tag, out, |out| {
+            for item in self {
+                write_item(item, out);
+            }
+        });
+    }
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         out.push_array(self.len());
         self.into_iter().try_for_each(|item| item.into_reply(out))
@@ -434,7 +530,32 @@ impl<T: IntoReply> IntoReply for Vec<T> {
     }
 }
 
+macro_rules! encoded_as_pairs {
+    (|$map:ident| $pairs:expr) => {
+        fn __tally_reply(&self, tally: &mut Tally) {
+            let $map = self;
+            tally.item(0);
+            for (key, value) in $pairs {
+                key.__tally_reply(tally);
+                value.__tally_reply(tally);
+            }
+        }
+
+        fn __encode_reply(&self, tag: Option<u32>, out: &mut Vec<u8>) {
+            let $map = self;
+            write_compound(tag, out, |out| {
+                for (key, value) in $pairs {
+                    write_item(key, out);
+                    write_item(value, out);
+                }
+            });
+        }
+    };
+}
+
 impl<K: IntoReply, V: IntoReply> IntoReply for Map<K, V> {
+    encoded_as_pairs!(|map| &map.0);
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         out.push_map(self.0.len());
         push_pairs(self.0, out)
@@ -449,6 +570,8 @@ impl<K: IntoReply, V: IntoReply> IntoReply for Map<K, V> {
 }
 
 impl<K: IntoReply, V: IntoReply> IntoReply for BTreeMap<K, V> {
+    encoded_as_pairs!(|map| map);
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         out.push_map(self.len());
         push_pairs(self, out)
@@ -471,8 +594,21 @@ fn push_pairs<K: IntoReply, V: IntoReply>(
 
 macro_rules! tuples {
     ($length:literal $($name:ident)*) => {
+        #[expect(non_snake_case, reason = "each binding is named after its type")]
         impl<$($name: IntoReply),*> IntoReply for ($($name,)*) {
-            #[expect(non_snake_case, reason = "each binding is named after its type")]
+            fn __tally_reply(&self, tally: &mut Tally) {
+                let ($($name,)*) = self;
+                tally.item(0);
+                $($name.__tally_reply(tally);)*
+            }
+
+            fn __encode_reply(&self, tag: Option<u32>, out: &mut Vec<u8>) {
+                let ($($name,)*) = self;
+                write_compound(tag, out, |out| {
+                    $(write_item($name, out);)*
+                });
+            }
+
             fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
                 let ($($name,)*) = self;
                 out.push_array($length);

@@ -1,6 +1,7 @@
 //! The answer of a route. It must not know requests: hostd makes a command's arguments of them.
 
 use crate::describe::CommandInfo;
+use crate::encoded_reply::encoded_as_record;
 use crate::outbox::ToJson;
 use crate::schema::{Field, Type, Types, answers};
 use crate::{IntoReply, Record, ReplyBuffer, Result, Value};
@@ -144,6 +145,8 @@ impl<T> TypedResponse<T> {
 }
 
 impl<T: IntoReply> IntoReply for TypedResponse<T> {
+    encoded_as_record!(status, headers, body);
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         out.push_map(3);
         "status".into_reply(out)?;

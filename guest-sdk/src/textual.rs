@@ -58,6 +58,8 @@ macro_rules! textual {
             }
 
             impl<$($generics)*> IntoReply for $type {
+                crate::__encoded_as_value!();
+
                 fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
                     self.to_string().into_reply(out)
                 }

@@ -2,6 +2,7 @@
 
 use uuid::{Builder, Uuid};
 
+use crate::encoded_reply::Tally;
 use crate::plugin::import_typed;
 use crate::schema::{Type, Types};
 use crate::table::KeyField;
@@ -29,6 +30,10 @@ impl Value for Uuid {
 
     fn decode(bytes: &[u8]) -> Option<Self> {
         Self::from_slice(bytes).ok()
+    }
+
+    fn __tally(&self, tally: &mut Tally) {
+        tally.item(size_of::<Self>());
     }
 
     fn reply(self, out: &mut ReplyBuffer) -> Result<()> {

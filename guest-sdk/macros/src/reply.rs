@@ -5,6 +5,7 @@ use quote::quote;
 use syn::ext::IdentExt as _;
 use syn::{Data, DataEnum, DataStruct, DeriveInput, Error, Fields, FieldsNamed, Result, Type};
 
+use crate::record::fnv;
 use crate::schema;
 
 pub(crate) fn derive(item: TokenStream) -> Result<TokenStream> {
@@ -31,6 +32,7 @@ pub(crate) fn derive(item: TokenStream) -> Result<TokenStream> {
             ));
         }
     };
+    let encoded = encoded(&input.data);
     let (generics, arguments, bounds) = input.generics.split_for_impl();
     Ok(quote! {
         const _: () = {
@@ -45,6 +47,8 @@ pub(crate) fn derive(item: TokenStream) -> Result<TokenStream> {
                 fn reply_type(types: &mut ::hostd_sdk::schema::Types) -> ::hostd_sdk::schema::Type {
                     #described
                 }
+
+                #encoded
             }
         };
     })
@@ -64,6 +68,44 @@ fn map_of(fields: &FieldsNamed) -> TokenStream {
         )*
         ::core::result::Result::Ok(())
     }
+}
+
+/// The methods that encode a record, or an enum of names. Other enums reply with tokens.
+fn encoded(data: &Data) -> Option<TokenStream> {
+    let tag = |name: &str| fnv(name) & 0x00ff_ffff;
+    let (tally, encode) = match data {
+        Data::Struct(data) => {
+            let fields: Vec<_> = data.fields.iter().flat_map(|field| &field.ident).collect();
+            let tags = fields.iter().map(|field| tag(&field.unraw().to_string()));
+            (
+                quote!(#(IntoReply::__tally_reply(&self.#fields, tally);)*),
+                quote!(#(IntoReply::__encode_reply(&self.#fields, ::core::option::Option::Some(#tags), out);)*),
+            )
+        }
+        Data::Enum(DataEnum { variants, .. })
+            if variants.len() > 1 && variants.iter().all(|one| one.fields.is_empty()) =>
+        {
+            let names = variants.iter().map(|one| &one.ident);
+            let tags = names.clone().map(|name| tag(&schema::snake_case(name)));
+            let tag = quote!(match self { #(Self::#names => #tags),* });
+            (
+                quote!(),
+                quote!(::hostd_sdk::__private::write_tag(#tag, out);),
+            )
+        }
+        _ => return None,
+    };
+    Some(quote! {
+        fn __tally_reply(&self, tally: &mut ::hostd_sdk::__private::__sdk::Tally) {
+            tally.item(0);
+            #tally
+        }
+
+        #[allow(unused_variables, reason = "it may have no fields")]
+        fn __encode_reply(&self, tag: ::core::option::Option<u32>, out: &mut ::std::vec::Vec<u8>) {
+            ::hostd_sdk::__private::__sdk::write_compound(tag, out, |out| { #encode });
+        }
+    })
 }
 
 fn reply_type(ty: &Type) -> TokenStream {

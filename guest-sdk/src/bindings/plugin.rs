@@ -17,6 +17,14 @@ pub type Reply = hostd::plugin::types::Reply;
 pub type Rejection = hostd::plugin::types::Rejection;
 #[doc(hidden)]
 #[allow(non_snake_case, unused_unsafe)]
+pub unsafe fn _export_encode_replies_cabi<T_: Guest>() {
+    unsafe {
+        #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
+        { T_::encode_replies() };
+    }
+}
+#[doc(hidden)]
+#[allow(non_snake_case, unused_unsafe)]
 pub unsafe fn _export_resets_memory_cabi<T_: Guest>() -> i32 {
     unsafe {
         #[cfg(target_arch = "wasm32")] _rt::run_ctors_once();
@@ -2593,6 +2601,11 @@ pub unsafe fn __post_return_migrate_key<T_: Guest>(arg0: *mut u8) {
     }
 }
 pub trait Guest {
+    /// Tells the plugin that a command may reply with the two tokens `ok` and `bytes`, where the bytes are the value encoding of
+    /// its declared reply. The host makes the usual tokens of them, which is faster than any SDK. It calls this before
+    /// `initialize`, from cluster version 15 on. A plugin can leave it out, and an older cluster ignores it.
+    #[allow(async_fn_in_trait)]
+    fn encode_replies() -> ();
     /// Returns whether the host is to put memory, globals and tables back after each call, to what they were after
     /// `initialize`. Without this export, it keeps them until the next checkpoint.
     #[allow(async_fn_in_trait)]
@@ -2693,17 +2706,19 @@ pub trait Guest {
 #[macro_export]
 macro_rules! __export_world_backend_cabi {
     ($ty:ident with_types_in $($path_to_types:tt)*) => {
-        const _ : () = { #[unsafe (export_name = "resets-memory")] unsafe extern "C" fn
-        export_resets_memory() -> i32 { unsafe { $($path_to_types)*::
-        _export_resets_memory_cabi::<$ty > () } } #[unsafe (export_name = "initialize")]
-        unsafe extern "C" fn export_initialize(arg0 : i32,) { unsafe {
-        $($path_to_types)*:: _export_initialize_cabi::<$ty > (arg0) } } #[unsafe
-        (export_name = "call-in-buffer")] unsafe extern "C" fn export_call_in_buffer(arg0
-        : i32, arg1 : i32,) -> i32 { unsafe { $($path_to_types)*::
-        _export_call_in_buffer_cabi::<$ty > (arg0, arg1) } } #[unsafe (export_name =
-        "take-result")] unsafe extern "C" fn export_take_result() -> * mut u8 { unsafe {
-        $($path_to_types)*:: _export_take_result_cabi::<$ty > () } } #[unsafe
-        (export_name = "cabi_post_take-result")] unsafe extern "C" fn
+        const _ : () = { #[unsafe (export_name = "encode-replies")] unsafe extern "C" fn
+        export_encode_replies() { unsafe { $($path_to_types)*::
+        _export_encode_replies_cabi::<$ty > () } } #[unsafe (export_name =
+        "resets-memory")] unsafe extern "C" fn export_resets_memory() -> i32 { unsafe {
+        $($path_to_types)*:: _export_resets_memory_cabi::<$ty > () } } #[unsafe
+        (export_name = "initialize")] unsafe extern "C" fn export_initialize(arg0 : i32,)
+        { unsafe { $($path_to_types)*:: _export_initialize_cabi::<$ty > (arg0) } }
+        #[unsafe (export_name = "call-in-buffer")] unsafe extern "C" fn
+        export_call_in_buffer(arg0 : i32, arg1 : i32,) -> i32 { unsafe {
+        $($path_to_types)*:: _export_call_in_buffer_cabi::<$ty > (arg0, arg1) } }
+        #[unsafe (export_name = "take-result")] unsafe extern "C" fn export_take_result()
+        -> * mut u8 { unsafe { $($path_to_types)*:: _export_take_result_cabi::<$ty > () }
+        } #[unsafe (export_name = "cabi_post_take-result")] unsafe extern "C" fn
         _post_return_take_result(arg0 : * mut u8,) { unsafe { $($path_to_types)*::
         __post_return_take_result::<$ty > (arg0) } } #[unsafe (export_name = "schema")]
         unsafe extern "C" fn export_schema() -> * mut u8 { unsafe { $($path_to_types)*::
@@ -6735,9 +6750,9 @@ macro_rules! __export_backend_impl {
         "wasm32")] #[unsafe (link_section =
         "component-type:wit-bindgen:0.60.0:hostd:plugin@0.1.0:backend:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 4627] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 4651] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\x95#\x01A\x02\x01Aq\x01\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xad#\x01A\x02\x01As\x01\
 B\x02\x01@\0\x01\0\x04\0\x07require\x01\0\x03\0\x1ahostd:plugin/indexes@0.1.0\x05\
 \0\x01B\x0b\x01o\x02ss\x01p\0\x01@\x03\x04users\x0blifetime-nsw\x06claims\x01\0s\
 \x04\0\x06log-in\x01\x02\x01@\0\x01\0\x04\0\x07log-out\x01\x03\x01@\x02\x04users\
@@ -6827,22 +6842,22 @@ e\x01\x02\x03\0\x16hostd:plugin/log@0.1.0\x05\x19\x03\0\x0acall-reply\x03\0\x0b\
 \x03\0\x0a\x08response\x03\0\x08response\x03\0\x1e\x02\x03\0\x0a\x0bundelivered\x03\
 \0\x0bundelivered\x03\0\x20\x03\0\x05error\x03\0\x0c\x02\x03\0\x0a\x0bdescriptio\
 n\x03\0\x0bdescription\x03\0#\x02\x03\0\x0a\x0cwatched-part\x03\0\x0cwatched-par\
-t\x03\0%\x03\0\x05reply\x03\0\x0b\x03\0\x09rejection\x03\0\x0c\x01@\0\0\x7f\x04\0\
-\x0dresets-memory\x01)\x01@\x01\x0bspare-bytesy\x01\0\x04\0\x0ainitialize\x01*\x01\
-p}\x01@\0\0+\x04\0\x0dshared-buffer\x01,\x01@\x02\x06writes\x7f\x05bytesy\0y\x04\
-\0\x0ecall-in-buffer\x01-\x01j\x01\x1a\x01\x1b\x01@\0\0.\x04\0\x0btake-result\x01\
-/\x01@\0\0s\x04\0\x06schema\x010\x01p\x1d\x01j\x011\x01\"\x01@\x02\x06writes\x7f\
-\x04call+\02\x04\0\x0bcall-packed\x013\x01j\x01\x1f\x01!\x01j\0\x01\"\x01@\x03\x07\
-handlers\x07context+\x07outcome4\05\x04\0\x07respond\x016\x01@\0\0y\x04\0\x0edat\
-abase-count\x017\x01ps\x01@\0\08\x04\0\x10waiting-commands\x019\x01@\0\0$\x04\0\x08\
-describe\x01:\x01p&\x01@\0\0;\x04\0\x07watched\x01<\x01p+\x01j\x01'\x01(\x01@\x02\
-\x07commands\x09arguments=\0>\x04\0\x05apply\x01?\x04\0\x05query\x01?\x01j\0\x01\
-(\x01@\x01\x02id+\0\xc0\0\x04\0\x04wake\x01A\x01k+\x01j\x01\xc2\0\x01(\x01@\x02\x0c\
-from-versiony\x06cursor+\0\xc3\0\x04\0\x07migrate\x01D\x01o\x02++\x01p\xc5\0\x01\
-j\x01\xc6\0\x01(\x01@\x03\x0cfrom-versiony\x03key+\x05value+\0\xc7\0\x04\0\x0bmi\
-grate-key\x01H\x04\0\x1ahostd:plugin/backend@0.1.0\x04\0\x0b\x0d\x01\0\x07backen\
-d\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070.254.2\x10\
-wit-bindgen-rust\x060.60.0";
+t\x03\0%\x03\0\x05reply\x03\0\x0b\x03\0\x09rejection\x03\0\x0c\x01@\0\x01\0\x04\0\
+\x0eencode-replies\x01)\x01@\0\0\x7f\x04\0\x0dresets-memory\x01*\x01@\x01\x0bspa\
+re-bytesy\x01\0\x04\0\x0ainitialize\x01+\x01p}\x01@\0\0,\x04\0\x0dshared-buffer\x01\
+-\x01@\x02\x06writes\x7f\x05bytesy\0y\x04\0\x0ecall-in-buffer\x01.\x01j\x01\x1a\x01\
+\x1b\x01@\0\0/\x04\0\x0btake-result\x010\x01@\0\0s\x04\0\x06schema\x011\x01p\x1d\
+\x01j\x012\x01\"\x01@\x02\x06writes\x7f\x04call,\03\x04\0\x0bcall-packed\x014\x01\
+j\x01\x1f\x01!\x01j\0\x01\"\x01@\x03\x07handlers\x07context,\x07outcome5\06\x04\0\
+\x07respond\x017\x01@\0\0y\x04\0\x0edatabase-count\x018\x01ps\x01@\0\09\x04\0\x10\
+waiting-commands\x01:\x01@\0\0$\x04\0\x08describe\x01;\x01p&\x01@\0\0<\x04\0\x07\
+watched\x01=\x01p,\x01j\x01'\x01(\x01@\x02\x07commands\x09arguments>\0?\x04\0\x05\
+apply\x01@\x04\0\x05query\x01@\x01j\0\x01(\x01@\x01\x02id,\0\xc1\0\x04\0\x04wake\
+\x01B\x01k,\x01j\x01\xc3\0\x01(\x01@\x02\x0cfrom-versiony\x06cursor,\0\xc4\0\x04\
+\0\x07migrate\x01E\x01o\x02,,\x01p\xc6\0\x01j\x01\xc7\0\x01(\x01@\x03\x0cfrom-ve\
+rsiony\x03key,\x05value,\0\xc8\0\x04\0\x0bmigrate-key\x01I\x04\0\x1ahostd:plugin\
+/backend@0.1.0\x04\0\x0b\x0d\x01\0\x07backend\x03\0\0\0G\x09producers\x01\x0cpro\
+cessed-by\x02\x0dwit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
         };
     };
 }

@@ -5,6 +5,7 @@ use core::fmt;
 use core::str::FromStr;
 
 use super::{Date, Timestamp};
+use crate::encoded_reply::Tally;
 use crate::schema::{Type, Types};
 use crate::table::KeyField;
 use crate::table::key::write_wide;
@@ -32,6 +33,10 @@ macro_rules! encodings {
 
             fn decode(bytes: &[u8]) -> Option<Self> {
                 Self::from_wide(decode_wide(bytes)?)
+            }
+
+            fn __tally(&self, tally: &mut Tally) {
+                tally.item(size_of::<$number>());
             }
 
             fn reply(self, out: &mut ReplyBuffer) -> Result<()> {

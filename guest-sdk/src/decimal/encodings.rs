@@ -4,6 +4,7 @@ use core::fmt;
 use core::str::FromStr;
 
 use super::{Decimal, UNITS_MAX};
+use crate::encoded_reply::Tally;
 use crate::plugin::import_typed;
 use crate::schema::{Type, Types};
 use crate::table::KeyField;
@@ -88,6 +89,10 @@ impl<const SCALE: u8> Value for Decimal<SCALE> {
 
     fn decode(bytes: &[u8]) -> Option<Self> {
         Self::from_units(decode_long(bytes)?)
+    }
+
+    fn __tally(&self, tally: &mut Tally) {
+        tally.item(size_of::<Self>());
     }
 
     fn reply(self, out: &mut ReplyBuffer) -> Result<()> {

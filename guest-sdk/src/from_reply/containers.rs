@@ -97,6 +97,8 @@ impl<T: FromReply> FromReply for Option<T> {
 }
 
 impl<T: FromReply> FromReply for Box<T> {
+    const IS_OPTION: bool = T::IS_OPTION;
+
     fn from_reply(reply: Reply) -> Result<Self> {
         T::from_reply(reply).map(Box::new)
     }

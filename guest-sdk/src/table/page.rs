@@ -2,6 +2,7 @@
 
 use core::fmt;
 
+use crate::encoded_reply::{encoded_as_bytes, encoded_as_record};
 use crate::from_reply::Fields;
 use crate::replies::ReplyBuffer;
 use crate::schema::{Field, Type, Types};
@@ -28,6 +29,8 @@ impl<T> Page<T> {
 }
 
 impl<T: IntoReply> IntoReply for Page<T> {
+    encoded_as_record!(rows, next);
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         out.push_map(2);
         "rows".into_reply(out)?;
@@ -128,6 +131,8 @@ impl Argument for Cursor {
 }
 
 impl IntoReply for Cursor {
+    encoded_as_bytes!(|cursor| &cursor.0);
+
     fn into_reply(self, out: &mut ReplyBuffer) -> Result<()> {
         self.to_string().into_reply(out)
     }

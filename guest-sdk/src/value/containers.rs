@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Value;
 use super::parts::{read_child, write_child, write_field};
+use crate::encoded_reply::Tally;
 use crate::replies::ReplyBuffer;
 use crate::schema::{Type, Types};
 use crate::{IntoReply as _, Reply, Result};
@@ -26,6 +27,10 @@ impl<T: Value> Value for Option<T> {
             [1, value @ ..] => T::decode(value).map(Some),
             _ => None,
         }
+    }
+
+    fn __tally(&self, tally: &mut Tally) {
+        tally.option(self.as_ref(), T::__tally);
     }
 
     fn reply(self, out: &mut ReplyBuffer) -> Result<()> {
@@ -64,6 +69,14 @@ impl<T: Value> Value for Box<T> {
         T::decode(bytes).map(Box::new)
     }
 
+    fn __tally(&self, tally: &mut Tally) {
+        T::__tally(self, tally);
+    }
+
+    fn is_left_out(&self) -> bool {
+        T::is_left_out(self)
+    }
+
     fn reply(self, out: &mut ReplyBuffer) -> Result<()> {
         T::reply(*self, out)
     }
@@ -86,8 +99,16 @@ impl<T: Value> Value for Vec<T> {
         T::encode_list(self, out);
     }
 
+    fn encode_field(&self, tag: u32, out: &mut Vec<u8>) {
+        T::__encode_list_field(self, tag, out);
+    }
+
     fn decode(bytes: &[u8]) -> Option<Self> {
         T::decode_list(bytes)
+    }
+
+    fn __tally(&self, tally: &mut Tally) {
+        T::__tally_list(self, tally);
     }
 
     fn reply(self, out: &mut ReplyBuffer) -> Result<()> {
@@ -116,6 +137,14 @@ impl<K: Value + Ord, V: Value> Value for BTreeMap<K, V> {
         Some(map)
     }
 
+    fn __tally(&self, tally: &mut Tally) {
+        tally.item(0);
+        for (key, value) in self {
+            key.__tally(tally);
+            value.__tally(tally);
+        }
+    }
+
     fn reply(self, out: &mut ReplyBuffer) -> Result<()> {
         out.push_map(self.len());
         self.into_iter().try_for_each(|(key, value)| {
@@ -139,6 +168,11 @@ macro_rules! tuple {
             fn decode(mut bytes: &[u8]) -> Option<Self> {
                 let tuple = ($(read_child::<$name>(&mut bytes)?,)*);
                 bytes.is_empty().then_some(tuple)
+            }
+
+            fn __tally(&self, tally: &mut Tally) {
+                tally.item(0);
+                $(self.$place.__tally(tally);)*
             }
 
             fn reply(self, out: &mut ReplyBuffer) -> Result<()> {

@@ -8,6 +8,7 @@ mod scalars;
 
 pub(crate) use scalars::{decode_long, decode_wide, encode_long, encode_wide};
 
+use crate::encoded_reply::{Tally, write_compound};
 use crate::replies::ReplyBuffer;
 use crate::schema::{Type, Types};
 use crate::{FromReply, Result};
@@ -53,6 +54,12 @@ pub trait Value: FromReply {
     #[doc(hidden)]
     fn reply(self, out: &mut ReplyBuffer) -> Result<()>;
 
+    /// Counts it as a part of a reply. Only a type whose `reply` gives the tokens of its encoding overrides this.
+    #[doc(hidden)]
+    fn __tally(&self, tally: &mut Tally) {
+        tally.need_tokens();
+    }
+
     // `Option` overrides the methods for fields. So do integers and text, which know their length in advance.
 
     #[doc(hidden)]
@@ -86,12 +93,25 @@ pub trait Value: FromReply {
     }
 
     #[doc(hidden)]
+    fn __encode_list_field(items: &[Self], tag: u32, out: &mut Vec<u8>) {
+        write_compound(Some(tag), out, |out| Self::encode_list(items, out));
+    }
+
+    #[doc(hidden)]
     fn decode_list(mut bytes: &[u8]) -> Option<Vec<Self>> {
         let mut items = Vec::new();
         while !bytes.is_empty() {
             items.push(parts::read_child(&mut bytes)?);
         }
         Some(items)
+    }
+
+    #[doc(hidden)]
+    fn __tally_list(items: &[Self], tally: &mut Tally) {
+        tally.item(0);
+        for item in items {
+            item.__tally(tally);
+        }
     }
 
     #[doc(hidden)]

@@ -6,19 +6,19 @@ use super::Value;
 pub fn write_child<T: Value>(value: &T, out: &mut Vec<u8>) {
     // Most lengths take one byte, so the value is encoded in its place and seldom moved.
     out.push(0);
-    write_after_length(value, out);
+    write_after_length(out, |out| value.encode(out));
 }
 
 /// Appends a field of a record.
 pub(super) fn write_field<T: Value>(tag: u32, value: &T, out: &mut Vec<u8>) {
     // The fourth byte is the room for the length.
     out.extend_from_slice(&tag.to_le_bytes());
-    write_after_length(value, out);
+    write_after_length(out, |out| value.encode(out));
 }
 
 /// Appends a field of text or bytes. Its length is known, so it is never moved.
 #[inline(never)]
-pub(super) fn write_bytes_field(tag: u32, bytes: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn write_bytes_field(tag: u32, bytes: &[u8], out: &mut Vec<u8>) {
     if bytes.len() < 0x80 {
         let head = tag | (bytes.len() as u32) << 24;
         return crate::bytes::append(head.to_le_bytes(), bytes, 0, out);
@@ -33,10 +33,11 @@ pub(super) fn write_bytes_field(tag: u32, bytes: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(bytes);
 }
 
+/// Appends what `write` does, and puts its length into the byte before it.
 #[inline]
-fn write_after_length<T: Value>(value: &T, out: &mut Vec<u8>) {
+pub(crate) fn write_after_length(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
     let start = out.len();
-    value.encode(out);
+    write(out);
     match out.len() - start {
         length @ ..0x80 => out[start - 1] = length as u8,
         length => insert_long_length(length, start, out),
@@ -73,9 +74,13 @@ fn take_child<'bytes>(input: &mut &'bytes [u8]) -> Option<&'bytes [u8]> {
 }
 
 /// FNV-1a with 32 bits.
-pub(crate) fn fnv(bytes: &[u8]) -> u32 {
-    let mix = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
-    bytes.iter().fold(0x811c_9dc5, mix)
+pub(crate) const fn fnv(mut bytes: &[u8]) -> u32 {
+    let mut hash = 0x811c_9dc5_u32;
+    while let [byte, rest @ ..] = bytes {
+        hash = (hash ^ *byte as u32).wrapping_mul(0x0100_0193);
+        bytes = rest;
+    }
+    hash
 }
 
 /// Appends the tag of a field or a variant.
@@ -170,6 +175,7 @@ mod tests {
         }
         for length in [0, 8, 127, 128, 16_383, 16_384] {
             field("a", &"x".repeat(length));
+            field("a", &vec![7u8; length]);
         }
     }
 

@@ -6,13 +6,14 @@ use super::Value;
 use super::parts::{write_bytes_field, write_field};
 use crate::bytes::{copy, copy_text, ends};
 use crate::clock::stored_nanos;
+use crate::encoded_reply::Tally;
 use crate::replies::ReplyBuffer;
 use crate::schema::{Type, Types};
 use crate::{IntoReply as _, Key, Result, Time};
 
 /// Implements [`Value`] for a type that is a reply already.
 macro_rules! scalar {
-    ($type:ty, $schema:ident, |$value:pat_param, $out:pat_param| $encode:expr, |$bytes:ident| $decode:expr $(, $field:expr)?) => {
+    ($type:ty, $schema:ident, $tally:expr, |$value:pat_param, $out:pat_param| $encode:expr, |$bytes:ident| $decode:expr $(, $field:expr)?) => {
         impl Value for $type {
             fn value_type(_: &mut Types) -> Type {
                 Type::$schema
@@ -31,6 +32,10 @@ macro_rules! scalar {
                 $decode
             }
 
+            fn __tally(&self, tally: &mut Tally) {
+                $tally(self, tally);
+            }
+
             fn reply(self, out: &mut ReplyBuffer) -> Result<()> {
                 self.into_reply(out)
             }
@@ -41,12 +46,14 @@ macro_rules! scalar {
 scalar!(
     bool,
     Bool,
+    tally_fixed,
     |value, out| out.push(u8::from(*value)),
     |bytes| matches!(bytes, [0 | 1]).then(|| bytes == [1])
 );
 scalar!(
     i64,
     I64,
+    tally_fixed,
     |number, out| encode_signed(*number, out),
     |bytes| decode_signed(bytes),
     |tag, number: &i64, out| write_signed_field(tag, *number, out)
@@ -54,12 +61,14 @@ scalar!(
 scalar!(
     f64,
     F64,
+    tally_fixed,
     |number, out| out.extend_from_slice(&number.to_le_bytes()),
     |bytes| bytes.try_into().ok().map(f64::from_le_bytes)
 );
 scalar!(
     String,
     Text,
+    |text: &String, tally: &mut Tally| tally.item(text.len()),
     |text, out| out.extend_from_slice(text.as_bytes()),
     |bytes| copy_text(bytes),
     |tag, text: &String, out| write_bytes_field(tag, text.as_bytes(), out)
@@ -67,6 +76,7 @@ scalar!(
 scalar!(
     Key,
     Bytes,
+    |key: &Key, tally: &mut Tally| tally.item(key.len()),
     |key, out| out.extend_from_slice(key),
     |bytes| Some(Key(copy(bytes))),
     write_bytes_field
@@ -74,9 +84,22 @@ scalar!(
 scalar!(
     Duration,
     Duration,
+    tally_duration,
     |duration, out| stored_nanos(*duration).encode(out),
     |bytes| u64::decode(bytes).map(Duration::from_nanos)
 );
+
+fn tally_fixed<T>(_: &T, tally: &mut Tally) {
+    tally.item(size_of::<T>());
+}
+
+/// A reply can have a duration that is too long for the encoding.
+fn tally_duration(duration: &Duration, tally: &mut Tally) {
+    match u64::try_from(duration.as_nanos()) {
+        Ok(nanos) => tally_fixed(&nanos, tally),
+        Err(_) => tally.need_tokens(),
+    }
+}
 
 /// The size of a number's encoding.
 #[inline]
@@ -165,6 +188,10 @@ impl Value for () {
 
     fn encode(&self, _: &mut Vec<u8>) {}
 
+    fn __tally(&self, tally: &mut Tally) {
+        tally_fixed(self, tally);
+    }
+
     fn decode(bytes: &[u8]) -> Option<Self> {
         bytes.is_empty().then_some(())
     }
@@ -202,6 +229,10 @@ impl Value for u64 {
         }
     }
 
+    fn __tally(&self, tally: &mut Tally) {
+        tally_fixed(self, tally);
+    }
+
     fn reply(self, out: &mut ReplyBuffer) -> Result<()> {
         match i64::try_from(self) {
             Ok(number) => number.into_reply(out),
@@ -228,6 +259,10 @@ macro_rules! narrow {
 
             fn decode(bytes: &[u8]) -> Option<Self> {
                 <$wide>::decode(bytes).and_then($narrow)
+            }
+
+            fn __tally(&self, tally: &mut Tally) {
+                tally.item(size_of::<Self>());
             }
 
             fn reply(self, out: &mut ReplyBuffer) -> Result<()> {
@@ -263,8 +298,16 @@ narrow! {
         out.extend_from_slice(items);
     }
 
+    fn __encode_list_field(items: &[Self], tag: u32, out: &mut Vec<u8>) {
+        write_bytes_field(tag, items, out);
+    }
+
     fn decode_list(bytes: &[u8]) -> Option<Vec<Self>> {
         Some(copy(bytes))
+    }
+
+    fn __tally_list(items: &[Self], tally: &mut Tally) {
+        tally.item(items.len());
     }
 
     fn reply_list(items: Vec<Self>, out: &mut ReplyBuffer) -> Result<()> {
@@ -279,6 +322,10 @@ impl<const N: usize> Value for [u8; N] {
 
     fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(self);
+    }
+
+    fn __tally(&self, tally: &mut Tally) {
+        tally_fixed(self, tally);
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {

@@ -23,7 +23,10 @@ struct Parts {
     encode: TokenStream,
     decode: TokenStream,
     reply: TokenStream,
+    tally: TokenStream,
     from_reply: TokenStream,
+    /// The value of `FromReply::IS_OPTION`.
+    is_option: TokenStream,
     /// Further methods of `Value`.
     more_methods: TokenStream,
     /// Implementations of further traits.
@@ -76,13 +79,16 @@ fn struct_parts(input: &DeriveInput, fields: &Fields) -> Result<Parts> {
         &["key", "secret", "rename", "default_value", "references"],
     )?;
     let (pattern, encode, reply) = (shape.pattern(&quote!(Self)), shape.encode(), shape.reply());
+    let tally = shape.tally();
     let mut parts = Parts {
         is_named: true,
         describe: shape.describe(),
         encode: quote!(let #pattern = self; #encode),
         decode: shape.decode(&quote!(Self)),
         reply: quote!(let #pattern = self; #reply),
+        tally: quote!(let #pattern = self; #tally),
         from_reply: shape.read_reply(&quote!(Self)),
+        is_option: quote!(false),
         more_methods: quote!(),
         more_items: table::expand(input, &shape.fields)?,
     };
@@ -106,7 +112,12 @@ fn make_transparent(input: &DeriveInput, inner: &Type, parts: &mut Parts) {
         fn decode_field(bytes: ::core::option::Option<&[u8]>) -> ::core::option::Option<Self> {
             ::hostd_sdk::Value::decode_field(bytes).map(Self)
         }
+
+        fn is_left_out(&self) -> bool {
+            ::hostd_sdk::Value::is_left_out(&self.0)
+        }
     };
+    parts.is_option = quote!(<#inner as ::hostd_sdk::FromReply>::IS_OPTION);
     if is_compound(inner) {
         parts.more_items.extend(compound_argument(input));
         return;
@@ -196,7 +207,9 @@ fn value(input: &DeriveInput, parts: &Parts) -> TokenStream {
         encode,
         decode,
         reply,
+        tally,
         from_reply,
+        is_option,
         more_methods,
         ..
     } = parts;
@@ -224,9 +237,15 @@ fn value(input: &DeriveInput, parts: &Parts) -> TokenStream {
             ::core::result::Result::Ok(())
         }
 
+        fn __tally(&self, tally: &mut ::hostd_sdk::__private::__sdk::Tally) {
+            #tally
+        }
+
         #more_methods
     };
     let from_reply = quote! {
+        const IS_OPTION: bool = #is_option;
+
         fn from_reply(reply: ::hostd_sdk::Reply) -> ::hostd_sdk::Result<Self> {
             #from_reply
         }
@@ -250,6 +269,8 @@ fn traits_from_value(input: &DeriveInput) -> TokenStream {
         }
 
         fn reply_type #describe
+
+        ::hostd_sdk::__encoded_as_value!();
     };
     let encode = quote! {
         fn encode_value(&self, out: &mut ::std::vec::Vec<u8>) {
@@ -324,7 +345,7 @@ fn refuse_others(attributes: &[Attribute], allowed: &[&str]) -> Result<()> {
 }
 
 /// FNV-1a with 32 bits.
-fn fnv(text: &str) -> u32 {
+pub(crate) fn fnv(text: &str) -> u32 {
     let mix = |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
     text.bytes().fold(0x811c_9dc5, mix)
 }

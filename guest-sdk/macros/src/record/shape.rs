@@ -270,6 +270,13 @@ impl Shape {
         quote!(#(#statements)*)
     }
 
+    /// Statements that count the bound fields in `tally`.
+    pub(super) fn tally(&self) -> TokenStream {
+        let own = (self.kind != Kind::Transparent).then(|| quote!(tally.item(0);));
+        let fields = self.each(|_, value, binding| quote!(#value::__tally(#binding, tally);));
+        quote!(#own #(#fields)*)
+    }
+
     /// An expression that reads an `Option<Self>` from `bytes`.
     pub(super) fn decode(&self, path: &TokenStream) -> TokenStream {
         let members = self.fields.iter().map(|field| &field.member);

@@ -47,6 +47,11 @@ impl Variant {
         })
     }
 
+    fn tally(&self) -> TokenStream {
+        let (pattern, value) = (self.shape.pattern(&self.path), self.shape.tally());
+        quote!(#pattern => { #value })
+    }
+
     fn decode(&self) -> TokenStream {
         let (path, tag) = (&self.path, self.name.tag);
         let value = if self.has_value() {
@@ -98,7 +103,7 @@ pub(super) fn parts(input: &DeriveInput, data: &DataEnum) -> Result<Parts> {
     let all = |code: fn(&Variant) -> TokenStream| variants.iter().map(code);
     let (types, encode) = (all(Variant::describe), all(Variant::encode));
     let (decode, reply) = (all(Variant::decode), all(Variant::reply));
-    let from_reply = all(Variant::read_reply);
+    let (from_reply, tally) = (all(Variant::read_reply), all(Variant::tally));
     let names: Vec<_> = variants.iter().map(|one| &*one.name.text).collect();
     let names = names.join(", ");
     let kind = if is_ordered {
@@ -118,6 +123,10 @@ pub(super) fn parts(input: &DeriveInput, data: &DataEnum) -> Result<Parts> {
             }
         },
         reply: quote!(match self { #(#reply)* }),
+        tally: quote! {
+            tally.item(0);
+            match self { #(#tally)* }
+        },
         from_reply: quote! {
             let (name, value) = ::hostd_sdk::__private::__sdk::variant(reply)?;
             match (name.as_str(), value) {
@@ -125,6 +134,7 @@ pub(super) fn parts(input: &DeriveInput, data: &DataEnum) -> Result<Parts> {
                 _ => ::core::result::Result::Err(::hostd_sdk::__private::__sdk::unknown_variant(#names)),
             }
         },
+        is_option: quote!(false),
         more_methods: quote!(),
         more_items: if variants.iter().any(Variant::has_value) {
             compound_argument(input)
