@@ -144,7 +144,7 @@ func (d *replyDecoder) decodeCompound(token host.Token, t *codec.Type, p unsafe.
 }
 
 func (d *replyDecoder) decodeList(count int, t *codec.Type, p unsafe.Pointer) bool {
-	items := codec.MakeSlice(t.Go, p, count)
+	items := t.MakeList(p, count)
 	for i := range count {
 		if !d.decode(t.Elem, unsafe.Add(items, uintptr(i)*t.Elem.Size)) {
 			return false
@@ -154,7 +154,7 @@ func (d *replyDecoder) decodeList(count int, t *codec.Type, p unsafe.Pointer) bo
 }
 
 func (d *replyDecoder) decodePairs(count int, t *codec.Type, p unsafe.Pointer) bool {
-	pairs := codec.MakeSlice(t.Go, p, count)
+	pairs := t.MakeList(p, count)
 	for i := range 2 * count {
 		if f := &t.Elem.Fields[i%2]; !d.decode(f.Type, f.In(unsafe.Add(pairs, uintptr(i/2)*t.Elem.Size))) {
 			return false

@@ -2,6 +2,7 @@ package hostd
 
 import (
 	"reflect"
+	"unsafe"
 
 	"hostd.local/sdk/internal/codec"
 	"hostd.local/sdk/internal/host"
@@ -69,6 +70,8 @@ type command struct {
 	// positional is the number of arguments before the keywords and flags.
 	positional int
 	reply      *codec.Type
+	// isEncoded is set if hostd takes the reply in the value encoding.
+	isEncoded bool
 	// run appends the reply to tokens.
 	run func(input words) error
 }
@@ -86,10 +89,20 @@ func add[C, A, R any](name string, writes bool, ctx *C, run func(*C, A) (R, erro
 		reply, err := run(ctx, arguments)
 		host.Settle()
 		if err == nil {
-			tokens = c.reply.AppendReply(tokens[:0], codec.Pointer(&reply))
+			c.setReply(codec.Pointer(&reply))
 		}
 		return err
 	}
+}
+
+func (c *command) setReply(p unsafe.Pointer) {
+	if !c.isEncoded {
+		tokens = c.reply.AppendReply(tokens[:0], p)
+		return
+	}
+	// The variable keeps the bytes until hostd has read them.
+	scratch = c.reply.Append(takeScratch(), p)
+	tokens = append(tokens[:0], host.Token{Kind: host.OK}, host.BytesInPlace(scratch))
 }
 
 func newCommand(name string, writes bool, arguments, reply reflect.Type, options []CommandOption) *command {

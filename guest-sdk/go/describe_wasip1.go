@@ -86,6 +86,13 @@ func exportWatched() unsafe.Pointer {
 //go:wasmexport resets-memory
 func exportResetsMemory() bool { return !declared.plugin.KeepsMemory }
 
+//go:wasmexport encode-replies
+func exportEncodeReplies() {
+	for _, c := range declared.commands {
+		c.isEncoded = c.reply.IsEncodedInReplies()
+	}
+}
+
 //go:wasmexport initialize
 func exportInitialize(spareBytes uint32) {
 	host.Initialize(spareBytes)

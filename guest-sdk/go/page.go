@@ -1,9 +1,6 @@
 package hostd
 
-import (
-	"hostd.local/sdk/internal/codec"
-	"hostd.local/sdk/internal/host"
-)
+import "hostd.local/sdk/internal/host"
 
 // Page has some rows of a query. As a reply it is a map with `rows` and `next`.
 type Page[T any] struct {
@@ -32,12 +29,7 @@ func (q Query[R]) Page(after *Cursor, size int) (page Page[R], err error) {
 		}
 	}
 	text, packed := host.Cut(host.Page(&q.rows, q.shape.tags, cursor, uint32(q.Limit(size).limit)))
-	for len(packed) > 0 {
-		var row R
-		value, rest := host.Cut(packed)
-		q.shape.decode(value, codec.Pointer(&row))
-		page.Rows, packed = append(page.Rows, row), rest
-	}
+	page.Rows = appendRows(page.Rows, q.shape, packed)
 	if len(text) > 0 {
 		next := Cursor(text)
 		page.Next = &next

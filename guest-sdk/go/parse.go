@@ -70,8 +70,8 @@ func (c *command) parseRepeated(group []argument, input words, p unsafe.Pointer)
 		return c.wrongArity()
 	}
 	slice := group[0].slice
-	items := codec.MakeSlice(slice.goType, unsafe.Add(p, slice.offset), count/len(group))
-	itemSize := int(slice.goType.Elem().Size())
+	item := slice.goType.Elem()
+	items, itemSize := codec.MakeSlice(item, item.Size(), unsafe.Add(p, slice.offset), count/len(group)), int(item.Size())
 	for i := range count {
 		var word []byte
 		word, input = host.Cut(input)

@@ -7,6 +7,7 @@ import (
 	"math"
 	"reflect"
 	"slices"
+	"unsafe"
 
 	"hostd.local/sdk/internal/codec"
 	"hostd.local/sdk/internal/host"
@@ -127,7 +128,14 @@ func (q Query[R]) All() iter.Seq[R] {
 }
 
 // Collect returns the rows.
-func (q Query[R]) Collect() []R { return slices.Collect(q.All()) }
+func (q Query[R]) Collect() (rows []R) {
+	q.fetch(func(packed []byte) (int, bool) {
+		before := len(rows)
+		rows = appendRows(rows, q.shape, packed)
+		return len(rows) - before, true
+	})
+	return rows
+}
 
 // First returns the first row, if there is one.
 func (q Query[R]) First() (row R, ok bool) {
@@ -146,32 +154,68 @@ const (
 	firstBatch = 4
 	// This bounds the rows that are fetched in vain.
 	largestBatch = 64
-	// A row points into its batch, and keeps all of it in memory. Rows of more bytes are copied, or a command that keeps a
-	// few of many could run out of memory before it runs out of fuel.
-	sharedRowMax = 512
+	// A row points into its batch, and keeps all of it in memory. Once a command has iterated over sharedBytesMax, rows of more
+	// than sharedRowMax are copied. Otherwise one that keeps a few of many could run out of memory before it runs out of fuel.
+	sharedRowMax, sharedBytesMax = 512, 4 << 20
 )
 
+// iteratedBytes counts the batches of [Query.All] since the memory was reset, until it exceeds sharedBytesMax.
+var iteratedBytes int
+
 func (q *Query[R]) each(yield func(R) bool) {
-	var position, packed, value []byte
-	batch := largestBatch
-	if q.limit == noLimit {
-		batch = firstBatch
-	}
-	for left := q.limit; left > 0; batch = min(2*batch, largestBatch) {
-		position, packed = host.Cut(host.Query(&q.rows, q.shape.tags, position, uint32(min(batch, left))))
-		for ; len(packed) > 0; left-- {
-			if value, packed = host.Cut(packed); len(value) > sharedRowMax {
+	q.fetch(func(packed []byte) (count int, _ bool) {
+		// A row that is most of its batch keeps little else.
+		copiedMax := len(packed) / 2
+		if iteratedBytes <= sharedBytesMax {
+			iteratedBytes, copiedMax = iteratedBytes+len(packed), 0
+		}
+		for ; len(packed) > 0; count++ {
+			var value []byte
+			if value, packed = host.Cut(packed); len(value) > sharedRowMax && len(value) < copiedMax {
 				value = bytes.Clone(value)
 			}
 			var row R
 			if q.shape.decode(value, codec.Pointer(&row)); !yield(row) {
-				return
+				return 0, false
 			}
 		}
-		if len(position) == 0 {
+		return count, true
+	})
+}
+
+// fetch gives each batch of packed rows to a function, which returns their number and whether it wants more.
+func (s *selection) fetch(read func(packed []byte) (count int, wantsMore bool)) {
+	var position, packed []byte
+	batch := largestBatch
+	if s.limit == noLimit {
+		batch = firstBatch
+	}
+	for left := s.limit; left > 0; batch = min(2*batch, largestBatch) {
+		position, packed = host.Cut(host.Query(&s.rows, s.shape.tags, position, uint32(min(batch, left))))
+		count, wantsMore := read(packed)
+		if left -= count; !wantsMore || len(position) == 0 {
 			return
 		}
 	}
+}
+
+// appendRows decodes packed rows in their place in the slice.
+func appendRows[R any](rows []R, s *shape, packed []byte) []R {
+	count := 0
+	for rest := packed; len(rest) > 0; count++ {
+		_, rest = host.Cut(rest)
+	}
+	if cap(rows)-len(rows) < count {
+		// Go's append adds only a quarter to a large slice, which leaves four times its size as garbage.
+		rows = append(make([]R, 0, 2*len(rows)+count), rows...)
+	}
+	for len(packed) > 0 {
+		var value []byte
+		value, packed = host.Cut(packed)
+		rows = rows[:len(rows)+1]
+		s.decode(value, unsafe.Pointer(&rows[len(rows)-1]))
+	}
+	return rows
 }
 
 func (s *selection) next() *codec.Field {

@@ -166,7 +166,7 @@ func fromJSON(plan *codec.Type, in any, p unsafe.Pointer) {
 			fromJSON(plan.Elem, in, plan.Elem.NewIn(p))
 		}
 	case codec.List:
-		items := codec.MakeSlice(plan.Go, p, len(in.([]any)))
+		items := plan.MakeList(p, len(in.([]any)))
 		for i, item := range in.([]any) {
 			fromJSON(plan.Elem, item, unsafe.Add(items, i*int(plan.Elem.Size)))
 		}

@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"slices"
 	"unsafe"
+
+	"hostd.local/sdk/internal/host"
 )
 
 // slice has the layout of every Go slice.
@@ -112,14 +114,19 @@ func (t *Type) NewIn(p unsafe.Pointer) unsafe.Pointer {
 }
 
 // New allocates a zero value.
-func (t *Type) New() unsafe.Pointer { return reflect.New(t.Go).UnsafePointer() }
+func (t *Type) New() unsafe.Pointer { return host.Zeros(t.Go, t.Size) }
+
+// MakeList is [MakeSlice] for a List.
+func (t *Type) MakeList(p unsafe.Pointer, count int) unsafe.Pointer {
+	return MakeSlice(t.Elem.Go, t.Elem.Size, p, count)
+}
 
 // MakeSlice sets the slice at p to so many zero items, and returns the address of the first. Without items it stays nil.
-func MakeSlice(sliceType reflect.Type, p unsafe.Pointer, count int) unsafe.Pointer {
+func MakeSlice(item reflect.Type, itemSize uintptr, p unsafe.Pointer, count int) unsafe.Pointer {
 	if count == 0 {
 		return nil
 	}
-	data := reflect.MakeSlice(sliceType, count, count).UnsafePointer()
+	data := host.Zeros(item, itemSize*uintptr(count))
 	*(*slice)(p) = slice{data, count, count}
 	return data
 }

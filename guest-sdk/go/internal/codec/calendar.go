@@ -19,6 +19,11 @@ type int128 struct {
 
 // readInt128 reads up to 16 bytes in little-endian order, and extends their sign.
 func readInt128(in []byte) (n int128) {
+	// The size of a timestamp from 1973 to 2262.
+	if len(in) == 8 {
+		low := binary.LittleEndian.Uint64(in)
+		return int128{int64(low) >> 63, low}
+	}
 	if len(in) > 0 && in[len(in)-1] >= 0x80 {
 		n = int128{-1, 1<<64 - 1}
 	}

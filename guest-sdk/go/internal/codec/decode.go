@@ -29,6 +29,8 @@ func (t *Type) Decode(in []byte, p unsafe.Pointer) bool {
 		return true
 	case Record:
 		return t.decodeRecord(in, p)
+	case List:
+		return t.decodeList(in, p)
 	}
 	return t.decodeOther(in, p)
 }
@@ -90,8 +92,6 @@ func (t *Type) decodeOther(in []byte, p unsafe.Pointer) bool {
 		return copy(unsafe.Slice((*byte)(p), t.Size), in) == len(in) && len(in) == int(t.Size)
 	case Option:
 		return len(in) == 0 || in[0] == 1 && t.Elem.Decode(in[1:], t.Elem.NewIn(p))
-	case List:
-		return t.decodeList(in, p)
 	case Tuple:
 		for i := range t.Fields {
 			if !t.Fields[i].Type.decodeChild(&in, t.Fields[i].In(p)) {
@@ -108,12 +108,22 @@ func (t *Type) decodeOther(in []byte, p unsafe.Pointer) bool {
 
 func (t *Type) decodeList(in []byte, p unsafe.Pointer) bool {
 	count := 0
-	for rest := in; len(rest) > 0; count++ {
-		_, rest = cutChild(rest)
+	for at := 0; at < len(in); count++ {
+		if in[at] < 0x80 {
+			at += 1 + int(in[at])
+		} else {
+			_, rest := cutChild(in[at:])
+			at = len(in) - len(rest)
+		}
 	}
-	MakeSlice(t.Go, p, count)
+	t.MakeList(p, count)
 	for i := range count {
-		if !t.Elem.decodeChild(&in, t.item(p, i)) {
+		var value []byte
+		if value, in = cutChild(in); value == nil {
+			return false
+		} else if t.Elem.Kind == Text {
+			*(*string)(t.item(p, i)) = String(value)
+		} else if !t.Elem.Decode(value, t.item(p, i)) {
 			return false
 		}
 	}
@@ -161,6 +171,10 @@ func (t *Type) decodeChild(in *[]byte, p unsafe.Pointer) bool {
 
 // cutChild splits off bytes that follow their length. Both results are nil if the input is invalid.
 func cutChild(in []byte) (child, rest []byte) {
+	if len(in) > 0 && in[0] < 0x80 && int(in[0]) < len(in) {
+		end := 1 + int(in[0])
+		return in[1:end:end], in[end:]
+	}
 	length, start := binary.Uvarint(in)
 	if start <= 0 || length > uint64(len(in)-start) {
 		return nil, nil

@@ -191,7 +191,7 @@ func (t *Type) cutPackedList(in []byte, p unsafe.Pointer) (rest []byte, ok bool)
 	if start <= 0 || count > math.MaxInt32 || t.Elem.Size > 0 && count > uint64(len(in)) {
 		return nil, false
 	}
-	MakeSlice(t.Go, p, int(count))
+	t.MakeList(p, int(count))
 	rest, ok = in[start:], true
 	for i := 0; ok && i < int(count); i++ {
 		rest, ok = t.Elem.cutPacked(rest, t.item(p, i))

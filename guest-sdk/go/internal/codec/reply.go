@@ -10,6 +10,15 @@ import (
 	"hostd.local/sdk/internal/host"
 )
 
+// IsEncodedInReplies says whether a reply should be in the value encoding if hostd takes that. It is cheaper than tokens for
+// a value with parts, but `any` has no encoding.
+func (t *Type) IsEncodedInReplies() bool {
+	if t.Kind == Option {
+		return t.Elem.IsEncodedInReplies()
+	}
+	return t.Kind >= List && t.find(func(part *Type) bool { return part.Kind == Any }) == nil
+}
+
 // AppendReply appends the tokens of the value at p.
 func (t *Type) AppendReply(out []host.Token, p unsafe.Pointer) []host.Token {
 	switch t.Kind {

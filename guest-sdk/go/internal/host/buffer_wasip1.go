@@ -17,11 +17,12 @@ const (
 
 var shared struct {
 	// These are beside the call, so that a call writes fewer pages.
-	tokens  [24]Token
-	scratch [256]byte
+	tokens [24]Token
 	// list is what the export returns. Its size is 0 until hostd knows the buffer.
 	list           struct{ address, size uint32 }
 	call, exchange [areaSize]byte
+	// Memory outside of the heap costs nothing until a call writes it, and needs no span from Go's allocator.
+	scratch, chunk [256 << 10]byte
 }
 
 //go:wasmexport shared-buffer
@@ -30,7 +31,7 @@ func exportSharedBuffer() unsafe.Pointer {
 	return unsafe.Pointer(&shared.list)
 }
 
-// FirstBuffers returns the memory with which the buffers for tokens, and for keys and rows, begin.
+// FirstBuffers returns the memory with which the buffers for tokens, and for keys, rows and replies, begin.
 func FirstBuffers() ([]Token, []byte) { return shared.tokens[:0], shared.scratch[:0] }
 
 // SharedCall returns the address of the call in the buffer, or of a copy if the author's code could keep parts of it.

@@ -7,6 +7,7 @@ package host
 import (
 	"encoding/binary"
 	"iter"
+	"unsafe"
 )
 
 // Range is a range of keys.
@@ -86,6 +87,11 @@ const (
 // Blob makes a token of a copy of text or bytes. It is valid until the next call to hostd.
 func Blob(kind TokenKind, content string) Token {
 	return Token{kind, uint64(Export(content)) | uint64(len(content))<<32}
+}
+
+// BytesInPlace makes a token without a copy. The caller keeps the bytes reachable and unchanged until hostd has read them.
+func BytesInPlace(content []byte) Token {
+	return Token{Bytes, uint64(uint32(uintptr(unsafe.Pointer(unsafe.SliceData(content))))) | uint64(len(content))<<32}
 }
 
 // Content returns the bytes of a Text or Bytes token, without a copy.

@@ -2,6 +2,7 @@ package host
 
 import (
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,23 +17,26 @@ func IsReset() bool { return isReset }
 
 // Initialize leaves the runtime in the state in which each call is to begin. What it does not prepare, each call would.
 func Initialize(spareBytes uint32) {
-	const heapBytes, sizeMax, stackBytes = 2 << 20, 2 << 10, 32 << 10
+	const heapBytes, sizeMax, stackBytes = 8 << 20, 2 << 10, 32 << 10
 	// hostd replaces an instance after a call that has opened a stream or grown the memory.
 	openStream(stdout)
 	openStream(stderr)
-	keptBytes = make([]byte, min(heapBytes, spareBytes/4))
-	keptBytes = nil
+	// This is twice the heap at which Go begins to collect, so a call that keeps little never grows the memory.
+	percent := debug.SetGCPercent(-1)
+	Uncleared(int(min(heapBytes, spareBytes/4)))
 	checkTimers()
 	canReseed()
 	// The first time.Now looks up the local zone.
 	_ = time.Local.String()
 	// Otherwise the next collection might be due in each call.
 	collectExceptPools()
+	debug.SetGCPercent(percent)
 	// That has taken away the span from which objects of each size are cut.
 	for size := 8; size <= sizeMax; size += max(8, size/64*8) {
 		keptBytes, keptPointers = make([]byte, size), make([]*byte, size/8)
 	}
-	allocate(0, 0, 1, 1)
+	chunk = shared.chunk[:]
+	next, end, isChunkUnused = 0, 0, true
 	held, unseen, clockWasRead = nil, 0, false
 	growStack(stackBytes)
 	Begin()

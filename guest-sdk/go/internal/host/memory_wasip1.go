@@ -20,7 +20,7 @@ var (
 	chunk []byte
 	// The free part of the chunk, as addresses.
 	next, end uint32
-	// isChunkUnused is set while next and end are in the shared buffer.
+	// isChunkUnused is set until next and end move into the first chunk of a call.
 	isChunkUnused bool
 	// The collector does not take an address for a pointer. This keeps memory to which only addresses may lead.
 	held [][]byte
@@ -41,27 +41,31 @@ func allocate(_, _, align, size uint32) uint32 {
 	start := (next + align - 1) &^ (align - 1)
 	if uint64(start)+uint64(size) < uint64(end) {
 		next = start + size
-		return start
+	} else {
+		procPin()
+		start = allocateAnew(size)
+		procUnpin()
 	}
-	procPin()
-	start = allocateAnew(size)
-	procUnpin()
+	// hostd leaves the padding of records as it is, and a [Token] includes its padding.
+	if align > 1 {
+		clear(Import(start, size))
+	}
 	return start
 }
 
 func allocateAnew(size uint32) uint32 {
-	unseen += max(size, chunkSize)
-	if size > sharedSizeMax {
-		own := make([]byte, size)
-		held = append(held, own)
-		return address(own)
-	}
-	if !isChunkUnused {
+	if !isChunkUnused || size >= uint32(len(chunk)) {
+		unseen += max(size, chunkSize)
+		if size > sharedSizeMax {
+			own := Uncleared(int(size))
+			held = append(held, own)
+			return address(own)
+		}
 		held = append(held, chunk)
-		chunk = make([]byte, chunkSize)
+		chunk = Uncleared(chunkSize)
 	}
 	start := address(chunk)
-	next, end, isChunkUnused = start+size, start+chunkSize, false
+	next, end, isChunkUnused = start+size, start+uint32(len(chunk)), false
 	return start
 }
 
@@ -84,7 +88,7 @@ func release() {
 	if unseen >= unseenSizeMax {
 		unseen = 0
 		// An object of this size has a span of its own, and each new span makes the allocator look at the heap.
-		chunk = make([]byte, chunkSize)
+		chunk = Uncleared(chunkSize)
 		next = address(chunk)
 		end, isChunkUnused = next+chunkSize, false
 	}
