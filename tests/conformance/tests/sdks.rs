@@ -1,6 +1,8 @@
 //! Plugins in Go and TypeScript, from an empty directory outside of this checkout to a running cluster.
 
 mod support;
+#[path = "sdks/sweep.rs"]
+mod sweep;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -48,7 +48,8 @@ pub(super) const ROTATING: &[Check] = &[
     check(&planted("planted-1"), PLANTED),
     check(
         &steps::SDKS,
-        "guest-sdk/build/src/go guest-sdk/build/src/typescript guest-sdk/go guest-sdk/typescript tests/conformance/tests/sdks* wit",
+        "guest-sdk/build/src/go guest-sdk/build/src/typescript guest-sdk/go guest-sdk/macros guest-sdk/src guest-sdk/typescript \
+         tests/conformance/sweep tests/conformance/tests/sdks* wit",
     ),
     check(&steps::DOC, ".cargo/check-doc client/src guest-sdk/src"),
     check(&stories::NODE, "host/files host/hostd/src hostctl/src"),

@@ -114,9 +114,17 @@ impl Host {
         Self::on(engine(), component, limits)
     }
 
+    /// As [`Host::new`], in a cluster that stays at this cluster version.
+    #[doc(hidden)]
+    pub fn at_cluster_version(component: &[u8], version: u32) -> Self {
+        let engine = Arc::new(engine().up_to_cluster_version(version));
+        Self::on(engine, component, Limits::default())
+    }
+
     pub(crate) fn on(engine: Arc<Engine>, component: &[u8], limits: Limits) -> Self {
         show_logs();
         let plugin = compile(component).unwrap_or_else(|error| panic!("{error}"));
+        let newest = engine.honours().last().cloned();
         let mut host = Self {
             machine: None,
             engine,
@@ -144,7 +152,7 @@ impl Host {
         host.open();
         let founding = Command::Bootstrap {
             cluster: "test".into(),
-            engine: Engine::identity(),
+            engine: newest.expect("an engine supports some version"),
             limits,
         };
         let founded = host.apply(founding).map_err(|it| it.to_string());

@@ -1,0 +1,11 @@
+module plugins.local/sweep
+
+go 1.24
+
+require (
+	github.com/google/uuid v1.6.0
+	github.com/shopspring/decimal v1.4.0
+	hostd.local/sdk v0.0.0
+)
+
+replace hostd.local/sdk => ../../../../guest-sdk/go
