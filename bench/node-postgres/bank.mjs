@@ -11,8 +11,8 @@ export async function bank(pool, { url }, body) {
   } else if (url === "/v1/call/bank/transfer" && typeof from === "string" && typeof to === "string" && isAmount) {
     statement = { name: "transfer", text: "SELECT transfer($1, $2, $3) AS balance", values: [from, to, amount] };
   } else {
-    return [400, { message: "unknown command or invalid arguments" }];
+    return [400, '{"message":"unknown command or invalid arguments"}'];
   }
   const { rows } = await pool.query(statement);
-  return rows.length > 0 ? [200, rows[0].balance] : [404, { message: "there is no such account" }];
+  return rows.length > 0 ? [200, JSON.stringify(rows[0].balance)] : [404, '{"message":"there is no such account"}'];
 }

@@ -12,5 +12,5 @@ export async function list(pool, { url = "" }) {
   const page = rows.map(({ id, title, summary, tags, created, author, name, bio, likes }) => {
     return { id, title, summary, tags, created, author: { id: author, name, bio }, likes };
   });
-  return [200, page];
+  return [200, JSON.stringify(page)];
 }

@@ -9,7 +9,7 @@ import { bank } from "./bank.mjs";
 import { conduit } from "./conduit.mjs";
 import { list } from "./list.mjs";
 
-/** @typedef {[status: number, reply: unknown]} Answer */
+/** @typedef {[status: number, json: string]} Answer */
 /** @typedef {(pool: pg.Pool, request: import("node:http").IncomingMessage, body: string) => Promise<Answer>} Application */
 
 /** @type {Record<string, Application>} */
@@ -20,16 +20,19 @@ const [port, processes, connections] = process.argv.slice(3).map(Number);
 // Idle connections stay open, so that no round begins with cold backends.
 const pool = new pg.Pool({ max: Math.ceil(connections / processes), idleTimeoutMillis: 0 });
 
+/** @type {(error: unknown) => Answer} */
+const failure = (error) => [500, JSON.stringify({ message: String(error) })];
+
 if (cluster.isPrimary && processes > 1) {
   for (let started = 0; started < processes; started++) cluster.fork();
 } else {
   createServer((request, response) => {
     let body = "";
     const answer = async () => {
-      const [status, reply] = await application(pool, request, body).catch((error) => [500, { message: String(error) }]);
-      response.statusCode = Number(status);
+      const [status, json] = await application(pool, request, body).catch(failure);
+      response.statusCode = status;
       response.setHeader("content-type", "application/json");
-      response.end(JSON.stringify(reply));
+      response.end(json);
     };
     if (request.method === "GET") return answer();
     request.setEncoding("utf8");

@@ -1,6 +1,6 @@
 module hostd/bench/pocketbase
 
-go 1.25.0
+go 1.26.0
 
 require (
 	github.com/pocketbase/dbx v1.12.0

@@ -85,7 +85,8 @@ func declare(app core.App) error {
 	articles.AddIndex("by_number", true, "number", "")
 
 	likes := core.NewBaseCollection("likes")
-	likes.Fields.Add(&core.RelationField{Name: "fan", CollectionId: authors.Id}, &core.RelationField{Name: "article", CollectionId: articles.Id})
+	likes.Fields.Add(&core.RelationField{Name: "fan", CollectionId: authors.Id},
+		&core.RelationField{Name: "article", CollectionId: articles.Id})
 	likes.AddIndex("by_article", true, "article, fan", "")
 
 	view := core.NewViewCollection("page")

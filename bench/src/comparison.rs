@@ -70,7 +70,7 @@ pub(crate) async fn run<C: Case>(
 ) -> Result<Comparison> {
     ensure!(
         !cases.is_empty(),
-        "no system of this scenario runs: correct --only"
+        "no system of this scenario is selected and has started"
     );
     let (rounds, timing) = (options.rounds(), options.timing());
     let mut comparison = Comparison::of(cases);

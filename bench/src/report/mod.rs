@@ -45,7 +45,10 @@ impl Report {
             if let Some(first) = rounds.0.iter().find(|it| !it.first_error.is_empty()) {
                 let errors: u64 = rounds.0.iter().map(|it| it.errors).sum();
                 let first = &first.first_error;
-                self.problem(format!("{title}, {load} on {system}: {errors} requests failed after the warm-up; the first failure: {first}"));
+                let failed = format!("{errors} requests failed after the warm-up");
+                self.problem(format!(
+                    "{title}, {load} on {system}: {failed}; the first failure: {first}"
+                ));
             }
         }
         self.note(format!(

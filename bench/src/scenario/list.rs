@@ -83,8 +83,11 @@ pub(crate) async fn run(
         site::compare_answers(&sites, 0, &request, pocketbase::normalise).await?;
     }
     report.note(format!(
-        "The list has {articles} articles, and each request asks for a random page. All systems gave equal data."
+        "The list has {articles} articles, and each request asks for a random page."
     ));
+    if sites.len() > 1 {
+        report.note("All systems gave equal data.");
+    }
     let workload = |random: &mut Random| Request::get(random.between(PAGE, articles).to_string());
     web::measure("List", options, &mut sites, &mut nodejs, &workload, report).await?;
     nodes.iter_mut().try_for_each(Hostd::stop)

@@ -107,7 +107,7 @@ impl Nodejs {
             }));
         }
         // A new process compiles its code and opens its connections in the first half.
-        let duration = options.timing().duration / 3;
+        let duration = options.timing().duration / 2;
         let (mut best, mut trials) = ((0.0, sizes[0]), Vec::new());
         for &size in sizes.iter().filter(|_| sizes.len() > 1) {
             self.restart(size).await?;

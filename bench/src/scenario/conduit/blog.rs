@@ -124,7 +124,7 @@ impl Blog {
         let (users, articles, hash) = (1..=self.users, 1..=self.articles, cheap_hash());
         let mut rows = users.clone().map(|id| {
             // Every fourth user has no bio and no image.
-            let profile = (id % 4 > 0).then(|| {
+            let profile = (!id.is_multiple_of(4)).then(|| {
                 format!(
                     "{},https://example.com/faces/{id}.jpg",
                     self.text(1, random)

@@ -72,8 +72,13 @@ pub(crate) async fn run(
     compare_answers(&sites, &blog).await?;
     report.note(format!(
         "Conduit has {rows}. {LOGINS} users have logged in. Nine requests in ten are reads. The clients of three nodes are spread evenly \
-         over them, as by a load balancer. All systems gave equal answers to each kind of request, before and after writes."
+         over them, as by a load balancer."
     ));
+    if sites.len() > 1 {
+        report.note(
+            "All systems gave equal answers to each kind of request, before and after writes.",
+        );
+    }
     let workload = |random: &mut Random| blog.request(Kind::choose(random), random);
     web::measure(
         "Conduit",
@@ -146,9 +151,15 @@ async fn compare_answers(sites: &[Site], blog: &Blog) -> Result<()> {
                 let request = blog.request(kind, &mut Random::new(user as u64));
                 site::compare_answers(sites, user, &request, normalise).await?;
             }
-            // The counts of the user's own lists, which the writes change.
-            for filter in ["author", "favorited"] {
-                let request = Request::get(format!("/articles?{filter}={}", blog.username(user)));
+            // The user's own lists, which the writes change, and empty pages.
+            let name = blog.username(user);
+            for filter in [
+                format!("author={name}"),
+                format!("favorited={name}"),
+                format!("favorited={name}&offset=99"),
+                "tag=none".to_owned(),
+            ] {
+                let request = Request::get(format!("/articles?{filter}"));
                 site::compare_answers(sites, user, &request, normalise).await?;
             }
         }
