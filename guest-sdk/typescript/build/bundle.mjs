@@ -9,6 +9,7 @@ import { MARKS, guardMissing, modulesFor } from "./globals.mjs";
 import { markLoops, ownSource, sourceLines } from "./lines.mjs";
 import { builtins, isPackage, libraries } from "./modules.mjs";
 import { OPTIONS, arrange, checkDecorators, entryOf, refusals, restoreDeadZones, sloppyCommonJs } from "./semantics.mjs";
+import { rewriteSpreads } from "./spreads.mjs";
 import { BuildError, SDK, requireInPlugin, tool } from "./tools.mjs";
 
 /** A line of a template, such as an item of a list in Markdown, can begin as a comment does. */
@@ -44,8 +45,9 @@ export async function bundle(entry) {
     define: { ...MARKS, "import.meta": "__importMeta" },
     plugins: [libraries(), builtins(required, false), sloppyCommonJs],
   });
+  const placeOf = (/** @type {number} */ line) => ownPlace(lines, line);
   return {
-    ...guardMissing(arrange(code), (line) => ownPlace(lines, line)),
+    ...guardMissing(rewriteSpreads(arrange(code), placeOf, lines.joined), placeOf),
     lines,
     formats: formatUses(all),
     locales: await localeData(modules, all, own),

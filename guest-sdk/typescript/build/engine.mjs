@@ -9,6 +9,7 @@ import { BuildError } from "./tools.mjs";
 
 const PAGE_BYTES = 4 << 10;
 const COMMAND_BUCKETS = 64;
+const SAMPLE_SLOTS = 64;
 const ARENA_BYTES = 16 << 10;
 const FIRST_OUTPUT_BYTES = 1 << 10;
 const SHARED_BUFFER_BYTES = 8 << 10;
@@ -32,7 +33,7 @@ const EXCEPTION = 6n << 32n;
  *   & Record<"_initialize" | "qjs_init" | "qjs_get_context_ptr" | "qjs_get_runtime_ptr" | "calloc" | "free" | "js_malloc_rt"
  *     | "JS_SetHostPromiseRejectionTracker" | "JS_SetPropertyStr" | "JS_ToCStringLen2" | "JS_FreeCString"
  *     | "JS_FreeValue" | "JS_ComputeMemoryUsage" | "qjs_set_interrupt_handler", (...values: (number | bigint)[]) => number>
- *   & Record<"JS_Eval" | "JS_GetException" | "JS_NewCFunction2" | "JS_NewObject" | "JS_NewStringLen",
+ *   & Record<"JS_Call" | "JS_Eval" | "JS_GetException" | "JS_NewArray" | "JS_NewCFunction2" | "JS_NewObject" | "JS_NewStringLen",
  *     (...values: (number | bigint)[]) => bigint>} Exports
  */
 
@@ -43,6 +44,7 @@ export class Engine {
   #context;
   #runtime;
   #tracker = 0;
+  #polls = 0;
   #isPreparing = false;
   /** @type {(what: "clock" | "random") => void} */
   #onUse = () => {};
@@ -55,9 +57,8 @@ export class Engine {
     // The time is 0 and the seed of hashes is fixed, so that the same sources make the same plugin.
     /** @type {(clock: number, precision: bigint, at: number) => number} */
     const clock = (_clock, _precision, at) => (this.#onUse("clock"), this.memory.fill(0, at, at + 8), 0);
-    let polls = 0;
     const poll = () => {
-      if (++polls < POLLS_MAX) return 0;
+      if (++this.#polls < POLLS_MAX) return 0;
       throw new BuildError("the plugin does not finish loading; look for an endless loop at the top level of a module");
     };
     /** @type {Record<string, unknown>} */
@@ -86,6 +87,7 @@ export class Engine {
       context: this.#context,
       runtime: this.#runtime,
       commands: this.allocate(4 * COMMAND_BUCKETS),
+      samples: this.allocate(4 * SAMPLE_SLOTS),
       arena,
       arenaSize: ARENA_BYTES,
       arenaLeft: ARENA_BYTES,
@@ -96,6 +98,7 @@ export class Engine {
       capacity: FIRST_OUTPUT_BYTES,
       buffer: output + FIRST_OUTPUT_BYTES + 8,
       emptyObject: Number(BigInt.asUintN(32, engine.JS_NewObject(this.#context))),
+      emptyArray: Number(BigInt.asUintN(32, engine.JS_NewArray(this.#context))),
     });
     this.#addNatives();
   }
@@ -170,7 +173,10 @@ export class Engine {
   snapshot(isReset) {
     const address = (/** @type {string} */ code) => Number(BigInt.asUintN(32, this.evaluate(code)));
     this.set({ dispatch: address("__sdk.dispatch"), sample: address("__sdk.sample") });
+    const idle = this.evaluate("Math.abs");
     this.evaluate("__sdk = undefined; __native.collect(); delete globalThis.__native");
+    // A poll takes a stack trace, so the engine's countdown to the next one must be full when a call begins.
+    for (const polls = this.#polls; this.#polls === polls; ) this.#engine.JS_Call(this.#context, idle, 0n, 0, 0);
     if (isReset) {
       fillArenas(this, this.#runtime, (bytes) => this.#engine.js_malloc_rt(this.#runtime, bytes));
       // The threshold for a collection must count those blocks.

@@ -81,6 +81,18 @@ function checkValues(engine) {
   check("the length of a rope", word(make(samples.rope)), 601);
   check("string.characters", word(make("'ab'.repeat(2)") + string.characters), Buffer.from("abab").readUint32LE());
   check("classes.object", engine.memory.readUint16LE(make("({})") + object.class), classes.object);
+  check("classes.array", engine.memory.readUint16LE(make("[]") + object.class), classes.array);
+  check("classes.date", engine.memory.readUint16LE(make("new Date(0)") + object.class), classes.date);
+  check("the time of a Date", engine.memory.readBigInt64LE(make("new Date(2 ** 40)") + object.data), engine.evaluate("2 ** 40"));
+  check("object.items", word(word(make("[77]") + object.items)), 77);
+  check("the capacity of an array", word(make("[1, 2, 3]") + object.data), 3);
+  const isExotic = (/** @type {string} */ code) => (word(make(code) + object.flags) & object.isExotic) !== 0;
+  check("object.isExotic", isExotic("new Proxy({}, {})") && !isExotic("({})"), true);
+  check("shape.prototype", word(word(make("({})") + object.shape) + LAYOUT.shape.prototype), make("Object.prototype"));
+  const wide = make("(5n << 64n) + 7n");
+  check("the limbs of a bigint", [0, 4, 8, 12].map((offset) => word(wide + offset)).join(), "3,7,0,5");
+  const slice = make("(globalThis.whole = 'a'.repeat(2000)).slice(77)") + string.characters;
+  check("the parent and start of a slice", [word(slice), word(slice + 4)].join(), [make("whole"), 77].join());
   check("object.length", word(make("new Uint8Array(77)") + object.length), 77);
 
   const made = addressOf(engine.call("JS_NewCFunction2", engine.context, 77, 0, 0, 0, 0));
@@ -144,6 +156,9 @@ function checkObjects(engine) {
   check("shape.capacity", 8 * word(ofShape(shape.capacity)), valuesBytes);
   const firstProperty = ofShape(shape.propertiesAfterMask + 4 * word(ofShape(shape.hashMask)));
   check("shape.propertiesAfterMask", word(firstProperty + 4), engine.call("JS_ValueToAtom", engine.context, engine.evaluate("'a'")));
+  check("runtime.atoms", word(word(engine.runtime + runtime.atoms) + 4 * word(firstProperty + 4)), addressOf(engine.evaluate("'a'")));
+  const bucket = Math.imul(word(firstProperty + 4 * 8 + 4), shape.hashFactor) >>> Math.clz32(word(ofShape(shape.hashMask)));
+  check("shape.hashFactor", word(firstProperty - 4 * (bucket + 1)), 5);
 
   check("shape.isShared", engine.memory[ofShape(shape.isShared)], 1);
   check("object.weakReferences", word(at + object.weakReferences), 0);

@@ -1,8 +1,8 @@
-;; Finds and runs commands. With simple arguments and a simple reply, the interpreter runs only the author's function.
+;; Finds and runs commands. With the usual arguments and replies, the interpreter runs only the author's function.
 ;;
 ;; A command is a copy of the arguments of `addCommand` in src/native.ts: 0 name, 8 its size, 16 `writes`, 24 `declaration`,
-;; 32 `run`, 40 `context`, 48 the arguments' plan, 56 `parse`, 64 `settle`, 72 the reply's plan, 80 `tokens`.
-;; At 88 is the next command of its bucket.
+;; 32 `run`, 40 `context`, 48 the arguments' plan, 56 `parse`, 64 `settle`, 72 the plan of an integer reply, 80 that of
+;; any reply, 88 `tokens`. At 96 is the next command of its bucket.
 
 ;; A hash table with 64 buckets, which build/engine.mjs allocates.
 (global $commands (export "commands") (mut i32) (i32.const 0))
@@ -14,13 +14,13 @@
 
 (func (export "native:addCommand") (param i32 i64 i32) (param $arguments i32) (result i64)
   (local $command i32) (local $bucket i32) (local $at i32)
-  (local.set $command (call $malloc (i32.const 92)))
+  (local.set $command (call $malloc (i32.const 100)))
   (loop $next
     (i64.store (i32.add (local.get $command) (local.get $at))
       (call $JS_DupValue (global.get $context) (i64.load (i32.add (local.get $arguments) (local.get $at)))))
-    (br_if $next (i32.lt_u (local.tee $at (i32.add (local.get $at) (i32.const 8))) (i32.const 88))))
+    (br_if $next (i32.lt_u (local.tee $at (i32.add (local.get $at) (i32.const 8))) (i32.const 96))))
   (local.set $bucket (call $bucket (i32.load (local.get $command)) (i32.load offset=8 (local.get $command))))
-  (i32.store offset=88 (local.get $command) (i32.load (local.get $bucket)))
+  (i32.store offset=96 (local.get $command) (i32.load (local.get $bucket)))
   (i32.store (local.get $bucket) (local.get $command))
   (global.get $UNDEFINED))
 
@@ -35,7 +35,7 @@
   (loop $search
     (if (local.tee $command (local.get $next))
       (then
-        (local.set $next (i32.load offset=88 (local.get $command)))
+        (local.set $next (i32.load offset=96 (local.get $command)))
         (br_if $search (i32.ne (i32.load offset=8 (local.get $command)) (local.get $size)))
         (br_if $search (i32.ne (i32.load offset=16 (local.get $command)) (local.get $writes)))
         (br_if $search (call $memcmp (i32.load (local.get $command)) (local.get $name) (local.get $size))))))
@@ -44,7 +44,7 @@
 ;; Returns the value of the author's function, after its promises have settled, or the exception.
 (func $run-command (param $command i32) (result i64)
   (local $arguments i64) (local $value i64)
-  (if (i64.eq (local.tee $arguments (call $parse-words (i32.load offset=48 (local.get $command)))) (global.get $NULL))
+  (if (i64.eq (local.tee $arguments (call $parse-words (i32.load offset=48 (local.get $command)))) (global.get $MISFIT))
     (then (local.set $arguments (call $call-back (i64.load offset=56 (local.get $command)) (global.get $UNDEFINED)))))
   (if (i64.eq (local.get $arguments) (global.get $EXCEPTION)) (then (return (global.get $EXCEPTION))))
   (i64.store (global.get $result) (i64.load offset=40 (local.get $command)))
@@ -67,20 +67,43 @@
   (i32.store (local.get $token) (local.get $case))
   (i64.store offset=8 (local.get $token) (local.get $number)))
 
+;; Whether hostd takes replies in the value encoding.
+(global $encodes-replies (mut i32) (i32.const 0))
+(func (export "encode-replies") (global.set $encodes-replies (i32.const 1)))
+
+;; Sets the tokens ok and bytes, which stay in the output. Returns 0 if the value does not fit, or has a getter or a proxy.
+(func $encode-reply (param $plan i32) (param $value i64) (result i32)
+  (local $start i32) (local $token i32) (local $size i32)
+  (local.set $start (global.get $written))
+  (global.set $is-reply (i32.const 1))
+  (call $encode (local.get $plan) (local.get $value))
+  (global.set $is-reply (i32.const 0))
+  (call $take (local.get $start)) (local.set $size) (local.set $start)
+  (global.set $consumed (i32.const 1))
+  (call $set-result-list (local.tee $token (call $allocate (i32.const 32))) (i32.const 2))
+  (i32.store (local.get $token) (i32.const 1))
+  (i64.store offset=8 (local.get $token) (i64.const 0))
+  (i32.store offset=16 (local.get $token) (i32.const 5))
+  (i32.store offset=24 (local.get $token) (local.get $start))
+  (i32.store offset=28 (local.get $token) (local.get $size)))
+
 ;; Sets the list of the result, and takes over the value. Returns a value to release, or the exception.
 (func $reply (param $command i32) (param $value i64) (result i64)
-  (local $plan i32) (local $number i64)
+  (local $plan i32) (local $high i64) (local $low i64)
   ;; Case 1 of a token is ok, and case 2 a signed integer.
-  (if (i64.eq (i64.load offset=80 (local.get $command)) (global.get $UNDEFINED))
+  (if (i64.eq (i64.load offset=88 (local.get $command)) (global.get $UNDEFINED))
     (then (call $reply-token (i32.const 1) (i64.const 0)) (return (local.get $value))))
   (block $other
     (br_if $other (i32.eqz (local.tee $plan (i32.load offset=72 (local.get $command)))))
-    (br_if $other (i32.eqz (call $checked-integer (local.get $plan) (local.get $value))))
-    (local.set $number)
-    (br_if $other (i32.and (i64.lt_s (local.get $number) (i64.const 0)) (i32.eq (i32.load (local.get $plan)) (global.get $PLAN_U64))))
-    (call $reply-token (i32.const 2) (local.get $number))
+    (call $wide (local.get $plan) (local.get $value)) (local.set $low) (local.set $high)
+    (br_if $other (i64.ne (local.get $high) (i64.extend32_s (local.get $high))))
+    (br_if $other (i32.eqz (call $is-in-range (local.get $high) (local.get $low) (local.get $plan))))
+    (call $reply-token (i32.const 2) (call $narrow (local.get $high) (local.get $low)))
     (return (local.get $value)))
-  (local.set $value (call $call-back (i64.load offset=80 (local.get $command)) (local.get $value)) (call $release (local.get $value)))
+  (if (i32.and (global.get $encodes-replies) (i32.ne (local.tee $plan (i32.load offset=80 (local.get $command))) (i32.const 0)))
+    ;; hostd resets the memory of a plugin that encodes replies, so the value need not be freed.
+    (then (if (call $encode-reply (local.get $plan) (local.get $value)) (then (return (global.get $UNDEFINED))))))
+  (local.set $value (call $call-back (i64.load offset=88 (local.get $command)) (local.get $value)) (call $release (local.get $value)))
   (global.set $consumed (i32.const 1))
   (if (i64.ne (local.get $value) (global.get $EXCEPTION)) (then (call $set-result-list (call $lower-tokens (local.get $value)))))
   (local.get $value))

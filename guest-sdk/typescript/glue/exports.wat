@@ -151,6 +151,7 @@
     (then (drop (call $collect (i32.const 0) (i64.const 0) (i32.const 0) (i32.const 0)))))
   (global.set $consumed (i32.const 1))
   (global.set $polls (i32.const 0))
+  (if (i64.ne (global.get $user) (global.get $NULL)) (then (call $forget-user)))
   (global.set $running (i32.const 0))
   (global.set $has-rejected-promise (i32.const 0))
   (global.get $result))

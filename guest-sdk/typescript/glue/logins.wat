@@ -18,15 +18,30 @@
   (call $logins.log-in (call $bytes (i64.load (local.get $arguments))) (call $integer (i64.load offset=8 (local.get $arguments)))
     (local.get $claims) (i32.shr_u (local.get $end) (i32.const 4)) (global.get $returned))
   (call $free (local.get $claims))
+  (call $forget-user)
   (call $new-string (call $returned-list (i32.const 0))))
 
 (func (export "native:logOut") (param i32 i64 i32 i32) (result i64)
+  (call $forget-user)
   (call $logins.log-out)
   (global.get $UNDEFINED))
 
 (func (export "native:logOutAll") (param i32 i64 i32) (param $arguments i32) (result i64)
+  (call $forget-user)
   (i64.extend_i32_u (call $logins.log-out-all (call $bytes (i64.load (local.get $arguments))) (i32.load offset=8 (local.get $arguments)))))
 
-(func (export "native:user") (param i32 i64 i32 i32) (result i64)
-  (call $logins.user (global.get $returned))
-  (call $returned-optional-string))
+;; The user of the running call, or null until the plugin asks. A page often asks for each of its rows.
+(global $user (mut i64) (i64.const 0x2_0000_0000))
+
+(func $forget-user
+  (call $release (global.get $user))
+  (global.set $user (global.get $NULL)))
+
+;; `this` is a function that throws unless the plugin has logins.
+(func (export "native:user") (param i32) (param $this i64) (param i32 i32) (result i64)
+  (if (i64.eq (global.get $user) (global.get $NULL))
+    (then
+      (if (i64.eq (call $call-back (local.get $this) (global.get $UNDEFINED)) (global.get $EXCEPTION)) (then (return (global.get $EXCEPTION))))
+      (call $logins.user (global.get $returned))
+      (global.set $user (call $returned-optional-string))))
+  (call $JS_DupValue (global.get $context) (global.get $user)))

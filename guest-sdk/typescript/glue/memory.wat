@@ -46,6 +46,12 @@
 (func (export "cabi_realloc") (param i32 i32 i32) (param $size i32) (result i32)
   (call $allocate (local.get $size)))
 
+;; Copies bytes to memory that is never freed.
+(func $keep (param $bytes i32) (param $size i32) (result i32)
+  (local $copy i32)
+  (memory.copy (local.tee $copy (call $malloc (local.get $size))) (local.get $bytes) (local.get $size))
+  (local.get $copy))
+
 ;; Encoders append to the output. It is a stack, because a getter can call them again, and it moves when it grows.
 (global $output (export "output") (mut i32) (i32.const 0))
 ;; Where it is until then. That memory is not from `$malloc`.
@@ -63,7 +69,9 @@
 (func $grow-output (param $used i32)
   (local $is-first i32)
   (local.set $is-first (i32.eq (global.get $output) (global.get $first-output)))
-  (global.set $capacity (i32.add (i32.shl (global.get $written) (i32.const 1)) (i32.const 256)))
+  ;; It doubles up to 1 MiB, and then grows by an eighth.
+  (global.set $capacity (i32.add (i32.add (global.get $written) (i32.const 256))
+    (i32.shr_u (global.get $written) (select (i32.const 3) (i32.const 0) (i32.shr_u (global.get $written) (i32.const 20))))))
   (global.set $output
     (call $realloc (select (i32.const 0) (global.get $output) (local.get $is-first)) (i32.add (global.get $capacity) (i32.const 8))))
   (if (i32.eqz (global.get $output)) (then unreachable))

@@ -5,9 +5,7 @@
 ;; 0 id, 8 key plan, 16 row plan, 24 `encodeKey`, 32 `encode`, 40 `decode`, 48 `duplicate`.
 
 (func (export "native:openTable") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (local $table i32)
-  (memory.copy (local.tee $table (call $malloc (i32.const 56))) (local.get $arguments) (i32.const 56))
-  (i64.extend_i32_u (local.get $table)))
+  (i64.extend_i32_u (call $keep (local.get $arguments) (i32.const 56))))
 
 ;; An argument that the author's code can leave out.
 (func $argument (param $count i32) (param $arguments i32) (param $index i32) (result i64)
@@ -47,8 +45,8 @@
       (if (result i64) (i32.eq (local.get $count) (i32.const 1))
         (then (call $JS_DupValue (global.get $context) (local.get $key)))
         (else
-          (if (result i64) (i32.eq (call $tag (local.get $key)) (global.get $OBJECT))
-            (then (call $JS_GetPropertyUint32 (global.get $context) (local.get $key) (local.get $index)))
+          (if (result i64) (i32.eq (call $class (local.get $key)) (i32.const {classes.array}))
+            (then (call $get-item (local.get $key) (local.get $index)))
             (else (global.get $UNDEFINED))))))
     (local.set $index (i32.add (local.get $index) (i32.const 1)))
     (br_if $next))
@@ -84,18 +82,18 @@
   (if (local.tee $plan (i32.load offset=16 (i32.wrap_i64 (local.get $this))))
     (then
       (local.set $value (call $decode-record (local.get $plan) (local.get $at) (local.get $size)))
-      (if (i64.ne (local.get $value) (global.get $NULL)) (then (return (local.get $value))))))
+      (if (i64.ne (local.get $value) (global.get $MISFIT)) (then (return (local.get $value))))))
   (call $call-back (i64.load offset=40 (i32.wrap_i64 (local.get $this)))
     (local.tee $value (call $new-bytes (local.get $at) (local.get $size))))
   (call $release (local.get $value)))
 
-;; Appends packed rows to an array. Takes over `$result`, and returns it or the exception.
-(func $lift-rows (param $this i64) (param $rows i64) (param $result i64) (param $at i32) (param $size i32) (result i64)
-  (local $end i32) (local $index i32) (local $row i64)
+;; Makes an array of packed rows, or returns the exception.
+(func $lift-rows (param $this i64) (param $at i32) (param $size i32) (result i64)
+  (local $end i32) (local $start i32) (local $row i64)
   (local.set $end (i32.add (local.get $at) (local.get $size)))
-  (local.set $index (call $length (local.get $rows)))
+  (local.set $start (global.get $written))
   (loop $next
-    (if (i32.eq (local.get $at) (local.get $end)) (then (call $clear-arena) (return (local.get $result))))
+    (if (i32.eq (local.get $at) (local.get $end)) (then (call $clear-arena) (return (call $new-array (call $take (local.get $start))))))
     (local.set $size (i32.load (local.get $at)))
     (local.set $at (i32.add (local.get $at) (i32.const 4)))
     (local.set $row (global.get $UNDEFINED))
@@ -103,13 +101,9 @@
       (then
         (local.set $row (call $lift-row (local.get $this) (local.get $at) (local.get $size)))
         (local.set $at (i32.add (local.get $at) (local.get $size)))))
-    (if (i64.ne (local.get $row) (global.get $EXCEPTION))
-      (then
-        (call $set-item (local.get $rows) (local.get $index) (local.get $row))
-        (local.set $index (i32.add (local.get $index) (i32.const 1)))
-        (br $next))))
-  (call $release (local.get $result))
-  (global.get $EXCEPTION))
+    (i64.store (call $append (i32.const 8)) (local.get $row))
+    (br_if $next (i64.ne (local.get $row) (global.get $EXCEPTION))))
+  (call $abandon (local.get $start) (i32.const 8)))
 
 (func $returned-row (param $this i64) (result i64)
   (if (i32.eqz (i32.load8_u (global.get $returned))) (then (return (global.get $UNDEFINED))))
@@ -135,7 +129,7 @@
   (call $returned-row (local.get $this)))
 
 (func (export "native:getRows") (param i32) (param $this i64) (param $count i32) (param $arguments i32) (result i64)
-  (local $start i32) (local $at i32) (local $index i32) (local $key i64) (local $rows i64)
+  (local $start i32) (local $at i32) (local $index i32) (local $key i64)
   (local.set $start (global.get $written))
   (local.set $count (call $length (i64.load offset=8 (local.get $arguments))))
   (loop $next
@@ -143,7 +137,7 @@
       (then
         (local.set $at (global.get $written))
         (drop (call $append (i32.const 4)))
-        (local.set $key (call $JS_GetPropertyUint32 (global.get $context) (i64.load offset=8 (local.get $arguments)) (local.get $index)))
+        (local.set $key (call $get-item (i64.load offset=8 (local.get $arguments)) (local.get $index)))
         (call $append-key (i32.wrap_i64 (local.get $this)) (local.get $key))
         (call $release (local.get $key))
         (if (i32.eqz) (then (global.set $written (local.get $start)) (return (global.get $EXCEPTION))))
@@ -152,8 +146,7 @@
         (br $next))))
   (call $tables.get-many (i32.load (i32.wrap_i64 (local.get $this)))
     (call $take (local.get $start)) (call $optional-bytes (i64.load (local.get $arguments))) (global.get $returned))
-  (local.set $rows (call $JS_NewArray (global.get $context)))
-  (call $lift-rows (local.get $this) (local.get $rows) (local.get $rows) (call $returned-list (i32.const 0))))
+  (call $lift-rows (local.get $this) (call $returned-list (i32.const 0))))
 
 (func (export "native:hasRow") (param i32) (param $this i64) (param $count i32) (param $arguments i32) (result i64)
   (call $lower-key (local.get $this) (call $argument (local.get $count) (local.get $arguments) (i32.const 0)))
@@ -191,53 +184,6 @@
 
 (func (export "native:nextId") (param i32) (param $this i64) (param i32 i32) (result i64)
   (call $JS_NewBigUint64 (global.get $context) (call $tables.next-id (i32.load (i32.wrap_i64 (local.get $this))))))
-
-(func (export "native:addCondition") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (global.get $written)
-  (call $append-bytes (call $bytes (i64.load (local.get $arguments))))
-  (call $append-byte (i32.load offset=8 (local.get $arguments)))
-  (call $encode-to-bytes (call $append-part (i32.load offset=16 (local.get $arguments))
-    (call $JS_DupValue (global.get $context) (i64.load offset=24 (local.get $arguments))))))
-
-;; Of the `QueryParameters` of src/native.ts: the table's id, the index and the conditions.
-(func $selection (param $arguments i32) (result i32 i32 i32 i32)
-  (i32.load (i32.load (local.get $arguments)))
-  (i32.load offset=8 (local.get $arguments))
-  (call $bytes (i64.load offset=16 (local.get $arguments))))
-
-;; The others: the position or cursor, and the limit.
-(func $window (param $arguments i32) (result i32 i32 i32)
-  (call $optional-bytes (i64.load offset=24 (local.get $arguments)))
-  (i32.trunc_sat_f64_u (call $float (i64.load offset=32 (local.get $arguments)))))
-
-(func $returned-batch (param $arguments i32) (result i64)
-  (local $at i32) (local $size i32) (local $first i32)
-  (call $returned-list (i32.const 0)) (local.set $size (i32.sub (i32.const 4))) (local.set $at)
-  (local.set $first (i32.load (local.get $at)))
-  (local.set $at (i32.add (local.get $at) (i32.const 4)))
-  (call $lift-rows (i64.load (local.get $arguments)) (i64.load offset=48 (local.get $arguments))
-    (if (result i64) (local.get $first)
-      (then (call $new-bytes (local.get $at) (local.get $first)))
-      (else (global.get $UNDEFINED)))
-    (i32.add (local.get $at) (local.get $first)) (i32.sub (local.get $size) (local.get $first))))
-
-(func (export "native:queryRows") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (call $tables.query (call $selection (local.get $arguments)) (call $optional-bytes (i64.load offset=40 (local.get $arguments)))
-    (call $window (local.get $arguments)) (global.get $returned))
-  (call $returned-batch (local.get $arguments)))
-
-(func (export "native:pageRows") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (call $tables.page (call $selection (local.get $arguments)) (call $optional-bytes (i64.load offset=40 (local.get $arguments)))
-    (call $window (local.get $arguments)) (global.get $returned))
-  (call $returned-batch (local.get $arguments)))
-
-(func (export "native:countRows") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (call $JS_NewNumber (global.get $context)
-    (f64.convert_i32_u (call $tables.count (call $selection (local.get $arguments)) (call $window (local.get $arguments))))))
-
-(func (export "native:sumRows") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (call $relations.sum (call $selection (local.get $arguments)) (call $bytes (i64.load offset=24 (local.get $arguments))) (global.get $returned))
-  (call $new-bytes (call $returned-list (i32.const 0))))
 
 (func (export "native:isCursor") (param i32 i64 i32) (param $arguments i32) (result i64)
   (call $boolean (call $tables.is-cursor (call $bytes (i64.load (local.get $arguments))))))

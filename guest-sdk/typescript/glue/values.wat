@@ -12,10 +12,10 @@
 (global $NULL i64 (i64.const 0x2_0000_0000))
 (global $UNDEFINED i64 (i64.const 0x3_0000_0000))
 (global $EXCEPTION i64 (i64.const 0x6_0000_0000))
+;; Stands for a value that does not fit its plan. Every encoder refuses it, as it refuses the exception of a getter.
+(global $MISFIT i64 (i64.const 0x6_0000_0000))
 ;; Configurable, writable and enumerable.
 (global $PLAIN_PROPERTY i32 (i32.const 7))
-;; Only enumerable.
-(global $FROZEN_PROPERTY i32 (i32.const 4))
 
 ;; It is 0 for a number that is an i32.
 (func $tag (param $value i64) (result i32)
@@ -50,6 +50,7 @@
     (then (call $JS_FreeValue (global.get $context) (local.get $value)))))
 
 (func $float (param $value i64) (result f64)
+  (if (i64.le_u (local.get $value) (global.get $LOW_BITS)) (then (return (f64.convert_i32_s (i32.wrap_i64 (local.get $value))))))
   (drop (call $JS_ToFloat64 (global.get $context) (global.get $returned) (local.get $value)))
   (f64.load (global.get $returned)))
 
@@ -83,106 +84,10 @@
 (func $new-bytes (param $bytes i32) (param $size i32) (result i64)
   (call $JS_NewUint8ArrayCopy (global.get $context) (local.get $bytes) (local.get $size)))
 
-;; Needs at least 8 bytes.
-(func $is-ascii (param $at i32) (param $size i32) (result i32)
-  (local $last i32)
-  (i64.load (local.tee $last (i32.sub (i32.add (local.get $at) (local.get $size)) (i32.const 8))))
-  (loop $next (param i64) (result i64)
-    (i64.or (i64.load (local.get $at)))
-    (br_if $next (i32.lt_u (local.tee $at (i32.add (local.get $at) (i32.const 8))) (local.get $last))))
-  (i64.eqz (i64.and (i64.const 0x8080_8080_8080_8080))))
-
-;; The rest of the call's area in the shared buffer, which hostd puts back anyway. Both are 0 in other calls.
-(global $strings (mut i32) (i32.const 0))
-(global $strings-end (mut i32) (i32.const 0))
-
-;; The first short ASCII strings of a call are made there. They are immortal, so the engine neither allocates nor frees them.
-(func $new-string (param $bytes i32) (param $size i32) (result i64)
-  (local $string i32) (local $end i32) (local $at i32) (local $word i64) (local $all i64)
-  (block $other
-    (br_if $other (i32.ge_u (i32.sub (local.get $size) (i32.const 1)) (i32.const 64)))
-    ;; 8 bytes for the block's header, 24 for the string's, and whole words for the characters and a final zero.
-    (local.set $string (i32.add (global.get $strings) (i32.const 8)))
-    (local.set $end (i32.add (local.get $string) (i32.and (i32.add (local.get $size) (i32.const 32)) (i32.const -8))))
-    (br_if $other (i32.gt_u (local.get $end) (global.get $strings-end)))
-    (loop $next
-      (local.set $all (i64.or (local.get $all) (local.get $word)))
-      (i64.store offset={string.characters} (i32.add (local.get $string) (local.get $at))
-        (local.tee $word (i64.load (i32.add (local.get $bytes) (local.get $at)))))
-      (br_if $next (i32.lt_u (local.tee $at (i32.add (local.get $at) (i32.const 8))) (local.get $size))))
-    ;; The last word has bytes from beyond the text.
-    (local.set $word (i64.shl (local.get $word) (i64.extend_i32_u (i32.shl (i32.sub (local.get $at) (local.get $size)) (i32.const 3)))))
-    (br_if $other (i64.ne (i64.and (i64.or (local.get $all) (local.get $word)) (i64.const 0x8080_8080_8080_8080)) (i64.const 0)))
-    (i32.store8 offset={string.characters} (i32.add (local.get $string) (local.get $size)) (i32.const 0))
-    (i64.store (global.get $strings) (i64.shl (i64.extend_i32_u (global.get $IMMORTAL)) (i64.const 32)))
-    (i64.store (local.get $string) (i64.extend_i32_u (local.get $size)))
-    (i64.store offset=8 (local.get $string) (i64.const 0))
-    (global.set $strings (local.get $end))
-    (return (i64.or (i64.const 0xffff_fff9_0000_0000) (i64.extend_i32_u (local.get $string)))))
-  (call $allocate-string (local.get $bytes) (local.get $size)))
-
-;; The engine takes 15 instructions for each byte to find that text is ASCII, but copies UTF-16 unseen. So ASCII is copied as
-;; that, with room for a final zero, and then gets the length of a narrow string: see `$append-ascii`.
-(func $allocate-string (param $bytes i32) (param $size i32) (result i64)
-  (local $string i64)
-  (block $other
-    (br_if $other (i32.lt_u (local.get $size) (i32.const 8)))
-    (br_if $other (i32.eqz (call $is-ascii (local.get $bytes) (local.get $size))))
-    (local.set $string (call $JS_NewStringUTF16
-      (global.get $context) (local.get $bytes) (i32.add (i32.shr_u (local.get $size) (i32.const 1)) (i32.const 1))))
-    (br_if $other (i64.eq (local.get $string) (global.get $EXCEPTION)))
-    (i32.store (i32.wrap_i64 (local.get $string)) (local.get $size))
-    (i32.store8 offset={string.characters} (i32.add (i32.wrap_i64 (local.get $string)) (local.get $size)) (i32.const 0))
-    (return (local.get $string)))
-  (call $JS_NewStringLen (global.get $context) (local.get $bytes) (local.get $size)))
-
 ;; The address and size of the string or list that is stored at `$at` in the canonical ABI.
 (func $span (param $at i32) (result i32 i32)
   (i32.load (local.get $at))
   (i32.load offset=4 (local.get $at)))
-
-;; Appends a string, 8 characters at a time, if it is ASCII and in one piece. A string begins with its length, whose highest bit
-;; means wide characters. Bits 60 and 61 are 0 if its characters follow it in memory.
-(func $append-ascii (param $value i64) (result i32)
-  (local $from i32) (local $to i32) (local $left i32) (local $word i64) (local $all i64) (local $start i32)
-  (if (i32.ne (call $tag (local.get $value)) (global.get $STRING)) (then (return (i32.const 0))))
-  (local.set $word (i64.load (local.tee $from (i32.wrap_i64 (local.get $value)))))
-  (if (i64.ne (i64.and (local.get $word) (i64.const 0x3000_0000_8000_0000)) (i64.const 0)) (then (return (i32.const 0))))
-  (local.set $start (global.get $written))
-  (local.set $to (call $append (local.tee $left (i32.wrap_i64 (local.get $word)))))
-  (loop $next
-    (i64.store (local.get $to) (local.tee $word (i64.load offset={string.characters} (local.get $from))))
-    (if (i32.ge_u (local.get $left) (i32.const 8))
-      (then
-        (local.set $all (i64.or (local.get $all) (local.get $word)))
-        (local.set $from (i32.add (local.get $from) (i32.const 8)))
-        (local.set $to (i32.add (local.get $to) (i32.const 8)))
-        (local.set $left (i32.sub (local.get $left) (i32.const 8)))
-        (br $next))))
-  ;; The last word has bytes from beyond the string.
-  (local.set $word (i64.and (local.get $word)
-    (i64.sub (i64.shl (i64.const 1) (i64.extend_i32_u (i32.shl (local.get $left) (i32.const 3)))) (i64.const 1))))
-  (if (i64.eqz (i64.and (i64.or (local.get $all) (local.get $word)) (i64.const 0x8080_8080_8080_8080))) (then (return (i32.const 1))))
-  (global.set $written (local.get $start))
-  (i32.const 0))
-
-;; Appends a string as UTF-8. Returns 0 if it is not a string, or has a lone surrogate.
-(func $append-string (param $value i64) (result i32)
-  (local $text i32) (local $end i32) (local $at i32) (local $fits i32)
-  (if (call $append-ascii (local.get $value)) (then (return (i32.const 1))))
-  (if (i32.eqz (call $is-string (local.get $value))) (then (return (i32.const 0))))
-  (local.set $text (call $JS_ToCStringLen2 (global.get $context) (global.get $returned) (local.get $value) (i32.const 0)))
-  (local.set $end (i32.add (local.tee $at (local.get $text)) (i32.load (global.get $returned))))
-  (call $append-bytes (local.get $text) (i32.load (global.get $returned)))
-  (local.set $fits (i32.const 1))
-  ;; The engine writes a surrogate as ED and a byte from A0 on.
-  (loop $next
-    (if (local.tee $at (call $memchr (local.get $at) (i32.const 0xed) (i32.sub (local.get $end) (local.get $at))))
-      (then
-        (local.set $at (i32.add (local.get $at) (i32.const 1)))
-        (br_if $next (local.tee $fits (i32.lt_u (i32.load8_u (local.get $at)) (i32.const 0xa0)))))))
-  (call $JS_FreeCString (global.get $context) (local.get $text))
-  (local.get $fits))
 
 ;; Native functions get the context, `this`, the number of their arguments, and the arguments' address.
 

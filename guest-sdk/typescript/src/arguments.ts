@@ -64,7 +64,7 @@ function parametersOf(property: string, { shape, marks }: Type): Parameter[] {
       `access rules do not see keys inside the JSON of \`${property}\`; take keys one by one, or with repeated()`,
     );
   }
-  const plan = isSimpleShape(one) ? planOf(one) : 0;
+  const plan = planOfWord(one);
   return [{ name: dashed(property), property, kind, keyword: flag ?? keyword ?? "", shape: one, plan, key, secret }];
 }
 
@@ -193,6 +193,9 @@ export class Arguments {
   }
 }
 
-function isSimpleShape(shape: Shape): boolean {
-  return isPlainInteger(shape) || shape.kind === "bytes" || (shape.kind === "text" && !shape.isCursor);
+/** The plan of a type whose usual words the glue parses, or 0. */
+function planOfWord(shape: Shape): Plan {
+  const isNamed = shape.kind === "enum" || shape === t.uuid.shape || shape === t.timestamp.shape;
+  const isText = shape.kind === "bytes" || (shape.kind === "text" && !shape.isCursor);
+  return isNamed || isText || isPlainInteger(shape) || isCompound(shape) ? planOf(shape) : 0;
 }

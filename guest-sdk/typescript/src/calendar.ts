@@ -1,5 +1,9 @@
 // Timestamps and calendar dates. The glue makes their objects without the constructors: see codec/plan.ts.
 
+import { native } from "./native";
+
+const { timestampDate, timestampText } = native;
+
 const MILLISECOND = 1_000_000n;
 export const SECOND = 1_000_000_000n;
 const DAY = 86_400n * SECOND;
@@ -79,9 +83,7 @@ export class Timestamp {
 
   /** The same instant as a `Date`. Throws if it has a fraction of a millisecond: `truncate` it first. */
   toDate(): Date {
-    if (this.epochNanoseconds % MILLISECOND !== 0n)
-      refuse('a Date has only whole milliseconds; call truncate(duration("1ms")) first');
-    return new Date(Number(this.epochNanoseconds / MILLISECOND));
+    return timestampDate(this.epochNanoseconds) ?? refuse('a Date has only whole milliseconds; call truncate(duration("1ms")) first');
   }
 
   /** Its day in UTC. */
@@ -91,10 +93,7 @@ export class Timestamp {
 
   /** RFC 3339 in UTC, with 0, 3, 6 or 9 decimals. */
   toString(): string {
-    const rest = remainder(this.epochNanoseconds, MILLISECOND);
-    const text = new Date(Number((this.epochNanoseconds - rest) / MILLISECOND)).toISOString();
-    if (rest === 0n) return text.replace(".000", "");
-    return `${text.slice(0, -1)}${String(MILLISECOND + rest).slice(1, rest % 1000n === 0n ? 4 : 7)}Z`;
+    return timestampText(this.epochNanoseconds);
   }
 
   /** The same. */
@@ -191,7 +190,7 @@ export class CalendarDate {
 
   /** `YYYY-MM-DD`. */
   toString(): string {
-    return midnight(this).toISOString().slice(0, 10);
+    return timestampText(BigInt(this.epochDays) * DAY).slice(0, 10);
   }
 
   /** The same. */

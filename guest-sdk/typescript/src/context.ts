@@ -15,7 +15,7 @@ import { Rejection } from "./rejection";
 import { type Setting, readSetting } from "./setting";
 import { type Counter, type ReadCounter, type ReadState, type State, StoredCounter, state } from "./state";
 import type { ReadTable, Table, TableDefinition } from "./table";
-import { unlisted } from "./table/layout";
+import { opened } from "./table/layout";
 import { checkNanos, timeOf, toTimestamp } from "./time";
 import { type ReadTimer, StoredTimer, type Timer, type TimerId } from "./timer";
 import { type Topic, type TopicKind, openTopic } from "./topic";
@@ -108,8 +108,7 @@ function subject(): string | undefined {
 
 /** Reads get this object too. If one gets around its type and writes, hostd ends it with `read_only`. */
 export const context: Context = Object.freeze<Context>({
-  table: <Row, Key, I>(table: TableDefinition<Row, Key, I>) =>
-    (table.rows ?? unlisted(table.layout)) as unknown as Table<Row, Key, I>,
+  table: native.lookUp.bind(opened) as Context["table"],
   counter: (name) => new StoredCounter(collectionKey(COUNTER, name)),
   state,
   setting: readSetting,

@@ -45,7 +45,4 @@ export function logOutAll(user: string, options: { keepCurrent?: boolean } = {})
   return native.logOutAll(text("the user", user), Boolean(keepCurrent));
 }
 
-export function user(): string | undefined {
-  checkDeclared();
-  return native.user();
-}
+export const user: () => string | undefined = native.user.bind(checkDeclared);

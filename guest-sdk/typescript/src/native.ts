@@ -2,7 +2,7 @@
 
 import type { Tokens } from "./tokens";
 
-/** The address of a plan of codec/plan.ts, or 0 for a type that has none. */
+/** The address of a plan of codec/plan.ts. With 0, TypeScript does the work. */
 export type Plan = number;
 
 /** See `scan` in wit/state.wit. */
@@ -20,8 +20,8 @@ export type Handle = number;
 /** `undefined` is the same as no bytes. */
 type Optional = Uint8Array | undefined;
 
-/** See `query` in wit/tables.wit. */
-type QueryParameters = [table: Handle, index: number, conditions: Uint8Array, from: Optional, limit: number];
+/** A function for all other keys, and then keys and values in turn. */
+export type Entries = [other: (key: never) => unknown, ...unknown[]];
 
 /** How glue/commands.wat runs a command. It calls `parse` and `tokens` only for what the plans before them cannot do. */
 export type CommandSteps = [
@@ -32,6 +32,7 @@ export type CommandSteps = [
   parse: () => unknown,
   settle: (value: unknown) => unknown,
   integerReply: Plan,
+  reply: Plan,
   /** Without it, the reply is `OK`. */
   tokens: ((value: unknown) => Tokens) | undefined,
 ];
@@ -49,16 +50,27 @@ export interface Native {
   hasOnly(this: void, value: unknown, names: Record<string, true>): boolean;
   /** `{ ...object }`, only for a plain object that the SDK has made, and that has not lost a property. */
   copy<T extends object>(this: void, object: T): T;
+  /** `{ ...value }` for any value. `this` does that for the unusual ones. */
+  spread(this: (value: object) => object, value: unknown): object;
+  /** Defines properties as a literal does, from names and values in turn. */
+  define(this: void, object: object, ...properties: unknown[]): object;
+  /** It compares strings by their addresses, so the function may get one that is among the keys. */
+  lookUp(this: Entries, key: unknown): unknown;
+  /** JSON in UTF-8, or `undefined` if it does not have the value. glue/json.wat describes the words. */
+  stringify(this: void, words: number, emptyAtom: number, value: unknown): Uint8Array | undefined;
+  /** RFC 3339 in UTC, with 0, 3, 6 or 9 decimals. */
+  timestampText(this: void, epochNanoseconds: bigint): string;
+  /** `undefined` if it has a fraction of a millisecond. */
+  timestampDate(this: void, epochNanoseconds: bigint): Date | undefined;
 
   /** Keeps bytes forever, and returns their address. */
   plan(this: void, bytes: Uint8Array): number;
   /** The engine's number for a property's name. */
-  atom(this: void, name: string): number;
+  atom(this: void, name: string | symbol): number;
   /** Where an object is. The caller keeps it alive. */
   address(this: void, object: object): number;
   // These return `undefined` (encoders) or `null` (decoders) if they leave the work to TypeScript.
   encode(this: void, plan: Plan, value: unknown): Uint8Array | undefined;
-  addCondition(this: void, conditions: Uint8Array, operator: number, plan: Plan, value: unknown): Uint8Array | undefined;
   decode(this: void, plan: Plan, bytes: Uint8Array): unknown;
   parseWord(this: void, plan: Plan, index: number): unknown;
 
@@ -92,12 +104,22 @@ export interface Native {
   replaceRow(this: Handle, key: unknown, row: object): void;
   deleteRow(this: Handle, key: unknown): object | undefined;
   nextId(this: Handle): bigint;
-  // These two append to `rows`, and return the next position or cursor.
-  queryRows(this: void, ...query: [...QueryParameters, fields: Optional, rows: object[]]): Optional;
-  pageRows(this: void, ...query: [...QueryParameters, fields: Optional, rows: object[]]): Optional;
-  countRows(this: void, ...query: QueryParameters): number;
+
+  /** The caller keeps these alive. `eq` gets what the glue's own cannot do, and `refuse` throws for what is no walk. */
+  openQueries(this: void, sample: object, eq: (value: unknown) => object, refuse: () => never): void;
+  copyQuery<Walk>(this: void, walk: Walk): Walk;
+  /** A copy with one more condition, or `undefined` if the value does not fit. Without a plan, the value is the encoded part. */
+  addCondition<Walk>(this: void, walk: Walk, operator: number, plan: Plan, value: unknown): Walk | undefined;
+  eq(this: object, value: unknown): object;
+  count(this: object): number;
+  // See wit/tables.wit. A position is `""` or a result of `nextPosition`.
+  queryRows(this: void, walk: object, position: string, limit: number): object[];
+  pageRows(this: void, walk: object, cursor: Optional, limit: number): object[];
+  /** Takes the position or cursor after the batch that was read last, with a character for each byte. It is empty at the end. */
+  nextPosition(this: void): string;
+  countRows(this: void, walk: object, position: string, limit: number): number;
   /** See `sum` in wit/relations.wit. */
-  sumRows(this: void, table: Handle, index: number, conditions: Uint8Array, field: Uint8Array): Uint8Array;
+  sumRows(this: void, walk: object, field: Uint8Array): Uint8Array;
   isCursor(this: void, text: Uint8Array): boolean;
   keyText(this: void, id: number, key: Uint8Array): string;
   stateKey(this: void, id: number, row: Uint8Array): Uint8Array;
@@ -129,7 +151,8 @@ export interface Native {
   logIn(this: void, user: Uint8Array, lifetime: bigint, ...claims: Uint8Array[]): string;
   logOut(this: void): void;
   logOutAll(this: void, user: Uint8Array, keepCurrent: boolean): number;
-  user(this: void): string | undefined;
+  /** `this` throws unless the plugin has logins. */
+  user(this: () => void): string | undefined;
   setting(this: void, name: Uint8Array): Uint8Array;
   /** Returns the reply. A rejection begins with its first text instead; then come its case and any second text. */
   call(this: void, target: Uint8Array, args: Tokens): Tokens;

@@ -28,7 +28,8 @@ function headersOf(options: ResponseOptions): [string, string][] {
   return pairs;
 }
 
-function respond(body: Bytes, contentType: string | undefined, options: ResponseOptions = {}): HttpResponse {
+function respond(body: Bytes, contentType: string | undefined, options?: ResponseOptions): HttpResponse {
+  if (options === undefined) return new Response(200, contentType ? [["content-type", contentType]] : [], toBytes(body, "body"), false);
   const pairs = headersOf(options);
   if (contentType && !pairs.some(([name]) => name === "content-type")) pairs.unshift(["content-type", contentType]);
   return new Response(options.status ?? 200, pairs, toBytes(body, "body"), false);

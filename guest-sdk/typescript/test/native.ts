@@ -40,6 +40,17 @@ const native: Partial<Native> = {
   hashDigest: (hash, data) => new Uint8Array(createHash(HASHES[hash]!).update(data).digest()),
   hashHmac: (hash, key, data) => new Uint8Array(createHmac(HASHES[hash]!, key).update(data).digest()),
   hasOnly: (object, names) => Object.keys(object ?? {}).every((name) => names[name]),
+  lookUp(key) {
+    return this[0](key as never);
+  },
+  timestampText(nanos) {
+    const fraction = ((nanos % 10n ** 9n) + 10n ** 9n) % 10n ** 9n;
+    const seconds = new Date(Number((nanos - fraction) / 10n ** 6n)).toISOString().slice(0, 19);
+    return `${seconds}${`.${String(fraction).padStart(9, "0")}`.replace(/\.?(000)+$/, "")}Z`;
+  },
+  timestampDate: (nanos) => (nanos % 10n ** 6n ? undefined : new Date(Number(nanos / 10n ** 6n))),
+  openQueries: () => undefined,
+  user: () => undefined,
   copy: (object) => ({ ...object }),
   call: (target, args) => host.call(target, args),
   send: (parts) => host.send(parts),

@@ -28,7 +28,7 @@ test("segments and queries cannot change the rest of the path", () => {
 test("JSON gets a content type unless the request has one", () => {
   assert.deepEqual(posted("", { json: null }), {
     path: "",
-    body: "null",
+    body: new TextEncoder().encode("null"),
     headers: ["content-type", "application/json"],
   });
   const headers = { "Content-Type": "a/b", absent: undefined };

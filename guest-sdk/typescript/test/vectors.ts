@@ -149,6 +149,12 @@ export function* checks(big: DecimalClass): Generator<[name: string, actual: str
   yield* defaultChecks();
 }
 
+const WIDE_UNITS: [units: bigint, hex: string][] = [
+  [2n ** 64n, "000000000000000001"],
+  [-(10n ** 27n), "00000018c37f2f60c3d1c4fc"],
+  [10n ** 28n - 1n, "ffffff0f6102253e5ece4f20"],
+];
+
 /** A decimal is stored as its units, and is read as its constructor makes it. */
 function* decimalChecks(): ReturnType<typeof checks> {
   const parts = (value: unknown) => String(Object.entries(value as object).slice(0, 3));
@@ -159,6 +165,11 @@ function* decimalChecks(): ReturnType<typeof checks> {
       yield [`encode ${text}`, hex(encodeValue(shape, new Big(text))), hex(bytes)];
       yield [`decode ${text}`, parts(decodeValue(shape, bytes)), parts(new Big(text))];
     }
+    for (const [units, bytes] of WIDE_UNITS) {
+      const text = `${units}e-${scale}`;
+      yield [`encode ${text}`, hex(encodeValue(shape, new Big(text))), bytes];
+      yield [`decode ${text}`, parts(decodeValue(shape, unhex(bytes))), parts(new Big(text))];
+    }
   }
 }
 
@@ -168,8 +179,11 @@ function* defaultChecks(): ReturnType<typeof checks> {
     [t.record({ b: t.u8 }), { a: 7, b: 2, c: "" }],
     [t.record({ a: t.u8, b: t.u8, c: t.text }), { a: 0, b: 2, c: "x" }],
     [t.record({ b: t.u8, a: t.u8 }), { a: 0, b: 2, c: "" }],
+    [t.record({ c: t.text, removed: t.u8.optional(), b: t.u8 }), { a: 7, b: 2, c: "x" }],
   ];
-  for (const [stored, read] of cases) yield ["default", show(decodeValue(shape, encodeValue(stored.shape, read))), show(read)];
+  for (const [stored, read] of cases) {
+    yield ["default", show(decodeValue(shape, encodeValue(stored.shape, { ...read, removed: 1 }))), show(read)];
+  }
 }
 
 /** Values that no codec may store, each with its error. */

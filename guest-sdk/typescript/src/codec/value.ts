@@ -1,10 +1,11 @@
-// The value encoding of docs/reference/schema.md. The glue does the same faster for the types that have a plan.
+// The value encoding of docs/reference/schema.md. The glue does the same faster, and leaves unusual and wrong values to this file.
 
 import { EMPTY, type Part, fromLittleEndian, littleEndian, utf8 } from "../bytes";
-import { Misfit, within } from "../misfit";
+import { within } from "../misfit";
 import { native } from "../native";
 import * as shapes from "../shape";
 import type { RecordShape, Shape } from "../shape";
+import { sorted } from "./order";
 import { planOf } from "./plan";
 import { Reader, Unreadable, encodeLength, readText, readable } from "./reader";
 
@@ -110,40 +111,6 @@ function encode(shape: Shape, value: unknown): Uint8Array {
       return encodeValue(shape.get(), value);
     case "converted":
       return encodeValue(shape.stored, shape.toStored(value));
-  }
-}
-
-/** What a key of a map is sorted by. The order is that of an index. */
-type Rank = Uint8Array | bigint | undefined;
-
-function rank(shape: Shape, key: unknown): Rank {
-  if (shape.kind === "option") return shapes.isAbsent(key) ? undefined : rank(shape.item, key);
-  if (shape.kind === "integer") return shapes.checkInteger(shape, key);
-  if (shape.kind === "converted") return shape.toStored(key) as Rank;
-  if (shape.kind === "enum" && shape.isOrdered) return BigInt(shape.variants.indexOf(shapes.checkVariant(shape, key)));
-  const bytes = encodeValue(shape, key);
-  if (shape.kind !== "float") return shape.kind === "enum" ? utf8(key) : bytes;
-  const bits = fromLittleEndian(bytes, true);
-  return bits < 0n ? ~BigInt.asUintN(63, bits) : bits;
-}
-
-function compare(left: Rank, right: Rank): number {
-  if (left === undefined || right === undefined) return Number(right === undefined) - Number(left === undefined);
-  return typeof left === "bigint" ? Number(left - (right as bigint)) : native.compare(left, right as Uint8Array);
-}
-
-function sorted(shape: Shape, map: Map<unknown, unknown>): (readonly [unknown, unknown, ...unknown[]])[] {
-  if (!shapes.isSortable(shape)) return [...map];
-  try {
-    const entries = Array.from(map, ([key, value]) => [key, value, rank(shape, key)] as const);
-    entries.sort((left, right) => compare(left[2], right[2]));
-    // A Map compares objects by identity, so it can have one date or decimal twice. Readers would keep only one of the values.
-    const isWrapped = shape.kind === "converted" || (shape.kind === "integer" && shape.wrapper);
-    if (isWrapped && entries.some((entry, at) => at > 0 && compare(entry[2], entries[at - 1]![2]) === 0))
-      throw new Misfit("distinct", map, `the same ${shape.name} twice; look for an equal key before you add one`);
-    return entries;
-  } catch (error) {
-    throw within(error, ".keys()");
   }
 }
 

@@ -16,6 +16,7 @@ import type { PluginOptions } from "../plugin";
 import { type Lowered, Rejection, lower } from "../rejection";
 import { rejecting } from "../rejects";
 import { isInteger, replier } from "../replies";
+import { opened } from "../table/layout";
 import { Rows } from "../table/rows";
 import { t } from "../types";
 import { ERROR, TRACE, log } from "./console";
@@ -31,6 +32,9 @@ const COMMAND_THREW = 1;
 const WAKE = 2;
 const MIGRATE = 3;
 const RESPOND = 5;
+
+/** The glue compares a table with each of these in turn. With more, the interpreter would be faster. */
+const LOOKED_UP_MAX = 32;
 
 export interface Installed {
   name: string;
@@ -49,15 +53,16 @@ function addCommand(name: string, writes: boolean, ...steps: CommandSteps): void
 export function install(options: PluginOptions): Installed[] {
   plugin = options;
   for (const table of options.tables ?? []) table.rows = new Rows(table.layout);
+  for (const table of options.tables?.slice(0, LOOKED_UP_MAX) ?? []) opened.push(table, table.rows);
   const { topics = [], jobs = [], handlers = [], settings = [] } = options;
   for (const kind of [...topics, ...jobs, ...handlers, ...settings]) kind.isListed = true;
   for (const [name, invariant] of invariantsOf(options)) {
     const run = () => runInvariant(invariant, settle);
-    addCommand(`invariant:${name}`, false, invariant.declaration, run, context, 0, () => undefined, settle, 0, undefined);
+    addCommand(`invariant:${name}`, false, invariant.declaration, run, context, 0, () => undefined, settle, 0, 0, undefined);
   }
   for (const [name, check] of ownershipOf(options)) {
     const run = () => runOwnershipCheck(check);
-    addCommand(name, false, check.declaration, run, context, 0, () => undefined, settle, 0, replier(t.u8.shape));
+    addCommand(name, false, check.declaration, run, context, 0, () => undefined, settle, 0, 0, replier(t.u8.shape));
   }
   const names = new Set<string>();
   return Object.entries(options.commands).map(([property, command]) => {
@@ -74,7 +79,7 @@ export function install(options: PluginOptions): Installed[] {
     const integer = isInteger(shape) ? planOf(shape) : 0;
     const tokens = shape.kind === "unit" ? undefined : replier(shape, marks.secret);
     const own = rejecting(context, command.rejects);
-    addCommand(name, writes, declaration, run, own, args.plan, args.parse.bind(args), settle, integer, tokens);
+    addCommand(name, writes, declaration, run, own, args.plan, args.parse.bind(args), settle, integer, planOf(shape), tokens);
     return { name, command, args };
   });
 }

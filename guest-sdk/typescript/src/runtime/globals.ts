@@ -86,6 +86,8 @@ export function installGlobals(): void {
   define(globalThis, { __missing: (text: string, isFatal: boolean) => refuse(new ReferenceError(text), isFatal) });
   // build/lines.mjs puts a call of this before each loop.
   define(globalThis, { __loop: Boolean });
+  // build/spreads.mjs puts calls of these in the place of object literals.
+  define(globalThis, { __hostdCopy: native.spread.bind((value) => ({ ...value })), __hostdDefine: native.define.bind(undefined) });
   installReflection();
   // The SDK's own patterns and those of earlier commands would overwrite the last match.
   const lastMatch = "$1 $2 $3 $4 $5 $6 $7 $8 $9 input $_ lastMatch $& lastParen $+ leftContext $` rightContext $'";

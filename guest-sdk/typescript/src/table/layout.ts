@@ -5,7 +5,7 @@ import { planOf } from "../codec/plan";
 import { decoding } from "../codec/reader";
 import { Writer, decodeValue, encodeValue } from "../codec/value";
 import { within } from "../misfit";
-import { type Plan, native } from "../native";
+import { type Entries, type Plan, native } from "../native";
 import { type ConvertedShape, type IntegerShape, type RecordShape, type Shape, checkArray, isAbsent, isSortable } from "../shape";
 import { checkIndex } from "./refinements";
 import { type Reference, type Totals, checkReferences, checkTotals } from "./relations";
@@ -20,6 +20,9 @@ export const listed = new Set<string>();
 export function unlisted({ name }: Layout): never {
   throw new TypeError(`add the table '${name}' to \`tables\` of the plugin`);
 }
+
+/** For `native.lookUp`: the first listed tables, each with its rows. */
+export const opened: Entries = [(table: { rows?: object; layout: Layout }) => table.rows ?? unlisted(table.layout)];
 
 /** A field of the primary key or of an index. */
 export interface Part {
@@ -107,12 +110,14 @@ export class Layout {
   /** The `fields` of wit/tables.wit. */
   tagsOf(names: string[]): Uint8Array {
     if (names.length === 0) throw new TypeError("`select` needs the name of a field");
-    const tags = names.map((name) => {
-      const tag = this.tags.get(name);
-      if (!tag) throw new TypeError(`the table '${this.name}' has no field \`${name}\``);
-      return tag;
-    });
-    return native.join(tags);
+    if (names.length === 1) return this.tagOf(names[0]!);
+    return native.join(names.map((name) => this.tagOf(name)));
+  }
+
+  private tagOf(name: string): Uint8Array {
+    const tag = this.tags.get(name);
+    if (!tag) throw new TypeError(`the table '${this.name}' has no field \`${name}\``);
+    return tag;
   }
 
   /** The type of a field that has a sum, without its option. */

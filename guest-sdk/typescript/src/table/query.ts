@@ -1,6 +1,7 @@
 // Ordered queries over a primary key or an index.
 
-import { EMPTY, concat, fromLittleEndian, utf8 } from "../bytes";
+import { fromLittleEndian, utf8 } from "../bytes";
+import { pin, store } from "../codec/plan";
 import type { Decimal } from "../decimal";
 import { type Handle, native } from "../native";
 import { Rejection } from "../rejection";
@@ -10,7 +11,7 @@ import { CURSOR, isCursor } from "./cursor";
 import type { Layout, Part } from "./layout";
 import { relations } from "./relations";
 
-const { addCondition, copy, countRows, pageRows, queryRows } = native;
+const { addCondition, copy, copyQuery, countRows, nextPosition, pageRows, queryRows } = native;
 
 /** Limits of a field's values. Give at most one of `gt` and `gte`, and one of `lt` and `lte`; `undefined` is no limit. */
 export interface Bounds<T> {
@@ -75,18 +76,12 @@ export interface Opened {
   partial: Handle;
 }
 
-interface Selection {
-  table: Opened;
-  /** 0 for the primary key. */
-  index: number;
+/** The primary key or an index. */
+interface Order {
+  /** The words that glue/queries.wat describes. This property comes first. */
+  address: number;
+  layout: Layout;
   parts: Part[];
-  conditions: Uint8Array;
-  /** How many fields `eq` has given, and whether the one after them has a bound. */
-  fixed: number;
-  isBounded: boolean;
-  /** The tags of the selected fields. */
-  fields: Uint8Array | undefined;
-  rowsMax: number;
 }
 
 // The conditions of wit/tables.wit.
@@ -94,50 +89,68 @@ const code = (character: string) => character.charCodeAt(0);
 const [EQ, PREFIX, ITEM, PRESENT, REVERSE] = [code("="), code("^"), code("&"), code("!"), code("-")];
 const [GT, GTE, LT, LTE] = [code("("), code("["), code(")"), code("]")];
 
-/** `Query`, without its types. */
+/** `Query`, without its types. The glue reads its properties by their positions, and only the glue makes its conditions. */
 export class Walk {
-  private constructor(private readonly selection: Selection) {}
+  private readonly order: Order;
+  /** A character for each byte. */
+  readonly conditions = "";
+  /** How many fields `eq` has given. Its bits are inverted if the field after them has a bound. */
+  private fixed = 0;
+  /** The tags of the selected fields. */
+  fields: Uint8Array | undefined = undefined;
+  private rowsMax = Infinity;
+  declare readonly count: () => number;
 
-  static over(table: Opened, index: number, parts: Part[]): Walk {
-    return new Walk({ table, index, parts, conditions: EMPTY, fixed: 0, isBounded: false, fields: undefined, rowsMax: Infinity });
+  private constructor(order: Order) {
+    this.order = order;
   }
 
-  private with(conditions: Uint8Array, isBound: boolean): Walk {
-    const next = copy(this.selection);
-    next.conditions = conditions;
-    next.isBounded ||= isBound;
-    return new Walk(next);
+  /** `index` is 0 for the primary key. */
+  static over({ layout, whole, partial }: Opened, index: number, parts: Part[]): Walk {
+    return new Walk({ address: store([whole, partial, index, parts.length, ...parts.map(({ plan }) => plan)]), layout, parts });
+  }
+
+  /** Gives the methods that a page calls for each row to the glue. */
+  static prepare(): void {
+    const glue = [new Walk(undefined as never), Walk.prototype.eq, refuseReceiver] as const;
+    pin(glue);
+    native.openQueries(...glue);
+    Object.assign(Walk.prototype, { eq: native.eq, count: native.count });
   }
 
   private nextPart(): Part {
-    const part = this.selection.parts[this.selection.fixed];
+    const part = this.order.parts[this.fixed < 0 ? ~this.fixed : this.fixed];
     if (!part) throw new TypeError("this query has no further field to narrow");
     return part;
   }
 
-  private add(conditions: Uint8Array, operator: number, value: unknown, part = this.nextPart()): Uint8Array {
-    const added = part.plan && addCondition(conditions, operator, part.plan, value);
-    return added || concat(conditions, [operator], this.selection.table.layout.encodePart(part, value));
+  private add(operator: number, value: unknown, part: Part): Walk {
+    return addCondition(this, operator, part.plan, value) ?? addCondition(this, operator, 0, this.order.layout.encodePart(part, value))!;
+  }
+
+  /** Marks a walk that was just made. */
+  private bounded(): Walk {
+    if (this.fixed >= 0) this.fixed = ~this.fixed;
+    return this;
   }
 
   eq(value: unknown): Walk {
-    const next = copy(this.selection);
-    if (next.isBounded) throw new TypeError("`eq` must come before `range`, `startingWith` and `present`");
-    next.conditions = this.add(next.conditions, EQ, value);
+    if (this.fixed < 0) throw new TypeError("`eq` must come before `range`, `startingWith` and `present`");
+    const next = this.add(EQ, value, this.nextPart());
     next.fixed++;
-    return new Walk(next);
+    return next;
   }
 
   range({ gt, gte, lt, lte }: Bounds<unknown>): Walk {
     if ((gt !== undefined && gte !== undefined) || (lt !== undefined && lte !== undefined)) {
       throw new TypeError("a range has either gt or gte, and either lt or lte");
     }
-    let { conditions } = this.selection;
-    if (gte !== undefined) conditions = this.add(conditions, GTE, gte);
-    if (gt !== undefined) conditions = this.add(conditions, GT, gt);
-    if (lt !== undefined) conditions = this.add(conditions, LT, lt);
-    if (lte !== undefined) conditions = this.add(conditions, LTE, lte);
-    return this.with(conditions, true);
+    let next: Walk | undefined;
+    if (gte !== undefined) next = this.add(GTE, gte, this.nextPart());
+    if (gt !== undefined) next = this.add(GT, gt, this.nextPart());
+    if (lt !== undefined) next = (next ?? this).add(LT, lt, this.nextPart());
+    if (lte !== undefined) next = (next ?? this).add(LTE, lte, this.nextPart());
+    return (next ?? copyQuery(this)).bounded();
   }
 
   startingWith(prefix: unknown): Walk {
@@ -150,82 +163,74 @@ export class Walk {
     const open = copy(part);
     open.shape = t[kind].shape;
     open.isOptional = false;
-    return this.with(this.add(this.selection.conditions, PREFIX, prefix, open), true);
+    return this.add(PREFIX, prefix, open).bounded();
   }
 
   present(): Walk {
     this.nextPart();
-    return this.with(concat(this.selection.conditions, [PRESENT]), true);
+    return addCondition(this, PRESENT, 0, undefined)!.bounded();
   }
 
   containing(item: unknown): Walk {
-    const list = this.selection.parts.find(({ isList }) => isList);
+    const list = this.order.parts.find(({ isList }) => isList);
     if (!list) throw new TypeError("`containing` needs an index over a list");
-    return this.with(this.add(this.selection.conditions, ITEM, item, list), false);
+    return this.add(ITEM, item, list);
   }
 
   reverse(): Walk {
-    return this.with(concat(this.selection.conditions, [REVERSE]), false);
+    return addCondition(this, REVERSE, 0, undefined)!;
   }
 
   select(...names: string[]): Walk {
-    return this.withFields(this.selection.table.layout.tagsOf(names));
+    return this.withFields(this.order.layout.tagsOf(names));
   }
 
   withFields(fields: Uint8Array): Walk {
-    const next = copy(this.selection);
+    const next = copyQuery(this);
     next.fields = fields;
-    return new Walk(next);
+    return next;
   }
 
   limit(count: number): Walk {
-    const next = copy(this.selection);
-    next.rowsMax = Math.min(checkLimit(count), next.rowsMax);
-    return new Walk(next);
+    const next = copyQuery(this);
+    if (checkLimit(count) < this.rowsMax) next.rowsMax = count;
+    return next;
   }
 
   *[Symbol.iterator](): Generator<object> {
-    const { table, index, conditions } = this.selection;
-    let left = this.selection.rowsMax;
-    let position: Uint8Array | undefined = EMPTY;
+    let left = this.rowsMax;
+    let position = "";
     // A caller without a limit often stops early, so its batches begin small.
-    for (let batch = left === Infinity ? FIRST_BATCH : LARGEST_BATCH; position && left > 0; batch *= 2) {
+    for (let batch = left === Infinity ? FIRST_BATCH : LARGEST_BATCH; left > 0; batch *= 2) {
       // Only a full batch has a position, and the loop needs one to meet the rows that its body adds at the end.
-      const count = countRows(table.whole, index, conditions, position, Math.min(batch, LARGEST_BATCH, left));
+      const count = countRows(this, position, Math.min(batch, LARGEST_BATCH, left));
       if (count === 0) return;
-      const rows: object[] = [];
-      position = this.fetch(queryRows, position, count, rows);
-      left -= rows.length;
+      const rows = queryRows(this, position, count);
+      position = nextPosition();
+      left = position ? left - rows.length : 0;
       for (let at = 0; at < rows.length; at++) yield rows[at]!;
     }
   }
 
   first(): object | undefined {
-    const rows: object[] = [];
-    this.fetch(queryRows, undefined, this.selection.rowsMax && 1, rows);
-    return rows[0];
+    return queryRows(this, "", this.rowsMax && 1)[0];
   }
 
   toArray(): object[] {
-    const rows: object[] = [];
-    let position: Uint8Array | undefined;
-    do position = this.fetch(queryRows, position, this.selection.rowsMax - rows.length, rows);
-    while (position && rows.length < this.selection.rowsMax);
+    const rows = queryRows(this, "", this.rowsMax);
+    for (let position; (position = nextPosition()) && rows.length < this.rowsMax; ) {
+      // A batch ends after 64 KiB, so it has far fewer rows than a call can have arguments.
+      Reflect.apply(rows.push, rows, queryRows(this, position, this.rowsMax - rows.length));
+    }
     return rows;
   }
 
-  count(): number {
-    const { table, index, conditions, rowsMax } = this.selection;
-    return countRows(table.whole, index, conditions, undefined, rowsMax);
-  }
-
   sum(name: string): unknown {
-    const { table, index, conditions, rowsMax } = this.selection;
-    const shape = table.layout.summed(name);
-    const field = table.layout.tagsOf([name]);
+    const shape = this.order.layout.summed(name);
+    const field = this.order.layout.tagsOf([name]);
     let sum = 0n;
-    if (relations.isImported && rowsMax === Infinity) {
-      sum = fromLittleEndian(native.sumRows(table.whole, index, conditions, field), true);
+    if (relations.isImported && this.rowsMax === Infinity) {
+      sum = fromLittleEndian(native.sumRows(this, field), true);
     } else {
       for (const row of this.withFields(field)) {
         const value = (row as Record<string, unknown>)[name];
@@ -236,16 +241,17 @@ export class Walk {
   }
 
   page(after: string | undefined, size: number): Page<object> {
-    const limit = Math.min(checkLimit(size), this.selection.rowsMax);
+    const limit = Math.min(checkLimit(size), this.rowsMax);
     // hostd would end the command, and this can be caught.
     if (after !== undefined && !isCursor(after)) throw Rejection.invalidArgument(`expected ${CURSOR}`);
-    const rows: object[] = [];
-    const next = this.fetch(pageRows, after === undefined ? after : utf8(after), limit, rows);
-    return next ? { rows, next: native.toText(next) } : { rows };
-  }
-
-  private fetch(read: typeof queryRows, from: Uint8Array | undefined, limit: number, rows: object[]): Uint8Array | undefined {
-    const { table, index, conditions, fields } = this.selection;
-    return read(fields ? table.partial : table.whole, index, conditions, from, limit, fields, rows);
+    const rows = pageRows(this, after === undefined ? after : utf8(after), limit);
+    const next = nextPosition();
+    return next ? { rows, next } : { rows };
   }
 }
+
+function refuseReceiver(): never {
+  throw new TypeError("a method of a query must be called on the query itself");
+}
+
+Walk.prepare();

@@ -29,6 +29,8 @@ class ReadRows {
   readonly get: (key: unknown) => object | undefined;
   readonly has: (key: unknown) => boolean;
   private readonly handle: Handle;
+  /** The results of `select`, by their names. */
+  private readonly selections = new Map<string, ReadRows>();
 
   constructor(
     private readonly table: Opened,
@@ -46,7 +48,10 @@ class ReadRows {
   }
 
   select(...names: string[]): ReadRows {
-    return new ReadRows(this.table, this.primary, this.indexes, this.table.layout.tagsOf(names));
+    const key = names.join("\0");
+    let rows = this.selections.get(key);
+    if (!rows) this.selections.set(key, (rows = new ReadRows(this.table, this.primary, this.indexes, this.table.layout.tagsOf(names))));
+    return rows;
   }
 
   all(): Walk {
@@ -81,6 +86,9 @@ export class Rows extends ReadRows {
     const table = { layout, whole, partial: open(layout, { kind: "record", fields: optional }) };
     const indexes = layout.indexes.map(({ name, parts }, at) => [name, Walk.over(table, at + 1, parts)] as const);
     super(table, Walk.over(table, 0, layout.key), new Map(indexes));
+    // A name that the author has written as a literal is the same string as the property's.
+    const index = native.lookUp.bind([this.index.bind(this), ...indexes.flat()]);
+    Object.defineProperty(this, "index", { value: index });
     listed.add(layout.name);
     const checks = new PropertyChecks(layout.name, layout.isStrict);
     const checkNew = (this.checkNew = checks.of(layout.row));

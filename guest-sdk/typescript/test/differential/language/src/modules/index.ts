@@ -6,6 +6,7 @@ import own from "./own.cjs";
 import sloppy from "./package/sloppy.cjs";
 import unnamed, { Conflict as Imported, format as imported } from "./other.js";
 import { early } from "./cycle.js";
+import { spreads } from "./spreads.js";
 import { order } from "./order.js";
 
 order.push("index");
@@ -81,6 +82,7 @@ export const asInNode: Record<string, () => unknown> = {
     const quoted = (): unknown => [/["'`(/]/.test(text), / \{/.source, half / 2 / 1, '__name(a, "a")'];
     return [quoted.name, quoted(), text];
   },
+  spreads,
   "dead-zones": () => [tooEarly, early],
   order: () => order,
   namespaces: () => [Object.keys(other), "constructor" in other, Object.prototype.toString.call(other)],
