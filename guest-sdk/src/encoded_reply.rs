@@ -149,7 +149,8 @@ macro_rules! encoded_as_bytes {
     (|$reply:ident| $bytes:expr) => {
         fn __tally_reply(&self, tally: &mut $crate::encoded_reply::Tally) {
             let $reply = self;
-            tally.item($bytes.len());
+            let bytes: &[u8] = $bytes;
+            tally.item(bytes.len());
         }
 
         fn __encode_reply(&self, tag: Option<u32>, out: &mut Vec<u8>) {

@@ -98,7 +98,7 @@ func (t *Type) expectedSize(size, written, count int) int {
 	if t.Kind != List || written == 0 {
 		return 0
 	}
-	return min(size/written*(count-written), 7*size, 12<<20)
+	return min(size/written*(count-written), 15*size, 12<<20)
 }
 
 // withRoom makes room for so many more bytes. Go's append adds only a quarter to a large buffer, so it would copy a long reply

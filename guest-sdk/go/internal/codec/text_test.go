@@ -6,7 +6,7 @@ import (
 )
 
 func TestAnInvalidByteIsFoundAtEveryPosition(t *testing.T) {
-	for length := range 40 {
+	for length := range 120 {
 		ascii := bytes.Repeat([]byte("a"), length)
 		if !IsText(string(ascii)) || !IsText(string(ascii)+"ü") {
 			t.Errorf("text of %d letters is refused", length)

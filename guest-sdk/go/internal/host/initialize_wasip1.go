@@ -31,7 +31,7 @@ func Initialize(spareBytes uint32) {
 	// Otherwise the next collection might be due in each call.
 	collectExceptPools()
 	debug.SetGCPercent(percent)
-	// That has taken away the span from which objects of each size are cut.
+	// The collection has taken away the span from which objects of each size are cut.
 	for size := 8; size <= sizeMax; size += max(8, size/64*8) {
 		keptBytes, keptPointers = make([]byte, size), make([]*byte, size/8)
 	}

@@ -95,7 +95,7 @@ fn measure(case: &Case, [old, new]: &mut [Host; 2], component: &[u8]) -> Result<
     let plugin = plugin.map_err(|it| anyhow!("{it}"))?;
     let (schema, name) = (plugin.schema(), format!("reply-{}", case.kind));
     let ty = &schema.command(&name).context(name)?.reply;
-    #[expect(
+    #[allow(
         clippy::default_trait_access,
         reason = "no dependency exports the type"
     )]

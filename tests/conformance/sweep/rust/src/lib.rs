@@ -28,6 +28,7 @@ struct Person {
 
 struct Sweep;
 
+// Without `self::`, macro hygiene would hide the variables of `#[plugin]` from the code that reads the argument.
 macro_rules! sweep {
     ($($write:ident $read:ident $reply:ident $row:ident $type:ty;)*) => {
         $(#[derive(Record)]
