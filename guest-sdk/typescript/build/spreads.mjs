@@ -20,7 +20,7 @@ export function rewriteSpreads(code, isOwn, joined) {
   const masked = maskLiterals(code);
   const starts = [0, ...Array.from(code.matchAll(/\n/g), ({ index }) => index + 1)];
   const lineOf = (/** @type {number} */ at) => starts.findLastIndex((start) => start <= at);
-  const edits = Array.from(masked.matchAll(/\{\s*\.\.\./g), ({ 0: head, index }) =>
+  const edits = Array.from(masked.matchAll(/(?<!\bnew )\{\s*\.\.\./g), ({ 0: head, index }) =>
     isOwn(lineOf(index)) ? editsOfLiteral(masked, index, index + head.length) : [],
   ).flat();
   for (const [from, to, text] of edits.toSorted((one, other) => other[0] - one[0])) {

@@ -50,7 +50,8 @@
         (local.set $count (i32.sub (local.get $count) (i32.const 3)))
         (br $next))))
   (if (local.get $count)
-    (then (call $append-byte (i32.const 0x2e)) (call $write-digits (call $append (local.get $count)) (local.get $count) (local.get $fraction))))
+    (then (call $append-byte (i32.const 0x2e))
+      (call $write-digits (call $append (local.get $count)) (local.get $count) (local.get $fraction))))
   (call $append-byte (i32.const 0x5a)))
 
 (func (export "native:timestampText") (param i32 i64 i32) (param $arguments i32) (result i64)
@@ -75,7 +76,8 @@
     (br_if $misfit (i32.ne (i32.load8_u (i32.sub (i32.add (local.get $at) (local.get $size)) (i32.const 1))) (i32.const 0x5a)))
     (if (i32.gt_u (local.get $size) (i32.const 20))
       (then
-        (br_if $misfit (i32.or (i32.ne (i32.load8_u offset=19 (local.get $at)) (i32.const 0x2e)) (i32.gt_u (local.get $size) (i32.const 30))))
+        (br_if $misfit (i32.or (i32.ne (i32.load8_u offset=19 (local.get $at)) (i32.const 0x2e))
+          (i32.gt_u (local.get $size) (i32.const 30))))
         (local.set $fraction (call $read-digits (i32.add (local.get $at) (i32.const 20)) (i32.sub (local.get $size) (i32.const 21))))
         (br_if $misfit (i64.lt_s (local.get $fraction) (i64.const 0)))
         (loop $next

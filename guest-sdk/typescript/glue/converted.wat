@@ -36,7 +36,8 @@
   (if (i32.eqz (call $is-in-range (local.get $high) (local.get $low) (i32.load offset=4 (local.get $plan))))
     (then (return (global.get $MISFIT))))
   (local.set $sign (i64.and (i64.or (i64.shr_s (local.get $high) (i64.const 63)) (i64.const 1)) (global.get $LOW_BITS)))
-  (if (i64.lt_s (local.get $high) (i64.const 0)) (then (call $negate (local.get $high) (local.get $low)) (local.set $low) (local.set $high)))
+  (if (i64.lt_s (local.get $high) (i64.const 0))
+    (then (call $negate (local.get $high) (local.get $low)) (local.set $low) (local.set $high)))
   (local.set $exponent (i32.sub (i32.const -1)
     (select (i32.const 0) (i32.load offset=12 (local.get $plan)) (i64.eqz (i64.or (local.get $high) (local.get $low))))))
   ;; The digits come from the last to the first, so they fill room for 28 values from its end.

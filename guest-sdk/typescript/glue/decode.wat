@@ -12,7 +12,8 @@
 (func $decode (param $plan i32) (param $at i32) (param $size i32) (result i64)
   (local $value i64)
   (block $misfit
-    (block $option (block $record (block $list (block $enum (block $float (block $bool (block $bytes (block $text (block $integer (block $number
+    (block $option (block $record (block $list
+      (block $enum (block $float (block $bool (block $bytes (block $text (block $integer (block $number
       (block $unit (block $wrapped (block $decimal (block $uuid (block $default (block $union (block $converted (block $lazy
       (br_table $number $integer $unit $text $bytes $bool $float $enum $list $record $option $wrapped $decimal $uuid $default
         $union $converted $lazy (i32.load (local.get $plan))))
@@ -94,7 +95,8 @@
       (then
         (local.set $value (call $decode (i32.load offset=8 (local.get $variant)) (i32.add (local.get $at) (i32.const 3)) (local.get $size)))
         (br_if $misfit (i64.eq (local.get $value) (global.get $MISFIT)))
-        (i64.store (call $slot (local.tee $union (call $new-object (i32.load offset=20 (local.get $plan)))) (i32.const 1)) (local.get $value)))
+        (i64.store (call $slot (local.tee $union (call $new-object (i32.load offset=20 (local.get $plan)))) (i32.const 1))
+          (local.get $value)))
       (else
         (br_if $misfit (local.get $size))
         (local.set $union (call $new-object (i32.load offset=16 (local.get $plan))))))
@@ -174,7 +176,8 @@
 ;; An older version of the plugin may have stored the fields in another order, or more of them. Then each one is searched.
 (func $decode-record (param $plan i32) (param $at i32) (param $size i32) (result i64)
   (local $record i64)
-  (local.set $record (call $decode-fields (local.get $plan) (local.get $at) (local.tee $size (i32.add (local.get $at) (local.get $size))) (i32.const 0)))
+  (local.set $record (call $decode-fields (local.get $plan) (local.get $at) (local.tee $size (i32.add (local.get $at) (local.get $size)))
+    (i32.const 0)))
   (if (i64.ne (local.get $record) (global.get $NULL)) (then (return (local.get $record))))
   (call $decode-fields (local.get $plan) (local.get $at) (local.get $size) (local.get $at)))
 
@@ -193,16 +196,19 @@
             (br_if $unordered (i32.and (i32.ne (local.get $at) (local.get $end)) (i32.eqz (local.get $first))))
             (return (call $new-record (i32.and (local.get $sample) (i32.const -4)) (call $take (local.get $start))))))
         (if (local.get $first)
-          (then (br_if $misfit (i32.eqz (local.tee $at (call $find-field (i32.load offset=8 (local.get $field)) (local.get $first) (local.get $end)))))))
+          (then (br_if $misfit (i32.eqz (local.tee $at
+            (call $find-field (i32.load offset=8 (local.get $field)) (local.get $first) (local.get $end)))))))
         (if (i32.or
             (i32.eq (local.get $at) (local.get $end))
             (i32.ne (i32.and (i32.load (local.get $at)) (i32.const 0xff_ffff)) (i32.load offset=8 (local.get $field))))
           (then
             (br_if $next (i32.and (i32.load offset=12 (local.get $field)) (i32.const 3)))
             ;; If the field comes later after all, bytes are left at the end.
-            (br_if $unordered (i64.eq (local.tee $value (call $decode-default (i32.load offset=4 (local.get $field)))) (global.get $MISFIT))))
+            (br_if $unordered (i64.eq (local.tee $value (call $decode-default (i32.load offset=4 (local.get $field))))
+              (global.get $MISFIT))))
           (else
-            (call $decode-part (i32.load offset=4 (local.get $field)) (i32.add (local.get $at) (i32.const 3)) (local.get $end)) (local.set $at)
+            (call $decode-part (i32.load offset=4 (local.get $field)) (i32.add (local.get $at) (i32.const 3)) (local.get $end))
+            (local.set $at)
             (br_if $misfit (i64.eq (local.tee $value) (global.get $MISFIT)))))
         (i64.store (local.tee $to (call $append (i32.const 16))) (local.get $value))
         (i32.store offset=8 (local.get $to) (i32.load (local.get $field)))
@@ -236,7 +242,8 @@
       (call $new-integer (call $parse-timestamp (local.get $at) (local.get $size)) (i32.load offset=4 (local.get $plan))))))
     (local.set $at (i32.add (local.get $at) (local.tee $is-negative (i32.eq (i32.load8_u (local.get $at)) (i32.const 0x2d)))))
     (br_if $misfit (i32.and (i32.eq (i32.load8_u (local.get $at)) (i32.const 0x30)) (i32.gt_u (local.get $size) (i32.const 1))))
-    (br_if $misfit (i64.lt_s (local.tee $number (call $read-digits (local.get $at) (i32.sub (local.get $size) (local.get $is-negative)))) (i64.const 0)))
+    (br_if $misfit (i64.lt_s (local.tee $number (call $read-digits (local.get $at) (i32.sub (local.get $size) (local.get $is-negative))))
+      (i64.const 0)))
     (return (call $new-integer
       (call $widen (select (i64.sub (i64.const 0) (local.get $number)) (local.get $number) (local.get $is-negative))) (local.get $plan))))
     (return (call $decode (local.get $plan) (local.get $at) (local.get $size))))

@@ -73,7 +73,8 @@
 (func $encode (param $plan i32) (param $value i64) (result i32)
   (local $at i32) (local $number f64)
   (block $misfit
-    (block $option (block $record (block $list (block $enum (block $float (block $bool (block $bytes (block $text (block $integer (block $number
+    (block $option (block $record (block $list
+      (block $enum (block $float (block $bool (block $bytes (block $text (block $integer (block $number
       (block $unit (block $wrapped (block $decimal (block $uuid (block $default (block $union (block $converted (block $lazy
       (br_table $number $integer $unit $text $bytes $bool $float $enum $list $record $option $wrapped $decimal $uuid $default
         $union $converted $lazy (i32.load (local.get $plan))))
@@ -99,7 +100,8 @@
       (return (i64.ne (local.get $value) (global.get $MISFIT))))
       ;; number: one from 1 to 2^31 - 1 has its bits and the sign, rounded up to bytes.
       (br_if $integer (i64.ge_u (i64.sub (local.get $value) (i64.const 1)) (i64.load32_u offset=28 (local.get $plan))))
-      (i64.store (call $append (i32.shr_u (i32.sub (i32.const 40) (i32.clz (i32.wrap_i64 (local.get $value)))) (i32.const 3))) (local.get $value))
+      (i64.store (call $append (i32.shr_u (i32.sub (i32.const 40) (i32.clz (i32.wrap_i64 (local.get $value)))) (i32.const 3)))
+        (local.get $value))
       (return (i32.const 1)))
       ;; any integer
       (return (call $append-integer (call $wide (local.get $plan) (local.get $value)) (local.get $plan))))
@@ -138,14 +140,16 @@
 
 ;; The plan of a list's item. The items take its plans in turn.
 (func $item-plan (param $plan i32) (param $index i32) (result i32)
-  (i32.load offset=12 (i32.add (local.get $plan) (i32.shl (i32.rem_u (local.get $index) (i32.load offset=4 (local.get $plan))) (i32.const 2)))))
+  (i32.load offset=12 (i32.add (local.get $plan)
+    (i32.shl (i32.rem_u (local.get $index) (i32.load offset=4 (local.get $plan))) (i32.const 2)))))
 
 (func $encode-list (param $plan i32) (param $list i64) (result i32)
   (local $count i32) (local $index i32)
   (block $misfit
     (br_if $misfit (i32.ne (call $class (local.get $list)) (i32.const {classes.array})))
     (local.set $count (call $array-length (local.get $list)))
-    (br_if $misfit (i32.and (i32.ge_s (i32.load offset=8 (local.get $plan)) (i32.const 0)) (i32.ne (i32.load offset=8 (local.get $plan)) (local.get $count))))
+    (br_if $misfit (i32.and (i32.ge_s (i32.load offset=8 (local.get $plan)) (i32.const 0))
+      (i32.ne (i32.load offset=8 (local.get $plan)) (local.get $count))))
     (loop $next
       (if (i32.eq (local.get $index) (local.get $count)) (then (return (i32.const 1))))
       (call $encode-part (call $item-plan (local.get $plan) (local.get $index)) (call $get-item (local.get $list) (local.get $index)))
@@ -192,7 +196,8 @@
   (if (param i32) (result i32) (i32.lt_u (local.tee $size (i32.sub (global.get $written) (local.get $start))) (i32.const 0x80))
     (then (i32.store8 (i32.sub (i32.add (global.get $output) (local.get $start)) (i32.const 1)) (local.get $size)) (return)))
   (drop (call $append (local.tee $more (i32.div_u (i32.sub (i32.const 31) (i32.clz (local.get $size))) (i32.const 7)))))
-  (memory.copy (i32.add (local.tee $at (i32.add (global.get $output) (local.get $start))) (local.get $more)) (local.get $at) (local.get $size))
+  (memory.copy (i32.add (local.tee $at (i32.add (global.get $output) (local.get $start))) (local.get $more)) (local.get $at)
+    (local.get $size))
   (loop $next
     (i32.store8 (i32.sub (local.get $at) (i32.const 1))
       (i32.or (local.get $size) (i32.shl (i32.ge_u (local.get $size) (i32.const 0x80)) (i32.const 7))))

@@ -60,7 +60,8 @@
     (select (i64.ge_u (local.get $low) (i64.load32_u offset=4 (local.get $plan)))
       (i64.gt_s (local.get $high) (i64.load offset=8 (local.get $plan))) (i64.eq (local.get $high) (i64.load offset=8 (local.get $plan))))
     (select (i64.le_u (local.get $low) (i64.load32_u offset=16 (local.get $plan)))
-      (i64.lt_s (local.get $high) (i64.load offset=20 (local.get $plan))) (i64.eq (local.get $high) (i64.load offset=20 (local.get $plan))))))
+      (i64.lt_s (local.get $high) (i64.load offset=20 (local.get $plan)))
+      (i64.eq (local.get $high) (i64.load offset=20 (local.get $plan))))))
 
 ;; The wide integer in a value of an integer's plan, as `$bigint` returns it.
 (func $wide (param $plan i32) (param $value i64) (result i64 i64)
@@ -96,7 +97,8 @@
   (if (i32.gt_u (local.get $size) (i32.const 12)) (then (return (call $bigint (global.get $UNDEFINED)))))
   (local.set $unused (i64.extend_i32_u (i32.sub (i32.const 96) (i32.shl (local.get $size) (i32.const 3)))))
   (if (i32.gt_u (local.get $size) (i32.const 4))
-    (then (return (i64.shr_s (i64.shl (i64.load offset=4 (local.get $at)) (local.get $unused)) (local.get $unused)) (i64.load32_u (local.get $at)))))
+    (then (return (i64.shr_s (i64.shl (i64.load offset=4 (local.get $at)) (local.get $unused)) (local.get $unused))
+      (i64.load32_u (local.get $at)))))
   (local.set $unused (i64.sub (local.get $unused) (i64.const 32)))
   (call $widen (i64.shr_s (i64.shl (i64.load (local.get $at)) (local.get $unused)) (local.get $unused))))
 

@@ -16,7 +16,8 @@
   (global.set $json (i32.load (local.get $arguments)))
   (local.set $start (global.get $written))
   (local.set $outcome (call $append-json
-    (call $JS_DupValue (global.get $context) (i64.load offset=16 (local.get $arguments))) (i32.load offset=8 (local.get $arguments)) (i32.const 0)))
+    (call $JS_DupValue (global.get $context) (i64.load offset=16 (local.get $arguments))) (i32.load offset=8 (local.get $arguments))
+    (i32.const 0)))
   (select (call $encode-to-bytes (local.get $start) (i32.eq (local.get $outcome) (global.get $WRITTEN))) (global.get $EXCEPTION)
     (local.get $outcome)))
 
@@ -47,7 +48,8 @@
   (call $release (local.get $value)))
 
 (func $is-bigint (param $value i64) (result i32)
-  (i32.or (i32.eq (call $tag (local.get $value)) (global.get $BIG_INT)) (i32.eq (call $tag (local.get $value)) (global.get $SHORT_BIG_INT))))
+  (i32.or (i32.eq (call $tag (local.get $value)) (global.get $BIG_INT))
+    (i32.eq (call $tag (local.get $value)) (global.get $SHORT_BIG_INT))))
 
 ;; Appends a value without asking for its `toJSON`. If that of another value has made it, `$original` is that other one.
 (func $append-plain (param $value i64) (param $original i64) (param $depth i32) (result i32)
@@ -94,13 +96,15 @@
   (block $other
     (br_if $other (i32.ne (call $class (local.get $date)) (i32.const {classes.date})))
     (local.set $time (call $float (i64.load offset={object.data} (i32.wrap_i64 (local.get $date)))))
-    (br_if $other (i32.eqz (i32.and (f64.ge (local.get $time) (f64.const -62135596800000)) (f64.lt (local.get $time) (f64.const 253402300800000)))))
+    (br_if $other (i32.eqz (i32.and (f64.ge (local.get $time) (f64.const -62135596800000))
+      (f64.lt (local.get $time) (f64.const 253402300800000)))))
     (loop $next
       (br_if $other (i64.ne (call $peek (local.get $date) (i32.load offset=12 (i32.add (global.get $json) (local.get $at))))
         (call $object (i32.load offset=16 (i32.add (global.get $json) (local.get $at))))))
       (br_if $next (i32.lt_u (local.tee $at (i32.add (local.get $at) (i32.const 8))) (i32.const 32))))
     (call $append-byte (i32.const 0x22))
-    (call $append-timestamp (call $multiply (call $widen (i64.trunc_f64_s (local.get $time))) (i64.const 1_000_000) (i64.const 0)) (i32.const 3))
+    (call $append-timestamp (call $multiply (call $widen (i64.trunc_f64_s (local.get $time))) (i64.const 1_000_000) (i64.const 0))
+      (i32.const 3))
     (call $append-byte (i32.const 0x22))
     (return (i32.const 1)))
   (i32.const 0))
@@ -113,7 +117,6 @@
     (if (i32.lt_u (local.get $index) (local.get $count))
       (then
         (if (local.get $index) (then (call $append-byte (i32.const 0x2c))))
-        ;; The atom of an index has the highest bit.
         (local.set $outcome (call $append-json
           (call $get-item (local.get $array) (local.get $index)) (i32.or (local.get $index) (i32.const 0x8000_0000)) (local.get $depth)))
         (if (i32.eqz (local.get $outcome)) (then (return (global.get $THROWN))))
@@ -141,12 +144,14 @@
         (if (i32.ne (local.tee $start (global.get $written)) (local.get $first)) (then (call $append-byte (i32.const 0x2c))))
         (local.set $atom (i32.load offset=4 (i32.add (local.get $names) (i32.shl (local.get $index) (i32.const 3)))))
         (local.set $outcome
-          (call $append-plain (local.tee $name (call $JS_AtomToString (global.get $context) (local.get $atom))) (i64.const 0) (i32.const 0)))
+          (call $append-plain (local.tee $name (call $JS_AtomToString (global.get $context) (local.get $atom))) (i64.const 0)
+            (i32.const 0)))
         (call $release (local.get $name))
         (call $append-byte (i32.const 0x3a))
         (if (local.get $outcome)
           (then (local.set $outcome
-            (call $append-json (call $get-field (local.get $object) (local.get $atom) (local.get $index)) (local.get $atom) (local.get $depth)))))
+            (call $append-json (call $get-field (local.get $object) (local.get $atom) (local.get $index)) (local.get $atom)
+              (local.get $depth)))))
         (if (i32.eq (local.get $outcome) (global.get $LEFT_OUT)) (then (global.set $written (local.get $start))))
         (local.set $index (i32.add (local.get $index) (i32.const 1)))
         (br_if $next (local.get $outcome)))))
@@ -179,7 +184,8 @@
       ;; The rest is appended again with escapes, and then moves to its place.
       (loop $next
         (call $append-escape (i32.load8_u (i32.add (global.get $output) (local.get $at))))
-        (local.set $size (i32.sub (call $next-escape (local.tee $at (i32.add (local.get $at) (i32.const 1))) (local.get $end)) (local.get $at)))
+        (local.set $size (i32.sub (call $next-escape (local.tee $at (i32.add (local.get $at) (i32.const 1))) (local.get $end))
+          (local.get $at)))
         (memory.copy (call $append (local.get $size)) (i32.add (global.get $output) (local.get $at)) (local.get $size))
         (br_if $next (i32.lt_u (local.tee $at (i32.add (local.get $at) (local.get $size))) (local.get $end))))
       (memory.copy (i32.add (global.get $output) (local.get $first)) (call $take (local.get $end)) (local.tee $size))

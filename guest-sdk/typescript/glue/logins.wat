@@ -41,7 +41,8 @@
 (func (export "native:user") (param i32) (param $this i64) (param i32 i32) (result i64)
   (if (i64.eq (global.get $user) (global.get $NULL))
     (then
-      (if (i64.eq (call $call-back (local.get $this) (global.get $UNDEFINED)) (global.get $EXCEPTION)) (then (return (global.get $EXCEPTION))))
+      (if (i64.eq (call $call-back (local.get $this) (global.get $UNDEFINED)) (global.get $EXCEPTION))
+        (then (return (global.get $EXCEPTION))))
       (call $logins.user (global.get $returned))
       (global.set $user (call $returned-optional-string))))
   (call $JS_DupValue (global.get $context) (global.get $user)))

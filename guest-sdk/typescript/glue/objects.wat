@@ -39,26 +39,35 @@
       (i32.add (local.get $shape) (i32.shl (i32.load offset={shape.hashMask} (local.get $shape)) (i32.const 2)))
       (local.tee $offset (i32.shl (local.get $index) (i32.const 3))))))
     ;; The two highest flags are 0 unless the value is computed.
-    (br_if $elsewhere (i64.ne (i64.shr_u (local.get $property) (i64.const 30)) (i64.shl (i64.extend_i32_u (local.get $atom)) (i64.const 2))))
+    (br_if $elsewhere (i64.ne (i64.shr_u (local.get $property) (i64.const 30))
+      (i64.shl (i64.extend_i32_u (local.get $atom)) (i64.const 2))))
     (return (call $JS_DupValue (global.get $context)
       (i64.load (i32.add (i32.load offset={object.values} (i32.wrap_i64 (local.get $object))) (local.get $offset))))))
   (call $get-property (local.get $object) (local.get $atom)))
 
 ;; Borrows the value of an own or inherited property, or returns `$MISFIT` if code would have to run for it. A shape's hash table
-;; lies in reverse before its properties. Its entries, and the low 26 bits of each property, have the index of the next one to try, plus 1.
+;; lies in reverse before its properties. Its entries, and the low 26 bits of each property, have the index of the next property
+;; to try, plus 1.
 (func $peek (param $object i64) (param $atom i32) (result i64)
   (local $holder i32) (local $shape i32) (local $first i32) (local $link i32) (local $index i32)
   (local.set $holder (i32.wrap_i64 (local.get $object)))
   (block $computed
     (loop $inherited
-      (br_if $computed (i32.and (i32.load8_u offset={object.flags} (local.get $holder)) (i32.const {object.isExotic})))
+      ;; An array has all properties in its shape, except its first `object.length` items. The atom of an index has the highest bit.
+      (if (i32.and (i32.load8_u offset={object.flags} (local.get $holder)) (i32.const {object.isExotic}))
+        (then
+          (br_if $computed (i32.ne (i32.load16_u offset={object.class} (local.get $holder)) (i32.const {classes.array})))
+          (br_if $computed (i32.lt_u (i32.xor (local.get $atom) (i32.const 0x8000_0000))
+            (i32.load offset={object.length} (local.get $holder))))))
       (local.set $first (call $property (local.tee $shape (i32.load offset={object.shape} (local.get $holder))) (i32.const 0)))
       (local.set $link (i32.add (local.get $first) (i32.shl (i32.xor (i32.const -1) (i32.shr_u
-        (i32.mul (local.get $atom) (i32.const {shape.hashFactor})) (i32.clz (i32.load offset={shape.hashMask} (local.get $shape))))) (i32.const 2))))
+        (i32.mul (local.get $atom) (i32.const {shape.hashFactor})) (i32.clz (i32.load offset={shape.hashMask} (local.get $shape)))))
+        (i32.const 2))))
       (loop $next
         (if (local.tee $index (i32.and (i32.load (local.get $link)) (i32.const 0x3ff_ffff)))
           (then
-            (local.set $link (i32.add (local.get $first) (local.tee $index (i32.shl (i32.sub (local.get $index) (i32.const 1)) (i32.const 3)))))
+            (local.set $link (i32.add (local.get $first)
+              (local.tee $index (i32.shl (i32.sub (local.get $index) (i32.const 1)) (i32.const 3)))))
             (br_if $next (i32.ne (i32.load offset=4 (local.get $link)) (local.get $atom)))
             (br_if $computed (i32.shr_u (i32.load (local.get $link)) (i32.const 30)))
             (return (i64.load (i32.add (i32.load offset={object.values} (local.get $holder)) (local.get $index)))))))
@@ -72,7 +81,7 @@
     (then (return (call $JS_DupValue (global.get $context) (local.get $value)))))
   (call $JS_GetProperty (global.get $context) (local.get $object) (local.get $atom)))
 
-;; The `length` of an array, which is its first property. `object.length` counts only the items before the first hole.
+;; The `length` of an array, which is its first property. `object.length` can be less, and is 0 for a frozen or sparse array.
 (func $array-length (param $array i64) (result i32)
   (local $length i64)
   (if (i64.le_u (local.tee $length (i64.load (i32.load offset={object.values} (i32.wrap_i64 (local.get $array))))) (global.get $LOW_BITS))
@@ -84,8 +93,7 @@
   (if (i32.lt_u (local.get $index) (i32.load offset={object.length} (i32.wrap_i64 (local.get $array))))
     (then (return (call $JS_DupValue (global.get $context)
       (i64.load (i32.add (i32.load offset={object.items} (i32.wrap_i64 (local.get $array))) (i32.shl (local.get $index) (i32.const 3))))))))
-  (if (global.get $is-reply) (then (return (global.get $MISFIT))))
-  (call $JS_GetPropertyUint32 (global.get $context) (local.get $array) (local.get $index)))
+  (call $get-property (local.get $array) (i32.or (local.get $index) (i32.const 0x8000_0000))))
 
 ;; The addresses of a `{}` and a `[]` that are never freed.
 (global $empty-object (export "emptyObject") (mut i32) (i32.const 0))
@@ -100,7 +108,8 @@
     (then (call $release (call $JS_NewObject (global.get $context)))))
   (call $count (local.tee $shape (i32.load offset={object.shape} (local.get $sample))) (i32.const 1))
   (local.set $object (call $js_malloc_rt (global.get $runtime) (i32.const {object.bytes})))
-  (local.set $values (call $js_malloc_rt (global.get $runtime) (i32.shl (i32.load offset={shape.capacity} (local.get $shape)) (i32.const 3))))
+  (local.set $values (call $js_malloc_rt (global.get $runtime)
+    (i32.shl (i32.load offset={shape.capacity} (local.get $shape)) (i32.const 3))))
   (if (i32.or (i32.eqz (local.get $object)) (i32.eqz (local.get $values))) (then unreachable))
   ;; Its kind for the collector, and its reference count.
   (i32.store8 (i32.sub (local.get $object) (i32.const {header.kindBefore})) (i32.const 0))

@@ -64,7 +64,8 @@
     (br_if $other (i64.eq (local.get $next) (global.get $UNDEFINED)))
     (i32.store (call $slot (local.get $next) (i32.const 2)) (i32.add (local.get $fixed) (i32.const 1)))
     (return (local.get $next)))
-  (call $JS_Call (global.get $context) (i64.load offset=8 (global.get $queries)) (local.get $this) (local.get $count) (local.get $arguments)))
+  (call $JS_Call (global.get $context) (i64.load offset=8 (global.get $queries)) (local.get $this) (local.get $count)
+    (local.get $arguments)))
 
 ;; The first parameters of an import: the table's id, the index and the conditions.
 (func $selection (param $walk i32) (result i32 i32 i32 i32)
@@ -111,14 +112,16 @@
   (local $walk i32)
   (if (i32.eqz (local.tee $walk (call $walk (i64.load (local.get $arguments))))) (then (return (global.get $EXCEPTION))))
   (call $tables.query (call $selection (local.get $walk)) (call $optional-bytes (i64.load offset=24 (local.get $walk)))
-    (call $narrow-bytes (i32.load offset=8 (local.get $arguments))) (call $limit (i64.load offset=16 (local.get $arguments))) (global.get $returned))
+    (call $narrow-bytes (i32.load offset=8 (local.get $arguments))) (call $limit (i64.load offset=16 (local.get $arguments)))
+    (global.get $returned))
   (call $returned-batch (local.get $walk)))
 
 (func (export "native:pageRows") (param i32 i64 i32) (param $arguments i32) (result i64)
   (local $walk i32)
   (if (i32.eqz (local.tee $walk (call $walk (i64.load (local.get $arguments))))) (then (return (global.get $EXCEPTION))))
   (call $tables.page (call $selection (local.get $walk)) (call $optional-bytes (i64.load offset=24 (local.get $walk)))
-    (call $optional-bytes (i64.load offset=8 (local.get $arguments))) (call $limit (i64.load offset=16 (local.get $arguments))) (global.get $returned))
+    (call $optional-bytes (i64.load offset=8 (local.get $arguments))) (call $limit (i64.load offset=16 (local.get $arguments)))
+    (global.get $returned))
   (call $returned-batch (local.get $walk)))
 
 (func (export "native:sumRows") (param i32 i64 i32) (param $arguments i32) (result i64)

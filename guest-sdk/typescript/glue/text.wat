@@ -67,9 +67,11 @@
       (if (i32.and (i32.eqz (i32.and (local.tee $word (i32.load (local.get $at))) (i32.const 0x8080_8080)))
           (i32.lt_u (i32.add (local.get $at) (i32.const 4)) (local.get $end)))
         (then
-          (local.set $spread (i64.and (i64.or (local.tee $spread (i64.extend_i32_u (local.get $word))) (i64.shl (local.get $spread) (i64.const 16)))
+          (local.set $spread (i64.and (i64.or (local.tee $spread (i64.extend_i32_u (local.get $word)))
+            (i64.shl (local.get $spread) (i64.const 16)))
             (i64.const 0xffff_0000_ffff)))
-          (i64.store (local.get $to) (i64.and (i64.or (local.get $spread) (i64.shl (local.get $spread) (i64.const 8))) (i64.const 0xff_00ff_00ff_00ff)))
+          (i64.store (local.get $to) (i64.and (i64.or (local.get $spread) (i64.shl (local.get $spread) (i64.const 8)))
+            (i64.const 0xff_00ff_00ff_00ff)))
           (local.set $at (i32.add (local.get $at) (i32.const 4)))
           (local.set $to (i32.add (local.get $to) (i32.const 8)))
           (br $next)))
@@ -140,7 +142,8 @@
   (local $end i32) (local $stop i32) (local $to i32) (local $word i64) (local $not-ascii i64) (local $mask i32) (local $code i32)
   (local.set $end (i32.add (local.get $from) (local.get $size)))
   (local.set $mask (select (i32.const 0xff) (i32.const 0xffff) (i32.and (local.get $width) (i32.const 1))))
-  (local.set $not-ascii (select (i64.const 0x8080_8080_8080_8080) (i64.const 0xff80_ff80_ff80_ff80) (i32.and (local.get $width) (i32.const 1))))
+  (local.set $not-ascii (select (i64.const 0x8080_8080_8080_8080) (i64.const 0xff80_ff80_ff80_ff80)
+    (i32.and (local.get $width) (i32.const 1))))
   (loop $piece
     (if (i32.ge_u (local.get $from) (local.get $end)) (then (return (i32.const 1))))
     ;; It reserves the most that a piece can need, so a long text does not need twice its size.
@@ -154,7 +157,8 @@
         (then
           (if (i32.and (local.get $width) (i32.const 2))
             (then
-              (local.set $word (i64.and (i64.or (local.get $word) (i64.shr_u (local.get $word) (i64.const 8))) (i64.const 0xffff_0000_ffff)))
+              (local.set $word (i64.and (i64.or (local.get $word) (i64.shr_u (local.get $word) (i64.const 8)))
+                (i64.const 0xffff_0000_ffff)))
               (local.set $word (i64.or (local.get $word) (i64.shr_u (local.get $word) (i64.const 16))))))
           (i64.store (local.get $to) (local.get $word))
           (local.set $to (i32.add (local.get $to) (i32.shr_u (i32.const 16) (local.get $width))))

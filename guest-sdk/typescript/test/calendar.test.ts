@@ -8,12 +8,19 @@ import { Decoder } from "../src/calls/decoder";
 import { packKey, packState, unpackKey, unpackState } from "../src/codec/packed";
 import { Reader } from "../src/codec/reader";
 import { context } from "../src/context";
-import { parseTime, timeAfter } from "../src/time";
+import { parseDuration, parseTime, timeAfter } from "../src/time";
 import { ARRAY, DOUBLE, INTEGER, TEXT } from "../src/tokens";
 import { hex } from "./vectors";
 
 const last = Timestamp.parse("1969-12-31T23:59:59.999999999Z");
 const day = CalendarDate.of(1969, 12, 31);
+
+test("a duration of one number and its unit is read as any other", () => {
+  const texts = ["90s", "090s", " 90s", "90 s", "9e1s", "+90s", "-90s", "0x5as", "90", "9007199254740993ns", "1.5m", "600y"];
+  const seconds = 90_000_000_000n;
+  const expected = [seconds, seconds, seconds, seconds, ...Array<undefined>(5), 9_007_199_254_740_993n, seconds, undefined];
+  assert.deepEqual(texts.map(parseDuration), expected);
+});
 
 test("timestamps and dates compare and count, also before 1970", () => {
   assert.ok(last < last.add(1n) && day.start() < day.start().add(1n) && day > day.addDays(-1));

@@ -143,7 +143,7 @@ function mapOf(items: unknown[]): Map<unknown, unknown> {
 
 /** Keys and values in turn. A subclass could run the author's code, so it gets tokens. */
 function itemsOf(map: unknown): unknown[] | undefined {
-  if (Object.getPrototypeOf(map) !== Map.prototype || Reflect.ownKeys(map as object).length > 0) return undefined;
+  if (Object.getPrototypeOf(map) !== Map.prototype || Object.hasOwn(map as object, "forEach")) return undefined;
   const items: unknown[] = [];
   checkMap(map).forEach((value, key) => items.push(key, value));
   return items;

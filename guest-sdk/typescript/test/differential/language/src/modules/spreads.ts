@@ -43,6 +43,7 @@ export function spreads(): unknown {
     { ...row, b: ++row.a, toString, inner: JSON.stringify({ ...{ ...row, c: 1 }, d: [1, 2] }) },
     { ...row, arrow: (): void => {}, plain: function (): void {}, Class: class {} },
     { ...row, __proto__: null },
+    new { ...row, Object }.Object(),
     { ...row, method(): void {} },
     { ...row, ...lost, "a b": 1, [toString]: 2 },
   ];
