@@ -45,7 +45,7 @@ export function duration(text: string): bigint {
 
 export function parseDuration(text: string): bigint | undefined {
   if (text === "0") return 0n;
-  // One number and its unit are usual, and take a tenth of the fuel without the pattern.
+  // One number and its unit are usual, and take a quarter of the fuel without the pattern.
   const count = parseInt(text);
   const only = Number.isSafeInteger(count) && text.startsWith(String(count)) && UNITS.get(text.slice(String(count).length));
   if (only) return ifInRange(BigInt(count) * only);
