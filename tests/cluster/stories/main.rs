@@ -72,6 +72,7 @@ mod peers;
 mod plugin_logs;
 mod plugin_profile;
 mod postgresql;
+mod read_lanes;
 mod recipes;
 mod recover;
 mod repair;

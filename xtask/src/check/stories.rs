@@ -76,7 +76,7 @@ const MODULES: [(&Step, &str); 11] = [
     (
         &PLUGINS,
         "bad_calls bad_plugins calls_inspected deploy develop sites failed_timers hostile_uploads large_migrations live_plugins log \
-         mirror orset plugin_logs plugin_profile recipes schema_upgrades settings slow_commands slow_compilation timeseries zones",
+         mirror orset plugin_logs plugin_profile read_lanes recipes schema_upgrades settings slow_commands slow_compilation timeseries zones",
     ),
     (
         &REDIS,

@@ -3,6 +3,7 @@
 mod arguments;
 mod encodings;
 mod nested;
+mod replies;
 mod types;
 mod validation;
 

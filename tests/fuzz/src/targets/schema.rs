@@ -3,7 +3,7 @@
 use hostd_protocol::{
     Access, Argument, ArgumentKind, ArgumentType, CommandDescription, PluginDescription,
 };
-use hostd_schema::{Dates, Schema, Table, Type};
+use hostd_schema::{Dates, ReplyLimits, Schema, Table, Type};
 use serde_bytes::ByteBuf;
 use serde_json::{Value, json};
 
@@ -32,6 +32,7 @@ fn run(bytes: &[u8]) {
     let command = &schema.commands[0];
     let ty = &command.arguments[0].ty;
     drop(schema.value_json(ty, data, DATES));
+    check_reply(&schema, ty, data);
     let arguments = [ByteBuf::from(data)];
     drop(schema.check_arguments_at(
         command,
@@ -74,6 +75,17 @@ fn check_value(schema: &Schema, ty: &Type, json: &Value) {
         schema
             .value_json(ty, &encoded, DATES)
             .expect("what was encoded is decoded");
+        check_reply(schema, ty, &encoded);
+    }
+}
+
+/// Takes the data as a plugin's encoded reply.
+fn check_reply(schema: &Schema, ty: &Type, data: &[u8]) {
+    let (bytes, fuel) = (1 << 16, 1 << 16);
+    let mut left = ReplyLimits { bytes, fuel };
+    if let Ok(reply) = schema.decode_reply(ty, data, &mut left) {
+        assert_eq!(reply.size_bytes(), bytes - left.bytes);
+        drop(schema.reply_json(ty, &reply, DATES));
     }
 }
 

@@ -12,6 +12,7 @@ mod bulk;
 mod calls;
 mod databases;
 mod deliveries;
+mod encoded_replies;
 mod failed_timers;
 mod indexes;
 mod jobs;
