@@ -211,6 +211,8 @@ pub struct Submission<'a> {
     pub reply_bytes_max: usize,
     /// The connection whose memory a reply uses that is read in steps; `None` for no limit.
     pub permit: Option<&'a Arc<ConnectionPermit>>,
+    /// The only call is a read whose route answers, so the node may reply with that route's JSON.
+    pub is_for_route: bool,
 }
 
 /// How submitted calls belong together.
@@ -241,6 +243,8 @@ pub struct Submitted {
     pub reply_bytes: usize,
     /// Log index of the last entry that the last of these reads saw.
     pub revision: u64,
+    /// Whether the only reply is the bytes of its route's JSON: see [`Submission::is_for_route`].
+    pub is_route_body: bool,
 }
 
 impl<'a> Submission<'a> {
@@ -252,6 +256,7 @@ impl<'a> Submission<'a> {
             has_written: false,
             reply_bytes_max: usize::MAX,
             permit: None,
+            is_for_route: false,
         }
     }
 }
@@ -263,6 +268,7 @@ impl Submitted {
             results: Vec::with_capacity(calls),
             reply_bytes: 0,
             revision: 0,
+            is_route_body: false,
         }
     }
 

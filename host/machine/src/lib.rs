@@ -70,7 +70,7 @@ pub use state::verification::{
     FoundRow, Names, Piece, RowLocation, Rows, RowsAnswer, RowsQuestion, Sum, Verifier,
 };
 pub use time::dates::{CORRECTION_NS, Dates};
-pub use view::{Budget, Dependencies, Query, QueryTime, View, Views};
+pub use view::{Answered, Budget, Dependencies, Query, QueryTime, View, Views};
 pub use watch::reads::initial_snapshot::{InitialSnapshotCursor, InitialSnapshotPage};
 pub use watch::{ChangedKeys, LazyChanged, Past};
 

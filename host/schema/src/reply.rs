@@ -59,18 +59,18 @@ impl Schema {
             absent: Absent::Null,
             styles,
         };
-        let mut text = Vec::with_capacity(reply.size_bytes() / 2);
-        serde_json::to_writer(&mut text, &Typed(&writer, ty, reply)).expect("all keys are text");
+        let mut text = Vec::with_capacity(1 << 10);
+        writer.write(ty, reply, &mut text);
         text
     }
 }
 
 /// What is the same for all parts of a reply.
-struct JsonWriter<'a> {
-    schema: &'a Schema,
-    dates: Dates,
-    absent: Absent,
-    styles: &'a [Style],
+pub(crate) struct JsonWriter<'a> {
+    pub(crate) schema: &'a Schema,
+    pub(crate) dates: Dates,
+    pub(crate) absent: Absent,
+    pub(crate) styles: &'a [Style],
 }
 
 /// A part of a reply, with its type. The reply's own depth, which is limited, bounds the recursion.
@@ -122,6 +122,10 @@ impl Serialize for Typed<'_> {
 }
 
 impl<'a> JsonWriter<'a> {
+    pub(crate) fn write(&self, ty: &Type, reply: &Reply, out: &mut Vec<u8>) {
+        serde_json::to_writer(out, &Typed(self, ty, reply)).expect("all keys are text");
+    }
+
     /// The members of a record's object, sorted by name. `None` if a name is not text.
     fn members(
         &'a self,

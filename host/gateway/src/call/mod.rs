@@ -55,6 +55,13 @@ pub(crate) enum IfBlocking {
     Announced(Duration),
 }
 
+/// What the handler of a route has returned.
+pub(crate) enum Routed {
+    Reply(Reply),
+    /// The JSON of its reply.
+    Body(Vec<u8>),
+}
+
 /// A reply, and for a read the log index of the last entry that it includes.
 pub(crate) type Replied = (Reply, u64);
 
@@ -146,6 +153,35 @@ impl<S: Service> Client<'_, S> {
             Ok(answer) => Ok(answer),
             Err(error) => Err(Box::pin(self.with_advice(&call.call, error)).await),
         }
+    }
+
+    /// As [`Self::call_with_advice`], for the handler of a route.
+    pub(crate) async fn call_route(&self, call: Call, mode: Mode) -> Result<Routed, Refused> {
+        let mut call = self.look_up(call);
+        if !matches!(mode, Mode::ReadOnly) || !call.is_read() || call.blocking().is_some() {
+            return match self.run(&mut call, mode, IfBlocking::Block).await {
+                Ok(Response::Reply(reply) | Response::Read { reply, .. }) => {
+                    Ok(Routed::Reply(reply))
+                }
+                Ok(_) => Err(Refused::misunderstood()),
+                Err(error) => Err(Box::pin(self.with_advice(&call.call, error)).await),
+            };
+        }
+        let submission = Submission {
+            mode,
+            permit: Some(self.permit),
+            is_for_route: true,
+            ..Submission::new(self.caller)
+        };
+        let submitted = self
+            .shared
+            .submit(slice::from_mut(&mut call), submission)
+            .await;
+        let is_body = submitted.is_route_body;
+        Ok(match submitted.into_single()? {
+            Reply::Bytes(json) if is_body => Routed::Body(json),
+            reply => Routed::Reply(reply),
+        })
     }
 
     async fn with_advice(&self, call: &Call, error: CallError) -> Refused {

@@ -108,6 +108,8 @@ pub(super) struct Query<'a> {
     from: ClientKey,
     call: &'a Call,
     deadline: Instant,
+    /// As [`hostd_gateway::Submission::is_for_route`].
+    pub(super) is_for_route: bool,
 }
 
 impl<'a> Query<'a> {
@@ -118,6 +120,7 @@ impl<'a> Query<'a> {
             from: caller.key(),
             call,
             deadline,
+            is_for_route: false,
         }
     }
 
@@ -193,7 +196,13 @@ impl<'a> Query<'a> {
 
     fn run_here(&self, time: QueryTime, view: &View) -> Result<Option<Found>, CallError> {
         let caller = (self.principal, self.claims);
-        run_query(view, time, caller, self.call, Budget::Short)
+        run_query(
+            view,
+            time,
+            caller,
+            self.call,
+            (Budget::Short, self.is_for_route),
+        )
     }
 
     /// A run for another thread.
@@ -204,13 +213,13 @@ impl<'a> Query<'a> {
         budget: Budget,
     ) -> impl FnOnce() -> Result<Option<Found>, CallError> + use<> {
         let (principal, claims) = (self.principal.to_owned(), self.claims.map(str::to_owned));
-        let (call, deadline) = (self.call.clone(), self.deadline);
+        let (call, deadline, is_for_route) = (self.call.clone(), self.deadline, self.is_for_route);
         move || {
             if budget != Budget::Full && Instant::now() > deadline {
                 return Err(too_many_long_queries());
             }
             let caller = (principal.as_str(), claims.as_deref());
-            run_query(&view, time, caller, &call, budget)
+            run_query(&view, time, caller, &call, (budget, is_for_route))
         }
     }
 }
@@ -239,6 +248,7 @@ pub(super) async fn off_thread<T: Send + 'static>(
 pub(super) struct Found {
     pub(super) outcome: Outcome,
     pub(super) fuel: u64,
+    pub(super) is_route_body: bool,
     /// Log index of the last entry that the query saw.
     pub(super) revision: u64,
 }
@@ -255,7 +265,7 @@ fn run_query(
     time: QueryTime,
     (principal, claims): (&str, Option<&str>),
     call: &Call,
-    budget: Budget,
+    (budget, is_for_route): (Budget, bool),
 ) -> Result<Option<Found>, CallError> {
     let query = hostd_machine::Query {
         principal,
@@ -264,10 +274,11 @@ fn run_query(
         command: &call.command,
         arguments: &call.arguments,
     };
-    let answered = view.query_at(time, query, budget).map_err(query_fault)?;
-    Ok(answered.map(|(outcome, fuel)| Found {
-        outcome,
-        fuel,
+    let answered = view.answer_at(time, query, budget, is_for_route);
+    Ok(answered.map_err(query_fault)?.map(|answered| Found {
+        outcome: answered.outcome,
+        fuel: answered.fuel,
+        is_route_body: answered.is_route_body,
         revision: view.position().map_or(0, |position| position.index),
     }))
 }
@@ -375,6 +386,7 @@ async fn answer(
         from: FROM,
         call: &call,
         deadline,
+        is_for_route: false,
     };
     let found = query.run(QueryTime::OfView, || Arc::clone(view), lanes);
     match found.await {

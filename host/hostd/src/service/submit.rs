@@ -352,8 +352,10 @@ impl Service {
                 tokio::task::yield_now().await;
                 resumed = Instant::now();
             }
-            let found = self.query(submission.caller, call, time, deadline).await;
+            let asked = (submission.caller, submission.is_for_route);
+            let found = self.query(asked, call, time, deadline).await;
             let mut result = found.and_then(|found| {
+                done.is_route_body = found.is_route_body;
                 done.revision = found.revision;
                 Ok(found.outcome?)
             });
@@ -383,7 +385,7 @@ impl Service {
         let time = self.read_time(Consistency::Linearizable);
         for (call, result) in calls.into_iter().filter(|(call, _)| call.is_read()) {
             let found = match &barrier {
-                Ok(()) => self.query(caller, call, time, deadline).await,
+                Ok(()) => self.query((caller, false), call, time, deadline).await,
                 Err(failure) => Err(failure.clone().into()),
             };
             let found = found.and_then(|found| Ok(found.outcome?));
@@ -421,14 +423,16 @@ impl Service {
     /// Runs a read on the newest view, which also checks the access rules.
     async fn query(
         &self,
-        caller: &Caller,
+        (caller, is_for_route): (&Caller, bool),
         call: &ResolvedCall,
         mut time: QueryTime,
         deadline: Instant,
     ) -> Result<Found, CallError> {
         self.check_credential(caller)?;
         self.refuse_while_quarantined()?;
-        let query = Query::of(caller, &call.call, deadline);
+        let mut query = Query::of(caller, &call.call, deadline);
+        // The sink looks into the reply.
+        query.is_for_route = is_for_route && self.read_sink.is_none();
         loop {
             let latest = || self.views.latest();
             if let Some(found) = query.run(time, latest, &self.lanes).await? {

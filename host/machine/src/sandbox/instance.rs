@@ -22,7 +22,7 @@ use super::host::{
 };
 use super::meter::{Counters, Stack};
 use super::output::Message;
-use super::reply::ReplyBudget;
+use super::reply::Conversion;
 use super::reset::{self, Image, Policy};
 use super::shared_buffer::{ABSENT, PACKED_BYTES_MAX, SharedBuffer};
 use super::slots::Slot;
@@ -54,6 +54,8 @@ const SAMPLED_EVERY: u32 = 127;
 /// The result of a command.
 pub(crate) struct Finished {
     pub(crate) outcome: Result<Outcome, Fault>,
+    /// Whether the reply is the bytes of its route's JSON: see [`Task::route_dates`].
+    pub(crate) is_route_body: bool,
     /// The state that the task had, unchanged.
     pub(crate) layers: Box<Layers>,
     /// The task's databases, as the command has left them.
@@ -250,7 +252,17 @@ impl Instance {
             && self.call_packed.is_some()
             && self.call_in_buffer.is_some()
             && self.take_result.is_some();
-        let finished = self.run(task, Handed { bytes, is_shared }, |this| {
+        let (route_dates, mut is_route_body) = (task.route_dates, false);
+        let mut finished = self.run(task, Handed { bytes, is_shared }, |this| {
+            let mut convert = |value: &[u8], fuel: &mut u64| {
+                let conversion = Conversion {
+                    schema: &this.schema,
+                    command,
+                    budget: reply_budget,
+                    route_dates,
+                };
+                conversion.run(value, fuel, &mut is_route_body)
+            };
             let (store, packed) = (&mut this.store, &mut this.packed);
             let arguments = arguments.iter().map(|argument| &argument[..]);
             let (result,) = if packs && let Some(call_packed) = &this.call_packed {
@@ -270,38 +282,35 @@ impl Instance {
                         let Some(value) = value.filter(|_| this.encodes_replies) else {
                             return Ok(reply::decode(tokens, reply_budget));
                         };
-                        let of = (&*this.schema, command);
-                        let outcome = reply::of_encoded(of, value, reply_budget, &mut fuel);
+                        let outcome = convert(value, &mut fuel);
                         store.set_fuel_left(fuel);
                         return Ok(outcome);
                     }
-                    take_result.call(store, ())?
+                    take_result.call(&mut *store, ())?
                 } else {
-                    call_packed.call(store, (writes, packed))?
+                    call_packed.call(&mut *store, (writes, packed))?
                 }
             } else {
                 let function = if writes { this.apply } else { this.query };
-                function.call(store, (command, &arguments.collect::<Vec<_>>()))?
+                function.call(&mut *store, (command, &arguments.collect::<Vec<_>>()))?
             };
-            Ok(match result {
-                Ok(tokens) => this.reply(command, tokens, reply_budget),
-                Err(refused) => Err(refused.of_command(&this.schema, command)),
-            })
+            let tokens = match result {
+                Ok(tokens) => tokens,
+                Err(refused) => return Ok(Err(refused.of_command(&this.schema, command))),
+            };
+            let Some(value) = reply::encoded(&tokens).filter(|_| this.encodes_replies) else {
+                return Ok(reply::assemble(tokens, reply_budget));
+            };
+            let mut fuel = store.fuel_left();
+            let outcome = convert(value, &mut fuel);
+            store.set_fuel_left(fuel);
+            Ok(outcome)
         });
+        finished.is_route_body = is_route_body;
         if let Some(keys) = self.store.data_mut().scope.used_keys.take() {
             patterns.learn(arguments, &keys);
         }
         finished
-    }
-
-    fn reply(&mut self, command: &str, tokens: Vec<Token>, budget: ReplyBudget) -> Outcome {
-        let Some(value) = reply::encoded(&tokens).filter(|_| self.encodes_replies) else {
-            return reply::assemble(tokens, budget);
-        };
-        let mut fuel = self.store.fuel_left();
-        let outcome = reply::of_encoded((&self.schema, command), value, budget, &mut fuel);
-        self.store.set_fuel_left(fuel);
-        outcome
     }
 
     /// Runs the timer handler.
@@ -539,6 +548,7 @@ impl Instance {
         }
         Finished {
             outcome,
+            is_route_body: false,
             layers: task.layers,
             databases: task.databases,
             writes,

@@ -2,7 +2,7 @@
 
 use hostd_protocol::cause::OverLimit;
 use hostd_protocol::{Outcome, REPLY_DEPTH_MAX, Rejection, RejectionCode, Reply};
-use hostd_schema::{ReplyLimits, Schema, Undecoded};
+use hostd_schema::{Dates, ReplyLimits, Schema, Undecoded};
 
 use super::errors::out_of_fuel;
 use super::types::Token;
@@ -60,28 +60,41 @@ pub(super) fn encoded_in_buffer(bytes: &[u8]) -> Option<&[u8]> {
     (u64::from_le_bytes(*size) == value.len() as u64).then_some(value)
 }
 
-/// Converts the encoded reply of a command, and takes the fuel for that.
-pub(super) fn of_encoded(
-    (schema, command): (&Schema, &str),
-    value: &[u8],
-    budget: ReplyBudget,
-    fuel: &mut u64,
-) -> Outcome {
-    let ty = &schema.command(command).ok_or_else(malformed)?.reply;
-    let mut left = ReplyLimits {
-        bytes: budget.bytes_max,
-        fuel: *fuel,
-    };
-    let reply = schema.decode_reply(ty, value, &mut left);
-    *fuel = left.fuel;
-    reply.map_err(|problem| match problem {
-        Undecoded::Malformed => malformed(),
-        Undecoded::TooLarge => too_large(budget),
-        Undecoded::OutOfFuel => {
-            *fuel = 0;
-            out_of_fuel()
-        }
-    })
+/// The conversion of one command's encoded reply.
+pub(super) struct Conversion<'a> {
+    pub(super) schema: &'a Schema,
+    pub(super) command: &'a str,
+    pub(super) budget: ReplyBudget,
+    /// As `Task::route_dates`.
+    pub(super) route_dates: Option<Dates>,
+}
+
+impl Conversion<'_> {
+    /// Converts the reply, and takes the fuel for that. Sets `is_route_body` if the result is the bytes of the route's JSON.
+    pub(super) fn run(&self, value: &[u8], fuel: &mut u64, is_route_body: &mut bool) -> Outcome {
+        let (schema, budget) = (self.schema, self.budget);
+        let command = schema.command(self.command).ok_or_else(malformed)?;
+        let mut left = ReplyLimits {
+            bytes: budget.bytes_max,
+            fuel: *fuel,
+        };
+        let body = (self.route_dates)
+            .and_then(|dates| schema.encoded_route_body(command, value, dates, &mut left));
+        *is_route_body = matches!(body, Some(Ok(_)));
+        let reply = match body {
+            Some(body) => body.map(Reply::Bytes),
+            None => schema.decode_reply(&command.reply, value, &mut left),
+        };
+        *fuel = left.fuel;
+        reply.map_err(|problem| match problem {
+            Undecoded::Malformed => malformed(),
+            Undecoded::TooLarge => too_large(budget),
+            Undecoded::OutOfFuel => {
+                *fuel = 0;
+                out_of_fuel()
+            }
+        })
+    }
 }
 
 #[inline]

@@ -31,7 +31,7 @@ use hostd_store::{Layers, WriteSet};
 use parking_lot::Mutex;
 use serde_bytes::ByteBuf;
 
-pub use query::{Budget, Dependencies, Query, QueryTime};
+pub use query::{Answered, Budget, Dependencies, Query, QueryTime};
 
 use crate::access::policy;
 use crate::data::bulk::KeptRows;

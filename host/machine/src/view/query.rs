@@ -82,6 +82,17 @@ pub struct Dependencies {
     pub deadline: Option<TimeNs>,
 }
 
+/// The result of [`View::answer_at`].
+#[derive(Debug)]
+pub struct Answered {
+    /// The reply or the rejection.
+    pub outcome: Outcome,
+    /// Of all runs that the answer took.
+    pub fuel: u64,
+    /// Whether the reply is [`Reply::Bytes`](hostd_protocol::Reply::Bytes) with the JSON that the command's route sends.
+    pub is_route_body: bool,
+}
+
 /// How a query runs.
 #[derive(Clone)]
 struct Run {
@@ -91,6 +102,8 @@ struct Run {
     number: u64,
     /// Whether its read set is recorded.
     is_tracked: bool,
+    /// Whether the reply may be the JSON of its route.
+    is_for_route: bool,
 }
 
 /// The result of one run of a query.
@@ -98,6 +111,7 @@ struct Ran<'a> {
     /// `None` if the plugin has not run.
     counters: Option<&'a Counters>,
     outcome: Outcome,
+    is_route_body: bool,
     fuel: u64,
     time_use: TimeUse,
     asked_caller: bool,
@@ -116,6 +130,7 @@ impl Ran<'_> {
         Self {
             counters: None,
             outcome: Err(rejection),
+            is_route_body: false,
             fuel: 0,
             time_use: TimeUse::default(),
             asked_caller: false,
@@ -236,6 +251,7 @@ impl View {
             time: CommandTime::new(self.time, self.time, self.dates),
             number: self.queries.fetch_add(1, Ordering::Relaxed),
             is_tracked: false,
+            is_for_route: false,
         }
     }
 
@@ -244,19 +260,43 @@ impl View {
     ///
     /// A plugin that asked for the exact time is run twice, at both ends of the possible range. One that only checked that
     /// its expiry times are still to come is run once.
-    #[hostd_planted::site("reads-stand-still")]
     pub fn query_at(
         &self,
         time: QueryTime,
         query: Query<'_>,
         budget: Budget,
     ) -> Result<Option<(Outcome, u64)>, Fault> {
+        let answered = self.answer_at(time, query, budget, false)?;
+        Ok(answered.map(|it| (it.outcome, it.fuel)))
+    }
+
+    /// As [`Self::query_at`]. With `is_for_route`, an encoded reply may become the JSON of the command's route at once.
+    #[hostd_planted::site("reads-stand-still")]
+    pub fn answer_at(
+        &self,
+        time: QueryTime,
+        query: Query<'_>,
+        budget: Budget,
+        is_for_route: bool,
+    ) -> Result<Option<Answered>, Fault> {
+        let answer = |ran: Ran<'_>, more_fuel| {
+            let is_route_body = ran.is_route_body;
+            let (outcome, fuel) = ran.ended(self, budget);
+            Answered {
+                outcome,
+                fuel: fuel + more_fuel,
+                is_route_body,
+            }
+        };
         let located = match self.locate_permitted(query) {
             Ok(located) => located,
-            Err(rejection) => return Ok(Some((Err(rejection), 0))),
+            Err(rejection) => return Ok(Some(answer(Ran::refused(rejection), 0))),
         };
         // Both runs draw the same random numbers: only the time may make a difference.
-        let both = self.next_run(budget);
+        let both = Run {
+            is_for_route,
+            ..self.next_run(budget)
+        };
         let run = |now, latest| {
             let time = CommandTime::new(now, latest, self.dates);
             self.run_query(located, query, &Run { time, ..both })
@@ -269,17 +309,14 @@ impl View {
         let has_ended = |time| self.has_login_ended((query.principal, query.claims), time);
         if has_ended(latest)? {
             // If it expires within the range, the outcome depends on the exact time.
-            return Ok(has_ended(now)?.then(|| (Err(login_has_ended()), 0)));
+            return Ok(has_ended(now)?.then(|| answer(Ran::refused(login_has_ended()), 0)));
         }
         let first = run(now, latest)?;
         if !first.time_use.is_exact || latest <= now {
-            return Ok(Some(first.ended(self, budget)));
+            return Ok(Some(answer(first, 0)));
         }
         let last = run(latest, latest)?;
-        Ok((first.outcome == last.outcome).then(|| {
-            let (outcome, fuel) = first.ended(self, budget);
-            (outcome, fuel + last.fuel)
-        }))
+        Ok((first.outcome == last.outcome).then(|| answer(first, last.fuel)))
     }
 
     fn locate_permitted(&self, query: Query<'_>) -> Result<(&Target, u32), Rejection> {
@@ -342,6 +379,7 @@ impl View {
             time,
             number,
             is_tracked,
+            is_for_route,
         } = run;
         let (blueprint, limits) = (
             target.installed.blueprint(self.cluster_version()),
@@ -365,6 +403,7 @@ impl View {
         let mut task = self.read_task((installed, database), (time, number), layers, instances);
         task.caller = installed.plugin.caller(query.principal);
         task.claims = installed.plugin.claims(query.claims);
+        task.route_dates = is_for_route.then(|| self.schema_dates());
         task.fuel_max = match budget {
             Budget::Short => limits.fuel_per_command.min(Budget::SHORT_FUEL),
             Budget::Medium => task.fuel_max.min(Budget::MEDIUM_FUEL),
@@ -398,6 +437,7 @@ impl View {
         Ok(Ran {
             counters: Some(counters),
             outcome,
+            is_route_body: finished.is_route_body,
             fuel: finished.fuel,
             time_use: finished.time_use,
             asked_caller: finished.asked_caller,
@@ -451,6 +491,7 @@ impl View {
                 bytes_max: installed.limits.reply_bytes_max as usize,
                 grows: false,
             },
+            route_dates: None,
             messages: Messages::Collected,
             published: Published::default(),
             nesting: callees.map(|instances| self.nesting(instances) as _),

@@ -114,10 +114,7 @@ impl Schema {
         let none = Route::default();
         let route = command.route.as_ref().unwrap_or(&none);
         let ty = self.route_body(command);
-        let head = |status| Answer {
-            status: route.statuses.first().copied().unwrap_or(status),
-            ..Answer::default()
-        };
+        let head = |status| Answer::head(route, status);
         let (head, body) = match self.response(command, &reply, VERSION_EXACT_ROUTES)? {
             Some((head, _)) if *self.resolve(ty) == Type::Unit => return Ok(head),
             Some(typed) if route.envelope => typed,
@@ -169,6 +166,19 @@ impl Schema {
 }
 
 impl Answer {
+    /// The answer of a route whose body is from [`Schema::encoded_route_body`].
+    pub fn of_body(route: &Route, json: Vec<u8>) -> Self {
+        Self::head(route, 200).with_json(json)
+    }
+
+    /// With the status that the route declares, or else this one.
+    fn head(route: &Route, status: u16) -> Self {
+        Self {
+            status: route.statuses.first().copied().unwrap_or(status),
+            ..Self::default()
+        }
+    }
+
     pub(super) fn with_json(mut self, json: Vec<u8>) -> Self {
         let header = ("content-type".into(), "application/json".into());
         self.headers.insert(0, header);

@@ -4,18 +4,37 @@ use hostd_protocol::Reply;
 use serde_json::{Value, json};
 
 use super::{UTC, load, record, ty};
+use crate::reply::{Absent, JsonWriter};
 use crate::value::tag;
-use crate::{ReplyLimits, Schema, Style, Undecoded, from_hex};
+use crate::{ReplyLimits, Schema, Style, Type, Undecoded, from_hex};
 
 const AMPLE: ReplyLimits = ReplyLimits {
     bytes: 1 << 20,
     fuel: 1 << 20,
 };
 
+/// Without the reply's tree, the JSON and the cost must be the same as with it.
+fn check_direct_json(schema: &Schema, ty: &Type, bytes: &[u8], limits: ReplyLimits) {
+    let (mut direct, mut left) = (limits, limits);
+    let styles = &[Style::Int64Numbers, Style::Milliseconds];
+    let writer = JsonWriter {
+        schema,
+        dates: UTC,
+        absent: Absent::Null,
+        styles,
+    };
+    let reply = schema.decode_reply(ty, bytes, &mut left);
+    let expected = reply.map(|reply| schema.reply_json_text(ty, &reply, UTC, styles));
+    assert_eq!(writer.encoded(ty, bytes, &mut direct), expected);
+    assert!(expected.is_err() || (direct.bytes, direct.fuel) == (left.bytes, left.fuel));
+}
+
 fn decode(written: Value, bytes: &[u8], mut left: ReplyLimits) -> Result<Reply, Undecoded> {
     let nested = json!({"list": {"ref": "Nested"}});
     let schema = load(json!({"types": {"Nested": nested}})).unwrap();
-    schema.decode_reply(&ty(written), bytes, &mut left)
+    let ty = ty(written);
+    check_direct_json(&schema, &ty, bytes, left);
+    schema.decode_reply(&ty, bytes, &mut left)
 }
 
 fn field(name: &str, value: &[u8]) -> Vec<u8> {
@@ -41,6 +60,7 @@ fn an_encoded_reply_has_the_json_of_its_value_and_counts_its_size() {
         let text = schema.reply_json_text(&ty, &reply, UTC, &[]);
         assert_eq!(String::from_utf8(text).unwrap(), json.to_string());
         assert_eq!(AMPLE.bytes - left.bytes, reply.size_bytes(), "{vector}");
+        check_direct_json(&schema, &ty, &bytes, AMPLE);
     }
 }
 
@@ -67,6 +87,14 @@ fn a_record_has_its_fields_in_declared_order_with_nil_for_absent_ones() {
         ("defaulted", Reply::Integer(7)),
     ]);
     assert_eq!(decode(written, &bytes.concat(), AMPLE), Ok(expected));
+}
+
+#[test]
+fn every_character_that_json_escapes_is_escaped() {
+    for byte in 0..0x80 {
+        let text = [&[b'a'; 40][..], &[byte], "é".as_bytes()].concat();
+        decode(json!("text"), &text, AMPLE).unwrap();
+    }
 }
 
 #[test]

@@ -1,6 +1,10 @@
 //! From a reply in the value encoding to the reply that its tokens would give. An SDK encodes values far faster than it writes
 //! tokens with the names of fields and the text of timestamps.
 
+mod json;
+
+use std::borrow::Cow;
+
 use hostd_protocol::{REPLY_DEPTH_MAX, Reply};
 
 use crate::value::{self, tag, take_child, take_field};
@@ -52,7 +56,7 @@ struct Decoder<'a> {
     left: &'a mut ReplyLimits,
 }
 
-impl Decoder<'_> {
+impl<'a> Decoder<'a> {
     fn spend(&mut self, fuel: u64) -> Result<(), Undecoded> {
         let left = self.left.fuel.checked_sub(fuel);
         self.left.fuel = left.ok_or(Undecoded::OutOfFuel)?;
@@ -73,15 +77,11 @@ impl Decoder<'_> {
     }
 
     /// `depth` counts the arrays and maps around the value.
-    fn value(&mut self, ty: &Type, mut bytes: &[u8], depth: usize) -> Result<Reply, Undecoded> {
+    fn value(&mut self, ty: &Type, bytes: &[u8], depth: usize) -> Result<Reply, Undecoded> {
         if depth > REPLY_DEPTH_MAX {
             return Err(Undecoded::Malformed);
         }
-        let mut ty = self.schema.resolve(ty);
-        // Each round takes a byte, so this ends.
-        while let (Type::Option(inner), [1, rest @ ..]) = (ty, bytes) {
-            (ty, bytes) = (self.schema.resolve(inner), rest);
-        }
+        let (ty, mut bytes) = self.without_options(ty, bytes);
         let reply = match ty {
             Type::Unit if bytes.is_empty() => Reply::Ok,
             Type::Option(_) if bytes.is_empty() => Reply::Nil,
@@ -146,12 +146,35 @@ impl Decoder<'_> {
         self.value(ty, take_child(bytes)?, depth + 1)
     }
 
-    fn record(
+    fn record(&mut self, fields: &[Field], bytes: &[u8], depth: usize) -> Result<Reply, Undecoded> {
+        let mut pairs = Vec::with_capacity(fields.len());
+        for (field, slot) in fields.iter().zip(self.slots(fields, bytes)?) {
+            if let Some((ty, bytes)) = self.field(field, slot)? {
+                let name = self.text(field.name.as_str())?;
+                pairs.push((name, self.value(ty, &bytes, depth + 1)?));
+            }
+        }
+        Ok(Reply::Map(pairs))
+    }
+
+    /// The resolved type and the bytes of a value, inside all options that have one.
+    fn without_options<'t, 'b>(&self, ty: &'t Type, mut bytes: &'b [u8]) -> (&'t Type, &'b [u8])
+    where
+        'a: 't,
+    {
+        let mut ty = self.schema.resolve(ty);
+        while let (Type::Option(inner), [1, rest @ ..]) = (ty, bytes) {
+            (ty, bytes) = (self.schema.resolve(inner), rest);
+        }
+        (ty, bytes)
+    }
+
+    /// The bytes that a record has for each of its fields.
+    fn slots<'b>(
         &mut self,
         fields: &[Field],
-        mut bytes: &[u8],
-        depth: usize,
-    ) -> Result<Reply, Undecoded> {
+        mut bytes: &'b [u8],
+    ) -> Result<Vec<Option<&'b [u8]>>, Undecoded> {
         let mut slots = vec![None; fields.len()];
         // Fields usually come in their declared order, so each search begins behind the last one found.
         let mut next = 0;
@@ -165,26 +188,35 @@ impl Decoder<'_> {
                 self.spend(ITEM_FUEL)?;
             }
         }
-        let mut pairs = Vec::with_capacity(fields.len());
-        for (field, slot) in fields.iter().zip(slots) {
-            let (ty, is_optional) = self.schema.without_option(&field.ty);
-            let default = slot.is_none().then(|| field.default_value()).flatten();
-            self.spend(default.as_ref().map_or(0, |it| it.len() as u64))?;
-            let value = match slot.or(default.as_deref()) {
-                Some(bytes) => self.value(ty, bytes, depth + 1)?,
-                None if !is_optional => return Err(Undecoded::Malformed),
-                // Nil would be a value of this nullable field.
-                None if matches!(ty, Type::Option(_)) => {
-                    self.spend(ITEM_FUEL)?;
-                    continue;
-                }
-                None => self.value(&field.ty, &[], depth + 1)?,
-            };
-            pairs.push((self.text(field.name.as_str())?, value));
+        Ok(slots)
+    }
+
+    /// The type and the bytes of a field's value. `None` if the reply leaves the field out.
+    fn field<'t, 'b>(
+        &mut self,
+        field: &'t Field,
+        slot: Option<&'b [u8]>,
+    ) -> Result<Option<FieldValue<'t, 'b>>, Undecoded>
+    where
+        'a: 't,
+    {
+        let (ty, is_optional) = self.schema.without_option(&field.ty);
+        if let Some(bytes) = slot {
+            return Ok(Some((ty, bytes.into())));
         }
-        Ok(Reply::Map(pairs))
+        let default = field.default_value();
+        self.spend(default.as_ref().map_or(ITEM_FUEL, |it| it.len() as u64))?;
+        match default {
+            Some(default) => Ok(Some((ty, default.into()))),
+            None if !is_optional => Err(Undecoded::Malformed),
+            // Nil would be a value of this nullable field.
+            None if matches!(ty, Type::Option(_)) => Ok(None),
+            None => Ok(Some((&field.ty, Cow::default()))),
+        }
     }
 }
+
+type FieldValue<'t, 'b> = (&'t Type, Cow<'b, [u8]>);
 
 /// A value that is stored as an integer, and is in the range of its type.
 fn integer(ty: &Type, number: i128) -> Reply {

@@ -1,0 +1,136 @@
+//! From an encoded reply straight to the JSON of its route. Building and freeing the reply's tree would take as long as reading its rows.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use hostd_protocol::REPLY_DEPTH_MAX;
+
+use super::{Decoder, ReplyLimits, Undecoded};
+use crate::reply::{Absent, JsonWriter};
+use crate::value::take_child;
+use crate::{Command, Dates, Field, Schema, Type};
+
+impl Schema {
+    /// The body that [`Schema::route_answer`] gives for [`Schema::decode_reply`] of these bytes, within the same limits. `None` if the reply
+    /// also decides the answer's status or headers.
+    pub fn encoded_route_body(
+        &self,
+        command: &Command,
+        bytes: &[u8],
+        dates: Dates,
+        left: &mut ReplyLimits,
+    ) -> Option<Result<Vec<u8>, Undecoded>> {
+        let route = command.route.as_ref()?;
+        let (ty, is_optional) = self.without_option(&command.reply);
+        let is_body = matches!(ty, Type::List(_) | Type::Record(_))
+            && !(is_optional && bytes.is_empty())
+            && !route.envelope
+            && !self.replies_with_response(command);
+        is_body.then(|| {
+            let writer = JsonWriter {
+                schema: self,
+                dates,
+                absent: Absent::Null,
+                styles: &route.style,
+            };
+            writer.encoded(&command.reply, bytes, left)
+        })
+    }
+}
+
+impl JsonWriter<'_> {
+    pub(crate) fn encoded(
+        &self,
+        ty: &Type,
+        bytes: &[u8],
+        left: &mut ReplyLimits,
+    ) -> Result<Vec<u8>, Undecoded> {
+        let schema = self.schema;
+        let mut transcoder = Transcoder {
+            decoder: Decoder { schema, left },
+            writer: self,
+            orders: BTreeMap::new(),
+            out: Vec::with_capacity(2 * bytes.len()),
+        };
+        transcoder.value(ty, bytes, 0)?;
+        Ok(transcoder.out)
+    }
+}
+
+/// Writes lists, records and text itself, and leaves all other types to the decoder and the writer.
+struct Transcoder<'a> {
+    decoder: Decoder<'a>,
+    writer: &'a JsonWriter<'a>,
+    /// By the address of a record's fields: their places, sorted by name.
+    orders: BTreeMap<usize, Rc<[usize]>>,
+    out: Vec<u8>,
+}
+
+impl Transcoder<'_> {
+    fn value(&mut self, ty: &Type, bytes: &[u8], depth: usize) -> Result<(), Undecoded> {
+        if depth > REPLY_DEPTH_MAX {
+            return Err(Undecoded::Malformed);
+        }
+        match self.decoder.without_options(ty, bytes) {
+            (Type::Text, bytes) => self.text(str::from_utf8(bytes).or(Err(Undecoded::Malformed))?),
+            (Type::List(item), mut bytes) => {
+                self.out.push(b'[');
+                while !bytes.is_empty() {
+                    self.value(item, take_child(&mut bytes)?, depth + 1)?;
+                    self.out.push(b',');
+                }
+                self.close(b']')
+            }
+            (Type::Record(fields), bytes) => self.record(fields, bytes, depth),
+            (ty, bytes) => {
+                let reply = self.decoder.value(ty, bytes, depth)?;
+                self.writer.write(ty, &reply, &mut self.out);
+                Ok(())
+            }
+        }
+    }
+
+    fn record(&mut self, fields: &[Field], bytes: &[u8], depth: usize) -> Result<(), Undecoded> {
+        let slots = self.decoder.slots(fields, bytes)?;
+        let order = self
+            .orders
+            .entry(fields.as_ptr().addr())
+            .or_insert_with(|| {
+                let mut order: Vec<_> = (0..fields.len()).collect();
+                order.sort_by_key(|place| &fields[*place].name);
+                order.into()
+            });
+        let order = Rc::clone(order);
+        self.out.push(b'{');
+        for &place in order.iter() {
+            if let Some((ty, bytes)) = self.decoder.field(&fields[place], slots[place])? {
+                self.text(&fields[place].name)?;
+                self.out.push(b':');
+                self.value(ty, &bytes, depth + 1)?;
+                self.out.push(b',');
+            }
+        }
+        self.close(b'}')
+    }
+
+    /// Ends an array or an object. The bracket replaces the comma after the last item.
+    fn close(&mut self, bracket: u8) -> Result<(), Undecoded> {
+        self.out.pop_if(|last| *last == b',');
+        self.out.push(bracket);
+        self.decoder.count(0)
+    }
+
+    fn text(&mut self, text: &str) -> Result<(), Undecoded> {
+        self.decoder.count(text.len())?;
+        // Without an early exit, the compiler checks many bytes at once.
+        let is_escaped = |byte| (byte < b' ') | (byte == b'"') | (byte == b'\\');
+        if text.bytes().fold(false, |any, byte| any | is_escaped(byte)) {
+            serde_json::to_writer(&mut self.out, text).expect("a vector takes all bytes");
+        } else {
+            self.out.push(b'"');
+            self.out.extend_from_slice(text.as_bytes());
+            self.out.push(b'"');
+        }
+        Ok(())
+    }
+}
