@@ -83,6 +83,20 @@ struct Hot {
     page: usize,
     /// Comparisons since it last differed from the image.
     unchanged: u32,
+    /// Whether it is far inside a run of pages that one call has taken. That is a large value, which most calls do not have.
+    is_bulk: bool,
+    /// Whether the image has only zeros there, as in unused parts of a heap. Writing those reads no memory.
+    is_zero: bool,
+}
+
+impl Hot {
+    fn put_back(&self, content: &mut [u8], image: &[u8]) {
+        if self.is_zero {
+            content.fill(0);
+        } else {
+            content.copy_from_slice(image);
+        }
+    }
 }
 
 impl Tracker {
@@ -206,7 +220,12 @@ impl Pages {
             // SAFETY: the page is part of the memory, and the code that writes to it is interrupted.
             let content = unsafe { std::slice::from_raw_parts(self.page(page), self.page_bytes) };
             self.saved.extend_from_slice(content);
-            self.hot.push(Hot { page, unchanged });
+            self.hot.push(Hot {
+                page,
+                unchanged,
+                is_bulk: wanted == AHEAD_PAGES_MAX,
+                is_zero: content.iter().fold(0, |any, byte| any | byte) == 0,
+            });
             self.set_hot(page, true);
         }
         self.last_fault = taken;
@@ -220,12 +239,18 @@ impl Pages {
         }
         self.restores = self.restores.wrapping_add(1);
         let compares = self.restores.is_multiple_of(COMPARED_EVERY);
+        let mut has_cold = false;
         let images = self.saved.chunks_exact(self.page_bytes);
         for (hot, image) in self.hot.iter_mut().zip(images) {
             let page = with_exposed_provenance_mut(self.start + hot.page * self.page_bytes);
             // SAFETY: the page is a writable part of the memory, which never moves or shrinks and outlives the tracker. No call
             // runs, so nothing else refers to it.
             let content = unsafe { std::slice::from_raw_parts_mut(page, self.page_bytes) };
+            // Otherwise one large reply would make dozens of small calls copy its pages.
+            if hot.is_bulk && content == image {
+                (hot.unchanged, has_cold) = (u32::MAX, true);
+                continue;
+            }
             if compares {
                 let is_unchanged = content == image;
                 hot.unchanged = if is_unchanged {
@@ -234,9 +259,9 @@ impl Pages {
                     0
                 };
             }
-            content.copy_from_slice(image);
+            hot.put_back(content, image);
         }
-        if compares {
+        if compares || has_cold {
             self.cool();
         }
         !self.has_ended
@@ -246,7 +271,9 @@ impl Pages {
     fn cool(&mut self) {
         let mut cold = Vec::new();
         for position in (0..self.hot.len()).rev() {
-            let Hot { page, unchanged } = self.hot[position];
+            let Hot {
+                page, unchanged, ..
+            } = self.hot[position];
             if unchanged >= UNCHANGED_MAX << self.coolings[page] && !self.pinned.contains(&page) {
                 self.coolings[page] = DOUBLINGS_MAX.min(self.coolings[page] + 1);
                 cold.push(self.hot.swap_remove(position).page);
