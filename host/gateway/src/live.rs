@@ -10,6 +10,7 @@ use hostd_protocol::{Call, CallError, Outcome};
 use hostd_schema::{Dates, Schema};
 use serde_json::value::{RawValue, to_raw_value};
 
+use crate::call::named::raw;
 use crate::refused::Refused;
 
 /// The live queries of one connection. They end when both parts are dropped.
@@ -86,7 +87,8 @@ impl LiveReply {
             let command = self.schema.command(&self.command).filter(|_| is_typed);
             let value = match (&self.outcome, command) {
                 (Ok(reply), Some(command)) => {
-                    self.schema.reply_json(&command.reply, reply, self.dates)
+                    let json = (self.schema).reply_json_text(&command.reply, reply, self.dates);
+                    return raw(json).unwrap_or_default();
                 }
                 (Ok(reply), None) => of_reply(reply),
                 (Err(rejection), _) => Refused::from(CallError::from(rejection.clone())).to_json(),

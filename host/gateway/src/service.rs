@@ -211,8 +211,8 @@ pub struct Submission<'a> {
     pub reply_bytes_max: usize,
     /// The connection whose memory a reply uses that is read in steps; `None` for no limit.
     pub permit: Option<&'a Arc<ConnectionPermit>>,
-    /// The only call is a read whose route answers, so the node may reply with that route's JSON.
-    pub is_for_route: bool,
+    /// There is one call, and its client only wants the reply's JSON. For a read, the node may make that at once.
+    pub json_form: Option<hostd_schema::JsonForm>,
 }
 
 /// How submitted calls belong together.
@@ -243,8 +243,8 @@ pub struct Submitted {
     pub reply_bytes: usize,
     /// Log index of the last entry that the last of these reads saw.
     pub revision: u64,
-    /// Whether the only reply is the bytes of its route's JSON: see [`Submission::is_for_route`].
-    pub is_route_body: bool,
+    /// Whether the only reply is the bytes of its JSON: see [`Submission::json_form`].
+    pub is_json: bool,
 }
 
 impl<'a> Submission<'a> {
@@ -256,7 +256,7 @@ impl<'a> Submission<'a> {
             has_written: false,
             reply_bytes_max: usize::MAX,
             permit: None,
-            is_for_route: false,
+            json_form: None,
         }
     }
 }
@@ -268,7 +268,7 @@ impl Submitted {
             results: Vec::with_capacity(calls),
             reply_bytes: 0,
             revision: 0,
-            is_route_body: false,
+            is_json: false,
         }
     }
 

@@ -35,11 +35,11 @@ pub enum Reply {
     Map(Vec<(Reply, Reply)>),
 }
 
-/// Memory of one value without its content. A constant rather than `size_of`, because limits are
-/// replicated.
-const ITEM_BYTES: usize = 32;
-
 impl Reply {
+    /// Memory of one value without its content. A constant rather than `size_of`, because limits are
+    /// replicated.
+    pub const ITEM_BYTES: usize = 32;
+
     /// Bytes of memory that this reply takes, for limits. The encoded form is no larger.
     pub fn size_bytes(&self) -> usize {
         let payload = match self {
@@ -52,7 +52,7 @@ impl Reply {
                 .map(|(key, value)| key.size_bytes() + value.size_bytes())
                 .sum(),
         };
-        ITEM_BYTES + payload
+        Self::ITEM_BYTES + payload
     }
 }
 
@@ -227,7 +227,7 @@ mod tests {
 
     #[test]
     fn a_replys_size_covers_its_memory_and_its_encoding() {
-        assert!(size_of::<Reply>() <= ITEM_BYTES);
+        assert!(size_of::<Reply>() <= Reply::ITEM_BYTES);
         let numbers = Reply::Array(vec![Reply::Integer(i64::MIN); 1_000]);
         assert!(numbers.size_bytes() >= 1_000 * size_of::<Reply>());
         assert!(numbers.size_bytes() >= crate::codec::encode(&numbers).len());

@@ -73,7 +73,7 @@ pub use document::{
     Kind, Missed, OnDelete, Route, RouteRejection, Schedule, Schema, Signature, SignatureStyle,
     Style, Table, Test, Topic, Totals, Type, Variant,
 };
-pub use encoded_reply::{ReplyLimits, Undecoded};
+pub use encoded_reply::{JsonForm, ReplyLimits, Undecoded};
 pub use id_field::IdField;
 pub use invalid::Invalid;
 pub use invariants::Invariant;

@@ -45,8 +45,12 @@ impl Schema {
         serde_json::to_value(Typed(&writer, ty, reply)).expect("all keys are text")
     }
 
-    /// The text of a reply's typed JSON, in the styles of a route. It makes no tree of values, which would take longer than the text.
-    pub(crate) fn reply_json_text(
+    /// The text of [`Self::reply_json`]. It makes no tree of values, which would take longer than the text.
+    pub fn reply_json_text(&self, ty: &Type, reply: &Reply, dates: Dates) -> Vec<u8> {
+        self.styled_json_text(ty, reply, dates, &[])
+    }
+
+    pub(crate) fn styled_json_text(
         &self,
         ty: &Type,
         reply: &Reply,

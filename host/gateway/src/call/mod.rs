@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hostd_protocol::{Call, CallError, RejectionCode, Reply, Response};
-use hostd_schema::ResolvedCall;
 use hostd_schema::route::LOGIN_HEADER;
+use hostd_schema::{JsonForm, ResolvedCall};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::blocking::Block;
@@ -55,11 +55,21 @@ pub(crate) enum IfBlocking {
     Announced(Duration),
 }
 
-/// What the handler of a route has returned.
-pub(crate) enum Routed {
-    Reply(Reply),
-    /// The JSON of its reply.
-    Body(Vec<u8>),
+/// The answer to a call.
+pub(crate) enum Answered {
+    Response(Response),
+    /// The JSON of a read's reply. Only a caller that names a [`JsonForm`] gets this.
+    Json(Vec<u8>),
+}
+
+impl Answered {
+    /// For a call without a [`JsonForm`].
+    fn into_response(self) -> Response {
+        match self {
+            Self::Response(response) => response,
+            Self::Json(json) => Response::Reply(Reply::Bytes(json)),
+        }
+    }
 }
 
 /// A reply, and for a read the log index of the last entry that it includes.
@@ -74,7 +84,9 @@ impl<S: Service> Client<'_, S> {
         mode: Mode,
         if_blocking: IfBlocking,
     ) -> Result<Response, CallError> {
-        self.run(&mut self.look_up(call), mode, if_blocking).await
+        let mut call = self.look_up(call);
+        let answered = self.run(&mut call, mode, if_blocking, None).await;
+        answered.map(Answered::into_response)
     }
 
     /// [`Self::call`] for a caller that needs the names afterwards.
@@ -83,7 +95,8 @@ impl<S: Service> Client<'_, S> {
         call: &mut ResolvedCall,
         mode: Mode,
         if_blocking: IfBlocking,
-    ) -> Result<Response, CallError> {
+        json_form: Option<JsonForm>,
+    ) -> Result<Answered, CallError> {
         let only_reads = matches!(mode, Mode::ReadOnly);
         if is_unknown(call) {
             self.look_up_again(call).await?;
@@ -109,7 +122,7 @@ impl<S: Service> Client<'_, S> {
                         .try_into()
                         .unwrap_or(u64::MAX)
                 });
-                return Ok(Response::Blocks { wait_ms });
+                return Ok(Answered::Response(Response::Blocks { wait_ms }));
             }
             // Boxed because it is large, and few calls block.
             (Some(_), IfBlocking::Block) => {
@@ -128,9 +141,20 @@ impl<S: Service> Client<'_, S> {
                 let ended = Box::pin(self.block(call, block)).await;
                 ended.and_then(|it| it.ok_or_else(|| self.unfinished()))
             }
-            _ => self.submit(call, mode, false).await,
+            _ => {
+                let submission = Submission {
+                    json_form,
+                    ..self.submission(mode, false)
+                };
+                let submitted = self.shared.submit(slice::from_mut(call), submission).await;
+                let (revision, is_json) = (submitted.revision, submitted.is_json);
+                match submitted.into_single() {
+                    Ok(Reply::Bytes(json)) if is_json => return Ok(Answered::Json(json)),
+                    result => result.map(|reply| (reply, revision)),
+                }
+            }
         };
-        match result {
+        let response = match result {
             Ok((reply, revision)) if only_reads => Ok(Response::Read { reply, revision }),
             Ok((reply, _)) if self.site.is_some() => Ok(Response::Reply(without_login(reply))),
             Ok((reply, _)) => Ok(Response::Reply(reply)),
@@ -138,7 +162,8 @@ impl<S: Service> Client<'_, S> {
                 Ok(Response::Writes)
             }
             Err(error) => Err(error),
-        }
+        };
+        response.map(Answered::Response)
     }
 
     /// As [`Self::call`]. If the name is unknown, the error suggests a similar one.
@@ -149,39 +174,20 @@ impl<S: Service> Client<'_, S> {
         if_blocking: IfBlocking,
     ) -> Result<Response, Refused> {
         let mut call = self.look_up(call);
-        match self.run(&mut call, mode, if_blocking).await {
-            Ok(answer) => Ok(answer),
+        match self.run(&mut call, mode, if_blocking, None).await {
+            Ok(answered) => Ok(answered.into_response()),
             Err(error) => Err(Box::pin(self.with_advice(&call.call, error)).await),
         }
     }
 
     /// As [`Self::call_with_advice`], for the handler of a route.
-    pub(crate) async fn call_route(&self, call: Call, mode: Mode) -> Result<Routed, Refused> {
+    pub(crate) async fn call_route(&self, call: Call, mode: Mode) -> Result<Answered, Refused> {
         let mut call = self.look_up(call);
-        if !matches!(mode, Mode::ReadOnly) || !call.is_read() || call.blocking().is_some() {
-            return match self.run(&mut call, mode, IfBlocking::Block).await {
-                Ok(Response::Reply(reply) | Response::Read { reply, .. }) => {
-                    Ok(Routed::Reply(reply))
-                }
-                Ok(_) => Err(Refused::misunderstood()),
-                Err(error) => Err(Box::pin(self.with_advice(&call.call, error)).await),
-            };
+        let form = Some(JsonForm::Route);
+        match self.run(&mut call, mode, IfBlocking::Block, form).await {
+            Ok(answered) => Ok(answered),
+            Err(error) => Err(Box::pin(self.with_advice(&call.call, error)).await),
         }
-        let submission = Submission {
-            mode,
-            permit: Some(self.permit),
-            is_for_route: true,
-            ..Submission::new(self.caller)
-        };
-        let submitted = self
-            .shared
-            .submit(slice::from_mut(&mut call), submission)
-            .await;
-        let is_body = submitted.is_route_body;
-        Ok(match submitted.into_single()? {
-            Reply::Bytes(json) if is_body => Routed::Body(json),
-            reply => Routed::Reply(reply),
-        })
     }
 
     async fn with_advice(&self, call: &Call, error: CallError) -> Refused {
@@ -225,15 +231,19 @@ impl<S: Service> Client<'_, S> {
         mode: Mode,
         has_written: bool,
     ) -> Result<Replied, CallError> {
-        let submission = Submission {
+        let submission = self.submission(mode, has_written);
+        let submitted = self.shared.submit(slice::from_mut(call), submission).await;
+        let revision = submitted.revision;
+        Ok((submitted.into_single()?, revision))
+    }
+
+    fn submission(&self, mode: Mode, has_written: bool) -> Submission<'_> {
+        Submission {
             mode,
             has_written,
             permit: Some(self.permit),
             ..Submission::new(self.caller)
-        };
-        let submitted = self.shared.submit(slice::from_mut(call), submission).await;
-        let revision = submitted.revision;
-        Ok((submitted.into_single()?, revision))
+        }
     }
 }
 

@@ -4,12 +4,13 @@
 use std::sync::Arc;
 
 use hostd_protocol::{ARGUMENTS_MAX, Call, Consistency, Request, Response, database};
-use hostd_schema::{Command, Invalid, Schema};
+use hostd_schema::{Command, Invalid, JsonForm, Schema};
 use hyper::StatusCode;
 use serde_bytes::ByteBuf;
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
-use super::{Client, IfBlocking};
+use super::{Answered, Client, IfBlocking};
 use crate::refused::Refused;
 use crate::{Mode, Service};
 
@@ -32,9 +33,15 @@ pub(crate) fn schema_of(service: &impl Service, plugin: &str) -> Option<Arc<Sche
     service.schema(&database::split(plugin).0.to_ascii_lowercase())
 }
 
+/// The text of JSON, as a part of a larger document. `None` if it is no JSON.
+pub(crate) fn raw(json: Vec<u8>) -> Option<Box<RawValue>> {
+    RawValue::from_string(String::from_utf8(json).ok()?).ok()
+}
+
 /// The answer to a call with named arguments.
 pub(crate) enum Typed {
-    Reply(Value),
+    /// The text of its JSON.
+    Reply(Vec<u8>),
     /// [`Response::Writes`] or [`Response::Blocks`].
     NotRun(Response),
 }
@@ -50,11 +57,14 @@ impl<S: Service> Client<'_, S> {
     ) -> Result<Typed, Refused> {
         let (schema, call) = self.with_arguments(call, named).await?;
         let mut call = self.look_up(call);
-        let answer = self.run(&mut call, mode, if_blocking).await;
+        let answer = self
+            .run(&mut call, mode, if_blocking, Some(JsonForm::Typed))
+            .await;
         let name = &call.call.command;
         let reply = match answer {
-            Ok(Response::Reply(reply) | Response::Read { reply, .. }) => reply,
-            Ok(other) => return Ok(Typed::NotRun(other)),
+            Ok(Answered::Json(json)) => return Ok(Typed::Reply(json)),
+            Ok(Answered::Response(Response::Reply(reply) | Response::Read { reply, .. })) => reply,
+            Ok(Answered::Response(other)) => return Ok(Typed::NotRun(other)),
             Err(error) => {
                 let refused = Box::pin(self.with_advice(&call.call, error)).await;
                 return Err(with_field(refused, schema.command(name)));
@@ -66,7 +76,7 @@ impl<S: Service> Client<'_, S> {
         let found = schemas.find_map(|it| Some((it, it.command(name)?)));
         let (schema, command) = found.ok_or_else(Refused::misunderstood)?;
         let dates = self.shared.service.cluster_info().dates;
-        Ok(Typed::Reply(schema.reply_json(
+        Ok(Typed::Reply(schema.reply_json_text(
             &command.reply,
             &reply,
             dates,

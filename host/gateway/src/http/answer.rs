@@ -11,7 +11,12 @@ const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
 /// The answer to a request that may write, which no cache keeps.
 pub(super) fn untagged(value: &impl Serialize) -> Response {
-    typed(encode(value), JSON)
+    untagged_json(encode(value))
+}
+
+/// As [`untagged`], for the text of JSON.
+pub(super) fn untagged_json(json: Vec<u8>) -> Response {
+    typed(json, JSON)
 }
 
 /// A document, with a tag that changes when the document does.

@@ -9,7 +9,7 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Redirect, Response};
 use hostd_protocol::cause::NotAllowed;
-use hostd_protocol::{Call, Consistency};
+use hostd_protocol::{Call, Consistency, Response as NodeResponse};
 use hostd_schema::route::{self, Answer, Matched, Source, Unmatched};
 use hostd_schema::{Argument, Route, Schema};
 use hyper::StatusCode;
@@ -22,7 +22,7 @@ use super::refused::other_method;
 use super::request::RequestContext;
 use super::sandbox::{self, APP};
 use super::{body, identity, signature};
-use crate::call::Routed;
+use crate::call::Answered;
 use crate::call::named::{reserve, with_field};
 use crate::parse::TIMEOUT_MS;
 use crate::refused::Refused;
@@ -208,8 +208,8 @@ impl<S: Service> Exchange<'_, S> {
             Mode::Pipeline
         };
         let permit = self.client.memory.connection();
-        let routed = match self.client.with(&permit).call_route(call, mode).await {
-            Ok(routed) => routed,
+        let answered = match self.client.with(&permit).call_route(call, mode).await {
+            Ok(answered) => answered,
             Err(refused) if self.needs_login(&refused) => {
                 return Err(Refused::unauthenticated(format!(
                     "log in first; to open this route to visitors, add the rule `default call {}.{}` to `rules` in app.toml",
@@ -218,15 +218,18 @@ impl<S: Service> Exchange<'_, S> {
             }
             Err(refused) => return Err(with_field(refused, Some(command))),
         };
-        let answer = match routed {
-            Routed::Body(json) => Answer::of_body(matched.route, json),
-            // A repeated delivery gets the first reply, which may be that of an older version.
-            Routed::Reply(reply) if is_signed && schema.check_answer(command, &reply).is_err() => {
-                return Ok(StatusCode::NO_CONTENT.into_response());
+        let answer = match answered {
+            Answered::Json(json) => Answer::of_body(matched.route, json),
+            Answered::Response(NodeResponse::Reply(reply) | NodeResponse::Read { reply, .. }) => {
+                // A repeated delivery gets the first reply, which may be that of an older version.
+                if is_signed && schema.check_answer(command, &reply).is_err() {
+                    return Ok(StatusCode::NO_CONTENT.into_response());
+                }
+                let answer =
+                    schema.route_answer(command, reply, shared.service.cluster_info().dates);
+                answer.map_err(hostd_protocol::CallError::from)?
             }
-            Routed::Reply(reply) => schema
-                .route_answer(command, reply, shared.service.cluster_info().dates)
-                .map_err(hostd_protocol::CallError::from)?,
+            Answered::Response(_) => return Err(Refused::misunderstood()),
         };
         if answer
             .foreign_host

@@ -61,7 +61,7 @@ pub(super) async fn call<S: Service>(
         _ if body.is_empty() => {}
         BodyKind::Arguments if named::is_object(&body) => {
             let reply = client.call_named(call, &body).await?;
-            return Ok(answer::untagged(&reply));
+            return Ok(answer::untagged_json(reply));
         }
         BodyKind::Arguments => call
             .arguments

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 use hostd_protocol::{Call, PluginDescription, Reply, Request, Response};
-use serde_json::Value;
 
 use super::body;
 use super::request::{Connection, RequestContext, RequestMemory};
@@ -90,8 +89,8 @@ impl<S: Service> HttpClient<S> {
         client.call_with_advice(call, mode, IfBlocking::Block).await
     }
 
-    /// Runs a call with the named arguments in `body`, and returns its typed reply.
-    pub(super) async fn call_named(&self, call: Call, body: &[u8]) -> Result<Value, Refused> {
+    /// Runs a call with the named arguments in `body`, and returns the JSON of its typed reply.
+    pub(super) async fn call_named(&self, call: Call, body: &[u8]) -> Result<Vec<u8>, Refused> {
         if !call.arguments.is_empty() {
             return Err(Refused::invalid(
                 "the parameter arg cannot be combined with named arguments; put all arguments into the JSON object",

@@ -8,10 +8,11 @@ use hostd_protocol::json::of_reply;
 use hostd_protocol::{CallError, Failure, FailureCode, Request as NodeRequest, Response};
 use parking_lot::Mutex;
 use serde::Serialize;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::request::{CallRequest, Request};
-use crate::call::named::Typed;
+use crate::call::named::{Typed, raw};
 use crate::call::{Client, IfBlocking};
 use crate::expiry;
 use crate::refused::Refused;
@@ -47,6 +48,10 @@ pub(super) struct Answer {
 pub(super) enum Body {
     Result {
         result: Value,
+    },
+    /// A result that is already text.
+    Typed {
+        result: Box<RawValue>,
     },
     Error {
         error: Value,
@@ -132,7 +137,9 @@ async fn call<S: Service>(client: &Client<'_, S>, request: CallRequest) -> Resul
         return body(client.call_with_advice(call, mode, if_blocking).await?);
     };
     match client.call_named(call, named, mode, if_blocking).await? {
-        Typed::Reply(result) => Ok(Body::Result { result }),
+        Typed::Reply(json) => Ok(Body::Typed {
+            result: raw(json).ok_or_else(Refused::misunderstood)?,
+        }),
         Typed::NotRun(response) => body(response),
     }
 }

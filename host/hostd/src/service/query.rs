@@ -11,6 +11,7 @@ use hostd_protocol::{
     Call, CallError, Command, Consistency, Failure, FailureCode, Outcome, RejectionCode, Reply,
 };
 use hostd_replica::Reader;
+use hostd_schema::JsonForm;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::time::{Duration, Instant, timeout_at};
 
@@ -64,17 +65,17 @@ impl Lanes {
         }
     }
 
-    fn history(&self, call: &Call) -> History<'_> {
-        let plugin = call.plugin.as_deref().unwrap_or_default();
+    pub(super) fn history(&self, plugin: Option<&str>, command: &str) -> History<'_> {
+        let plugin = plugin.unwrap_or_default();
         let add = |hash: usize, byte| hash.wrapping_mul(257) ^ usize::from(byte);
-        let hash = plugin.bytes().chain(call.command.bytes()).fold(0, add);
+        let hash = plugin.bytes().chain(command.bytes()).fold(0, add);
         History(&self.expected_fuel[hash % COMMAND_SLOTS])
     }
 }
 
 /// The most fuel that the recent runs of a command have used.
 #[derive(Clone, Copy)]
-struct History<'a>(&'a AtomicU64);
+pub(super) struct History<'a>(&'a AtomicU64);
 
 impl History<'_> {
     fn expected(self) -> u64 {
@@ -82,7 +83,7 @@ impl History<'_> {
     }
 
     /// The smallest budget that leaves room for a larger run.
-    fn budget(self) -> Budget {
+    pub(super) fn budget(self) -> Budget {
         match self.expected() {
             fuel if fuel <= Budget::SHORT_FUEL / 4 * 3 => Budget::Short,
             fuel if fuel <= Budget::MEDIUM_FUEL / 4 * 3 => Budget::Medium,
@@ -90,7 +91,7 @@ impl History<'_> {
         }
     }
 
-    fn note(self, fuel: u64) {
+    pub(super) fn note(self, fuel: u64) {
         let before = self.expected();
         // Tiny reads write nothing that all threads share.
         if before.max(fuel) > TINY_FUEL {
@@ -108,8 +109,8 @@ pub(super) struct Query<'a> {
     from: ClientKey,
     call: &'a Call,
     deadline: Instant,
-    /// As [`hostd_gateway::Submission::is_for_route`].
-    pub(super) is_for_route: bool,
+    /// As [`hostd_gateway::Submission::json_form`].
+    pub(super) json_form: Option<JsonForm>,
 }
 
 impl<'a> Query<'a> {
@@ -120,7 +121,7 @@ impl<'a> Query<'a> {
             from: caller.key(),
             call,
             deadline,
-            is_for_route: false,
+            json_form: None,
         }
     }
 
@@ -131,7 +132,7 @@ impl<'a> Query<'a> {
         view: impl Fn() -> Arc<View>,
         lanes: &Lanes,
     ) -> Result<Option<Found>, CallError> {
-        let history = lanes.history(self.call);
+        let history = lanes.history(self.call.plugin.as_deref(), &self.call.command);
         let mut budget = history.budget();
         if history.expected() <= TINY_FUEL {
             let found = self.run_here(time, &view())?;
@@ -151,7 +152,7 @@ impl<'a> Query<'a> {
         view: impl Fn() -> Arc<View>,
         lanes: &Lanes,
     ) -> Result<Option<Found>, CallError> {
-        let history = lanes.history(self.call);
+        let history = lanes.history(self.call.plugin.as_deref(), &self.call.command);
         // A short call of a long command must not wait behind long ones. For a long call, the attempt is a small part.
         if budget == Budget::Short || (budget == Budget::Full && lanes.long.is_full()) {
             let found = self.run_short(time, &view, lanes).await?;
@@ -201,7 +202,7 @@ impl<'a> Query<'a> {
             time,
             caller,
             self.call,
-            (Budget::Short, self.is_for_route),
+            (Budget::Short, self.json_form),
         )
     }
 
@@ -213,13 +214,13 @@ impl<'a> Query<'a> {
         budget: Budget,
     ) -> impl FnOnce() -> Result<Option<Found>, CallError> + use<> {
         let (principal, claims) = (self.principal.to_owned(), self.claims.map(str::to_owned));
-        let (call, deadline, is_for_route) = (self.call.clone(), self.deadline, self.is_for_route);
+        let (call, deadline, json_form) = (self.call.clone(), self.deadline, self.json_form);
         move || {
             if budget != Budget::Full && Instant::now() > deadline {
                 return Err(too_many_long_queries());
             }
             let caller = (principal.as_str(), claims.as_deref());
-            run_query(&view, time, caller, &call, (budget, is_for_route))
+            run_query(&view, time, caller, &call, (budget, json_form))
         }
     }
 }
@@ -248,7 +249,7 @@ pub(super) async fn off_thread<T: Send + 'static>(
 pub(super) struct Found {
     pub(super) outcome: Outcome,
     pub(super) fuel: u64,
-    pub(super) is_route_body: bool,
+    pub(super) is_json: bool,
     /// Log index of the last entry that the query saw.
     pub(super) revision: u64,
 }
@@ -265,7 +266,7 @@ fn run_query(
     time: QueryTime,
     (principal, claims): (&str, Option<&str>),
     call: &Call,
-    (budget, is_for_route): (Budget, bool),
+    (budget, json_form): (Budget, Option<JsonForm>),
 ) -> Result<Option<Found>, CallError> {
     let query = hostd_machine::Query {
         principal,
@@ -274,11 +275,11 @@ fn run_query(
         command: &call.command,
         arguments: &call.arguments,
     };
-    let answered = view.answer_at(time, query, budget, is_for_route);
+    let answered = view.answer_at(time, query, budget, json_form);
     Ok(answered.map_err(query_fault)?.map(|answered| Found {
         outcome: answered.outcome,
         fuel: answered.fuel,
-        is_route_body: answered.is_route_body,
+        is_json: answered.is_json,
         revision: view.position().map_or(0, |position| position.index),
     }))
 }
@@ -386,7 +387,7 @@ async fn answer(
         from: FROM,
         call: &call,
         deadline,
-        is_for_route: false,
+        json_form: None,
     };
     let found = query.run(QueryTime::OfView, || Arc::clone(view), lanes);
     match found.await {

@@ -19,7 +19,7 @@ use hostd_protocol::{
     CallError, Command, Consistency, Failure, FailureCode, Health, Once, Rejection, RejectionCode,
     Reply, hex, principal,
 };
-use hostd_schema::{DeliveryKey, ResolvedCall};
+use hostd_schema::{DeliveryKey, JsonForm, ResolvedCall};
 use tokio::time::{Duration, Instant, sleep};
 
 use super::deduplicate::{Proposed, have_ids, must_wait};
@@ -352,10 +352,10 @@ impl Service {
                 tokio::task::yield_now().await;
                 resumed = Instant::now();
             }
-            let asked = (submission.caller, submission.is_for_route);
+            let asked = (submission.caller, submission.json_form);
             let found = self.query(asked, call, time, deadline).await;
             let mut result = found.and_then(|found| {
-                done.is_route_body = found.is_route_body;
+                done.is_json = found.is_json;
                 done.revision = found.revision;
                 Ok(found.outcome?)
             });
@@ -385,7 +385,7 @@ impl Service {
         let time = self.read_time(Consistency::Linearizable);
         for (call, result) in calls.into_iter().filter(|(call, _)| call.is_read()) {
             let found = match &barrier {
-                Ok(()) => self.query((caller, false), call, time, deadline).await,
+                Ok(()) => self.query((caller, None), call, time, deadline).await,
                 Err(failure) => Err(failure.clone().into()),
             };
             let found = found.and_then(|found| Ok(found.outcome?));
@@ -423,7 +423,7 @@ impl Service {
     /// Runs a read on the newest view, which also checks the access rules.
     async fn query(
         &self,
-        (caller, is_for_route): (&Caller, bool),
+        (caller, json_form): (&Caller, Option<JsonForm>),
         call: &ResolvedCall,
         mut time: QueryTime,
         deadline: Instant,
@@ -432,7 +432,7 @@ impl Service {
         self.refuse_while_quarantined()?;
         let mut query = Query::of(caller, &call.call, deadline);
         // The sink looks into the reply.
-        query.is_for_route = is_for_route && self.read_sink.is_none();
+        query.json_form = json_form.filter(|_| self.read_sink.is_none());
         loop {
             let latest = || self.views.latest();
             if let Some(found) = query.run(time, latest, &self.lanes).await? {

@@ -416,7 +416,7 @@ impl Runner<'_> {
             fuel_max,
             cluster_version,
             reply_budget,
-            route_dates: None,
+            wanted_json: None,
             messages: if cx.is_replay {
                 Messages::Dropped
             } else {

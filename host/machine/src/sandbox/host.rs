@@ -167,8 +167,8 @@ pub(crate) struct Task {
     /// The cluster version, which decides how fuel is counted.
     pub(crate) cluster_version: u32,
     pub(crate) reply_budget: ReplyBudget,
-    /// Set if the client only wants the JSON of the command's route, which shows times with these dates.
-    pub(crate) route_dates: Option<hostd_schema::Dates>,
+    /// Set if the client only wants the reply's JSON, which shows times with these dates.
+    pub(crate) wanted_json: Option<(hostd_schema::JsonForm, hostd_schema::Dates)>,
     pub(crate) messages: Messages,
     /// What its plugin has published in this command, also in earlier nested calls.
     pub(crate) published: Published,

@@ -54,8 +54,8 @@ const SAMPLED_EVERY: u32 = 127;
 /// The result of a command.
 pub(crate) struct Finished {
     pub(crate) outcome: Result<Outcome, Fault>,
-    /// Whether the reply is the bytes of its route's JSON: see [`Task::route_dates`].
-    pub(crate) is_route_body: bool,
+    /// Whether the reply is the bytes of its JSON: see [`Task::wanted_json`].
+    pub(crate) is_json: bool,
     /// The state that the task had, unchanged.
     pub(crate) layers: Box<Layers>,
     /// The task's databases, as the command has left them.
@@ -252,16 +252,16 @@ impl Instance {
             && self.call_packed.is_some()
             && self.call_in_buffer.is_some()
             && self.take_result.is_some();
-        let (route_dates, mut is_route_body) = (task.route_dates, false);
+        let (wanted_json, mut is_json) = (task.wanted_json, false);
         let mut finished = self.run(task, Handed { bytes, is_shared }, |this| {
             let mut convert = |value: &[u8], fuel: &mut u64| {
                 let conversion = Conversion {
                     schema: &this.schema,
                     command,
                     budget: reply_budget,
-                    route_dates,
+                    wanted_json,
                 };
-                conversion.run(value, fuel, &mut is_route_body)
+                conversion.run(value, fuel, &mut is_json)
             };
             let (store, packed) = (&mut this.store, &mut this.packed);
             let arguments = arguments.iter().map(|argument| &argument[..]);
@@ -306,7 +306,7 @@ impl Instance {
             store.set_fuel_left(fuel);
             Ok(outcome)
         });
-        finished.is_route_body = is_route_body;
+        finished.is_json = is_json;
         if let Some(keys) = self.store.data_mut().scope.used_keys.take() {
             patterns.learn(arguments, &keys);
         }
@@ -548,7 +548,7 @@ impl Instance {
         }
         Finished {
             outcome,
-            is_route_body: false,
+            is_json: false,
             layers: task.layers,
             databases: task.databases,
             writes,

@@ -292,7 +292,7 @@ fn task_for(caller: &mut Task, callee: &Callee<'_>, fuel_max: u64) -> Task {
         limits: Arc::clone(callee.limits),
         fuel_max,
         cluster_version: caller.cluster_version,
-        route_dates: None,
+        wanted_json: None,
         reply_budget: ReplyBudget {
             bytes_max: callee.limits.reply_bytes_max as usize,
             grows: false,

@@ -2,7 +2,7 @@
 
 use hostd_protocol::cause::OverLimit;
 use hostd_protocol::{Outcome, REPLY_DEPTH_MAX, Rejection, RejectionCode, Reply};
-use hostd_schema::{Dates, ReplyLimits, Schema, Undecoded};
+use hostd_schema::{Dates, JsonForm, ReplyLimits, Schema, Undecoded};
 
 use super::errors::out_of_fuel;
 use super::types::Token;
@@ -65,22 +65,22 @@ pub(super) struct Conversion<'a> {
     pub(super) schema: &'a Schema,
     pub(super) command: &'a str,
     pub(super) budget: ReplyBudget,
-    /// As `Task::route_dates`.
-    pub(super) route_dates: Option<Dates>,
+    /// As `Task::wanted_json`.
+    pub(super) wanted_json: Option<(JsonForm, Dates)>,
 }
 
 impl Conversion<'_> {
-    /// Converts the reply, and takes the fuel for that. Sets `is_route_body` if the result is the bytes of the route's JSON.
-    pub(super) fn run(&self, value: &[u8], fuel: &mut u64, is_route_body: &mut bool) -> Outcome {
+    /// Converts the reply, and takes the fuel for that. Sets `is_json` if the result is the bytes of its JSON.
+    pub(super) fn run(&self, value: &[u8], fuel: &mut u64, is_json: &mut bool) -> Outcome {
         let (schema, budget) = (self.schema, self.budget);
         let command = schema.command(self.command).ok_or_else(malformed)?;
         let mut left = ReplyLimits {
             bytes: budget.bytes_max,
             fuel: *fuel,
         };
-        let body = (self.route_dates)
-            .and_then(|dates| schema.encoded_route_body(command, value, dates, &mut left));
-        *is_route_body = matches!(body, Some(Ok(_)));
+        let body = (self.wanted_json)
+            .and_then(|wanted| schema.encoded_reply_json(command, value, wanted, &mut left));
+        *is_json = matches!(body, Some(Ok(_)));
         let reply = match body {
             Some(body) => body.map(Reply::Bytes),
             None => schema.decode_reply(&command.reply, value, &mut left),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use hostd_protocol::{Access, Call, Outcome, Rejection, RejectionCode, Revision, TimeNs};
+use hostd_schema::JsonForm;
 use hostd_store::{Layers, ReadSet};
 use serde_bytes::ByteBuf;
 
@@ -89,8 +90,8 @@ pub struct Answered {
     pub outcome: Outcome,
     /// Of all runs that the answer took.
     pub fuel: u64,
-    /// Whether the reply is [`Reply::Bytes`](hostd_protocol::Reply::Bytes) with the JSON that the command's route sends.
-    pub is_route_body: bool,
+    /// Whether the reply is [`Reply::Bytes`](hostd_protocol::Reply::Bytes) with the JSON that was asked for.
+    pub is_json: bool,
 }
 
 /// How a query runs.
@@ -102,8 +103,8 @@ struct Run {
     number: u64,
     /// Whether its read set is recorded.
     is_tracked: bool,
-    /// Whether the reply may be the JSON of its route.
-    is_for_route: bool,
+    /// Set if the reply may be its JSON.
+    json_form: Option<JsonForm>,
 }
 
 /// The result of one run of a query.
@@ -111,7 +112,7 @@ struct Ran<'a> {
     /// `None` if the plugin has not run.
     counters: Option<&'a Counters>,
     outcome: Outcome,
-    is_route_body: bool,
+    is_json: bool,
     fuel: u64,
     time_use: TimeUse,
     asked_caller: bool,
@@ -130,7 +131,7 @@ impl Ran<'_> {
         Self {
             counters: None,
             outcome: Err(rejection),
-            is_route_body: false,
+            is_json: false,
             fuel: 0,
             time_use: TimeUse::default(),
             asked_caller: false,
@@ -251,7 +252,7 @@ impl View {
             time: CommandTime::new(self.time, self.time, self.dates),
             number: self.queries.fetch_add(1, Ordering::Relaxed),
             is_tracked: false,
-            is_for_route: false,
+            json_form: None,
         }
     }
 
@@ -266,26 +267,26 @@ impl View {
         query: Query<'_>,
         budget: Budget,
     ) -> Result<Option<(Outcome, u64)>, Fault> {
-        let answered = self.answer_at(time, query, budget, false)?;
+        let answered = self.answer_at(time, query, budget, None)?;
         Ok(answered.map(|it| (it.outcome, it.fuel)))
     }
 
-    /// As [`Self::query_at`]. With `is_for_route`, an encoded reply may become the JSON of the command's route at once.
+    /// As [`Self::query_at`]. With `json_form`, an encoded reply may become its JSON at once.
     #[hostd_planted::site("reads-stand-still")]
     pub fn answer_at(
         &self,
         time: QueryTime,
         query: Query<'_>,
         budget: Budget,
-        is_for_route: bool,
+        json_form: Option<JsonForm>,
     ) -> Result<Option<Answered>, Fault> {
         let answer = |ran: Ran<'_>, more_fuel| {
-            let is_route_body = ran.is_route_body;
+            let is_json = ran.is_json;
             let (outcome, fuel) = ran.ended(self, budget);
             Answered {
                 outcome,
                 fuel: fuel + more_fuel,
-                is_route_body,
+                is_json,
             }
         };
         let located = match self.locate_permitted(query) {
@@ -294,7 +295,7 @@ impl View {
         };
         // Both runs draw the same random numbers: only the time may make a difference.
         let both = Run {
-            is_for_route,
+            json_form,
             ..self.next_run(budget)
         };
         let run = |now, latest| {
@@ -379,7 +380,7 @@ impl View {
             time,
             number,
             is_tracked,
-            is_for_route,
+            json_form,
         } = run;
         let (blueprint, limits) = (
             target.installed.blueprint(self.cluster_version()),
@@ -403,7 +404,7 @@ impl View {
         let mut task = self.read_task((installed, database), (time, number), layers, instances);
         task.caller = installed.plugin.caller(query.principal);
         task.claims = installed.plugin.claims(query.claims);
-        task.route_dates = is_for_route.then(|| self.schema_dates());
+        task.wanted_json = json_form.map(|form| (form, self.schema_dates()));
         task.fuel_max = match budget {
             Budget::Short => limits.fuel_per_command.min(Budget::SHORT_FUEL),
             Budget::Medium => task.fuel_max.min(Budget::MEDIUM_FUEL),
@@ -437,7 +438,7 @@ impl View {
         Ok(Ran {
             counters: Some(counters),
             outcome,
-            is_route_body: finished.is_route_body,
+            is_json: finished.is_json,
             fuel: finished.fuel,
             time_use: finished.time_use,
             asked_caller: finished.asked_caller,
@@ -491,7 +492,7 @@ impl View {
                 bytes_max: installed.limits.reply_bytes_max as usize,
                 grows: false,
             },
-            route_dates: None,
+            wanted_json: None,
             messages: Messages::Collected,
             published: Published::default(),
             nesting: callees.map(|instances| self.nesting(instances) as _),

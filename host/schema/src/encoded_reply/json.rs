@@ -1,4 +1,4 @@
-//! From an encoded reply straight to the JSON of its route. Building and freeing the reply's tree would take as long as reading its rows.
+//! From an encoded reply straight to its JSON. Building and freeing the reply's tree would take as long as reading its rows.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -7,31 +7,41 @@ use hostd_protocol::REPLY_DEPTH_MAX;
 
 use super::{Decoder, ReplyLimits, Undecoded};
 use crate::reply::{Absent, JsonWriter};
-use crate::value::take_child;
+use crate::value::{self, take_child};
 use crate::{Command, Dates, Field, Schema, Type};
 
+/// The JSON text that a client wants of a reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JsonForm {
+    /// As [`Schema::reply_json_text`] writes it.
+    Typed,
+    /// The body of [`Schema::route_answer`].
+    Route,
+}
+
 impl Schema {
-    /// The body that [`Schema::route_answer`] gives for [`Schema::decode_reply`] of these bytes, within the same limits. `None` if the reply
-    /// also decides the answer's status or headers.
-    pub fn encoded_route_body(
+    /// The JSON of what [`Schema::decode_reply`] gives for these bytes, within the same limits. `None` if the reply is small by its type,
+    /// or has the status and the headers of a route's answer.
+    pub fn encoded_reply_json(
         &self,
         command: &Command,
         bytes: &[u8],
-        dates: Dates,
+        (form, dates): (JsonForm, Dates),
         left: &mut ReplyLimits,
     ) -> Option<Result<Vec<u8>, Undecoded>> {
-        let route = command.route.as_ref()?;
+        let route = command.route.as_ref();
         let (ty, is_optional) = self.without_option(&command.reply);
         let is_body = matches!(ty, Type::List(_) | Type::Record(_))
             && !(is_optional && bytes.is_empty())
-            && !route.envelope
+            && !route.is_some_and(|route| route.envelope)
             && !self.replies_with_response(command);
         is_body.then(|| {
+            let styled = route.filter(|_| form == JsonForm::Route);
             let writer = JsonWriter {
                 schema: self,
                 dates,
                 absent: Absent::Null,
-                styles: &route.style,
+                styles: styled.map_or(&[], |route| &route.style),
             };
             writer.encoded(&command.reply, bytes, left)
         })
@@ -57,7 +67,7 @@ impl JsonWriter<'_> {
     }
 }
 
-/// Writes lists, records and text itself, and leaves all other types to the decoder and the writer.
+/// Writes lists, records, text and small integers itself, and leaves all other types to the decoder and the writer.
 struct Transcoder<'a> {
     decoder: Decoder<'a>,
     writer: &'a JsonWriter<'a>,
@@ -82,6 +92,11 @@ impl Transcoder<'_> {
                 self.close(b']')
             }
             (Type::Record(fields), bytes) => self.record(fields, bytes, depth),
+            (ty @ (Type::U8 | Type::U16 | Type::U32 | Type::I32), bytes) => {
+                let number = value::integer(ty, bytes)? as i64;
+                serde_json::to_writer(&mut self.out, &number).expect("a vector takes all bytes");
+                self.decoder.count(0)
+            }
             (ty, bytes) => {
                 let reply = self.decoder.value(ty, bytes, depth)?;
                 self.writer.write(ty, &reply, &mut self.out);

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 
 use hostd_protocol::{REPLY_DEPTH_MAX, Reply};
 
+pub use self::json::JsonForm;
 use crate::value::{self, tag, take_child, take_field};
 use crate::{Field, Invalid, Schema, Type, calendar, decimal, time, uuid};
 
@@ -66,7 +67,7 @@ impl<'a> Decoder<'a> {
     /// Accounts for an item without the items inside it.
     fn count(&mut self, content_bytes: usize) -> Result<(), Undecoded> {
         self.spend(ITEM_FUEL + content_bytes as u64 / 8)?;
-        let left = (self.left.bytes).checked_sub(Reply::Nil.size_bytes() + content_bytes);
+        let left = (self.left.bytes).checked_sub(Reply::ITEM_BYTES + content_bytes);
         self.left.bytes = left.ok_or(Undecoded::TooLarge)?;
         Ok(())
     }

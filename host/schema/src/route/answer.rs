@@ -131,7 +131,7 @@ impl Schema {
                 _ => (head(200), &reply),
             },
         };
-        Ok(head.with_json(self.reply_json_text(ty, body, dates, &route.style)))
+        Ok(head.with_json(self.styled_json_text(ty, body, dates, &route.style)))
     }
 
     /// The checked head and the body, if the reply is an `HttpResponse` or a typed response.
@@ -166,7 +166,7 @@ impl Schema {
 }
 
 impl Answer {
-    /// The answer of a route whose body is from [`Schema::encoded_route_body`].
+    /// The answer of a route whose body is from [`Schema::encoded_reply_json`].
     pub fn of_body(route: &Route, json: Vec<u8>) -> Self {
         Self::head(route, 200).with_json(json)
     }

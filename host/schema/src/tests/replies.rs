@@ -24,7 +24,7 @@ fn check_direct_json(schema: &Schema, ty: &Type, bytes: &[u8], limits: ReplyLimi
         styles,
     };
     let reply = schema.decode_reply(ty, bytes, &mut left);
-    let expected = reply.map(|reply| schema.reply_json_text(ty, &reply, UTC, styles));
+    let expected = reply.map(|reply| schema.styled_json_text(ty, &reply, UTC, styles));
     assert_eq!(writer.encoded(ty, bytes, &mut direct), expected);
     assert!(expected.is_err() || (direct.bytes, direct.fuel) == (left.bytes, left.fuel));
 }
@@ -57,7 +57,7 @@ fn an_encoded_reply_has_the_json_of_its_value_and_counts_its_size() {
         let reply = schema.decode_reply(&ty, &bytes, &mut left).unwrap();
         let json = schema.reply_json(&ty, &reply, UTC);
         assert_eq!(json, vector["json"], "{vector}");
-        let text = schema.reply_json_text(&ty, &reply, UTC, &[]);
+        let text = schema.reply_json_text(&ty, &reply, UTC);
         assert_eq!(String::from_utf8(text).unwrap(), json.to_string());
         assert_eq!(AMPLE.bytes - left.bytes, reply.size_bytes(), "{vector}");
         check_direct_json(&schema, &ty, &bytes, AMPLE);
@@ -164,7 +164,7 @@ fn the_text_of_a_record_is_sorted_styled_and_has_each_name_once() {
         ("id", Reply::Integer(2)),
     ]);
     let schema: Schema = load(json!({})).unwrap();
-    let text = |styles| String::from_utf8(schema.reply_json_text(&written, &reply, UTC, styles));
+    let text = |styles| String::from_utf8(schema.styled_json_text(&written, &reply, UTC, styles));
     assert_eq!(
         text(&[]).unwrap(),
         r#"{"at":"2026-05-01T10:00:00Z","bio":null,"id":"2","name":"\""}"#

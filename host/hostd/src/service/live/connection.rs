@@ -205,9 +205,14 @@ impl Connection {
     ) -> Result<Option<Run>, CallError> {
         self.permit(&task.key)?;
         let identity = self.identity.with_subscription(Some(task.subscription));
+        let history = task.key.history(&self.service.lanes);
+        // For a much longer command, a short attempt is a small part of the cost.
+        let is_usually_long = history.budget() == Budget::Medium;
         let mut is_long = false;
         loop {
-            let source = self.registry().source(task.subscription, view, is_long);
+            let source = self
+                .registry()
+                .source(task.subscription, view, is_long, is_usually_long);
             let run = match source {
                 Source::Cancelled => return Ok(None),
                 Source::Known(run) => return Ok(Some(run)),
@@ -235,6 +240,7 @@ impl Connection {
             };
             if matches!(source, Source::Short | Source::Long { is_new: true, .. }) {
                 *fuel += RUN_FUEL + run.summary.fuel;
+                history.note(run.summary.fuel);
             }
             is_long = matches!(source, Source::Short) && run.is_exhausted();
             if !is_long

@@ -67,7 +67,8 @@ struct SharedQuery {
     key: Arc<QueryKey>,
     subscribers: BTreeSet<Id>,
     /// Its last run took too long for a thread that serves clients.
-    is_long: bool,
+    /// `None` before its first run.
+    is_long: Option<bool>,
     /// Long runs that are under way, by revision.
     running: BTreeMap<u64, (Arc<View>, RunSender)>,
 }
@@ -201,7 +202,7 @@ impl Registry {
             let query = SharedQuery {
                 key,
                 subscribers: BTreeSet::new(),
-                is_long: false,
+                is_long: None,
                 running: BTreeMap::new(),
             };
             self.queries.insert(id, query);
@@ -323,8 +324,15 @@ impl Registry {
         (view, tasks)
     }
 
-    /// Says where a subscription gets its reply in a view. `is_long` if a short run has not been enough.
-    pub(super) fn source(&mut self, subscription: Id, view: &Arc<View>, is_long: bool) -> Source {
+    /// Says where a subscription gets its reply in a view. `is_long` if a short run has not been enough. A query's first run is
+    /// also long if `is_usually_long` says that of its command.
+    pub(super) fn source(
+        &mut self,
+        subscription: Id,
+        view: &Arc<View>,
+        is_long: bool,
+        is_usually_long: bool,
+    ) -> Source {
         let Some(subscription) = self.subscriptions.get(&subscription) else {
             return Source::Cancelled;
         };
@@ -333,8 +341,9 @@ impl Registry {
             return Source::Known(run);
         }
         let query = self.query(id);
-        query.is_long |= is_long;
-        if !query.is_long {
+        let is_long = is_long || query.is_long.unwrap_or(is_usually_long);
+        query.is_long = Some(is_long);
+        if !is_long {
             return Source::Short;
         }
         let mut is_new = false;
@@ -353,7 +362,7 @@ impl Registry {
     pub(super) fn end_long_run(&mut self, query: Id, revision: u64, is_long: bool) {
         if let Some(query) = self.queries.get_mut(&query) {
             query.running.remove(&revision);
-            query.is_long = is_long;
+            query.is_long = Some(is_long);
         }
     }
 

@@ -8,7 +8,7 @@ use hostd_protocol::{Call, CallError, Consistency, RejectionCode, Reply, TimeNs,
 use serde_bytes::ByteBuf;
 use tokio::sync::watch;
 
-use super::super::query::query_fault;
+use super::super::query::{History, Lanes, query_fault};
 
 /// A query that has read a clock runs again at each multiple of this time. So all of them share one log entry for it.
 const CLOCK_INTERVAL_NS: TimeNs = 1_000_000_000;
@@ -53,6 +53,11 @@ pub(super) struct QueryKey {
 }
 
 impl QueryKey {
+    /// The fuel of its command's recent runs.
+    pub(super) fn history<'a>(&self, lanes: &'a Lanes) -> History<'a> {
+        lanes.history(self.plugin.as_deref(), &self.command)
+    }
+
     pub(super) fn of(call: Call) -> Self {
         Self {
             arguments: call.arguments,
