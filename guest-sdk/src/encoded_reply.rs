@@ -257,6 +257,12 @@ mod tests {
     #[derive(Record)]
     struct Nullable(Option<Option<u32>>);
 
+    #[derive(crate::IntoReply)]
+    #[repr(C, packed(2))]
+    struct Packed {
+        count: u64,
+    }
+
     #[test]
     fn tokens_stay_where_the_encoding_would_differ_or_cost_more() {
         fn is_encoded(item: impl IntoReply) -> bool {
@@ -266,6 +272,7 @@ mod tests {
         assert!(!is_encoded(Reply::Nil));
         assert!(!is_encoded(Some(Some(1))));
         assert!(!is_encoded(Nullable(None)));
+        assert!(!is_encoded(Packed { count: 1 }));
         assert!(!is_encoded(Duration::MAX));
         assert!(!is_encoded("x".repeat(2000)));
         assert!(!is_encoded(Err::<u32, _>(Rejection::not_found("x"))));

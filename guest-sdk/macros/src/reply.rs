@@ -1,6 +1,6 @@
 //! Implements `#[derive(IntoReply)]`.
 
-use proc_macro2::TokenStream;
+use proc_macro2::{TokenStream, TokenTree};
 use quote::quote;
 use syn::ext::IdentExt as _;
 use syn::{Data, DataEnum, DataStruct, DeriveInput, Error, Fields, FieldsNamed, Result, Type};
@@ -32,7 +32,7 @@ pub(crate) fn derive(item: TokenStream) -> Result<TokenStream> {
             ));
         }
     };
-    let encoded = encoded(&input.data);
+    let encoded = encoded(&input.data).filter(|_| !is_packed(&input));
     let (generics, arguments, bounds) = input.generics.split_for_impl();
     Ok(quote! {
         const _: () = {
@@ -106,6 +106,14 @@ fn encoded(data: &Data) -> Option<TokenStream> {
             ::hostd_sdk::__private::__sdk::write_compound(tag, out, |out| { #encode });
         }
     })
+}
+
+/// Whether it has `#[repr(packed)]`. The encoding borrows the fields, which such a struct does not allow.
+fn is_packed(input: &DeriveInput) -> bool {
+    let is_word = |token| matches!(token, TokenTree::Ident(word) if word == "packed");
+    let all = input.attrs.iter().map(|one| one.meta.require_list());
+    let mut layouts = all.flatten().filter(|list| list.path.is_ident("repr"));
+    layouts.any(|list| list.tokens.clone().into_iter().any(is_word))
 }
 
 fn reply_type(ty: &Type) -> TokenStream {
