@@ -4,18 +4,19 @@ use anyhow::{Context as _, Result, ensure};
 use cluster_tests::resp::{Resp, command};
 use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for};
 
+use crate::support::http::get;
 use crate::support::story_with;
 
 /// Its fuel is some times the short budget.
 const PAGE: [&str; 2] = ["hostile.long-reply", "30000"];
 
-/// The fuel of all runs of a command, also of those that started again.
-fn fuel(cluster: &Cluster, name: &str) -> Result<u64> {
-    let profile = cluster.hostctl().json(&["plugin", "profile", "hostile"])?;
-    let mut rows = profile["commands"].as_array().into_iter().flatten();
-    let fuel = rows.find(|row| row["command"] == name);
-    let fuel = fuel.and_then(|row| row["fuel"].as_u64());
-    fuel.with_context(|| format!("no {name} in {profile}"))
+/// The fuel of all runs that have ended, also of those that started again.
+fn fuel(cluster: &Cluster) -> Result<u64> {
+    let metrics = get(&cluster.address(1)?, "/metrics")?.text();
+    let mut lines = metrics.lines();
+    let fuel =
+        lines.find_map(|it| it.strip_prefix(r#"hostd_plugin_fuel_total{plugin="hostile"} "#));
+    Ok(fuel.context("the plugin has no fuel")?.parse()?)
 }
 
 /// Sends a command on several connections, and does not wait.
@@ -40,11 +41,13 @@ fn a_read_takes_the_same_fuel_with_many_clients_as_with_one() {
         let mut totals = Vec::new();
         for clients in [1, 1, 32] {
             read_pages(cluster, clients)?;
-            totals.push(fuel(cluster, "long-reply")?);
+            totals.push(fuel(cluster)?);
         }
         let one = totals[1] - totals[0];
         ensure!(one > 1_000_000, "{totals:?}");
-        assert_eq!(totals[2] - totals[1], 32 * one);
+        // One wasted short run would take a million. A new instance takes a little.
+        let wasted = (totals[2] - totals[1]).abs_diff(32 * one);
+        ensure!(wasted < 100_000, "{totals:?}");
         Ok(())
     });
 }
@@ -55,10 +58,12 @@ fn short_reads_and_pages_are_answered_while_endless_reads_wait() {
         let limits = ["plugin", "limits", "-p", "hostile"];
         let limits = limits.into_iter().chain(["fuel_per_command=1000G"]);
         cluster.hostctl().ok(limits)?;
-        let _endless = send(cluster, 4, &["hostile.read-forever"])?;
-        wait_for("the reads have left the medium lane", WAIT_TIMEOUT, || {
-            fuel(cluster, "read-forever").is_ok_and(|fuel| fuel > 2 * 64_000_000)
-        })?;
+        let has_used = |millions: u64| fuel(cluster).is_ok_and(|it| it >= millions * 1_000_000);
+        let _first = send(cluster, 1, &["hostile.read-forever"])?;
+        wait_for("it has left two lanes", WAIT_TIMEOUT, || has_used(1 + 64))?;
+        // Only a read that finds the last lane full tries a short run.
+        let _others = send(cluster, 8, &["hostile.read-forever"])?;
+        wait_for("the last lane is full", WAIT_TIMEOUT, || has_used(66))?;
         read_pages(cluster, 4)?;
         let mut client = Resp::to(cluster, 1)?;
         client.send(command(&["hostile.get", "absent"]))?;

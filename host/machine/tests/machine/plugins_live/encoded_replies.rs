@@ -29,7 +29,8 @@ fn call(cluster_version: u32, reply: &str, exports: &str) -> Outcome {
     ]
     .concat();
     let text = format!(
-        r#"(memory (export "memory") 2) (data (i32.const 64) "app1.0.0") (data (i32.const 1024) {schema:?}) {data} {exports}
+        r#"(import "hostd:plugin/typed@0.1.0" "require" (func))
+        (memory (export "memory") 2) (data (i32.const 64) "app1.0.0") (data (i32.const 1024) {schema:?}) {data} {exports}
         (func (export "cabi_realloc") (param i32 i32 i32 i32) (result i32) (i32.const 70000))
         (func (export "describe") (result i32) (i32.const 128))
         (func (export "schema") (result i32) (i32.const 384))
