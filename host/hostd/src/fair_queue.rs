@@ -14,6 +14,9 @@ use parking_lot::Mutex;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::oneshot;
 
+/// Who takes turns: a client, and a number for the kind of its queries.
+pub(crate) type Flow = (ClientKey, usize);
+
 /// What waits, in the order of its turns.
 struct State<T> {
     /// Free turns.
@@ -23,8 +26,8 @@ struct State<T> {
     /// Number of queries that had to wait, which orders them within a round.
     asked: u64,
     waiting: BTreeMap<(u64, u64), T>,
-    /// For each client that waits, the round of its last query.
-    last: HashMap<ClientKey, u64>,
+    /// For each flow that waits, the round of its last query.
+    last: HashMap<Flow, u64>,
 }
 
 impl<T> State<T> {
@@ -44,8 +47,8 @@ impl<T> State<T> {
         is_free
     }
 
-    fn push(&mut self, client: ClientKey, waiter: T) {
-        let last = self.last.entry(client).or_default();
+    fn push(&mut self, flow: Flow, waiter: T) {
+        let last = self.last.entry(flow).or_default();
         *last = self.round.max(*last) + 1;
         self.asked += 1;
         self.waiting.insert((*last, self.asked), waiter);
@@ -91,7 +94,7 @@ impl FairQueue {
                 return Turn(self.clone());
             }
             let (sender, turn) = oneshot::channel();
-            state.push(client, sender);
+            state.push((client, 0), sender);
             turn
         };
         turn.await.unwrap_or_else(|_| Turn(self.clone()))
@@ -123,10 +126,10 @@ impl FairPool {
         Self(State::shared(threads))
     }
 
-    /// Runs a job in its client's turn. `None` if it has panicked. If the future is dropped, a job that still waits does not run.
+    /// Runs a job in its flow's turn. `None` if it has panicked. If the future is dropped, a job that still waits does not run.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
-        client: ClientKey,
+        flow: Flow,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
         if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
@@ -139,14 +142,14 @@ impl FairPool {
                 drop(sender.send(job()));
             }
         };
-        self.submit(client, Box::new(job));
+        self.submit(flow, Box::new(job));
         result.await.ok()
     }
 
-    fn submit(&self, client: ClientKey, first: Job) {
+    fn submit(&self, flow: Flow, first: Job) {
         let mut state = self.0.lock();
         if !state.take_free() {
-            return state.push(client, first);
+            return state.push(flow, first);
         }
         drop(state);
         let state = Arc::clone(&self.0);
@@ -214,12 +217,12 @@ mod tests {
     async fn a_pool_runs_jobs_in_turns_without_the_cancelled_ones_and_survives_a_panic() {
         let (pool, order) = (FairPool::new(1), Arc::new(Mutex::new(Vec::new())));
         let (release, released) = std::sync::mpsc::channel::<()>();
-        let mut first = Box::pin(pool.run(client(1), move || released.recv().unwrap()));
+        let mut first = Box::pin(pool.run((client(1), 0), move || released.recv().unwrap()));
         assert!((&mut first).now_or_never().is_none());
         let mut jobs = Vec::new();
         for last in [1, 1, 2, 3, 2] {
             let order = Arc::clone(&order);
-            let mut job = Box::pin(pool.run(client(last), move || order.lock().push(last)));
+            let mut job = Box::pin(pool.run((client(last), 0), move || order.lock().push(last)));
             assert!((&mut job).now_or_never().is_none());
             jobs.push(job);
         }

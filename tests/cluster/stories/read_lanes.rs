@@ -60,10 +60,10 @@ fn short_reads_and_pages_are_answered_while_endless_reads_wait() {
         cluster.hostctl().ok(limits)?;
         let has_used = |millions: u64| fuel(cluster).is_ok_and(|it| it >= millions * 1_000_000);
         let _first = send(cluster, 1, &["hostile.read-forever"])?;
-        wait_for("it has left two lanes", WAIT_TIMEOUT, || has_used(1 + 64))?;
+        wait_for("it has left two lanes", WAIT_TIMEOUT, || has_used(1 + 40))?;
         // Only a read that finds the last lane full tries a short run.
         let _others = send(cluster, 8, &["hostile.read-forever"])?;
-        wait_for("the last lane is full", WAIT_TIMEOUT, || has_used(66))?;
+        wait_for("the last lane is full", WAIT_TIMEOUT, || has_used(42))?;
         read_pages(cluster, 4)?;
         let mut client = Resp::to(cluster, 1)?;
         client.send(command(&["hostile.get", "absent"]))?;

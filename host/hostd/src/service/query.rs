@@ -16,7 +16,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::time::{Duration, Instant, timeout_at};
 
 use super::{failure, unreadable};
-use crate::fair_queue::{FairPool, FairQueue};
+use crate::fair_queue::{FairPool, FairQueue, Flow};
 
 /// How long reads run before other tasks get the thread.
 pub(super) const SLICE: Duration = Duration::from_micros(500);
@@ -45,7 +45,7 @@ const FROM: ClientKey = ClientKey::Network(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
 #[derive(Clone)]
 pub(super) struct Lanes {
     short: FairPool,
-    medium: FairPool,
+    pub(super) medium: FairPool,
     /// Also for SQL, exports and live queries.
     pub(super) long: FairQueue,
     /// Each short read that is not tiny has a clone while it waits or runs.
@@ -78,6 +78,11 @@ impl Lanes {
 pub(super) struct History<'a>(&'a AtomicU64);
 
 impl History<'_> {
+    /// Each command of a client has its own turns, so its pages do not wait behind all of its reports.
+    pub(super) fn flow(self, client: ClientKey) -> Flow {
+        (client, std::ptr::from_ref(self.0).addr())
+    }
+
     fn expected(self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -155,15 +160,14 @@ impl<'a> Query<'a> {
         let history = lanes.history(self.call.plugin.as_deref(), &self.call.command);
         // A short call of a long command must not wait behind long ones. For a long call, the attempt is a small part.
         if budget == Budget::Short || (budget == Budget::Full && lanes.long.is_full()) {
-            let found = self.run_short(time, &view, lanes).await?;
+            let found = self.run_short(time, &view, lanes, history).await?;
             if is_final(found.as_ref(), history) {
                 return Ok(found);
             }
         }
         if budget != Budget::Full {
             let job = self.job(time, view(), Budget::Medium);
-            let found = lanes.medium.run(self.from.clone(), job).await;
-            let found = found.ok_or_else(crashed)??;
+            let found = self.run_in(&lanes.medium, history, job).await?;
             if is_final(found.as_ref(), history) {
                 return Ok(found);
             }
@@ -181,6 +185,7 @@ impl<'a> Query<'a> {
         time: QueryTime,
         view: impl Fn() -> Arc<View>,
         lanes: &Lanes,
+        history: History<'_>,
     ) -> Result<Option<Found>, CallError> {
         let counted = Arc::clone(&*lanes.short_reads);
         if Arc::strong_count(&counted) == 2 {
@@ -191,8 +196,20 @@ impl<'a> Query<'a> {
             return self.run_here(time, &view());
         }
         let job = self.job(time, view(), Budget::Short);
-        let found = lanes.short.run(self.from.clone(), job).await;
-        found.ok_or_else(crashed)?
+        self.run_in(&lanes.short, history, job).await
+    }
+
+    async fn run_in(
+        &self,
+        pool: &FairPool,
+        history: History<'_>,
+        job: impl FnOnce() -> Result<Option<Found>, CallError> + Send + 'static,
+    ) -> Result<Option<Found>, CallError> {
+        let running = pool.run(history.flow(self.from.clone()), job);
+        let found = timeout_at(self.deadline, running).await;
+        found
+            .map_err(|_| too_many_long_queries())?
+            .ok_or_else(crashed)?
     }
 
     fn run_here(&self, time: QueryTime, view: &View) -> Result<Option<Found>, CallError> {
@@ -214,11 +231,8 @@ impl<'a> Query<'a> {
         budget: Budget,
     ) -> impl FnOnce() -> Result<Option<Found>, CallError> + use<> {
         let (principal, claims) = (self.principal.to_owned(), self.claims.map(str::to_owned));
-        let (call, deadline, json_form) = (self.call.clone(), self.deadline, self.json_form);
+        let (call, json_form) = (self.call.clone(), self.json_form);
         move || {
-            if budget != Budget::Full && Instant::now() > deadline {
-                return Err(too_many_long_queries());
-            }
             let caller = (principal.as_str(), claims.as_deref());
             run_query(&view, time, caller, &call, (budget, json_form))
         }

@@ -144,7 +144,8 @@ pub(crate) struct Instance {
     call_restores: bool,
     has_restored: bool,
     take_result: Option<TypedFunc<(), CallResults>>,
-    /// Whether it was told that it may reply in the value encoding.
+    /// Whether the cluster version and its schema allow replies in the value encoding, and whether it was told so.
+    may_encode_replies: bool,
     encodes_replies: bool,
     wake: TypedFunc<(Vec<u8>,), (Result<(), Refused>,)>,
     respond: Option<TypedFunc<RespondParameters, (Result<(), Refused>,)>>,
@@ -208,6 +209,8 @@ impl Instance {
                 packed: Vec::new(),
                 call_restores: false,
                 has_restored: false,
+                may_encode_replies: cluster_version >= VERSION_ENCODED_REPLIES
+                    && plugin.schema_problem.is_none(),
                 encodes_replies: false,
                 calls: 0,
                 poisoned: false,
@@ -402,7 +405,7 @@ impl Instance {
         } = self.store.data().memory;
         let allow = (self.exports).get_typed_func::<(), ()>(&mut self.store, "encode-replies");
         if let Ok(allow) = allow
-            && task.cluster_version >= VERSION_ENCODED_REPLIES
+            && self.may_encode_replies
         {
             allow.call(&mut self.store, ())?;
             self.encodes_replies = true;

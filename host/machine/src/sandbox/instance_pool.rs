@@ -6,7 +6,7 @@ use super::Instance;
 use super::slots::Evict;
 
 /// Idle instances kept for each plugin.
-const IDLE_MAX: usize = 32;
+const IDLE_MAX: usize = 16;
 
 /// An instance that no query uses.
 struct Idle {

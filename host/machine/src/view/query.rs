@@ -37,8 +37,8 @@ pub enum Budget {
 impl Budget {
     /// Fuel of a query that must not block its thread: about a millisecond.
     pub const SHORT_FUEL: u64 = 1_000_000;
-    /// Fuel of a query that must not keep the pages of an application waiting: some tens of milliseconds.
-    pub const MEDIUM_FUEL: u64 = 64_000_000;
+    /// Fuel of a query that must not keep the pages of an application waiting: 10 to 20 ms.
+    pub const MEDIUM_FUEL: u64 = 40_000_000;
 }
 
 /// The time that a query sees. It always sees the state of its view.

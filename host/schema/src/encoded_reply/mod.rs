@@ -11,8 +11,13 @@ pub use self::json::JsonForm;
 use crate::value::{self, tag, take_child, take_field};
 use crate::{Field, Invalid, Schema, Type, calendar, decimal, time, uuid};
 
-/// Fuel of each value and of each name of a field, and of looking at one field or variant in a search. Fixed by the cluster version.
+/// Fuel of each value and of each name of a field. Fixed by the cluster version.
 const ITEM_FUEL: u64 = 8;
+
+/// Fuel of looking at one field or variant in a search, which hashes its name.
+fn search_fuel(name: &str) -> u64 {
+    ITEM_FUEL + name.len() as u64
+}
 
 /// Why an encoded reply was not converted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -126,7 +131,7 @@ impl<'a> Decoder<'a> {
             }
             Type::Record(fields) => self.record(fields, bytes, depth)?,
             Type::Enum(variants) => {
-                self.spend(ITEM_FUEL * variants.len() as u64)?;
+                self.spend(variants.iter().map(|it| search_fuel(&it.name)).sum())?;
                 let (variant, bytes) = value::variant(variants, bytes)?;
                 let name = self.text(variant.name.as_str())?;
                 let Some(ty) = &variant.ty else {
@@ -181,13 +186,23 @@ impl<'a> Decoder<'a> {
         let mut next = 0;
         while !bytes.is_empty() {
             let (stored, value) = take_field(&mut bytes)?;
+            let mut found = None;
             for place in (next..fields.len()).chain(0..next) {
                 if tag(&fields[place].name) == stored {
-                    (slots[place], next) = (Some(value), place + 1);
+                    found = Some(place);
                     break;
                 }
-                self.spend(ITEM_FUEL)?;
+                self.spend(search_fuel(&fields[place].name))?;
             }
+            let Some(place) = found else {
+                self.spend(ITEM_FUEL)?;
+                continue;
+            };
+            // A field is paid for once, so it must not repeat.
+            if slots[place].replace(value).is_some() {
+                return Err(Undecoded::Malformed);
+            }
+            next = place + 1;
         }
         Ok(slots)
     }

@@ -112,6 +112,7 @@ fn what_is_no_value_of_its_type_is_malformed() {
         (json!({"list": "u8"}), vec![2, 1]),
         (json!({"tuple": ["u8"]}), vec![0, 0]),
         (record(&[("required", json!("u8"))]), vec![]),
+        (record(&[("a", json!("u8"))]), field("a", &[]).repeat(2)),
         (json!({"ref": "Nested"}), nested(33)),
     ] {
         let decoded = decode(written.clone(), &bytes, AMPLE);
@@ -147,6 +148,13 @@ fn few_bytes_cannot_stand_for_unlimited_work() {
         let decoded = decode(written, &[0; 1_000], ReplyLimits { bytes, fuel });
         assert_eq!(decoded, Err(expected));
     }
+}
+
+#[test]
+fn skipping_unknown_fields_takes_fuel() {
+    let limits = ReplyLimits { fuel: 999, ..AMPLE };
+    let decoded = decode(record(&[]), &[0; 4_000], limits);
+    assert_eq!(decoded, Err(Undecoded::OutOfFuel));
 }
 
 #[test]

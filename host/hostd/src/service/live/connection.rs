@@ -1,5 +1,6 @@
 //! Makes the updates of one connection, on that connection's own task. It must not know protocols.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
@@ -285,7 +286,7 @@ impl Connection {
         view: &Arc<View>,
         sender: RunSender,
     ) -> impl Future<Output = ()> + use<> {
-        let (live, queue) = (self.live().clone(), self.service.lanes.long.clone());
+        let (live, lanes) = (self.live().clone(), self.service.lanes.clone());
         let (client, identity) = (
             self.caller.key(),
             self.identity.with_subscription(Some(task.subscription)),
@@ -293,21 +294,38 @@ impl Connection {
         let (key, view) = (Arc::clone(&task.key), Arc::clone(view));
         async move {
             let revision = revision_of(&view);
-            let turn = tokio::select! {
-                biased;
-                () = sender.closed() => None,
-                turn = queue.take(client) => Some(turn),
-            };
-            // A run for an earlier revision may have ended meanwhile, and still hold.
-            let known = live.registry().results.get(query, 0..=revision);
-            let run = match (known.filter(|run| !run.summary.has_read_clock), &turn) {
-                (Some(run), _) => Ok(run),
-                (None, None) => Err(failure(FailureCode::Overloaded, "the query was cancelled")),
-                (None, Some(_)) => {
-                    let is_coarse = live.begin_run();
-                    let run = move || Run::new(&view, &key, &identity, Budget::Full, is_coarse);
-                    off_thread(run).await
+            let runner = live.clone();
+            let history = key.history(&lanes);
+            let run = move |budget| {
+                // A run for an earlier revision may have ended meanwhile, and still hold.
+                let known = runner.registry().results.get(query, 0..=revision);
+                match known.filter(|run| !run.summary.has_read_clock) {
+                    Some(run) => Ok(run),
+                    None => Run::new(&view, &key, &identity, budget, runner.begin_run()),
                 }
+            };
+            let waiting = async {
+                if history.budget() != Budget::Full {
+                    let (run, flow) = (run.clone(), history.flow(client.clone()));
+                    let ran = lanes.medium.run(flow, move || run(Budget::Medium)).await;
+                    match ran.ok_or_else(crashed).flatten() {
+                        Ok(run) if run.is_exhausted() => history.note(run.summary.fuel),
+                        ran => return ControlFlow::Break(ran),
+                    }
+                }
+                ControlFlow::Continue(lanes.long.take(client).await)
+            };
+            let waited = tokio::select! {
+                biased;
+                () = sender.closed() => {
+                    ControlFlow::Break(Err(failure(FailureCode::Overloaded, "the query was cancelled")))
+                }
+                waited = waiting => waited,
+            };
+            let run = match waited {
+                ControlFlow::Break(run) => run,
+                // The turn lasts until the thread is free, also if all subscribers leave.
+                ControlFlow::Continue(_turn) => off_thread(move || run(Budget::Full)).await,
             };
             let is_long = run
                 .as_ref()
