@@ -51,7 +51,7 @@
     (i64.store (local.tee $at (i32.sub (local.get $at) (i32.const 8))) (local.get $digit))
     (br_if $next (i64.ne (i64.or (local.get $high) (local.get $low)) (i64.const 0))))
   (local.set $digits (call $new-array (local.get $at) (i32.sub (local.get $end) (local.get $at))))
-  (local.set $value (call $copy (i32.load offset=8 (local.get $plan)) (call $object (i32.load offset=8 (local.get $plan)))))
+  (local.set $value (call $copy (local.tee $at (i32.load offset=8 (local.get $plan))) (i32.load offset={object.values} (local.get $at))))
   (i64.store (local.tee $at (call $slot (local.get $value) (i32.const 0))) (local.get $sign))
   (i64.store offset=8 (local.get $at) (i64.extend_i32_u (local.get $exponent)))
   (i64.store offset=16 (local.get $at) (local.get $digits))

@@ -186,14 +186,23 @@
     (br_if $next (call $encode-part (i32.load offset=4 (local.get $field)) (local.get $value))))
   (i32.const 0))
 
-;; Appends a value after its length, and releases it.
+;; Appends a value after its length, and releases it. A stored length has the fewest bytes, so a long value moves to make room for it.
+;; In a reply each length has four bytes, and nothing moves.
 (func $encode-part (param $plan i32) (param $value i64) (result i32)
   (local $start i32) (local $size i32) (local $at i32) (local $more i32)
-  (drop (call $append (i32.const 1)))
+  (drop (call $append (select (i32.const 4) (i32.const 1) (global.get $is-reply))))
   (local.set $start (global.get $written))
   (call $encode (local.get $plan) (local.get $value))
   (if (i64.lt_s (local.get $value) (i64.const 0)) (then (call $JS_FreeValue (global.get $context) (local.get $value))))
-  (if (param i32) (result i32) (i32.lt_u (local.tee $size (i32.sub (global.get $written) (local.get $start))) (i32.const 0x80))
+  (local.set $size (i32.sub (global.get $written) (local.get $start)))
+  (if (param i32) (result i32) (global.get $is-reply)
+    (then
+      ;; Spreads 28 bits over two halves, and then over four bytes.
+      (local.set $more (i32.add (local.get $size) (i32.mul (i32.and (local.get $size) (i32.const -0x4000)) (i32.const 3))))
+      (i32.store (i32.sub (i32.add (global.get $output) (local.get $start)) (i32.const 4))
+        (i32.or (i32.add (local.get $more) (i32.and (local.get $more) (i32.const 0x3f80_3f80))) (i32.const 0x80_8080)))
+      (return (i32.and (i32.lt_u (local.get $size) (i32.const 0x1000_0000))))))
+  (if (param i32) (result i32) (i32.lt_u (local.get $size) (i32.const 0x80))
     (then (i32.store8 (i32.sub (i32.add (global.get $output) (local.get $start)) (i32.const 1)) (local.get $size)) (return)))
   (drop (call $append (local.tee $more (i32.div_u (i32.sub (i32.const 31) (i32.clz (local.get $size))) (i32.const 7)))))
   (memory.copy (i32.add (local.tee $at (i32.add (global.get $output) (local.get $start))) (local.get $more)) (local.get $at)

@@ -72,10 +72,20 @@
   ;; It doubles up to 1 MiB, and then grows by an eighth.
   (global.set $capacity (i32.add (i32.add (global.get $written) (i32.const 256))
     (i32.shr_u (global.get $written) (select (i32.const 3) (i32.const 0) (i32.shr_u (global.get $written) (i32.const 20))))))
+  (if (i32.gt_u (local.get $used) (i32.const 0x1_0000))
+    (then (call $free-after-output (i32.sub (global.get $capacity) (local.get $used)))))
   (global.set $output
     (call $realloc (select (i32.const 0) (global.get $output) (local.get $is-first)) (i32.add (global.get $capacity) (i32.const 8))))
   (if (i32.eqz (global.get $output)) (then unreachable))
   (if (local.get $is-first) (then (memory.copy (global.get $output) (global.get $first-output) (local.get $used)))))
+
+;; `realloc` copies a block unless free memory follows it, even if it is the last one. This grows the memory first. It holds the
+;; gaps before the output meanwhile, so that they do not serve the request.
+(func $free-after-output (param $size i32)
+  (local $block i32)
+  (if (i32.eqz (local.tee $block (call $malloc (local.get $size)))) (then (return)))
+  (if (i32.lt_u (local.get $block) (global.get $output)) (then (call $free-after-output (local.get $size))))
+  (call $free (local.get $block)))
 
 (func $append-byte (param $byte i32)
   (i32.store8 (call $append (i32.const 1)) (local.get $byte)))

@@ -191,11 +191,10 @@
     (br_if $next (local.tee $size (i32.sub (local.get $size) (i32.const 16)))))
   (local.get $sample))
 
-;; An object like a sample, with the values of another that has its properties.
-(func $copy (param $sample i32) (param $object i64) (result i64)
-  (local $copy i64) (local $from i32) (local $to i32) (local $left i32) (local $value i64)
+;; An object like a sample, with the values at `$from`.
+(func $copy (param $sample i32) (param $from i32) (result i64)
+  (local $copy i64) (local $to i32) (local $left i32) (local $value i64)
   (local.set $to (i32.load offset={object.values} (i32.wrap_i64 (local.tee $copy (call $new-object (local.get $sample))))))
-  (local.set $from (i32.load offset={object.values} (i32.wrap_i64 (local.get $object))))
   (local.set $left (i32.shl (i32.load offset={shape.propertyCount} (i32.load offset={object.shape} (local.get $sample))) (i32.const 3)))
   (memory.copy (local.get $to) (local.get $from) (local.get $left))
   (loop $next
@@ -208,7 +207,7 @@
   (local.get $copy))
 
 (func (export "native:copy") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (call $copy (i32.load (local.get $arguments)) (i64.load (local.get $arguments))))
+  (call $copy (i32.load (local.get $arguments)) (i32.load offset={object.values} (i32.load (local.get $arguments)))))
 
 ;; `this` is an array with a function, and then keys and values in turn. The function gets the other keys.
 (func (export "native:lookUp") (param i32) (param $this i64) (param $count i32) (param $arguments i32) (result i64)

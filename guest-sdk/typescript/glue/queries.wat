@@ -3,19 +3,23 @@
 ;; The first property of an order is the address of 32-bit words: the table for all fields and that for some, the index, the
 ;; number of its fields, and the plan of each.
 
-;; A copy of the arguments of `openQueries` in src/native.ts: 0 a sample of a `Walk`, 8 `eq`, 16 `refuse`.
+;; A copy of the arguments of `openQueries` in src/native.ts: 0 a sample of a `Walk`, 8 `eq`, 16 `standIn`.
 (global $queries (export "queries") (mut i32) (i32.const 0))
 
 (func (export "native:openQueries") (param i32 i64 i32) (param $arguments i32) (result i64)
   (global.set $queries (call $keep (local.get $arguments) (i32.const 24)))
   (global.get $UNDEFINED))
 
-;; The address of a walk's properties. It is 0, with an exception, for any other value.
+;; The address of a walk's properties. It is 0, with an exception, for what is no query.
 (func $walk (param $value i64) (result i32)
-  (if (call $is-like (local.get $value) (i32.load (global.get $queries)))
-    (then (return (i32.load offset={object.values} (i32.wrap_i64 (local.get $value))))))
-  (drop (call $call-back (i64.load offset=16 (global.get $queries)) (global.get $UNDEFINED)))
-  (i32.const 0))
+  (block $other
+    (br_if $other (i64.lt_u (local.get $value) (i64.const 0xffff_ffff_0000_0000)))
+    (br_if $other (i32.ne (call $shape (local.get $value)) (i32.load offset={object.shape} (i32.load (global.get $queries)))))
+    (return (i32.load offset={object.values} (i32.wrap_i64 (local.get $value)))))
+  ;; The stand-in lives as long as the value.
+  (call $release (local.tee $value (call $call-back (i64.load offset=16 (global.get $queries)) (local.get $value))))
+  (if (i64.eq (local.get $value) (global.get $EXCEPTION)) (then (return (i32.const 0))))
+  (call $slot (local.get $value) (i32.const 0)))
 
 (func $order (param $walk i32) (result i32)
   (i32.load (i32.load offset={object.values} (i32.load (local.get $walk)))))
@@ -26,10 +30,10 @@
   (i32.load (local.get $string)))
 
 ;; A copy of a walk with one more condition, or undefined if the value does not fit. Without a plan, the value is the encoded part.
-(func $add-condition (param $walk i64) (param $operator i32) (param $plan i32) (param $value i64) (result i64)
-  (local $start i32) (local $conditions i64)
+(func $add-condition (param $walk i32) (param $operator i32) (param $plan i32) (param $value i64) (result i64)
+  (local $start i32) (local $conditions i64) (local $next i64)
   (local.set $start (global.get $written))
-  (call $append-bytes (call $narrow-bytes (i32.load (call $slot (local.get $walk) (i32.const 1)))))
+  (call $append-bytes (call $narrow-bytes (i32.load offset=8 (local.get $walk))))
   (call $append-byte (local.get $operator))
   (if (local.get $plan)
     (then
@@ -37,19 +41,21 @@
         (then (global.set $written (local.get $start)) (return (global.get $UNDEFINED)))))
     (else (call $append-bytes (call $optional-bytes (local.get $value)))))
   (if (i64.eq (local.tee $conditions (call $new-narrow-string (call $take (local.get $start)))) (global.get $EXCEPTION)) (then unreachable))
-  (local.set $walk (call $copy (i32.load (global.get $queries)) (local.get $walk)))
-  (call $release (i64.load (local.tee $start (call $slot (local.get $walk) (i32.const 1)))))
+  (local.set $next (call $copy (i32.load (global.get $queries)) (local.get $walk)))
+  (call $release (i64.load (local.tee $start (call $slot (local.get $next) (i32.const 1)))))
   (i64.store (local.get $start) (local.get $conditions))
-  (local.get $walk))
+  (local.get $next))
 
 (func (export "native:addCondition") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (if (i32.eqz (call $walk (i64.load (local.get $arguments)))) (then (return (global.get $EXCEPTION))))
-  (call $add-condition (i64.load (local.get $arguments))
+  (local $walk i32)
+  (if (i32.eqz (local.tee $walk (call $walk (i64.load (local.get $arguments))))) (then (return (global.get $EXCEPTION))))
+  (call $add-condition (local.get $walk)
     (i32.load offset=8 (local.get $arguments)) (i32.load offset=16 (local.get $arguments)) (i64.load offset=24 (local.get $arguments))))
 
 (func (export "native:copyQuery") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (if (i32.eqz (call $walk (i64.load (local.get $arguments)))) (then (return (global.get $EXCEPTION))))
-  (call $copy (i32.load (global.get $queries)) (i64.load (local.get $arguments))))
+  (local $walk i32)
+  (if (i32.eqz (local.tee $walk (call $walk (i64.load (local.get $arguments))))) (then (return (global.get $EXCEPTION))))
+  (call $copy (i32.load (global.get $queries)) (local.get $walk)))
 
 (func (export "native:eq") (param i32) (param $this i64) (param $count i32) (param $arguments i32) (result i64)
   (local $walk i32) (local $order i32) (local $fixed i32) (local $next i64)
@@ -59,7 +65,7 @@
     ;; After a bound, `fixed` is negative.
     (br_if $other (i32.ge_u (local.tee $fixed (i32.load offset=16 (local.get $walk)))
       (i32.load offset=12 (local.tee $order (call $order (local.get $walk))))))
-    (local.set $next (call $add-condition (local.get $this) (i32.const 0x3d)
+    (local.set $next (call $add-condition (local.get $walk) (i32.const 0x3d)
       (i32.load offset=16 (i32.add (local.get $order) (i32.shl (local.get $fixed) (i32.const 2)))) (i64.load (local.get $arguments))))
     (br_if $other (i64.eq (local.get $next) (global.get $UNDEFINED)))
     (i32.store (call $slot (local.get $next) (i32.const 2)) (i32.add (local.get $fixed) (i32.const 1)))

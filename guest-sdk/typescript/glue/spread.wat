@@ -24,7 +24,7 @@
   (local $value i64)
   (if (i32.eqz (call $is-plain (local.tee $value (call $argument (local.get $count) (local.get $arguments) (i32.const 0)))))
     (then (return (call $call-back (local.get $this) (local.get $value)))))
-  (local.set $value (call $copy (i32.wrap_i64 (local.get $value)) (local.get $value)))
+  (local.set $value (call $copy (i32.wrap_i64 (local.get $value)) (call $slot (local.get $value) (i32.const 0))))
   ;; The copy is extensible, also if the original is not.
   (i32.store offset={object.flags} (i32.wrap_i64 (local.get $value)) (i32.load offset={object.flags} (global.get $empty-object)))
   (local.get $value))

@@ -34,6 +34,11 @@
   (call $append-byte (i32.const 0xfe))
   (call $encode-part (local.get $plan) (local.get $value)))
 
+;; An item of a key that is no array, such as a typed array.
+(func $other-item (param $key i64) (param $index i32) (result i64)
+  (if (i32.eqz (call $class (local.get $key))) (then (return (global.get $UNDEFINED))))
+  (call $JS_GetPropertyUint32 (global.get $context) (local.get $key) (local.get $index)))
+
 ;; This and `$append-row` return 0, and append nothing, if there is an exception.
 (func $append-key (param $table i32) (param $key i64) (result i32)
   (local $start i32) (local $plan i32) (local $count i32) (local $index i32)
@@ -47,7 +52,7 @@
         (else
           (if (result i64) (i32.eq (call $class (local.get $key)) (i32.const {classes.array}))
             (then (call $get-item (local.get $key) (local.get $index)))
-            (else (global.get $UNDEFINED))))))
+            (else (call $other-item (local.get $key) (local.get $index)))))))
     (local.set $index (i32.add (local.get $index) (i32.const 1)))
     (br_if $next))
   (call $encode-by (i64.load offset=24 (local.get $table)) (local.get $key) (local.get $start)))

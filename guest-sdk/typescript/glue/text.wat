@@ -56,9 +56,12 @@
       (i32.store8 offset={string.characters} (i32.add (i32.wrap_i64 (local.get $string)) (local.get $size)) (i32.const 0))))
   (local.get $string))
 
-;; Decodes UTF-8 that is not in the output. The engine gets what is invalid, and replaces it.
+;; Decodes UTF-8 that is not in the output. The engine gets what is invalid, and replaces it. It also gets more than 1 MiB, because
+;; this function needs twice the size in the output.
 (func $new-wide-string (param $bytes i32) (param $size i32) (result i64)
-  (local $at i32) (local $end i32) (local $first i32) (local $to i32) (local $word i32) (local $spread i64)
+  (local $at i32) (local $end i32) (local $first i32) (local $to i32) (local $word i32) (local $spread i64) (local $all i32)
+  (if (i32.gt_u (local.get $size) (i32.const 0x10_0000))
+    (then (return (call $JS_NewStringLen (global.get $context) (local.get $bytes) (local.get $size)))))
   (local.set $to (local.tee $first (call $append (i32.shl (local.get $size) (i32.const 1)))))
   (global.set $written (i32.sub (local.get $first) (global.get $output)))
   (local.set $end (i32.add (local.tee $at (local.get $bytes)) (local.get $size)))
@@ -98,11 +101,22 @@
         (local.set $word (i32.or (i32.and (local.get $word) (i32.const 0x3ff)) (i32.const 0xdc00)))
         (i32.const 4))
       (i32.store16 (local.get $to) (local.get $word))
+      (local.set $all (i32.or (local.get $all) (local.get $word)))
       (local.set $to (i32.add (local.get $to) (i32.const 2)))
       (br_if $next (i32.lt_u (local.tee $at (i32.add (local.get $at))) (local.get $end))))
     (br_if $invalid (i32.ne (local.get $at) (local.get $end)))
-    (return (call $JS_NewStringUTF16
-      (global.get $context) (local.get $first) (i32.shr_u (i32.sub (local.get $to) (local.get $first)) (i32.const 1)))))
+    (local.set $size (i32.shr_u (i32.sub (local.get $to) (local.get $first)) (i32.const 1)))
+    (if (i32.gt_u (local.get $all) (i32.const 0xff))
+      (then (return (call $JS_NewStringUTF16 (global.get $context) (local.get $first) (local.get $size)))))
+    ;; Latin-1 takes half the memory as a narrow string. This packs four characters at a time.
+    (local.set $at (local.tee $end (local.get $first)))
+    (loop $next
+      (local.set $spread (i64.and (i64.or (local.tee $spread (i64.load (local.get $at))) (i64.shr_u (local.get $spread) (i64.const 8)))
+        (i64.const 0xffff_0000_ffff)))
+      (i64.store32 (local.get $end) (i64.or (local.get $spread) (i64.shr_u (local.get $spread) (i64.const 16))))
+      (local.set $end (i32.add (local.get $end) (i32.const 4)))
+      (br_if $next (i32.lt_u (local.tee $at (i32.add (local.get $at) (i32.const 8))) (local.get $to))))
+    (return (call $new-narrow-string (local.get $first) (local.get $size))))
   (call $JS_NewStringLen (global.get $context) (local.get $bytes) (local.get $size)))
 
 ;; The 4, 6 and 6 bits of a character in the first three bytes of a word.

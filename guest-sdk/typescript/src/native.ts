@@ -105,8 +105,8 @@ export interface Native {
   deleteRow(this: Handle, key: unknown): object | undefined;
   nextId(this: Handle): bigint;
 
-  /** The caller keeps these alive. `eq` gets what the glue's own cannot do, and `refuse` throws for what is no walk. */
-  openQueries(this: void, sample: object, eq: (value: unknown) => object, refuse: () => never): void;
+  /** The caller keeps these alive. `eq` gets what the glue's own cannot do, and `standIn` what has not the sample's hidden class. */
+  openQueries(this: void, sample: object, eq: (value: unknown) => object, standIn: (other: unknown) => object): void;
   copyQuery<Walk>(this: void, walk: Walk): Walk;
   /** A copy with one more condition, or `undefined` if the value does not fit. Without a plan, the value is the encoded part. */
   addCondition<Walk>(this: void, walk: Walk, operator: number, plan: Plan, value: unknown): Walk | undefined;

@@ -89,6 +89,9 @@ const code = (character: string) => character.charCodeAt(0);
 const [EQ, PREFIX, ITEM, PRESENT, REVERSE] = [code("="), code("^"), code("&"), code("!"), code("-")];
 const [GT, GTE, LT, LTE] = [code("("), code("["), code(")"), code("]")];
 
+/** Keeps the results of `Walk.standIn` alive for the glue. */
+const standIns = new WeakMap<Walk, Walk>();
+
 /** `Query`, without its types. The glue reads its properties by their positions, and only the glue makes its conditions. */
 export class Walk {
   private readonly order: Order;
@@ -112,10 +115,21 @@ export class Walk {
 
   /** Gives the methods that a page calls for each row to the glue. */
   static prepare(): void {
-    const glue = [new Walk(undefined as never), Walk.prototype.eq, refuseReceiver] as const;
+    const glue = [new Walk(undefined as never), Walk.prototype.eq, Walk.standIn] as const;
     pin(glue);
     native.openQueries(...glue);
     Object.assign(Walk.prototype, { eq: native.eq, count: native.count });
+  }
+
+  /** A plain walk with the properties of a proxy, a copy or a frozen one. */
+  private static standIn(this: void, other: unknown): Walk {
+    if (!(other instanceof Walk)) throw new TypeError("a method of a query must be called on a query");
+    if (!standIns.has(other)) {
+      const { order, conditions, fixed, fields, rowsMax } = other;
+      const walk = new Walk({ address: order.address, layout: order.layout, parts: order.parts });
+      standIns.set(other, Object.assign(walk, { conditions, fixed, fields, rowsMax }));
+    }
+    return standIns.get(other)!;
   }
 
   private nextPart(): Part {
@@ -248,10 +262,6 @@ export class Walk {
     const next = nextPosition();
     return next ? { rows, next } : { rows };
   }
-}
-
-function refuseReceiver(): never {
-  throw new TypeError("a method of a query must be called on the query itself");
 }
 
 Walk.prepare();

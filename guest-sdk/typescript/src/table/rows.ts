@@ -11,6 +11,9 @@ import { type Opened, Walk } from "./query";
 
 const { copy } = native;
 
+/** Callers may choose the names for `select`, so a plugin that keeps its memory would collect selections without end. */
+const SELECTIONS_MAX = 16;
+
 /** The functions that the glue refers to. */
 const alive: unknown[] = [];
 
@@ -50,7 +53,10 @@ class ReadRows {
   select(...names: string[]): ReadRows {
     const key = names.join("\0");
     let rows = this.selections.get(key);
-    if (!rows) this.selections.set(key, (rows = new ReadRows(this.table, this.primary, this.indexes, this.table.layout.tagsOf(names))));
+    if (!rows) {
+      rows = new ReadRows(this.table, this.primary, this.indexes, this.table.layout.tagsOf(names));
+      if (this.selections.size < SELECTIONS_MAX) this.selections.set(key, rows);
+    }
     return rows;
   }
 
@@ -87,8 +93,7 @@ export class Rows extends ReadRows {
     const indexes = layout.indexes.map(({ name, parts }, at) => [name, Walk.over(table, at + 1, parts)] as const);
     super(table, Walk.over(table, 0, layout.key), new Map(indexes));
     // A name that the author has written as a literal is the same string as the property's.
-    const index = native.lookUp.bind([this.index.bind(this), ...indexes.flat()]);
-    Object.defineProperty(this, "index", { value: index });
+    this.index = native.lookUp.bind([this.index.bind(this), ...indexes.flat()]) as Rows["index"];
     listed.add(layout.name);
     const checks = new PropertyChecks(layout.name, layout.isStrict);
     const checkNew = (this.checkNew = checks.of(layout.row));
