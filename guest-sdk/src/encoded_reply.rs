@@ -255,6 +255,7 @@ mod tests {
     }
 
     #[derive(Record)]
+    #[expect(clippy::option_option, reason = "it tells null from an absent value")]
     struct Nullable(Option<Option<u32>>);
 
     #[derive(crate::IntoReply)]

@@ -113,7 +113,7 @@ impl Plan {
 fn plans(options: &Options) -> Vec<Plan> {
     let mut systems = Vec::new();
     let mut add = |system, contender, channel| {
-        systems.extend(options.includes(system).then_some((contender, channel)))
+        systems.extend(options.includes(system).then_some((contender, channel)));
     };
     let channels = given_or(&options.channels, &CHANNELS);
     for &nodes in &options.nodes {

@@ -65,6 +65,13 @@ fn short_reads_and_pages_are_answered_while_endless_reads_wait() {
         let _others = send(cluster, 8, &["hostile.read-forever"])?;
         wait_for("the last lane is full", WAIT_TIMEOUT, || has_used(42))?;
         read_pages(cluster, 4)?;
+        // One long call of their command must not hold the pages up either.
+        let before = fuel(cluster)? / 1_000_000;
+        let _export = send(cluster, 1, &[PAGE[0], "2000000"])?;
+        wait_for("it has left the medium lane", WAIT_TIMEOUT, || {
+            has_used(before + 40)
+        })?;
+        read_pages(cluster, 4)?;
         let mut client = Resp::to(cluster, 1)?;
         client.send(command(&["hostile.get", "absent"]))?;
         ensure!(!client.reply()?.is_error());

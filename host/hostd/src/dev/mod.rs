@@ -327,7 +327,7 @@ async fn start(
     let checks = hostd_machine::OwnershipChecks::default();
     environment.machine.check_ownership(Some(checks));
     extras.reads = Some(Arc::new(move |read| print_read(read, is_copy)));
-    Node::start_with(config, Vec::new(), environment, extras).await
+    Box::pin(Node::start_with(config, Vec::new(), environment, extras)).await
 }
 
 /// Prints a read with its breaches. A result of a live query is printed only if it has some.

@@ -3,7 +3,8 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize};
 
 use hostd_gateway::{Caller, ClientKey};
 use hostd_machine::{Budget, Fault, QueryTime, View};
@@ -28,7 +29,10 @@ const TINY_FUEL: u64 = 40_000;
 /// lane of its larger runs, and seldom starts again.
 const DECAY: u64 = 64;
 
-/// Commands with the same hash share their expected fuel. A wrong guess costs a change of thread, or a second run.
+/// After a run that has fitted the medium lane, a command's calls begin there until this many runs in a row were longer.
+const PATIENCE: u32 = 64;
+
+/// Commands with the same hash share their history. A wrong guess costs a change of thread, or a second run.
 const COMMAND_SLOTS: usize = 1021;
 
 /// Memory for the replies to the reads of one pipeline.
@@ -48,9 +52,9 @@ pub(super) struct Lanes {
     pub(super) medium: FairPool,
     /// Also for SQL, exports and live queries.
     pub(super) long: FairQueue,
-    /// Each short read that is not tiny has a clone while it waits or runs.
-    short_reads: Arc<Arc<()>>,
-    expected_fuel: Arc<[AtomicU64]>,
+    /// The short reads that are not tiny, and wait or run.
+    short_reads: Arc<AtomicUsize>,
+    histories: Arc<[History]>,
 }
 
 impl Lanes {
@@ -61,47 +65,86 @@ impl Lanes {
             medium: FairPool::new(cores),
             long: FairQueue::new(long_at_once),
             short_reads: Arc::default(),
-            expected_fuel: (0..COMMAND_SLOTS).map(|_| AtomicU64::new(0)).collect(),
+            histories: (0..COMMAND_SLOTS).map(|_| History::default()).collect(),
         }
     }
 
-    pub(super) fn history(&self, plugin: Option<&str>, command: &str) -> History<'_> {
+    pub(super) fn history(&self, plugin: Option<&str>, command: &str) -> &History {
         let plugin = plugin.unwrap_or_default();
         let add = |hash: usize, byte| hash.wrapping_mul(257) ^ usize::from(byte);
         let hash = plugin.bytes().chain(command.bytes()).fold(0, add);
-        History(&self.expected_fuel[hash % COMMAND_SLOTS])
+        &self.histories[hash % COMMAND_SLOTS]
     }
 }
 
-/// The most fuel that the recent runs of a command have used.
-#[derive(Clone, Copy)]
-pub(super) struct History<'a>(&'a AtomicU64);
+/// Counts a read until it is dropped.
+struct Counted<'a>(&'a AtomicUsize);
 
-impl History<'_> {
+impl<'a> Counted<'a> {
+    fn new(count: &'a AtomicUsize) -> Self {
+        count.fetch_add(1, Relaxed);
+        Self(count)
+    }
+
+    fn is_alone(&self) -> bool {
+        self.0.load(Relaxed) == 1
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
+    }
+}
+
+/// What the recent runs of a command have needed. Threads can overwrite each other's notes, which costs at most a wrong guess.
+#[derive(Default)]
+pub(super) struct History {
+    /// The most fuel of those that have fitted the medium lane.
+    expected: AtomicU64,
+    /// How many more long runs it takes to be `is_long`. One large export must not send a command's pages to the long lane.
+    patience: AtomicU32,
+    is_long: AtomicBool,
+}
+
+impl History {
     /// Each command of a client has its own turns, so its pages do not wait behind all of its reports.
-    pub(super) fn flow(self, client: ClientKey) -> Flow {
-        (client, std::ptr::from_ref(self.0).addr())
+    pub(super) fn flow(&self, client: ClientKey) -> Flow {
+        (client, std::ptr::from_ref(self).addr())
     }
 
-    fn expected(self) -> u64 {
-        self.0.load(Ordering::Relaxed)
+    fn is_tiny(&self) -> bool {
+        self.expected.load(Relaxed) <= TINY_FUEL && !self.is_long.load(Relaxed)
     }
 
-    /// The smallest budget that leaves room for a larger run.
-    pub(super) fn budget(self) -> Budget {
-        match self.expected() {
-            fuel if fuel <= Budget::SHORT_FUEL / 4 * 3 => Budget::Short,
-            fuel if fuel <= Budget::MEDIUM_FUEL / 4 * 3 => Budget::Medium,
-            _ => Budget::Full,
+    /// The budget with which a call begins. The short one leaves room for a larger run.
+    pub(super) fn budget(&self) -> Budget {
+        if self.is_long.load(Relaxed) {
+            Budget::Full
+        } else if self.expected.load(Relaxed) > Budget::SHORT_FUEL / 4 * 3 {
+            Budget::Medium
+        } else {
+            Budget::Short
         }
     }
 
-    pub(super) fn note(self, fuel: u64) {
-        let before = self.expected();
+    /// Notes the fuel of a run, and whether that was enough.
+    pub(super) fn note(&self, fuel: u64, was_enough: bool) {
+        let patience = self.patience.load(Relaxed);
+        if fuel >= Budget::MEDIUM_FUEL {
+            self.patience.store(patience.saturating_sub(1), Relaxed);
+            self.is_long.store(patience == 0, Relaxed);
+            return;
+        }
         // Tiny reads write nothing that all threads share.
+        if was_enough && patience != PATIENCE {
+            self.patience.store(PATIENCE, Relaxed);
+            self.is_long.store(false, Relaxed);
+        }
+        let before = self.expected.load(Relaxed);
         if before.max(fuel) > TINY_FUEL {
             let expected = fuel.max(before - before / DECAY);
-            self.0.store(expected, Ordering::Relaxed);
+            self.expected.store(expected, Relaxed);
         }
     }
 }
@@ -139,7 +182,7 @@ impl<'a> Query<'a> {
     ) -> Result<Option<Found>, CallError> {
         let history = lanes.history(self.call.plugin.as_deref(), &self.call.command);
         let mut budget = history.budget();
-        if history.expected() <= TINY_FUEL {
+        if history.is_tiny() {
             let found = self.run_here(time, &view())?;
             if is_final(found.as_ref(), history) {
                 return Ok(found);
@@ -175,7 +218,9 @@ impl<'a> Query<'a> {
         let turn = timeout_at(self.deadline, lanes.long.take(self.from.clone())).await;
         let _turn = turn.map_err(|_| too_many_long_queries())?;
         let found = off_thread(self.job(time, view(), Budget::Full)).await?;
-        found.iter().for_each(|found| history.note(found.fuel));
+        if let Some(found) = &found {
+            history.note(found.fuel, !found.is_out_of_fuel());
+        }
         Ok(found)
     }
 
@@ -185,14 +230,14 @@ impl<'a> Query<'a> {
         time: QueryTime,
         view: impl Fn() -> Arc<View>,
         lanes: &Lanes,
-        history: History<'_>,
+        history: &History,
     ) -> Result<Option<Found>, CallError> {
-        let counted = Arc::clone(&*lanes.short_reads);
-        if Arc::strong_count(&counted) == 2 {
+        let counted = Counted::new(&lanes.short_reads);
+        if counted.is_alone() {
             // Lets the requests that have arrived with this one get here.
             tokio::task::yield_now().await;
         }
-        if Arc::strong_count(&counted) == 2 {
+        if counted.is_alone() {
             return self.run_here(time, &view());
         }
         let job = self.job(time, view(), Budget::Short);
@@ -202,7 +247,7 @@ impl<'a> Query<'a> {
     async fn run_in(
         &self,
         pool: &FairPool,
-        history: History<'_>,
+        history: &History,
         job: impl FnOnce() -> Result<Option<Found>, CallError> + Send + 'static,
     ) -> Result<Option<Found>, CallError> {
         let running = pool.run(history.flow(self.from.clone()), job);
@@ -240,9 +285,9 @@ impl<'a> Query<'a> {
 }
 
 /// Whether the budget of a run was enough. Its fuel is noted in either case, so that the next calls begin in the next lane.
-fn is_final(found: Option<&Found>, history: History<'_>) -> bool {
+fn is_final(found: Option<&Found>, history: &History) -> bool {
     found.is_none_or(|found| {
-        history.note(found.fuel);
+        history.note(found.fuel, !found.is_out_of_fuel());
         !found.is_out_of_fuel()
     })
 }
@@ -334,19 +379,18 @@ struct Replies {
 impl Replies {
     fn has_budget(&self) -> bool {
         self.bytes < REPLIES_BYTES_MIN
-            || (self.bytes < REPLIES_BYTES_MAX
-                && self.all.load(Ordering::Relaxed) < self.all_bytes_max)
+            || (self.bytes < REPLIES_BYTES_MAX && self.all.load(Relaxed) < self.all_bytes_max)
     }
 
     fn add(&mut self, bytes: usize) {
         self.bytes += bytes;
-        self.all.fetch_add(bytes, Ordering::Relaxed);
+        self.all.fetch_add(bytes, Relaxed);
     }
 }
 
 impl Drop for Replies {
     fn drop(&mut self) {
-        self.all.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.all.fetch_sub(self.bytes, Relaxed);
     }
 }
 
@@ -451,20 +495,30 @@ pub(super) fn crashed() -> CallError {
 mod tests {
     use super::*;
 
+    fn after(history: &History, fuel: u64, times: u32) -> Budget {
+        (0..times).for_each(|_| history.note(fuel, true));
+        history.budget()
+    }
+
     #[test]
-    fn a_command_stays_in_the_lane_of_its_larger_runs_until_they_are_rare() {
-        let fuel = AtomicU64::new(0);
-        let history = History(&fuel);
-        let after = |fuel, times| {
-            (0..times).for_each(|_| history.note(fuel));
-            history.budget()
-        };
-        assert_eq!(after(500_000, 1), Budget::Short);
-        assert_eq!(after(Budget::SHORT_FUEL, 1), Budget::Medium);
-        assert_eq!(after(5, 10), Budget::Medium);
-        assert_eq!(after(Budget::MEDIUM_FUEL, 1), Budget::Full);
-        assert_eq!(after(2_000_000, 100), Budget::Medium);
-        assert_eq!(after(5, 1_000), Budget::Short);
-        assert!(history.expected() <= TINY_FUEL);
+    fn a_command_stays_in_the_medium_lane_until_its_larger_runs_are_rare() {
+        let history = &History::default();
+        assert_eq!(after(history, 500_000, 1), Budget::Short);
+        assert_eq!(after(history, Budget::SHORT_FUEL, 1), Budget::Medium);
+        assert_eq!(after(history, 5, 10), Budget::Medium);
+        assert_eq!(after(history, 5, 1_000), Budget::Short);
+        assert!(history.is_tiny());
+    }
+
+    #[test]
+    fn a_command_is_long_only_while_none_of_its_recent_runs_is_a_page() {
+        let (history, long) = (&History::default(), Budget::MEDIUM_FUEL);
+        history.note(Budget::SHORT_FUEL, false);
+        assert_eq!(after(history, long, 1), Budget::Full);
+        history.note(Budget::SHORT_FUEL, false);
+        assert_eq!(history.budget(), Budget::Full);
+        assert_eq!(after(history, 2_000_000, 1), Budget::Medium);
+        assert_eq!(after(history, long, PATIENCE), Budget::Medium);
+        assert_eq!(after(history, long, 1), Budget::Full);
     }
 }

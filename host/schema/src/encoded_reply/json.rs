@@ -31,10 +31,10 @@ impl Schema {
     ) -> Option<Result<Vec<u8>, Undecoded>> {
         let route = command.route.as_ref();
         let (ty, is_optional) = self.without_option(&command.reply);
-        let is_body = matches!(ty, Type::List(_) | Type::Record(_))
-            && !(is_optional && bytes.is_empty())
-            && !route.is_some_and(|route| route.envelope)
-            && !self.replies_with_response(command);
+        let is_nil = is_optional && bytes.is_empty();
+        let has_head =
+            route.is_some_and(|route| route.envelope) || self.replies_with_response(command);
+        let is_body = matches!(ty, Type::List(_) | Type::Record(_)) && !is_nil && !has_head;
         is_body.then(|| {
             let styled = route.filter(|_| form == JsonForm::Route);
             let writer = JsonWriter {
@@ -138,8 +138,9 @@ impl Transcoder<'_> {
     fn text(&mut self, text: &str) -> Result<(), Undecoded> {
         self.decoder.count(text.len())?;
         // Without an early exit, the compiler checks many bytes at once.
-        let is_escaped = |byte| (byte < b' ') | (byte == b'"') | (byte == b'\\');
-        if text.bytes().fold(false, |any, byte| any | is_escaped(byte)) {
+        let is_escaped =
+            |byte| u8::from(byte < b' ') | u8::from(byte == b'"') | u8::from(byte == b'\\');
+        if text.bytes().fold(0, |any, byte| any | is_escaped(byte)) != 0 {
             serde_json::to_writer(&mut self.out, text).expect("a vector takes all bytes");
         } else {
             self.out.push(b'"');

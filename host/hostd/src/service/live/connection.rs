@@ -241,7 +241,7 @@ impl Connection {
             };
             if matches!(source, Source::Short | Source::Long { is_new: true, .. }) {
                 *fuel += RUN_FUEL + run.summary.fuel;
-                history.note(run.summary.fuel);
+                history.note(run.summary.fuel, !run.is_exhausted());
             }
             is_long = matches!(source, Source::Short) && run.is_exhausted();
             if !is_long
@@ -309,7 +309,7 @@ impl Connection {
                     let (run, flow) = (run.clone(), history.flow(client.clone()));
                     let ran = lanes.medium.run(flow, move || run(Budget::Medium)).await;
                     match ran.ok_or_else(crashed).flatten() {
-                        Ok(run) if run.is_exhausted() => history.note(run.summary.fuel),
+                        Ok(run) if run.is_exhausted() => history.note(run.summary.fuel, false),
                         ran => return ControlFlow::Break(ran),
                     }
                 }

@@ -54,7 +54,7 @@ pub(super) struct QueryKey {
 
 impl QueryKey {
     /// The fuel of its command's recent runs.
-    pub(super) fn history<'a>(&self, lanes: &'a Lanes) -> History<'a> {
+    pub(super) fn history<'a>(&self, lanes: &'a Lanes) -> &'a History {
         lanes.history(self.plugin.as_deref(), &self.command)
     }
 
