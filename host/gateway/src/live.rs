@@ -10,7 +10,6 @@ use hostd_protocol::{Call, CallError, Outcome};
 use hostd_schema::{Dates, Schema};
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::call::named::raw;
 use crate::refused::Refused;
 
 /// The live queries of one connection. They end when both parts are dropped.
@@ -97,4 +96,9 @@ impl LiveReply {
             to_raw_value(&value).unwrap_or_default()
         })
     }
+}
+
+/// The text of JSON, as a part of a larger document. `None` if it is no JSON.
+pub(crate) fn raw(json: Vec<u8>) -> Option<Box<RawValue>> {
+    RawValue::from_string(String::from_utf8(json).ok()?).ok()
 }

@@ -7,7 +7,6 @@ use hostd_protocol::{ARGUMENTS_MAX, Call, Consistency, Request, Response, databa
 use hostd_schema::{Command, Invalid, JsonForm, Schema};
 use hyper::StatusCode;
 use serde_bytes::ByteBuf;
-use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
 use super::{Answered, Client, IfBlocking};
@@ -31,11 +30,6 @@ pub(crate) fn is_object(body: &[u8]) -> bool {
 /// The schema of a plugin as a path names it: in any case, and perhaps with a database.
 pub(crate) fn schema_of(service: &impl Service, plugin: &str) -> Option<Arc<Schema>> {
     service.schema(&database::split(plugin).0.to_ascii_lowercase())
-}
-
-/// The text of JSON, as a part of a larger document. `None` if it is no JSON.
-pub(crate) fn raw(json: Vec<u8>) -> Option<Box<RawValue>> {
-    RawValue::from_string(String::from_utf8(json).ok()?).ok()
 }
 
 /// The answer to a call with named arguments.

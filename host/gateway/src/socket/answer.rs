@@ -12,9 +12,10 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::request::{CallRequest, Request};
-use crate::call::named::{Typed, raw};
+use crate::call::named::Typed;
 use crate::call::{Client, IfBlocking};
 use crate::expiry;
+use crate::live::raw;
 use crate::refused::Refused;
 use crate::{Service, Subscriptions};
 
