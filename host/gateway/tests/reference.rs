@@ -401,10 +401,10 @@ fn what_clients_may_take_is_as_the_table_says() {
         ("a silent WebSocket", vec![ms(limits.stall_timeout); 2]),
         (
             "long queries",
-            vec![constant(
-                "host/hostd/src/service/mod.rs",
-                "LONG_QUERIES_MAX",
-            )],
+            vec![
+                constant("host/hostd/src/service/mod.rs", "LONG_QUERIES_MAX"),
+                constant("host/machine/src/view/query.rs", "MEDIUM_FUEL") / 1_000_000,
+            ],
         ),
         (
             "names of one COMMAND INFO or COMMAND DOCS",
