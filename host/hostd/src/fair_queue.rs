@@ -7,6 +7,7 @@
 //! It must not know what a query does.
 
 use std::collections::{BTreeMap, HashMap};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use hostd_gateway::ClientKey;
@@ -114,12 +115,20 @@ impl Drop for Turn {
     }
 }
 
-type Job = Box<dyn FnOnce() + Send>;
+/// Returns whether its turn has ended.
+type Job = Box<dyn FnOnce() -> bool + Send>;
+
+/// A larger result keeps its turn until its task has it. Otherwise the pool would fill the memory, and bury the tasks of Raft under
+/// results that take the serving thread long to encode.
+const UNCOLLECTED_BYTES_MAX: usize = 64 << 10;
 
 /// Runs jobs on threads that serve no clients. A thread goes from one job straight to the next, so under load it never sleeps.
 /// Clones are the same one.
 #[derive(Clone)]
 pub(crate) struct FairPool(Arc<Mutex<State<Job>>>);
+
+/// The turn of a job whose thread has ended.
+struct HeldTurn(FairPool);
 
 impl FairPool {
     pub(crate) fn new(threads: usize) -> Self {
@@ -131,35 +140,64 @@ impl FairPool {
         &self,
         flow: Flow,
         job: impl FnOnce() -> T + Send + 'static,
+        bytes_of: fn(&T) -> usize,
     ) -> Option<T> {
         if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
             // A simulator has one thread and must not get others.
             return Some(job());
         }
         let (sender, result) = oneshot::channel();
+        let pool = Arc::downgrade(&self.0);
         let job = move || {
-            if !sender.is_closed() {
-                drop(sender.send(job()));
+            if sender.is_closed() {
+                return true;
             }
+            let result = job();
+            let pool = pool
+                .upgrade()
+                .filter(|_| bytes_of(&result) > UNCOLLECTED_BYTES_MAX);
+            let has_ended = pool.is_none();
+            drop(sender.send((result, pool.map(|pool| HeldTurn(Self(pool))))));
+            has_ended
         };
         self.submit(flow, Box::new(job));
-        result.await.ok()
+        result.await.ok().map(|(result, _turn)| result)
     }
 
-    fn submit(&self, flow: Flow, first: Job) {
+    fn submit(&self, flow: Flow, job: Job) {
         let mut state = self.0.lock();
         if !state.take_free() {
-            return state.push(flow, first);
+            return state.push(flow, job);
         }
         drop(state);
+        self.start(job);
+    }
+
+    /// Uses a turn for this job and the next ones.
+    fn start(&self, first: Job) {
+        // Without a runtime, no task waits for a result.
+        let Ok(runtime) = Handle::try_current() else {
+            return;
+        };
         let state = Arc::clone(&self.0);
-        tokio::task::spawn_blocking(move || {
+        runtime.spawn_blocking(move || {
             let later = std::iter::from_fn(|| state.lock().pass_on());
             for job in std::iter::once(first).chain(later) {
                 // In a program that embeds hostd, a panic need not end the process, and the other jobs still wait.
-                drop(std::panic::catch_unwind(std::panic::AssertUnwindSafe(job)));
+                if !catch_unwind(AssertUnwindSafe(job)).unwrap_or(true) {
+                    break;
+                }
             }
         });
+    }
+}
+
+impl Drop for HeldTurn {
+    fn drop(&mut self) {
+        let next = self.0.0.lock().pass_on();
+        if let Some(next) = next {
+            self.0.start(next);
+        }
     }
 }
 
@@ -217,12 +255,14 @@ mod tests {
     async fn a_pool_runs_jobs_in_turns_without_the_cancelled_ones_and_survives_a_panic() {
         let (pool, order) = (FairPool::new(1), Arc::new(Mutex::new(Vec::new())));
         let (release, released) = std::sync::mpsc::channel::<()>();
-        let mut first = Box::pin(pool.run((client(1), 0), move || released.recv().unwrap()));
+        let mut first =
+            Box::pin(pool.run((client(1), 0), move || released.recv().unwrap(), |()| 0));
         assert!((&mut first).now_or_never().is_none());
         let mut jobs = Vec::new();
         for last in [1, 1, 2, 3, 2] {
             let order = Arc::clone(&order);
-            let mut job = Box::pin(pool.run((client(last), 0), move || order.lock().push(last)));
+            let mut job =
+                Box::pin(pool.run((client(last), 0), move || order.lock().push(last), |()| 0));
             assert!((&mut job).now_or_never().is_none());
             jobs.push(job);
         }
@@ -234,5 +274,20 @@ mod tests {
             assert!(job.await.is_some());
         }
         assert_eq!(*order.lock(), [1, 2, 1, 2]);
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn a_large_result_keeps_its_turn_until_it_is_collected() {
+        let (pool, flow) = (FairPool::new(1), (client(1), 0));
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        let job = move || released.recv().unwrap();
+        let mut large = Box::pin(pool.run(flow.clone(), job, |()| usize::MAX));
+        let mut next = Box::pin(pool.run(flow, || (), |()| 0));
+        assert!((&mut large).now_or_never().is_none());
+        assert!((&mut next).now_or_never().is_none());
+        release.send(()).unwrap();
+        let early = tokio::time::timeout(std::time::Duration::from_millis(50), &mut next);
+        assert!(early.await.is_err());
+        assert!(large.await.is_some() && next.await.is_some());
     }
 }

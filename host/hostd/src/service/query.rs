@@ -250,7 +250,12 @@ impl<'a> Query<'a> {
         history: &History,
         job: impl FnOnce() -> Result<Option<Found>, CallError> + Send + 'static,
     ) -> Result<Option<Found>, CallError> {
-        let running = pool.run(history.flow(self.from.clone()), job);
+        let running = pool.run(history.flow(self.from.clone()), job, |found| match found {
+            Ok(Some(Found {
+                outcome: Ok(reply), ..
+            })) => reply.size_bytes(),
+            _ => 0,
+        });
         let found = timeout_at(self.deadline, running).await;
         found
             .map_err(|_| too_many_long_queries())?

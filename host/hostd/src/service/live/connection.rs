@@ -307,7 +307,12 @@ impl Connection {
             let waiting = async {
                 if history.budget() != Budget::Full {
                     let (run, flow) = (run.clone(), history.flow(client.clone()));
-                    let ran = lanes.medium.run(flow, move || run(Budget::Medium)).await;
+                    let ran = lanes.medium.run(
+                        flow,
+                        move || run(Budget::Medium),
+                        |run| run.as_ref().map_or(0, |run| run.summary.bytes),
+                    );
+                    let ran = ran.await;
                     match ran.ok_or_else(crashed).flatten() {
                         Ok(run) if run.is_exhausted() => history.note(run.summary.fuel, false),
                         ran => return ControlFlow::Break(ran),
