@@ -56,4 +56,5 @@ pub const EXPORTS: &[(&str, &str, &str)] = &[
     ("cabi_post_respond", "i", ""),
     ("resets-memory", "", "i"),
     ("initialize", "i", ""),
+    ("encode-replies", "", ""),
 ];
