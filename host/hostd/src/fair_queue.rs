@@ -135,6 +135,11 @@ impl FairPool {
         Self(State::shared(threads))
     }
 
+    /// Whether a job would wait.
+    pub(crate) fn is_full(&self) -> bool {
+        self.0.lock().free == 0
+    }
+
     /// Runs a job in its flow's turn. `None` if it has panicked. If the future is dropped, a job that still waits does not run.
     pub(crate) async fn run<T: Send + 'static>(
         &self,

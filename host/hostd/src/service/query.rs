@@ -1,6 +1,7 @@
 //! Runs a read command on a view, in a lane that fits the fuel of the command's recent runs. Each lane has its own threads and its
 //! own limit on fuel, so a read waits only for reads of its size. One that exceeds its lane's limit starts again in the next.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -31,6 +32,9 @@ const DECAY: u64 = 64;
 
 /// After a run that has fitted the medium lane, a command's calls begin there until this many runs in a row were longer.
 const PATIENCE: u32 = 64;
+
+/// A failed attempt can cost more than a page, because it loses its instance. So a command has only this many, and earns more by short runs.
+const ATTEMPTS_MAX: u32 = 16;
 
 /// Commands with the same hash share their history. A wrong guess costs a change of thread, or a second run.
 const COMMAND_SLOTS: usize = 1021;
@@ -105,6 +109,10 @@ pub(super) struct History {
     /// How many more long runs it takes to be `is_long`. One large export must not send a command's pages to the long lane.
     patience: AtomicU32,
     is_long: AtomicBool,
+    /// Short attempts that have failed or still run, less what later short runs have made up for.
+    attempts: AtomicU32,
+    /// The hash of the arguments of the last of them.
+    attempted: AtomicU64,
 }
 
 impl History {
@@ -128,6 +136,23 @@ impl History {
         }
     }
 
+    /// Whether a call that would wait for the medium lane should try a short run first.
+    fn begins_attempt(&self, arguments: &impl Hash) -> bool {
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(arguments);
+        let begins = self.attempts.load(Relaxed) < ATTEMPTS_MAX
+            && self.attempted.swap(hash, Relaxed) != hash;
+        self.attempts.fetch_add(begins.into(), Relaxed);
+        begins
+    }
+
+    fn earn_attempt(&self) {
+        let attempts = self.attempts.load(Relaxed);
+        if attempts > 0 {
+            self.attempts.store(attempts - 1, Relaxed);
+            self.attempted.store(0, Relaxed);
+        }
+    }
+
     /// Notes the fuel of a run, and whether that was enough.
     pub(super) fn note(&self, fuel: u64, was_enough: bool) {
         let patience = self.patience.load(Relaxed);
@@ -140,6 +165,9 @@ impl History {
         if was_enough && patience != PATIENCE {
             self.patience.store(PATIENCE, Relaxed);
             self.is_long.store(false, Relaxed);
+        }
+        if was_enough && fuel <= TINY_FUEL {
+            self.earn_attempt();
         }
         let before = self.expected.load(Relaxed);
         if before.max(fuel) > TINY_FUEL {
@@ -201,10 +229,18 @@ impl<'a> Query<'a> {
         lanes: &Lanes,
     ) -> Result<Option<Found>, CallError> {
         let history = lanes.history(self.call.plugin.as_deref(), &self.call.command);
-        // A short call of a long command must not wait behind long ones. For a long call, the attempt is a small part.
-        if budget == Budget::Short || (budget == Budget::Full && lanes.long.is_full()) {
+        // A short call must not wait behind larger ones of its command. For a long call, the attempt is a small part.
+        let tries_short = match budget {
+            Budget::Short => true,
+            Budget::Medium => {
+                lanes.medium.is_full() && history.begins_attempt(&self.call.arguments)
+            }
+            Budget::Full => lanes.long.is_full(),
+        };
+        if tries_short {
             let found = self.run_short(time, &view, lanes, history).await?;
             if is_final(found.as_ref(), history) {
+                history.earn_attempt();
                 return Ok(found);
             }
         }
@@ -525,5 +561,18 @@ mod tests {
         assert_eq!(after(history, 2_000_000, 1), Budget::Medium);
         assert_eq!(after(history, long, PATIENCE), Budget::Medium);
         assert_eq!(after(history, long, 1), Budget::Full);
+    }
+
+    #[test]
+    fn only_short_runs_make_up_for_failed_attempts() {
+        let history = History::default();
+        assert!(history.begins_attempt(&"large"));
+        assert!(!history.begins_attempt(&"large"));
+        let begun = (0..100).filter(|page| history.begins_attempt(page)).count();
+        assert_eq!(begun + 1, ATTEMPTS_MAX as usize);
+        history.note(2_000_000, true);
+        assert!(!history.begins_attempt(&"small"));
+        history.note(5, true);
+        assert!(history.begins_attempt(&"small"));
     }
 }
