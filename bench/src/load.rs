@@ -19,7 +19,7 @@ pub(crate) trait Lane: Send + 'static {
 
 /// Several requests in flight on one connection, which are answered in their order.
 pub(crate) trait Pipeline: Send + 'static {
-    /// Sends so many requests.
+    /// Sends this many requests.
     fn send(&mut self, requests: usize) -> impl Future<Output = Result<()>> + Send;
     /// Waits for the next answer. The inner error is a failed request, the outer one a broken connection.
     fn receive(&mut self) -> impl Future<Output = Result<Result<()>>> + Send;

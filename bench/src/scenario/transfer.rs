@@ -324,7 +324,7 @@ impl Servers {
         }
     }
 
-    /// The sum of the balances of so many accounts.
+    /// The sum of the balances of this many accounts.
     async fn sum(&self, accounts: u64) -> Result<i64> {
         let postgres = match self {
             Self::Nodejs(nodejs) => nodejs.postgres(),

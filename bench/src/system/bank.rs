@@ -22,7 +22,7 @@ use crate::load::Pipeline;
 /// Accounts that one connection opens or reads in one pipeline.
 const AT_ONCE: u64 = 256;
 
-/// Starts a cluster whose plugin is `plugins/recipes/bank` or a twin of it, and opens so many accounts.
+/// Starts a cluster whose plugin is `plugins/recipes/bank` or a twin of it, and opens this many accounts.
 pub(crate) async fn start(
     binaries: Binaries,
     dir: &Path,

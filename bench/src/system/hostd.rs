@@ -112,7 +112,7 @@ pub(crate) struct Hostd {
 }
 
 impl Hostd {
-    /// The name in the tables of a cluster with so many nodes.
+    /// The name in the tables of a cluster with this many nodes.
     pub(crate) fn name(nodes: usize) -> &'static str {
         if nodes == 1 {
             "hostd, one node"

@@ -11,7 +11,7 @@ use super::site::Site;
 use super::wire::wait_listening;
 use crate::{paths, tool};
 
-/// Builds and starts it in `dir`, with so many articles of this time.
+/// Builds and starts it in `dir`, with this many articles of this time.
 pub(crate) async fn start(dir: &Path, articles: u64, created: &str) -> Result<(Process, Site)> {
     let go = tool::find("go", &["/usr/local/go/bin/go"]);
     let go = go.context("Go is missing: install it from https://go.dev/dl")?;

@@ -110,7 +110,7 @@ impl Postgres {
         &self.dir
     }
 
-    /// Lets so many clients transfer between the accounts of `bank.sql`.
+    /// Lets this many clients transfer between the accounts of `bank.sql`.
     pub(crate) async fn pgbench(
         &self,
         accounts: u64,

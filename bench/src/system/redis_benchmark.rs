@@ -55,7 +55,7 @@ impl Benchmark {
         Ok(measured)
     }
 
-    /// Sends so many requests.
+    /// Sends this many requests.
     async fn send(&self, address: SocketAddr, count: u64) -> Result<Measured> {
         let (test, shape, rows) = (self.test, self.shape, Rows::USUAL);
         let printed = tool::run(

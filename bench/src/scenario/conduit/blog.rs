@@ -289,7 +289,7 @@ fn slug(article: u64) -> String {
     )
 }
 
-/// A time so many minutes after the start of 2020, in a calendar whose months have 28 days.
+/// A time this many minutes after the start of 2020, in a calendar whose months have 28 days.
 fn time(minutes: u64) -> String {
     let (hours, days, months) = (minutes / 60, minutes / 1_440, minutes / 1_440 / 28);
     let date = format!(

@@ -48,7 +48,7 @@ pub(crate) async fn run(
     Ok(())
 }
 
-/// Starts a node in `dir`, and runs the selected phases on so many orders.
+/// Starts a node in `dir`, and runs the selected phases on this many orders.
 async fn grow(options: &Options, binaries: &Binaries, dir: &Path, rows: Rows) -> Result<Figures> {
     let indexed = std::fs::read(binaries.plugin("sales-indexed")?)?;
     let hostd = Hostd::start(&binaries.with_only("sales-bench")?, dir, 1).await?;

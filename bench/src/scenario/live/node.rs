@@ -61,7 +61,7 @@ impl Node {
         })
     }
 
-    /// Adds so many subscribers, each of one key. Returns the node's memory for each, in KiB.
+    /// Adds this many subscribers, each of one key. Returns the node's memory for each, in KiB.
     pub(super) async fn subscribe(&mut self, audience: &mut Audience, count: usize) -> Result<f64> {
         let before = self.resident_kib().await?;
         let keys = (self.subscribers.len()..)

@@ -48,7 +48,7 @@ pub(crate) async fn run(
     Ok(())
 }
 
-/// Measures both systems with so many nodes each. PostgreSQL's figures come first, or with `--backup` those without one.
+/// Measures both systems with this many nodes each. PostgreSQL's figures come first, or with `--backup` those without one.
 async fn compare(
     options: &Options,
     binaries: Option<&Binaries>,

@@ -31,7 +31,7 @@ const TINY_FUEL: u64 = 40_000;
 const DECAY: u64 = 64;
 
 /// After a run that has fitted the medium lane, a command's calls begin there until this many runs in a row were longer.
-const PATIENCE: u32 = 64;
+const LONG_RUNS_MAX: u32 = 64;
 
 /// A failed attempt can cost more than a page, because it loses its instance. So a command has only this many, and earns more by short runs.
 const ATTEMPTS_MAX: u32 = 16;
@@ -107,7 +107,7 @@ pub(super) struct History {
     /// The most fuel of those that have fitted the medium lane.
     expected: AtomicU64,
     /// How many more long runs it takes to be `is_long`. One large export must not send a command's pages to the long lane.
-    patience: AtomicU32,
+    long_runs_left: AtomicU32,
     is_long: AtomicBool,
     /// Short attempts that have failed or still run, less what later short runs have made up for.
     attempts: AtomicU32,
@@ -155,15 +155,16 @@ impl History {
 
     /// Notes the fuel of a run, and whether that was enough.
     pub(super) fn note(&self, fuel: u64, was_enough: bool) {
-        let patience = self.patience.load(Relaxed);
+        let long_runs_left = self.long_runs_left.load(Relaxed);
         if fuel >= Budget::MEDIUM_FUEL {
-            self.patience.store(patience.saturating_sub(1), Relaxed);
-            self.is_long.store(patience == 0, Relaxed);
+            self.long_runs_left
+                .store(long_runs_left.saturating_sub(1), Relaxed);
+            self.is_long.store(long_runs_left == 0, Relaxed);
             return;
         }
         // Tiny reads write nothing that all threads share.
-        if was_enough && patience != PATIENCE {
-            self.patience.store(PATIENCE, Relaxed);
+        if was_enough && long_runs_left != LONG_RUNS_MAX {
+            self.long_runs_left.store(LONG_RUNS_MAX, Relaxed);
             self.is_long.store(false, Relaxed);
         }
         if was_enough && fuel <= TINY_FUEL {
@@ -559,7 +560,7 @@ mod tests {
         history.note(Budget::SHORT_FUEL, false);
         assert_eq!(history.budget(), Budget::Full);
         assert_eq!(after(history, 2_000_000, 1), Budget::Medium);
-        assert_eq!(after(history, long, PATIENCE), Budget::Medium);
+        assert_eq!(after(history, long, LONG_RUNS_MAX), Budget::Medium);
         assert_eq!(after(history, long, 1), Budget::Full);
     }
 
