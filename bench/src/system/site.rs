@@ -134,7 +134,7 @@ fn check(status: u16, body: &[&[u8]]) -> Result<()> {
     Ok(())
 }
 
-/// So many clients of a site, which each wait for their answer.
+/// Clients of a site, which each wait for their answer.
 pub(crate) struct Visit<'a> {
     pub(crate) site: &'a Site,
     pub(crate) clients: usize,

@@ -22,7 +22,7 @@ const BYTES_MAX: usize = 14_000_000;
 /// The largest factor by which a row's fuel may rise from one count to the next.
 const RISE_MAX: u64 = 2;
 
-/// Further fuel for each byte of a row, which a call pays once it has so many rows that it collects garbage.
+/// Further fuel for each byte of a row, which a call pays once it has enough rows to collect garbage.
 const GARBAGE_FUEL: u64 = 5;
 
 /// How far the fuel may be above its record, because compilers change.
@@ -56,7 +56,7 @@ impl Case {
         }
     }
 
-    /// The reply and the fuel of a command for so many rows.
+    /// The reply and the fuel of a command for this many rows.
     fn run(&self, host: &mut Host, command: &str, count: u32, row: &str) -> Result<(Reply, u64)> {
         let (name, count) = (format!("{command}-{}", self.kind), count.to_string());
         let arguments = &[&count, row][..if command == "write" { 2 } else { 1 }];

@@ -40,7 +40,7 @@ macro_rules! sweep {
 
         #[plugin(tables = [$($row),*], limits = [fuel_per_command = 5_000_000_000])]
         impl Sweep {$(
-            /// Writes the row with so many ids.
+            /// Writes this many rows, each with its own id.
             #[write]
             fn $write(ctx: &Context, count: u32, mut row: self::$row) -> Result<()> {
                 (0..count).try_for_each(|id| {
@@ -49,14 +49,14 @@ macro_rules! sweep {
                 })
             }
 
-            /// Decodes so many rows, and returns their number.
+            /// Decodes this many rows, and returns their number.
             #[read]
             fn $read(view: &View, count: u32) -> u32 {
                 let rows = view.table::<$row>().all().limit(count);
                 rows.map(black_box).fold(0, |found, _| found + 1)
             }
 
-            /// Returns so many rows.
+            /// Returns this many rows.
             #[read]
             fn $reply(view: &View, count: u32) -> Vec<$row> {
                 view.table::<$row>().all().limit(count).collect()
