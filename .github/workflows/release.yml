@@ -55,6 +55,10 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - &node
+        uses: actions/setup-node@v4
+        with:
+          node-version: 20
       - run: cargo xtask package
       - run: cargo xtask release try target/package/*.tar.gz target/package/*.deb
       - run: |
@@ -112,9 +116,7 @@ jobs:
     steps:
       - *checkout
       - *rust
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
+      - *node
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"

@@ -14,7 +14,7 @@ use crate::{build, plugins, run};
 pub(crate) struct Options {
     /// Arguments of the bench; see `cargo xtask bench --help`
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-    arguments: Vec<String>,
+    pub(crate) arguments: Vec<String>,
 }
 
 /// Builds what is measured, unless the arguments name it, and then measures.

@@ -10,14 +10,14 @@ use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
 use crate::bench;
-use crate::build::Build;
 
-/// The benchmark's loads of an application: small calls with tables and end users, and a page of rows. The compiler optimises code that
-/// has not run for size.
-const APPLICATIONS: [&str; 2] = [
-    "transfer --only=hostd --nodes=1 --shape=64x1 --operation=transfer,balance --protocol=http,http-get,http2+tls+token,socket+token \
-     --rounds=1 --seconds=5",
-    "list --only=hostd --language=rust --clients=1,64 --rounds=1 --seconds=5",
+/// The benchmark's loads: small calls over each protocol, replicated batches, a page of rows, and a whole application with its import.
+/// The compiler optimises code that has not run for size.
+const APPLICATIONS: [&str; 4] = [
+    "transfer --nodes=1 --shape=64x1 --operation=transfer,balance --protocol=http,http-get,http2+tls+token,socket+token",
+    "transfer --nodes=3 --shape=64x1 --shape=64x40 --protocol=resp",
+    "list --language=rust --clients=1,64",
+    "conduit --articles=20000",
 ];
 
 /// Keys that are read and written.
@@ -56,9 +56,13 @@ pub(super) fn run(binaries: &Path) -> Result<()> {
         }
         cluster.stop()?;
     }
-    crate::run::run(&mut Build::Incremental.cargo("build", &["--bin=hostd-bench"]))?;
-    for arguments in APPLICATIONS {
-        crate::run::run(&mut bench::quick(arguments, binaries)?)?;
+    let hostd = format!("--hostd={}", binaries.join("hostd").display());
+    for application in APPLICATIONS {
+        let arguments = application.split(' ');
+        let arguments = arguments.chain(["--only=hostd", "--rounds=1", &hostd]);
+        bench::run(&bench::Options {
+            arguments: arguments.map(str::to_owned).collect(),
+        })?;
     }
     Ok(())
 }

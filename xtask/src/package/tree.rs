@@ -60,7 +60,6 @@ pub(super) fn lay_out(binaries: &Path, tree: &Path) -> Result<()> {
     }
     copy_programs(binaries, tree)?;
     for program in PROGRAMS {
-        // What `strip = true` leaves of a profile is nothing; other builds carry their symbols.
         run::run(Command::new("strip").arg(tree.join("bin").join(program)))?;
     }
     let for_linux = LINUX_FILES.into_iter().filter(|_| OS == "linux");

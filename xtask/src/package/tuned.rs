@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result, bail};
 use cluster_tests::workspace_root;
 
 use super::{load, mixed};
-use crate::run;
+use crate::{plugins, run};
 
 const PROFILE: &str = "dist";
 
@@ -24,6 +24,8 @@ pub(super) fn build(directory: &Path) -> Result<PathBuf> {
         return compiler.build(&directory.join("untuned"), "");
     }
     let merge = compiler.profile_merger()?;
+    // The load needs it. Without Node.js, this fails now and not after the first build.
+    plugins::build_named(&["conduit"])?;
     let counts = directory.join("counts");
     if counts.exists() {
         fs::remove_dir_all(&counts)?;
