@@ -28,7 +28,7 @@ pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// `cargo xtask package`
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Pack the programs of this directory, such as target/release, instead of building tuned ones for an hour
+    /// Pack the programs of this directory, such as target/release, instead of building tuned ones, which takes hours on a small machine
     #[arg(long, value_name = "DIR")]
     binaries: Option<PathBuf>,
 }
