@@ -24,7 +24,9 @@ pub(crate) fn table(columns: &[Figures]) -> Table {
         let values = columns.iter().map(|column| column.get(name));
         cells.extend(values.map(|value| value.map(figure).unwrap_or_default()));
         cells.extend(compared.map(|(last, first)| {
-            let both = last.get(name).zip(first.get(name));
+            // A difference of CPU times that should be 0 can be a rounding error instead.
+            let divisor = first.get(name).filter(|it| figure(*it) != figure(0.0));
+            let both = last.get(name).zip(divisor);
             both.map_or_else(String::new, |(last, first)| times(last / first))
         }));
         table.row(cells);
@@ -47,5 +49,14 @@ mod tests {
             text.ends_with("| bytes | 1 000 | 1 500 | 1.50× |\n| retries |  | 2.00 |  |\n"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn a_divisor_that_is_shown_as_zero_gives_no_ratio() {
+        let (mut quiet, mut busy) = (Figures::new("quiet"), Figures::new("busy"));
+        quiet.add("CPU", 0.1 + 0.2 - 0.3);
+        busy.add("CPU", 2.0);
+        let text = table(&[quiet, busy]).markdown();
+        assert!(text.ends_with("| CPU | 0.00 | 2.00 |  |\n"), "{text}");
     }
 }
