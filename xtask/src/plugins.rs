@@ -92,6 +92,10 @@ pub(crate) fn build_all() -> Result<()> {
 }
 
 fn build(crates: &[PathBuf]) -> Result<()> {
+    // Plugins in Go and TypeScript need no toolchain for Rust.
+    if crates.is_empty() {
+        return Ok(());
+    }
     let toolchain = hostd_plugin_build::install(workspace_root())?;
     eprintln!("plugins are built with {toolchain}");
     if toolchain == Toolchain::Debian {
