@@ -291,9 +291,14 @@ def check(engine: Engine, steps: list[str]) -> None:
     # The default of CoreDNS's plugin for Kubernetes.
     engine.dns.lag_s = 5
     release = Release(engine)
-    first_start(release)
-    for step in steps:
-        STEPS[step](release)
+    try:
+        first_start(release)
+        for step in steps:
+            STEPS[step](release)
+    except Exception:
+        # A pod that never starts has no log.
+        (engine.work / "logs/events.log").write_text(release.kubectl("events"))
+        raise
     release.writer.stop()
     release.stop_all()
     release.kubelet.stop()

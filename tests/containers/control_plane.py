@@ -37,7 +37,9 @@ class ControlPlane:
         wait_for("the API server", self._is_ready)
         common = [f"--kubeconfig={kubeconfig}", "--secure-port=0", "--leader-elect=false"]
         self._start("kube-controller-manager", *common, f"--controllers={CONTROLLERS}", "--pvclaimbinder-sync-period=1s")
-        self._start("kube-scheduler", *common)
+        # A busy scheduler can overlook that a pod's claim is bound, and by default looks at the pod again only after five minutes:
+        # https://github.com/kubernetes/kubernetes/issues/93552
+        self._start("kube-scheduler", *common, "--pod-max-in-unschedulable-pods-duration=1s")
         restricted = {"pod-security.kubernetes.io/enforce": "restricted"}
         self.call("POST", "/api/v1/namespaces", {"metadata": {"name": NAMESPACE, "labels": restricted}})
         wait_for("the controllers", lambda: self.items("serviceaccounts"))
