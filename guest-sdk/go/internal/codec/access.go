@@ -178,17 +178,27 @@ func (t *Type) rank(p unsafe.Pointer) int128 {
 	return int128{0, bits}
 }
 
+// reflected returns a pointer or a map of this type. [reflect.NewAt] would first search for the type of a pointer to it.
+func reflected(goType reflect.Type, p unsafe.Pointer) reflect.Value {
+	words := [2]unsafe.Pointer{(*[2]unsafe.Pointer)(unsafe.Pointer(&goType))[1], p}
+	return reflect.ValueOf(*(*any)(unsafe.Pointer(&words)))
+}
+
 // entries returns the entries of a Map in the order of their keys, so that equal maps have equal encodings.
 func (t *Type) entries(p unsafe.Pointer) []entry {
-	// A copy, because the iterator must not keep p.
-	copied := pointerAt(p)
-	m := reflect.NewAt(t.Go, unsafe.Pointer(&copied)).Elem()
-	entries := make([]entry, 0, m.Len())
-	for each := m.MapRange(); each.Next(); {
-		key, value := reflect.New(t.Key.Go), reflect.New(t.Elem.Go)
-		key.Elem().SetIterKey(each)
-		value.Elem().SetIterValue(each)
-		entries = append(entries, entry{key.UnsafePointer(), value.UnsafePointer()})
+	m := reflected(t.Go, pointerAt(p))
+	entries := make([]entry, m.Len())
+	if len(entries) == 0 {
+		return nil
+	}
+	count := uintptr(len(entries))
+	keys, values := host.Zeros(t.Key.Go, t.Key.Size*count), host.Zeros(t.Elem.Go, t.Elem.Size*count)
+	each := m.MapRange()
+	for i := range count {
+		each.Next()
+		entries[i] = entry{unsafe.Add(keys, i*t.Key.Size), unsafe.Add(values, i*t.Elem.Size)}
+		reflected(t.keyPointer, entries[i].key).Elem().SetIterKey(each)
+		reflected(t.elemPointer, entries[i].value).Elem().SetIterValue(each)
 	}
 	slices.SortFunc(entries, func(a, b entry) int { return t.Key.compare(a.key, b.key) })
 	return entries

@@ -133,12 +133,15 @@ func (t *Type) decodeList(in []byte, p unsafe.Pointer) bool {
 func (t *Type) decodeMap(in []byte, p unsafe.Pointer) bool {
 	m := reflect.MakeMap(t.Go)
 	*(*unsafe.Pointer)(p) = m.UnsafePointer()
+	keyAt, valueAt := t.Key.New(), t.Elem.New()
+	key, value := reflected(t.keyPointer, keyAt).Elem(), reflected(t.elemPointer, valueAt).Elem()
 	for len(in) > 0 {
-		key, value := reflect.New(t.Key.Go), reflect.New(t.Elem.Go)
-		if !t.Key.decodeChild(&in, key.UnsafePointer()) || !t.Elem.decodeChild(&in, value.UnsafePointer()) {
+		key.SetZero()
+		value.SetZero()
+		if !t.Key.decodeChild(&in, keyAt) || !t.Elem.decodeChild(&in, valueAt) {
 			return false
 		}
-		m.SetMapIndex(key.Elem(), value.Elem())
+		m.SetMapIndex(key, value)
 	}
 	return true
 }

@@ -51,6 +51,8 @@ type Type struct {
 	Elem *Type
 	// Key is the type of a Map's keys.
 	Key *Type
+	// keyPointer and elemPointer are the types of pointers to a Map's keys and values.
+	keyPointer, elemPointer reflect.Type
 	// Fields has the fields of a Record or Tuple, or the variants of an Enum or OneOf.
 	Fields []Field
 	// required is the number of a Record's fields that are not optional.
@@ -99,6 +101,7 @@ func Of(goType reflect.Type, place string) *Type {
 		}
 	case Map:
 		t.Key, t.Elem = Of(goType.Key(), place), Of(goType.Elem(), place)
+		t.keyPointer, t.elemPointer = reflect.PointerTo(goType.Key()), reflect.PointerTo(goType.Elem())
 		if t.Key.Kind == Decimal {
 			Mistake(place, "Go compares the keys of %v by address, so equal decimals would differ; use a slice of pairs", goType)
 		} else if !t.Key.IsScalar() {
