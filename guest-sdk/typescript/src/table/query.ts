@@ -11,7 +11,7 @@ import { CURSOR, isCursor } from "./cursor";
 import type { Layout, Part } from "./layout";
 import { relations } from "./relations";
 
-const { addCondition, copy, copyQuery, countRows, nextPosition, pageRows, queryRows } = native;
+const { addCondition, copy, copyQuery, countRows, isReading, nextPosition, pageRows, queryRows } = native;
 
 /** Limits of a field's values. Give at most one of `gt` and `gte`, and one of `lt` and `lte`; `undefined` is no limit. */
 export interface Bounds<T> {
@@ -216,9 +216,9 @@ export class Walk {
     let position = "";
     // A caller without a limit often stops early, so its batches begin small.
     for (let batch = left === Infinity ? FIRST_BATCH : LARGEST_BATCH; left > 0; batch *= 2) {
-      // Only a full batch has a position, and the loop needs one to meet the rows that its body adds at the end.
-      const count = countRows(this, position, Math.min(batch, LARGEST_BATCH, left));
-      if (count === 0) return;
+      let count = Math.min(batch, LARGEST_BATCH, left);
+      // Only a full batch has a position, and a write needs one to meet the rows that the loop's body adds at the end.
+      if (!isReading() && (count = countRows(this, position, count)) === 0) return;
       const rows = queryRows(this, position, count);
       position = nextPosition();
       left = position ? left - rows.length : 0;
