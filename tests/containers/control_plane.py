@@ -39,6 +39,7 @@ class ControlPlane:
         self._start("kube-controller-manager", *common, f"--controllers={CONTROLLERS}", "--pvclaimbinder-sync-period=1s")
         # A busy scheduler can overlook that a pod's claim is bound, and by default looks at the pod again only after five minutes:
         # https://github.com/kubernetes/kubernetes/issues/93552
+        # With this flag it does so at its next look at the waiting pods, which comes every 30 seconds.
         self._start("kube-scheduler", *common, "--pod-max-in-unschedulable-pods-duration=1s")
         restricted = {"pod-security.kubernetes.io/enforce": "restricted"}
         self.call("POST", "/api/v1/namespaces", {"metadata": {"name": NAMESPACE, "labels": restricted}})
