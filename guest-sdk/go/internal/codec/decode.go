@@ -133,6 +133,9 @@ func (t *Type) decodeList(in []byte, p unsafe.Pointer) bool {
 func (t *Type) decodeMap(in []byte, p unsafe.Pointer) bool {
 	m := reflect.MakeMap(t.Go)
 	*(*unsafe.Pointer)(p) = m.UnsafePointer()
+	if len(in) == 0 {
+		return true
+	}
 	keyAt, valueAt := t.Key.New(), t.Elem.New()
 	key, value := reflected(t.keyPointer, keyAt).Elem(), reflected(t.elemPointer, valueAt).Elem()
 	for len(in) > 0 {
