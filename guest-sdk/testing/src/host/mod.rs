@@ -29,6 +29,7 @@ use hostd_protocol::{
 use hostd_schema::Schema;
 use parking_lot::Mutex;
 use serde_bytes::ByteBuf;
+use tracing::subscriber::{NoSubscriber, set_default};
 
 use crate::disk::Disk;
 use crate::engine::engine;
@@ -223,7 +224,7 @@ impl Host {
                 .query_at(QueryTime::At(self.now()), query, Budget::Full)
                 .expect("a query on memory has no faults");
             let answered = answered.expect("the time is given");
-            if !makes_calls(&view, query) {
+            if !has_calls_to_record(&view, query, answered.1) {
                 let breaches = self.breaches_of(&view, query);
                 self.breaches.extend(breaches);
                 return answered;
@@ -236,13 +237,17 @@ impl Host {
                 Ok(sealed) => sealed,
                 Err(rejection) => return (Err(rejection), 0),
             };
-        let logged = self.apply(Command::Call {
+        let call = Command::Call {
             principal,
             plugin,
             command: command.into(),
             arguments,
             once: once.filter(|_| access == Access::Write),
-        });
+        };
+        // The first run of a read has printed its log lines.
+        let silence = answer.is_some().then(|| set_default(NoSubscriber::new()));
+        let logged = self.apply(call);
+        drop(silence);
         self.note_tokens(&logged);
         // The machine records only what is in the log. So a read goes through the log as well, for `Host::calls`.
         let measured;
@@ -483,12 +488,21 @@ fn tick() -> Command {
     }
 }
 
-/// Whether the plugin of a query declares calls of others.
-fn makes_calls(view: &View, query: Query<'_>) -> bool {
+/// Whether the plugin of a query declares calls of others, and the query could also run in the log, where it has less fuel.
+fn has_calls_to_record(view: &View, query: Query<'_>, fuel: u64) -> bool {
     let plugins = view.catalogue();
-    let described = plugins.described(query.plugin, query.command);
-    let schema = described.and_then(|(plugin, _)| plugins.schema(plugin));
-    schema.is_some_and(|schema| !schema.calls.is_empty())
+    let Some((plugin, _)) = plugins.described(query.plugin, query.command) else {
+        return false;
+    };
+    let makes_calls = (plugins.schema(plugin)).is_some_and(|it| !it.calls.is_empty());
+    let fits = (plugins.limits(plugin)).is_some_and(|it| fuel <= it.fuel_per_command);
+    if makes_calls && !fits {
+        let name = query.command;
+        tracing::warn!(
+            "`calls` leaves out the read {name}, which takes more fuel than a write may"
+        );
+    }
+    makes_calls && fits
 }
 
 /// Compiles a component. The error has the full reason, which a replicated outcome does not have.

@@ -2,7 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use hostd_testing::{Host, RejectionCode, Reply, RequestState, run_script, run_scripts};
+use hostd_testing::{
+    Host, Limits, Outcome, RejectionCode, Reply, RequestState, run_script, run_scripts,
+};
 
 use crate::fixture;
 
@@ -101,6 +103,41 @@ fn a_request_ends_once_and_keeps_its_key_when_it_is_retried() {
         host.call("status", &["7"]),
         Ok(Reply::Text("declined".into()))
     );
+}
+
+/// The outcome of a read of the fixture `caller`, and what the test has printed.
+fn look(host: &mut Host, script: &str) -> (Outcome, String) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let subscriber = tracing_subscriber::fmt().with_writer(file.reopen().unwrap());
+    let words: Vec<_> = script.split(' ').collect();
+    let outcome =
+        tracing::subscriber::with_default(subscriber.finish(), || host.call("look", &words));
+    (outcome, std::fs::read_to_string(file).unwrap())
+}
+
+#[test]
+fn a_read_of_a_plugin_with_calls_prints_its_log_once() {
+    let (_, log) = look(&mut Host::new(&fixture("caller")), "panic");
+    assert_eq!(log.matches("as asked").count(), 1, "{log}");
+}
+
+#[test]
+fn a_read_that_is_too_long_for_a_write_says_that_its_calls_are_left_out() {
+    let limits = Limits {
+        fuel_per_command: 2_000_000,
+        ..Limits::default()
+    };
+    let mut host = Host::with_limits(&fixture("caller"), limits);
+    for (times, calls) in [(1, 1), (10_000, 0)] {
+        let script = format!("try ticket.ticket [ ] repeat {times} [ who ]");
+        let (outcome, log) = look(&mut host, &script);
+        assert!(
+            outcome.is_ok() && !log.contains("ERROR"),
+            "{outcome:?} {log}"
+        );
+        assert_eq!(host.calls().len(), calls);
+        assert_eq!(log.contains("`calls` leaves out"), calls == 0, "{log}");
+    }
 }
 
 #[test]
