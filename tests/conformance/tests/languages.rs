@@ -1,5 +1,7 @@
 //! Builds plugins in other languages than Rust, with the commands from `docs/reference/plugins/other-languages.md`. The last command for
 //! each language runs the golden scripts of the plugin that `hostctl plugin new` creates in Rust, in the real machine.
+//!
+//! The plugin in Rust without the SDK, and its script, are the blocks of `docs/reference/plugins/wasip2.md`.
 
 mod support;
 
@@ -7,7 +9,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Artifacts, Tool, has, workspace_root};
+use cluster_tests::{Artifacts, Tool, has, skip, workspace_root};
 use support::{empty_directory, run};
 
 /// The commands in the page's section about a language.
@@ -82,4 +84,49 @@ fn python() -> Result<()> {
         return Ok(());
     }
     passes_the_scripts("Python", "python")
+}
+
+/// Whether rustc has the standard library of a target.
+fn has_target(target: &str) -> Result<bool> {
+    let mut rustc = Command::new("rustc");
+    rustc.args(["--print=target-libdir", "--target", target]);
+    let directory = String::from_utf8(rustc.output()?.stdout)?;
+    Ok(Path::new(directory.trim_end()).is_dir())
+}
+
+#[test]
+fn rust_for_wasip2() -> Result<()> {
+    const PAGE: &str = "docs/reference/plugins/wasip2.md";
+    // Not a `Tool`: the target is a download from rustup's servers, which CI may not reach.
+    if !has_target("wasm32-wasip2")? {
+        skip(
+            "Rust lacks the target wasm32-wasip2 (to install it: rustup target add wasm32-wasip2)",
+        );
+        return Ok(());
+    }
+    let page = std::fs::read_to_string(workspace_root().join(PAGE))?;
+    let block = |language: &str| {
+        page.split_once(&format!("\n```{language}\n"))
+            .and_then(|(_, rest)| Some(rest.split_once("```")?.0))
+            .with_context(|| format!("{PAGE} has no block of {language}"))
+    };
+    let place = empty_directory("languages/wasip2")?;
+    for directory in ["src", "tests/scripts"] {
+        std::fs::create_dir_all(place.join(directory))?;
+    }
+    for (file, language) in [
+        ("Cargo.toml", "toml"),
+        ("src/lib.rs", "rust"),
+        ("tests/scripts/roll.script", "text"),
+    ] {
+        std::fs::write(place.join(file), block(language)?)?;
+    }
+
+    let mut shell = Command::new("bash");
+    shell
+        .args(["-euxc", block("sh")?])
+        .current_dir(&place)
+        .env("CARGO_TARGET_DIR", place.join("target"))
+        .env("PATH", Artifacts::locate()?.search_path());
+    run(&mut shell, &format!("see {PAGE}"))
 }
