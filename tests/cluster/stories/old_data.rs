@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Clocks, Cluster, WAIT_TIMEOUT, wait_for, workspace_root};
 use hostd_machine::Engine;
 
-use crate::support::http::get;
+use crate::support::http::{ask, get};
 use crate::support::{Resp, story_with};
 
 const ARCHIVES: &str = "tests/cluster/stories/data";
@@ -94,6 +94,15 @@ fn start(cluster: &mut Cluster, port: u16) -> Result<()> {
             launch
                 .flags
                 .push(format!("--webhook-secrets={}", secrets.display()));
+        }
+        let secret = cluster.directory().join("secret");
+        if secret.exists() {
+            let peers = [1, 2, 3].map(|id| format!("127.0.0.1:{}", port + id));
+            launch.flags.extend([
+                format!("--peers={}", peers.join(",")),
+                format!("--cluster-secret=@{}", secret.display()),
+                format!("--site-listen={}", port + 10 + id as u16),
+            ]);
         }
         if let Some(clocks) = &clocks {
             launch.through = in_2090(clocks, id)?;
@@ -678,6 +687,70 @@ fn data_backup_and_archive_of_5e85c3a_are_whole() {
         check_values_of_5e85c3a(&restore_archive(cluster, &[])?, false)?;
         start(cluster, 28_040)?;
         check_values_of_5e85c3a(cluster, false)?;
+        cluster.compare_digests()?;
+        Ok(())
+    });
+}
+
+/// `blog` is the template `web`. The last post and the account of Cy are only in the log after the snapshot.
+fn check_values_of_4903b62(cluster: &Cluster, is_backup: bool) -> Result<()> {
+    wait_for_newest_version(cluster)?;
+    let hostctl = cluster.hostctl().timeout("2m");
+    let posts = hostctl.json(&["sql", "SELECT text FROM blog.posts ORDER BY id DESC"])?;
+    let posts = posts.as_array().context("no rows")?.iter();
+    let texts: Vec<_> = posts.map(|post| &post["text"]).collect();
+    let expected = &["after the snapshot", "zwölf", "first"][usize::from(is_backup)..];
+    assert_eq!(texts, expected);
+    let status_of_cy = if is_backup { 403 } else { 204 };
+    for (email, password, status) in [
+        ("ADA@example.com", "a long walk by the sea", 204),
+        ("ADA@example.com", "another password", 403),
+        (
+            "cy@example.com",
+            "only in the log, not before",
+            status_of_cy,
+        ),
+    ] {
+        let body = serde_json::json!({"email": email, "password": password}).to_string();
+        let headers = [("Content-Type", "application/json")];
+        let address = cluster.address(1)?;
+        let answer = ask(
+            &address,
+            "POST",
+            "/app/blog/log-in",
+            &headers,
+            body.as_bytes(),
+        )?;
+        ensure!(answer.status == status, "{body}: {}", answer.text());
+    }
+    Ok(())
+}
+
+/// The answer to `me`, for the login in a file of the archive.
+fn me(cluster: &Cluster, restored: &Cluster, file: &str) -> Result<(u16, String)> {
+    let token = std::fs::read_to_string(cluster.directory().join(file))?;
+    let bearer = format!("Bearer {}", token.trim());
+    let headers = [("Authorization", bearer.as_str())];
+    let answer = ask(
+        &restored.address(1)?,
+        "GET",
+        "/v1/call/blog/me",
+        &headers,
+        b"",
+    )?;
+    Ok((answer.status, answer.text()))
+}
+
+#[test]
+fn data_backup_and_archive_of_4903b62_are_whole() {
+    story_with(&[], 0, |cluster| {
+        unpack(cluster, "4903b62")?;
+        check_values_of_4903b62(&restore(cluster)?, true)?;
+        check_values_of_4903b62(&restore_archive(cluster, &[])?, false)?;
+        start(cluster, 28_050)?;
+        check_values_of_4903b62(cluster, false)?;
+        let page = get("127.0.0.1:28061", "/")?.text();
+        ensure!(page.contains("<title>blog</title>"), "{page}");
         cluster.compare_digests()?;
         Ok(())
     });

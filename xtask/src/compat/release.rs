@@ -166,8 +166,8 @@ fn resolve(name: &str) -> Option<String> {
     ])
 }
 
-/// The newest release: hostd 0.5.0.
-pub(super) const NEWEST: &str = "5e85c3a";
+/// The newest release: hostd 0.6.0.
+pub(super) const NEWEST: &str = "4903b62";
 
 /// What git prints, if it succeeds.
 fn git(arguments: &[&str]) -> Option<String> {

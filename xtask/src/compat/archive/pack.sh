@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Packs `data` and `backup.hostd` of a directory so that they open on any machine, for decades. Changes the directory.
-# It adds `archive`, `backup-key.txt` and `webhook-secrets` if they are there.
+# It adds `archive`, `backup-key.txt`, `webhook-secrets`, the cluster's `secret`, and the logins in `token` and `ended-token` if they are there.
 #
 #   pack.sh DIRECTORY ARCHIVE
 set -euo pipefail
@@ -24,7 +24,7 @@ find data -name clock -exec sed -i 's/^[0-9a-f-]* /00000000-0000-0000-0000-00000
 find data -name archive.json -exec sed -i 's|"location":"[^"]*"|"location":"/var/backups/hostd"|' {} +
 
 files=(data backup.hostd)
-for name in archive backup-key.txt webhook-secrets; do
+for name in archive backup-key.txt webhook-secrets secret token ended-token; do
     [ ! -e $name ] || files+=("$name")
 done
 

@@ -5,6 +5,7 @@ mod logins;
 mod passwords;
 mod refusals;
 
+use hostd_protocol::erasure::Round;
 use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
 use hostd_protocol::outbox::{Delivery, Endpoint, HttpResponse, OutboxChange, Selection};
 use hostd_protocol::rows::bulk::{self, Action, BulkChange, LaterWrites, Phase, Staged, Stepped};
@@ -70,6 +71,7 @@ pub(super) fn record() -> Vec<Step> {
         logins::record,
         passwords::record,
         deploys::record,
+        erasure,
         access_rules,
     ] {
         part(&mut log);
@@ -142,6 +144,24 @@ fn verdicts(log: &mut Recorder) {
         log.work();
     }
     log.remove("audited", true);
+}
+
+/// The retry gets its first reply until the second round drops that. A round that another has overtaken changes nothing.
+fn erasure(log: &mut Recorder) {
+    log.install("tally");
+    log.keyed("erased", None, "tally.count erased 1");
+    let mut follows = 0;
+    for _ in 0..3 {
+        let round = Command::Erase(Round {
+            follows,
+            waited_ns: 3_600 * SECOND_NS,
+            held_since: u64::MAX,
+        });
+        log.batch(vec![round; 2]);
+        follows = log.steps.len() as u64;
+        log.keyed("erased", None, "tally.count erased 1");
+    }
+    log.remove("tally", true);
 }
 
 /// It comes last, because the other parts have no rules.
