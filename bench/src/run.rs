@@ -6,6 +6,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
+use crate::fsync;
 use crate::machine::{self, Machine};
 use crate::options::{Options, Scenario, System};
 use crate::report::Report;
@@ -14,7 +15,6 @@ use crate::scenario::{
     conduit, edit, failover, growth, idle, list, live, memory, outbox, resp, tpcc, transfer,
 };
 use crate::system::hostd::Binaries;
-use crate::{fsync, paths};
 
 /// Writes that measure the disk.
 const FSYNC_WRITES: usize = 1_000;
@@ -36,7 +36,7 @@ pub(crate) async fn run(options: &Options, report: &mut Report) -> Result<()> {
     let base = options
         .dir
         .clone()
-        .unwrap_or_else(|| paths::target().join("bench"));
+        .unwrap_or_else(|| cluster_tests::target_directory().join("bench"));
     fs::create_dir_all(&base).with_context(|| format!("create {}", base.display()))?;
     let base = base.canonicalize()?;
     let machine = Machine::describe(&base);

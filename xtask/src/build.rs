@@ -1,15 +1,12 @@
 //! The binaries and the plugins.
 
-use std::{collections::BTreeSet, path::PathBuf, process::Command};
+use std::{collections::BTreeSet, process::Command};
 
 use anyhow::Result;
-use cluster_tests::{target_directory, workspace_root};
+use cluster_tests::workspace_root;
+pub(crate) use cluster_tests::{QUICK, quick_directory};
 
 use crate::{plugins, run};
-
-/// The profile of xtask, the demo and all tests: it compiles in a fraction of the time that `release`
-/// takes, which is for use and for measurements.
-pub(crate) const QUICK: &str = "quick";
 
 /// The variable that names a program through which cargo compiles the crates of the workspace.
 pub(crate) const WRAPPER: &str = "RUSTC_WORKSPACE_WRAPPER";
@@ -20,11 +17,6 @@ pub(crate) const FEATURES: &str = "--features=workspace-features/all";
 
 /// What the tests of a cluster start.
 pub(crate) const PROGRAMS: [&str; 2] = ["--bin=hostd", "--bin=hostctl"];
-
-/// Where quick binaries are.
-pub(crate) fn quick_directory() -> PathBuf {
-    target_directory().join(QUICK)
-}
 
 /// The settings that optimise the dependencies, as a path in the workspace.
 pub(crate) const OPTIMISED_DEPENDENCIES: &str = ".cargo/optimise.toml";
@@ -90,13 +82,13 @@ impl Build {
         Ok(())
     }
 
-    /// The command that builds these of the [`PROGRAMS`], and nothing else. `None` if they were built elsewhere.
-    pub(crate) fn only(self, programs: &[&str]) -> Option<Command> {
+    /// The command that builds the [`PROGRAMS`], and nothing else. `None` if they were built elsewhere.
+    pub(crate) fn only_programs(self) -> Option<Command> {
         if let Some(directory) = std::env::var_os("HOSTD_TEST_BIN") {
             eprintln!("not building: HOSTD_TEST_BIN has {}", directory.display());
             return None;
         }
-        Some(self.cargo("build", programs))
+        Some(self.cargo("build", &PROGRAMS))
     }
 }
 

@@ -39,7 +39,7 @@ pub(crate) struct Binaries {
 impl Binaries {
     /// Finds hostd, or says how to build it.
     pub(crate) fn find(options: &Options) -> Result<Self> {
-        let target = crate::paths::target();
+        let target = cluster_tests::target_directory();
         let hostd = options
             .hostd
             .clone()

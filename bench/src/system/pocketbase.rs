@@ -15,7 +15,7 @@ use crate::{paths, tool};
 pub(crate) async fn start(dir: &Path, articles: u64, created: &str) -> Result<(Process, Site)> {
     let go = tool::find("go", &["/usr/local/go/bin/go"]);
     let go = go.context("Go is missing: install it from https://go.dev/dl")?;
-    let program = paths::target().join("bench/pocketbase");
+    let program = cluster_tests::target_directory().join("bench/pocketbase");
     let mut build = tokio::process::Command::new(go);
     build.current_dir(paths::bench().join("pocketbase"));
     tool::run(build.args(["build", "-buildvcs=false", "-o"]).arg(&program)).await?;

@@ -2,25 +2,49 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::process::Command;
+use std::sync::{LazyLock, Mutex, PoisonError};
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
 use hostd_plugin_build::Options;
+use serde_json::Value;
 
 /// With this variable, a test builds the plugins that it uses. A suite builds all of them before it begins.
 pub const BUILD_PLUGINS: &str = "HOSTD_TEST_BUILD_PLUGINS";
 
+/// The profile of xtask, the demo and all tests: it compiles in a fraction of the time that `release` takes.
+pub const QUICK: &str = "quick";
+
 /// The workspace's directory.
 pub fn workspace_root() -> &'static Path {
-    Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
+    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+    package.ancestors().nth(2).unwrap_or(package)
 }
 
-/// Cargo's target directory of the workspace.
+/// Cargo's target directory of the workspace, which a variable or a user's configuration can move.
+///
+/// Cargo promises only that a profile's programs are in `TARGET/PROFILE`. Its messages say where all other files are.
 pub fn target_directory() -> PathBuf {
-    match std::env::var_os("CARGO_TARGET_DIR") {
-        Some(directory) => workspace_root().join(directory),
-        None => workspace_root().join("target"),
-    }
+    static DIRECTORY: LazyLock<PathBuf> = LazyLock::new(|| {
+        ask_cargo().unwrap_or_else(|error| panic!("no target directory: {error:#}"))
+    });
+    DIRECTORY.clone()
+}
+
+fn ask_cargo() -> Result<PathBuf> {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["metadata", "--no-deps", "--format-version=1"]);
+    let output = cargo.current_dir(workspace_root()).output();
+    let output = output.context("cargo does not start")?;
+    let metadata: Value = serde_json::from_slice(&output.stdout)
+        .with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())?;
+    let directory = metadata["target_directory"].as_str();
+    Ok(directory.context("cargo names none")?.into())
+}
+
+/// The directory of the programs that xtask builds for the demo and the tests.
+pub fn quick_directory() -> PathBuf {
+    target_directory().join(QUICK)
 }
 
 /// The binaries and plugins under test, all built.
@@ -34,17 +58,9 @@ pub struct Artifacts {
 }
 
 impl Artifacts {
-    /// Finds the binaries that were built together with this program. `HOSTD_TEST_BIN` names another directory with
-    /// `hostd` and `hostctl` in it.
+    /// Finds the binaries that xtask has built. `HOSTD_TEST_BIN` names another directory with `hostd` and `hostctl` in it.
     pub fn locate() -> Result<Self> {
-        let program = std::env::current_exe()?;
-        let directory = program.parent().unwrap_or(&program);
-        // Cargo puts tests into a directory of their own.
-        let directory = match directory.parent() {
-            Some(above) if directory.ends_with("deps") => above,
-            _ => directory,
-        };
-        Self::in_directory(directory)
+        Self::in_directory(&quick_directory())
     }
 
     /// The same, with the binaries of this directory.
@@ -102,7 +118,7 @@ impl Artifacts {
 fn require(file: &Path) -> Result<()> {
     if !file.is_file() {
         bail!(
-            "{} is not built; run `cargo xtask build` first",
+            "{} is not built; `cargo xtask test NAME` builds what a test needs",
             file.display()
         );
     }

@@ -30,7 +30,9 @@ mod tools;
 mod wait;
 
 pub use adapter::{Adapter, Pending};
-pub use artifacts::{Artifacts, BUILD_PLUGINS, target_directory, workspace_root};
+pub use artifacts::{
+    Artifacts, BUILD_PLUGINS, QUICK, quick_directory, target_directory, workspace_root,
+};
 pub use clocks::Clocks;
 pub use cluster::Cluster;
 pub use cpu::{cpu_ticks, cpu_time_with_children, wait_until_idle};

@@ -1,14 +1,13 @@
 //! Builds and runs `tests/outside`: a program and a plugin that use hostd as its first version allowed.
 
-use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use cluster_tests::{target_directory, workspace_root};
 use hostd_plugin_build::Options;
-use serde_json::Value;
 
 use crate::build::{self, Build};
+use crate::compat::Libraries;
 use crate::run;
 
 /// The libraries that the program names.
@@ -32,48 +31,12 @@ pub(super) fn check(build: Build) -> Result<()> {
 
     // Not with cargo: in another workspace it would compile hostd anew, with all that it needs.
     let program = directory.join("outside");
-    let libraries = build::quick_directory().join("deps");
-    let mut rustc = Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
-    rustc.args(["--edition", "2024", "-L"]).arg(libraries);
-    for (name, file) in built(build)? {
-        rustc
-            .arg("--extern")
-            .arg(format!("{name}={}", file.display()));
-    }
-    run::run(
-        rustc
-            .arg(source.join("src/main.rs"))
-            .arg("-o")
-            .arg(&program),
-    )?;
+    let libraries = Libraries::build(&mut build.cargo("build", &build::PROGRAMS))?;
+    let mut rustc = libraries.rustc(&source.join("src/main.rs"), &LIBRARIES)?;
+    run::run(rustc.arg("-o").arg(&program))?;
 
     let data = tempfile::Builder::new()
         .prefix("hostd-outside-")
         .tempdir()?;
     run::run(Command::new(program).arg(plugin).arg(data.path()))
-}
-
-/// The files of the libraries, as they were compiled for all tests.
-fn built(build: Build) -> Result<Vec<(&'static str, PathBuf)>> {
-    let artifacts = run::artifacts(&mut build.cargo("build", &build::PROGRAMS))?;
-    let find = |name: &'static str| {
-        let is_it = |artifact: &&Value| {
-            let target = &artifact["target"];
-            target["kind"][0] == "lib"
-                && target["name"]
-                    .as_str()
-                    .is_some_and(|own| own.replace('-', "_") == name)
-        };
-        let files = artifacts
-            .iter()
-            .filter(is_it)
-            .filter_map(|artifact| artifact["filenames"].as_array());
-        let mut files = files.flatten().filter_map(Value::as_str).map(PathBuf::from);
-        let file = files.find(|file| file.extension().is_some_and(|ending| ending == "rlib"));
-        Ok((
-            name,
-            file.with_context(|| format!("cargo did not say where {name} is"))?,
-        ))
-    };
-    LIBRARIES.into_iter().map(find).collect()
 }

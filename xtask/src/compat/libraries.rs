@@ -1,20 +1,22 @@
 //! Runs rustc and rustdoc on libraries that cargo has compiled. `cargo doc`, or cargo in a user's workspace, would first go
 //! through all dependencies again.
 
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
-use crate::{build, run};
+use crate::run;
 
 /// Cargo's messages about the libraries of one build.
-pub(super) struct Libraries(Vec<Value>);
+pub(crate) struct Libraries(Vec<Value>);
 
 impl Libraries {
-    pub(super) fn build(cargo: &mut Command) -> Result<Self> {
+    pub(crate) fn build(cargo: &mut Command) -> Result<Self> {
         let mut artifacts = run::artifacts(cargo)?;
         artifacts.retain(|artifact| file(artifact).is_some());
         // A library can also be compiled for build scripts, with fewer features.
@@ -27,13 +29,31 @@ impl Libraries {
         found.with_context(|| format!("cargo has not built {name}"))
     }
 
+    /// A command of rustc or rustdoc that finds these libraries, wherever cargo has put them.
+    fn tool(&self, name: &str, source: &Path) -> Command {
+        let mut tool = Command::new(name);
+        tool.arg(source).arg("--edition=2024");
+        let files = self.0.iter().flat_map(files);
+        let directories: BTreeSet<_> = files.filter_map(Path::parent).collect();
+        for directory in directories {
+            tool.arg(format!("-Ldependency={}", directory.display()));
+        }
+        tool
+    }
+
+    /// The command that compiles a program which names these libraries.
+    pub(crate) fn rustc(&self, source: &Path, names: &[&str]) -> Result<Command> {
+        let mut rustc = self.tool("rustc", source);
+        for name in names {
+            rustc.args(extern_flags(name, self.named(name)?));
+        }
+        Ok(rustc)
+    }
+
     /// Checks that a program compiles with these libraries.
     pub(super) fn check_program(&self, source: &Path, names: &[&str]) -> Result<()> {
         let output = tempfile::tempdir()?;
-        let mut rustc = tool("rustc", source);
-        for name in names {
-            rustc.args(extern_flag(name, self.named(name)?));
-        }
+        let mut rustc = self.rustc(source, names)?;
         rustc.args(["--emit=metadata", "--cap-lints=allow", "--out-dir"]);
         run::run(rustc.arg(output.path()))
     }
@@ -46,7 +66,7 @@ impl Libraries {
         with_hidden: bool,
     ) -> Result<Value> {
         let library = self.named(name)?;
-        let mut rustdoc = tool("rustdoc", Path::new(text(&library["target"]["src_path"])));
+        let mut rustdoc = self.tool("rustdoc", Path::new(text(&library["target"]["src_path"])));
         // The JSON output is unstable.
         rustdoc.env("RUSTC_BOOTSTRAP", "1");
         rustdoc.args(["-Zunstable-options", "--output-format=json", "--output=-"]);
@@ -67,7 +87,9 @@ impl Libraries {
                 .0
                 .iter()
                 .find(|it| it["package_id"] == dependency["pkg"]);
-            rustdoc.args(built.and_then(|built| extern_flag(text(&dependency["name"]), built)));
+            if let Some(built) = built {
+                rustdoc.args(extern_flags(text(&dependency["name"]), built));
+            }
         }
         rustdoc.envs(variables(library).unwrap_or_default());
         eprintln!("rustdoc {}", text(&library["target"]["src_path"]));
@@ -77,27 +99,27 @@ impl Libraries {
     }
 }
 
-fn tool(name: &str, source: &Path) -> Command {
-    let mut tool = Command::new(name);
-    let compiled = build::quick_directory().join("deps");
-    tool.arg(source).arg("--edition=2024");
-    tool.arg(format!("-Ldependency={}", compiled.display()));
-    tool
+/// The files of a library or of a procedural macro.
+fn files(artifact: &Value) -> impl Iterator<Item = &Path> {
+    let files = list(&artifact["filenames"]).iter();
+    let is_library = |ending| {
+        ["rlib", "rmeta", "so", "dylib"]
+            .map(OsStr::new)
+            .contains(&ending)
+    };
+    (files.map(|it| Path::new(text(it))))
+        .filter(move |file| file.extension().is_some_and(is_library))
 }
 
 /// The file with a library's interface, or with a procedural macro.
-fn file(artifact: &Value) -> Option<PathBuf> {
-    let mut files = list(&artifact["filenames"])
-        .iter()
-        .map(|it| PathBuf::from(text(it)));
-    files.find(|file| {
-        file.extension()
-            .is_some_and(|it| it == "rmeta" || it == "so")
-    })
+fn file(artifact: &Value) -> Option<&Path> {
+    files(artifact).find(|file| file.extension() != Some(OsStr::new("rlib")))
 }
 
-fn extern_flag(name: &str, artifact: &Value) -> Option<String> {
-    Some(format!("--extern={name}={}", file(artifact)?.display()))
+/// It names all files, because rustc may leave the interface out of the file with the code.
+fn extern_flags(name: &str, artifact: &Value) -> Vec<String> {
+    let flag = |file: &Path| format!("--extern={name}={}", file.display());
+    files(artifact).map(flag).collect()
 }
 
 /// The variables that a library reads with `env!`. rustc lists them in the file `NAME-HASH.d`.

@@ -20,7 +20,7 @@ use cluster_tests::{Artifacts, Signal};
 use crate::build::{self, Build};
 use crate::plugins;
 pub(crate) use api::check_recorded as check_api;
-use libraries::Libraries;
+pub(crate) use libraries::Libraries;
 use release::{NEWEST, Release};
 
 /// `cargo xtask compat`

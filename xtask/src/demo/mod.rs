@@ -64,9 +64,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let names = [options.plugins(), &[UPGRADE]].concat();
     // One core is idle while the other compiles the largest crates.
     let plugins = std::thread::spawn(move || plugins::build_quietly(&names, &toolchain));
-    // Only a user calls hostctl.
-    let programs = &build::PROGRAMS[..=usize::from(options.keep)];
-    if let Some(cargo) = Build::Unoptimised.only(programs) {
+    // Only a user calls hostctl, as the README does next.
+    if let Some(cargo) = Build::Unoptimised.only_programs() {
         compile::run(cargo)?;
     }
     let plugins = plugins.join();
@@ -351,7 +350,7 @@ fn say_what_is_next() {
     );
     println!("  cargo xtask test             the tests that need only Rust");
     println!(
-        "  less docs/guide/1-first-steps.md     a five-minute tour; plugins/ticket is the service above"
+        "  less README.md               start a node, call it, write a command and upgrade it, with this build"
     );
 }
 

@@ -49,9 +49,7 @@ fn scene_of(plan: Plan, story: impl FnOnce(&mut Scene) + Send + 'static) {
 }
 
 pub(crate) fn plugins() -> PathBuf {
-    let program = std::env::current_exe().unwrap();
-    // The program is in target/PROFILE/deps.
-    program.ancestors().nth(3).unwrap().join("plugins")
+    cluster_tests::target_directory().join("plugins")
 }
 
 impl Scene {

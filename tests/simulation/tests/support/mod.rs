@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::path::Path;
 use std::process::{Command, Output};
 
 use serde::Deserialize;
@@ -32,11 +31,10 @@ pub(crate) const fn at_least(times: u64, what: &str) -> Count<'_> {
 
 /// Runs `hostd-sim`. Spaces separate the arguments.
 pub(crate) fn simulator(arguments: &str) -> Output {
-    let program = Path::new(env!("CARGO_BIN_EXE_hostd-sim"));
-    let mut command = Command::new(program);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_hostd-sim"));
     command.args(arguments.split_whitespace());
     if arguments != "list" {
-        let target = program.ancestors().nth(2).unwrap();
+        let target = cluster_tests::target_directory();
         command.arg("--plugins").arg(target.join("plugins"));
     }
     command.output().unwrap()
