@@ -2,14 +2,14 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Artifacts, Cluster, target_directory, workspace_root};
+use tempfile::TempDir;
 
-use super::record;
 use super::report::minutes;
 use super::steps::passes;
 use crate::{build, run};
@@ -17,41 +17,110 @@ use crate::{build, run};
 /// Runs a command as another user, who owns root's files and has none of root's privileges.
 const AS_ORDINARY_USER: [&str; 3] = ["unshare", "--map-user=1000", "--map-group=1000"];
 
-/// Runs the README's two commands, and `cargo run`.
-pub(super) fn readme() -> Result<()> {
-    let place = tempfile::Builder::new().prefix("hostd-readme-").tempdir()?;
-    let (sources, programs) = (place.path().join("hostd"), place.path().join("bin"));
-    copy_sources(&sources)?;
-    fs::create_dir(&programs)?;
-    symlink("/bin/false", programs.join("git"))?;
-    let path = format!("{}:{}", programs.display(), std::env::var("PATH")?);
-    let is_root = run::output(Command::new("id").arg("-u"))?.trim() == "0";
-    let prefix: &[&str] = if is_root { &AS_ORDINARY_USER } else { &[] };
-    let cargo = |arguments: &[&str]| {
-        let words = [prefix, &["cargo"], arguments].concat();
-        let mut command = users_command(words[0], &sources);
-        command.args(&words[1..]).env("PATH", &path);
-        command.env("XDG_CACHE_HOME", place.path().join("cache"));
-        command
-    };
-    let mut times = Vec::new();
-    for task in ["demo", "test"] {
-        let begin = Instant::now();
-        passes(&mut cargo(&["xtask", task]))?;
-        times.push(format!("cargo xtask {task}: {}", minutes(begin.elapsed())));
+/// What conda-forge has of the compilers that users need.
+const TOOLCHAINS: [&str; 4] = [
+    "rust",
+    "rust-std-wasm32-unknown-unknown",
+    "go-nocgo",
+    "nodejs",
+];
+
+/// A user who is not root, with a copy of the sources and an empty cache.
+struct NewUser {
+    place: TempDir,
+    sources: PathBuf,
+    /// The user's `PATH`. It begins with the directory `bin` of the place.
+    path: String,
+    is_root: bool,
+}
+
+impl NewUser {
+    fn new() -> Result<Self> {
+        let place = tempfile::Builder::new().prefix("hostd-user-").tempdir()?;
+        let (sources, programs) = (place.path().join("hostd"), place.path().join("bin"));
+        copy_sources(&sources)?;
+        fs::create_dir(&programs)?;
+        Ok(Self {
+            path: format!("{}:{}", programs.display(), std::env::var("PATH")?),
+            is_root: run::output(Command::new("id").arg("-u"))?.trim() == "0",
+            place,
+            sources,
+        })
     }
-    println!("\n{}", times.join("\n"));
-    let words = [
-        "run",
-        "--profile",
-        build::QUICK,
-        build::FEATURES,
-        "--",
-        "--help",
-    ];
-    let help = run::output(&mut cargo(&words))?;
-    ensure!(help.contains("Usage: hostd"), "`cargo run` prints:\n{help}");
-    Ok(())
+
+    /// A command in the sources. Spaces separate its words.
+    fn command(&self, line: &str) -> Command {
+        let prefix: &[&str] = if self.is_root { &AS_ORDINARY_USER } else { &[] };
+        let words: Vec<_> = prefix.iter().copied().chain(line.split(' ')).collect();
+        let mut command = users_command(words[0], &self.sources);
+        command.args(&words[1..]).env("PATH", &self.path);
+        command.env("XDG_CACHE_HOME", self.place.path().join("cache"));
+        command
+    }
+
+    /// Runs the README's commands and `cargo run`, and makes, builds and tests a plugin in each language.
+    fn follow_readme(&self) -> Result<()> {
+        symlink("/bin/false", self.place.path().join("bin/git"))?;
+        let mut notes = Vec::new();
+        for line in ["rustc --version", "go version", "node --version"] {
+            notes.push(run::output(&mut self.command(line))?.trim().to_owned());
+        }
+        let mut timed = |line: &str| {
+            let begin = Instant::now();
+            passes(&mut self.command(line))?;
+            notes.push(format!("{line}: {}", minutes(begin.elapsed())));
+            anyhow::Ok(())
+        };
+        timed("cargo xtask demo")?;
+        for file in ["quick/hostd", "quick/hostctl", "plugins/ticket.wasm"] {
+            let is_built = self.sources.join("target").join(file).is_file();
+            ensure!(is_built, "the README needs target/{file} after the demo");
+        }
+        timed("cargo xtask test")?;
+        timed("cargo xtask plugins")?;
+
+        let quick = format!("--profile={} {}", build::QUICK, build::FEATURES);
+        let uses = format!("cargo test {quick} --workspace --test=pages -- --exact readme");
+        let printed = run::output(&mut self.command(&uses))?;
+        ensure!(printed.contains(" 1 passed;"), "{printed}");
+        let help = run::output(&mut self.command(&format!("cargo run {quick} -- --help")))?;
+        ensure!(help.contains("Usage: hostd"), "`cargo run` prints:\n{help}");
+        for language in ["rust", "go", "typescript"] {
+            let hostctl = |words: &str| {
+                self.command(&format!(
+                    "target/quick/hostctl plugin {words} ../in-{language}"
+                ))
+            };
+            for words in [&format!("new --lang={language}"), "build", "test"] {
+                passes(&mut hostctl(words))?;
+            }
+        }
+        println!("\n{}", notes.join("\n"));
+        Ok(())
+    }
+}
+
+/// Follows the README with the compilers of this machine.
+pub(super) fn readme() -> Result<()> {
+    NewUser::new()?.follow_readme()
+}
+
+/// Follows the README with the newest compilers that conda-forge has.
+pub(super) fn newest() -> Result<()> {
+    let mut user = NewUser::new()?;
+    let prefix = user.place.path().join("toolchains");
+    let mut create = Command::new("micromamba");
+    create.args(["create", "--quiet", "--yes", "--channel=conda-forge"]);
+    passes(create.args(TOOLCHAINS).arg("--prefix").arg(&prefix))?;
+    user.path = (user.path).replacen(':', &format!(":{}:", prefix.join("bin").display()), 1);
+    user.follow_readme()
+}
+
+/// Runs `cargo test` in a new clone.
+pub(super) fn cargo_test() -> Result<()> {
+    let user = NewUser::new()?;
+    commit_all(&user.sources)?;
+    passes(&mut user.command("cargo test --no-fail-fast")).map(drop)
 }
 
 /// Installs in both ways, and runs the standard plugins outside of any checkout.
@@ -71,14 +140,7 @@ pub(super) fn install() -> Result<()> {
         fs::remove_dir_all(&repository)?;
     }
     copy_sources(&repository)?;
-    let author = ["-c", "user.name=test", "-c", "user.email=test@example.com"];
-    for words in [
-        &["init"][..],
-        &["add", "--all"],
-        &["commit", "--message=test"],
-    ] {
-        run::output(users_command("git", &repository).args(author).args(words))?;
-    }
+    commit_all(&repository)?;
     let by_cargo = place.path().join("by-cargo");
     let mut cargo = users_command("cargo", place.path());
     cargo.args(["install", "--locked", "--git"]);
@@ -108,10 +170,23 @@ fn run_standard_plugins(prefix: &Path) -> Result<()> {
 
 /// Copies the files of the checkout that git does not ignore, as they are now.
 fn copy_sources(to: &Path) -> Result<()> {
-    for file in record::files(workspace_root(), ".")? {
+    for file in super::passes::files(workspace_root(), ".")? {
         let copy = to.join(&file);
         fs::create_dir_all(copy.parent().context("a file is in a directory")?)?;
         fs::copy(workspace_root().join(file), copy)?;
+    }
+    Ok(())
+}
+
+/// Makes a git repository of a directory.
+fn commit_all(directory: &Path) -> Result<()> {
+    let author = ["-c", "user.name=test", "-c", "user.email=test@example.com"];
+    for words in [
+        &["init"][..],
+        &["add", "--all"],
+        &["commit", "--message=test"],
+    ] {
+        run::output(users_command("git", directory).args(author).args(words))?;
     }
     Ok(())
 }
@@ -128,7 +203,8 @@ fn users_command(program: &str, directory: &Path) -> Command {
         "RUSTC_",
     ];
     let mut command = Command::new(program);
-    command.current_dir(directory).env_remove("CI");
+    command.current_dir(directory);
+    command.env_remove("CI").env_remove("CARGO");
     for (name, _) in std::env::vars_os() {
         if OURS
             .iter()

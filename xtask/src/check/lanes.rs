@@ -2,18 +2,25 @@
 //! compute. Each step is a process of its own.
 
 use std::fs::File;
-use std::path::PathBuf;
-use std::process::Command;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus};
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 use cluster_tests::{BUILD_PLUGINS, SKIPPED_FILE, cpu_time_with_children, target_directory};
 
 use super::Outcome;
-use super::report::{Details, Report};
-use super::steps::Step;
+use super::queue::{Next, Queue};
+use super::report::{Details, Report, Tests};
+use super::steps::{Lane, Step};
 use crate::build::Build;
+
+/// The name of the build in the summary.
+pub(super) const BUILD: &str = "build";
+
+/// How often a run looks for a step's new output, and for a check that fits.
+const POLL_EVERY: Duration = Duration::from_millis(100);
 
 /// The exit code of a step that was skipped, as in Automake.
 const SKIPPED: i32 = 77;
@@ -25,34 +32,34 @@ const COMPUTING_AT_ONCE: usize = 2;
 /// The variable that names the file to which the process of a step writes its processor time, in milliseconds.
 const CPU_FILE: &str = "HOSTD_TEST_CPU_FILE";
 
-/// When a step runs.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Lane {
-    /// Before anything is built.
-    Sources,
-    /// It waits for nodes most of the time. It has priority, so that they are not late.
-    Nodes,
-    /// It uses all the processor time that is left.
-    Computing,
-}
-
 struct Run {
     build: Build,
     fail_fast: bool,
     /// The output of a step is shown at its end, so that it is not mixed with that of another.
     keeps_output: bool,
-    /// The steps that have not begun.
-    waiting: Mutex<Vec<&'static Step>>,
+    start: Instant,
+    /// Rotating checks must end within this time after the start.
+    within: Duration,
+    queue: Mutex<Queue>,
     reports: Mutex<Vec<Report>>,
 }
 
 /// Builds what the steps need, and runs them.
-pub(super) fn run(steps: &[&'static Step], build: Build, fail_fast: bool) -> Vec<Report> {
+pub(super) fn run(
+    steps: &[&'static Step],
+    build: Build,
+    fail_fast: bool,
+    within: Duration,
+) -> Vec<Report> {
+    let cores = std::thread::available_parallelism().map_or(1, |it| it.get() as u32);
     let run = Run {
         build,
         fail_fast,
         keeps_output: steps.len() > 1,
-        waiting: Mutex::new(steps.to_vec()),
+        start: Instant::now(),
+        within,
+        // The costs are those of two cores, and few steps use more.
+        queue: Mutex::new(Queue::new(steps, cores.min(2))),
         reports: Mutex::default(),
     };
     run.lane(Lane::Sources);
@@ -84,6 +91,10 @@ impl Run {
         self.reports.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn queue(&self) -> std::sync::MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn is_over(&self) -> bool {
         self.fail_fast && self.reports().iter().any(Report::has_failed)
     }
@@ -96,7 +107,7 @@ impl Run {
             return true;
         }
         println!("\n=== build: hostd, hostctl and the tests");
-        let report = Report::of("build", |details| {
+        let report = Report::of(BUILD, |details| {
             let before = cpu_time_with_children().unwrap_or_default();
             // The tests of the short suite build the few plugins that they use.
             let built = if steps.iter().all(|step| step.is_short()) {
@@ -107,6 +118,8 @@ impl Run {
             details.cpu = cpu_time_with_children()
                 .ok()
                 .map(|now| now.saturating_sub(before));
+            // A build is no test.
+            details.tests = Some(Tests::default());
             built.map(|()| Outcome::Passed)
         });
         report.say_end();
@@ -116,22 +129,28 @@ impl Run {
     }
 
     fn next(&self, lane: Lane) -> Option<&'static Step> {
-        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
-        let position = waiting.iter().position(|step| step.lane == lane)?;
-        (!self.is_over()).then(|| waiting.remove(position))
+        while !self.is_over() {
+            let left = self.within.saturating_sub(self.start.elapsed());
+            let next = self.queue().next(lane, left);
+            match next {
+                Next::Run(step) => return Some(step),
+                Next::Wait => std::thread::sleep(POLL_EVERY),
+                Next::End => break,
+            }
+        }
+        None
     }
 
     fn lane(&self, lane: Lane) {
         while let Some(step) = self.next(lane) {
-            let file = (self.keeps_output && lane != Lane::Sources).then(|| output(step));
-            let shown = file.as_ref().map_or("", |_| " (shown at its end)");
+            let is_kept = self.keeps_output && lane != Lane::Sources;
+            let shown = if is_kept { " (shown at its end)" } else { "" };
             println!("\n=== {}: {}{shown}", step.name, step.what);
-            let report = Report::of(step.name, |details| {
-                self.process(step, file.as_ref(), details)
-            });
+            let report = Report::of(step.name, |details| self.process(step, is_kept, details));
+            self.queue().end(step);
             // Held while printing, so that other steps wait.
             let mut reports = self.reports();
-            if let Some(mut file) = file.and_then(|file| File::open(file).ok()) {
+            if is_kept && let Ok(mut file) = File::open(output(step)) {
                 let _ = std::io::copy(&mut file, &mut std::io::stdout());
             }
             report.say_end();
@@ -139,12 +158,8 @@ impl Run {
         }
     }
 
-    fn process(
-        &self,
-        step: &Step,
-        output: Option<&PathBuf>,
-        details: &mut Details,
-    ) -> Result<Outcome> {
+    /// `is_kept`: the step's output is not shown while it runs.
+    fn process(&self, step: &Step, is_kept: bool, details: &mut Details) -> Result<Outcome> {
         let program = std::env::current_exe()?;
         let mut command = Command::new(&program);
         if step.lane == Lane::Computing {
@@ -158,25 +173,38 @@ impl Run {
         command.env(SKIPPED_FILE, reasons.path());
         let cpu = tempfile::NamedTempFile::new()?;
         command.env(CPU_FILE, cpu.path());
-        if let Some(file) = output {
-            std::fs::create_dir_all(file.parent().context("it is in a directory")?)?;
-            let file = File::create(file)?;
-            command.stdout(file.try_clone()?).stderr(file);
-        }
-        let status = command.status().context("the step does not start")?;
+        let output = output(step);
+        let status = run_into(&output, &mut command, is_kept).context("the step does not start")?;
         let reasons = std::fs::read_to_string(reasons.path())?;
         details.skipped.extend(reasons.lines().map(str::to_owned));
+        details.tests = Tests::in_output(&String::from_utf8_lossy(&std::fs::read(&output)?));
         let cpu_ms = std::fs::read_to_string(cpu.path())?.parse();
         details.cpu = cpu_ms.ok().map(Duration::from_millis);
-        match (status.code(), output) {
-            (Some(0), _) => Ok(Outcome::Passed),
-            (Some(SKIPPED), _) => Ok(Outcome::Skipped),
-            (_, None) => bail!("again: cargo xtask test {}", step.name),
-            (_, Some(file)) => bail!(
-                "see {}; again: cargo xtask test {}",
-                file.display(),
-                step.name
-            ),
+        let (name, output) = (step.name, output.display());
+        match status.code() {
+            Some(0) => Ok(Outcome::Passed),
+            Some(SKIPPED) => Ok(Outcome::Skipped),
+            _ if is_kept => bail!("see {output}; again: cargo xtask test {name}"),
+            _ => bail!("again: cargo xtask test {name}"),
+        }
+    }
+}
+
+/// Runs a command whose output goes to a file. A pipe would stay open as long as any node that a failed test has left behind.
+fn run_into(path: &Path, command: &mut Command, is_kept: bool) -> std::io::Result<ExitStatus> {
+    std::fs::create_dir_all(path.with_file_name(""))?;
+    let file = File::create(path)?;
+    command.stdout(file.try_clone()?);
+    if is_kept {
+        return command.stderr(file).status();
+    }
+    let (mut written, mut child) = (File::open(path)?, command.spawn()?);
+    loop {
+        let status = child.try_wait()?;
+        let _ = std::io::copy(&mut written, &mut std::io::stdout());
+        match status {
+            Some(status) => return Ok(status),
+            None => std::thread::sleep(POLL_EVERY),
         }
     }
 }

@@ -10,19 +10,19 @@ mod lint;
 mod macos;
 mod named;
 mod outside;
+mod passes;
 mod programs;
-mod record;
+mod queue;
 mod report;
 mod rotation;
 mod steps;
 mod stories;
 
 use std::io::ErrorKind;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use cluster_tests::target_directory;
-use record::RECORD;
 use rotation::{Plan, ROTATING};
 use steps::{LONG, SHORT, Step};
 
@@ -45,6 +45,14 @@ pub(crate) struct Options {
     /// Only show which checks are due in the long suite
     #[arg(long, conflicts_with_all = ["name", "all"])]
     plan: bool,
+    /// With --long: begin no rotating check that would end later than this number of seconds from now
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        requires = "long",
+        conflicts_with = "name"
+    )]
+    within: Option<u64>,
     /// Begin no further step once one has failed
     #[arg(long)]
     fail_fast: bool,
@@ -92,7 +100,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     if options.step {
         lanes::run_here(steps[0], build)
     } else {
-        run_steps(&steps, build, options.fail_fast, "")
+        run_steps(&steps, build, options, "")
     }
 }
 
@@ -102,9 +110,8 @@ fn run_suite(options: &Options, build: Build) -> Result<()> {
         return Ok(());
     }
     if !options.long && !options.all {
-        run_steps(SHORT, build, options.fail_fast, "")?;
-        println!("\nThe other tests need git, more tools and more time: cargo xtask test --all");
-        return Ok(());
+        let others = "The other tests need git, more tools and more time: cargo xtask test --all\n";
+        return run_steps(SHORT, build, options, others);
     }
     // Cargo does not remove the plugins that this tree no longer has, and a test could still read one.
     match std::fs::remove_dir_all(target_directory().join("plugins")) {
@@ -113,46 +120,56 @@ fn run_suite(options: &Options, build: Build) -> Result<()> {
     }
     if options.all {
         let steps: Vec<_> = steps::all().collect();
-        return run_steps(&steps, build, options.fail_fast, "");
+        return run_steps(&steps, build, options, "");
     }
     let plan = Plan::of_checkout()?;
     print!("{plan}");
     let steps: Vec<_> = LONG.iter().copied().chain(plan.due()).collect();
-    run_steps(&steps, build, options.fail_fast, &plan.deferred())
+    run_steps(&steps, build, options, &plan.deferred())
 }
 
 /// `deferred` is what the summary says about the checks that are left out.
-fn run_steps(steps: &[&'static Step], build: Build, fail_fast: bool, deferred: &str) -> Result<()> {
-    // Read first: a file that is edited during the run has not been checked.
-    let mut covered = Vec::new();
+fn run_steps(
+    steps: &[&'static Step],
+    build: Build,
+    options: &Options,
+    deferred: &str,
+) -> Result<()> {
+    let start = Instant::now();
+    // Hashed first: a file that is edited during the run has not been checked.
+    let mut passes = Vec::new();
     for check in ROTATING {
         if steps.iter().any(|step| step.name == check.step.name) {
-            covered.push((check.step.name, check.covered()?));
+            passes.push((check.step.name, check.pass()?));
         }
     }
-    let start = Instant::now();
-    let reports = lanes::run(steps, build, fail_fast);
+    let within = options.within.map_or(Duration::MAX, Duration::from_secs);
+    let reports = lanes::run(steps, build, options.fail_fast, within);
+    let report = |name| reports.iter().find(|report| report.name == name);
     let variable = std::env::vars_os().find(|(name, _)| changes_checks(&name.to_string_lossy()));
-    for (name, covered) in covered {
-        let report = reports.iter().find(|report| report.name == name);
-        let Some(report) = report.filter(|report| !report.has_failed()) else {
+    for (name, pass) in passes {
+        let Some(report) = report(name).filter(|report| !report.has_failed()) else {
             continue;
         };
-        if covered.has_passed()? {
-            continue;
-        }
-        match (report.cost_of_whole_pass(), &variable) {
-            (None, _) => println!("{name} stays due, because a test was skipped"),
-            (_, Some((variable, _))) => {
-                println!("{name} stays due, because {} is set", variable.display());
-            }
-            (Some(cost), None) => {
-                covered.record_pass(cost)?;
-                println!("{name} has passed: commit {RECORD}");
-            }
+        if !report.is_whole_pass() {
+            println!("{name} is not recorded as passed, because a test was skipped");
+        } else if let Some((variable, _)) = &variable {
+            let variable = variable.display();
+            println!("{name} is not recorded as passed, because {variable} is set");
+        } else if let Err(error) = pass.record() {
+            println!("{name} is not recorded as passed: {error:#}");
         }
     }
-    print!("{}", report::summary(&reports, start.elapsed(), deferred));
+    let has_stopped = (reports.iter())
+        .any(|it| it.has_failed() && (options.fail_fast || it.name == lanes::BUILD));
+    let title = if has_stopped {
+        "NOT RUN, after a failure"
+    } else {
+        "LEFT OUT, because they would not end in time"
+    };
+    let left_out = steps.iter().filter(|step| report(step.name).is_none());
+    let notes = report::listed(title, left_out.copied()) + deferred;
+    print!("{}", report::summary(&reports, start.elapsed(), &notes));
     report::verdict(&reports)
 }
 

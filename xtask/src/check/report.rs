@@ -1,11 +1,13 @@
 //! How steps went, and the summary of a run.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
 use super::Outcome;
+use super::steps::Step;
 
 /// A step that has ended.
 pub(super) struct Report {
@@ -22,6 +24,41 @@ pub(super) struct Details {
     pub(super) skipped: Vec<String>,
     /// Processor time, if the system tells it. Steps share the cores, so only this shows what one costs.
     pub(super) cpu: Option<Duration>,
+    /// What its test programs have counted. `None` if it has run none, as a linter.
+    pub(super) tests: Option<Tests>,
+}
+
+/// Numbers of tests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Tests {
+    passed: usize,
+    failed: usize,
+    skipped: usize,
+}
+
+impl Tests {
+    /// Adds up the last lines of Rust's test programs. An ignored test belongs to another step, so it does not count.
+    pub(super) fn in_output(output: &str) -> Option<Self> {
+        let count = |line: &str| {
+            let (_, counts) = line.strip_prefix("test result: ")?.split_once(". ")?;
+            let (passed, rest) = counts.split_once(" passed; ")?;
+            let (failed, _) = rest.split_once(" failed; ")?;
+            Some(Self {
+                passed: passed.parse().ok()?,
+                failed: failed.parse().ok()?,
+                skipped: 0,
+            })
+        };
+        output.lines().filter_map(count).reduce(Self::plus)
+    }
+
+    fn plus(self, other: Self) -> Self {
+        Self {
+            passed: self.passed + other.passed,
+            failed: self.failed + other.failed,
+            skipped: self.skipped + other.skipped,
+        }
+    }
 }
 
 impl Report {
@@ -43,11 +80,32 @@ impl Report {
         self.outcome.is_err()
     }
 
-    /// The processor time, if all of the step has run and passed.
-    pub(super) fn cost_of_whole_pass(&self) -> Option<Duration> {
-        let has_passed = matches!(self.outcome, Ok(Outcome::Passed));
-        (has_passed && self.details.skipped.is_empty())
-            .then(|| self.details.cpu.unwrap_or(self.time))
+    /// Whether all of the step has run and passed.
+    pub(super) fn is_whole_pass(&self) -> bool {
+        matches!(self.outcome, Ok(Outcome::Passed)) && self.details.skipped.is_empty()
+    }
+
+    /// A step without test programs counts as one test. A step that has failed counts at least one failure.
+    fn tests(&self) -> Tests {
+        let mut tests = self.details.tests.unwrap_or(Tests {
+            passed: matches!(self.outcome, Ok(Outcome::Passed)).into(),
+            failed: 0,
+            skipped: matches!(self.outcome, Ok(Outcome::Skipped)).into(),
+        });
+        // To its program, a test that has skipped itself has passed. It can give several reasons.
+        let reasons = self.details.skipped.iter();
+        let names =
+            reasons.filter_map(|line| Some(line.strip_prefix("skipped ")?.split_once(": ")?.0));
+        let skipped = names.collect::<BTreeSet<_>>().len().min(tests.passed);
+        tests.passed -= skipped;
+        tests.skipped += skipped;
+        // A test that passes can show the output of a program whose failure it expects.
+        tests.failed = if self.has_failed() {
+            tests.failed.max(1)
+        } else {
+            0
+        };
+        tests
     }
 
     pub(super) fn say_end(&self) {
@@ -64,33 +122,47 @@ impl Report {
     }
 }
 
-/// A line for each step and for each test that was skipped, and then `deferred`. The last line counts the steps.
-pub(super) fn summary(reports: &[Report], total: Duration, deferred: &str) -> String {
-    let mut text = format!("\n{:<28} {:>9} {:>10}\n", "=== summary", "elapsed", "CPU");
+/// A line for each step and for each test that was skipped, and then the `notes`. The last line counts the tests.
+pub(super) fn summary(reports: &[Report], total: Duration, notes: &str) -> String {
+    let mut text = format!(
+        "\n{:<28} {:>5} {:>9} {:>10}\n",
+        "=== summary", "tests", "elapsed", "CPU"
+    );
     for report in reports {
-        let (word, time) = (report.word(), minutes(report.time));
+        let (name, word, time) = (report.name, report.word(), minutes(report.time));
         let error = report.outcome.as_ref().err();
         let error = error.map_or(String::new(), |error| format!("  {error:#}"));
-        let (name, cpu) = (
-            report.name,
-            report.details.cpu.map(minutes).unwrap_or_default(),
+        let cpu = report.details.cpu.map(minutes).unwrap_or_default();
+        let tests = report.tests();
+        let tests = tests.passed + tests.failed + tests.skipped;
+        let _ = writeln!(
+            text,
+            "{word:>8}  {name:<18} {tests:>5} {time:>9} {cpu:>10}{error}"
         );
-        let _ = writeln!(text, "{word:>8}  {name:<18} {time:>9} {cpu:>10}{error}");
         for reason in &report.details.skipped {
             let _ = writeln!(text, "{:>12}{reason}", "");
         }
     }
-    let count = |word| reports.iter().filter(|it| it.word() == word).count();
     let cpu: Option<Duration> = reports.iter().map(|it| it.details.cpu).sum();
     let cpu = cpu.map(minutes).unwrap_or_default();
-    let _ = writeln!(text, "{:<28} {:>9} {cpu:>10}", "all steps", minutes(total));
-    text.push_str(deferred);
-    if count("skipped") > 0 {
-        let _ = write!(text, "{} skipped, ", count("skipped"));
+    let _ = writeln!(text, "{:<34} {:>9} {cpu:>10}", "all steps", minutes(total));
+    text.push_str(notes);
+    let all = (reports.iter().map(Report::tests)).fold(Tests::default(), Tests::plus);
+    let _ = write!(text, "tests: {} passed, {} failed", all.passed, all.failed);
+    if all.skipped > 0 {
+        let _ = write!(text, ", {} skipped", all.skipped);
     }
-    let (passed, failed) = (count("passed"), count("FAILED"));
-    let _ = writeln!(text, "{passed} passed, {failed} failed");
-    text
+    text + "\n"
+}
+
+/// A line with the names of these steps. Nothing if there are none.
+pub(super) fn listed<'a>(title: &str, steps: impl Iterator<Item = &'a Step>) -> String {
+    let names: Vec<_> = steps.map(|step| step.name).collect();
+    if names.is_empty() {
+        String::new()
+    } else {
+        format!("{title}: {}\n", names.join(", "))
+    }
 }
 
 /// An error if a step has failed.
@@ -114,27 +186,44 @@ pub(super) fn minutes(time: Duration) -> String {
 mod tests {
     use super::*;
 
+    const OUTPUT: &str = "
+running 9 tests
+test shows_a_test result: ok. 1 passed; 0 failed; ... ok
+test result: ok. 7 passed; 0 failed; 2 ignored; 0 measured; 40 filtered out; finished in 0.01s
+test result: FAILED. 120 passed; 3 failed; 0 ignored; 0 measured; 0 filtered out; finished in 1.50s
+";
+
     #[test]
-    fn the_summary_names_skipped_tests_and_only_a_failure_is_an_error() {
+    fn the_last_line_counts_tests_and_only_a_failure_is_an_error() {
         let mut reports = vec![
             Report::of("package", |_| Ok(Outcome::Skipped)),
+            Report::of("fmt", |_| Ok(Outcome::Passed)),
             Report::of("conformance", |details| {
-                details
-                    .skipped
-                    .push("skipped c: clang-19 is missing".into());
+                details.skipped = ["clang-19", "lld"]
+                    .map(|it| format!("skipped in::c: {it} is missing"))
+                    .into();
                 details.cpu = Some(Duration::from_secs(75));
+                details.tests = Tests::in_output(OUTPUT);
                 Ok(Outcome::Passed)
             }),
         ];
         let text = summary(&reports, Duration::ZERO, "deferred: doc\n");
         assert!(text.contains("c: clang-19 is missing\n"), "{text}");
         assert!(text.contains(" 1 m 15 s\n"), "{text}");
-        assert!(text.ends_with("\ndeferred: doc\n1 skipped, 1 passed, 0 failed\n"));
+        let end = "\ndeferred: doc\ntests: 127 passed, 0 failed, 2 skipped\n";
+        assert!(text.ends_with(end), "{text}");
         assert!(verdict(&reports).is_ok());
-        assert!((reports.iter()).all(|it| it.cost_of_whole_pass().is_none()));
+        let whole: Vec<_> = reports.iter().map(Report::is_whole_pass).collect();
+        assert_eq!(whole, [false, true, false]);
 
-        reports[0] = Report::of("unit", |_| anyhow::bail!("a test fails"));
-        assert!(summary(&reports, Duration::ZERO, "").ends_with("\n1 passed, 1 failed\n"));
-        assert_eq!(verdict(&reports).unwrap_err().to_string(), "failed: unit");
+        reports[0] = Report::of("lint", |_| anyhow::bail!("a lint"));
+        reports[2] = Report::of("unit", |details| {
+            details.tests = Tests::in_output(OUTPUT);
+            anyhow::bail!("tests fail")
+        });
+        let text = summary(&reports, Duration::ZERO, "");
+        assert!(text.ends_with("\ntests: 128 passed, 4 failed\n"), "{text}");
+        let error = verdict(&reports).unwrap_err().to_string();
+        assert_eq!(error, "failed: lint, unit");
     }
 }

@@ -1,29 +1,27 @@
 //! The checks that the long suite runs when they are due: because their code has changed, or because it is their turn.
 //!
-//! The plan depends only on the commit. The record says what has changed and what each check costs, and the number of commits
-//! says whose turn it is.
+//! `passes` knows what has passed with today's files, git's history what has changed last, and the number of commits whose turn
+//! it is.
 
-use std::fmt::{self, Write as _};
+use std::cmp::Reverse;
+use std::fmt;
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use cluster_tests::workspace_root;
 
-use super::record::Covered;
-use super::report::minutes;
+use super::passes::{self, Pass};
+use super::report::{listed, minutes};
 use super::steps::{self, Step, planted};
 use super::stories;
 use crate::run;
 
-/// The processor time for the checks whose turn it is.
-const TURN_BUDGET: Duration = Duration::from_mins(4);
-
-/// The processor time for the other checks whose code has changed. More could end in CI's time limit.
+/// The cost of the checks that have not passed with today's files.
 const CHANGED_BUDGET: Duration = Duration::from_mins(15);
 
-/// The assumed cost of a check that has never passed.
-const COST_UNKNOWN: Duration = Duration::from_mins(3);
+/// The cost of the other checks, whose turn it is.
+const TURN_BUDGET: Duration = Duration::from_mins(4);
 
 /// A step, and the code that it is about. Nearly all checks use the core too, which changes too often to be listed with each.
 pub(super) struct Check {
@@ -42,32 +40,41 @@ const PLANTED: &str = "host/planted tests/simulation/src/checks";
 pub(super) const ROTATING: &[Check] = &[
     check(
         &stories::FAILURES,
-        "client/src host/gateway/src/quic host/gateway/src/tcp host/quic host/replica/src host/store/src tests/cluster/src \
-         tests/cluster/stories/support",
+        "client/src host/gateway/src/quic host/gateway/src/tcp host/machine/src/sessions host/machine/src/state host/quic \
+         host/replica/src host/store/src tests/cluster/src tests/cluster/stories/support",
     ),
     check(&planted("planted-1"), PLANTED),
     check(
         &steps::SDKS,
         "guest-sdk/build/src/go guest-sdk/build/src/typescript guest-sdk/go guest-sdk/macros guest-sdk/src guest-sdk/typescript \
-         tests/conformance/sweep tests/conformance/tests/sdks* wit",
+         host/schema/vectors.json tests/conformance/migration tests/conformance/mistakes tests/conformance/sweep \
+         tests/conformance/tests/sdks* tests/conformance/web.script tests/fixtures wit",
     ),
-    check(&steps::DOC, ".cargo/check-doc client/src guest-sdk/src"),
-    check(&stories::NODE, "host/files host/hostd/src hostctl/src"),
+    check(
+        &steps::DOC,
+        ".cargo/check-doc client/examples client/src guest-sdk/src host/hostd/examples",
+    ),
+    check(
+        &stories::NODE,
+        "host/files host/gateway/src/boxed.rs host/gateway/src/gateway.rs host/gateway/src/lib.rs host/gateway/src/limits.rs \
+         host/gateway/src/seldom.rs host/gateway/src/service.rs host/hostd/src host/version hostctl/src",
+    ),
     check(&planted("planted-2"), PLANTED),
-    check(&steps::MANUAL, "docs tests/conformance/tests/pages*"),
+    check(
+        &steps::MANUAL,
+        "README.md docs plugins/*README.md tests/conformance/tests/pages*",
+    ),
     check(
         &steps::FUZZ,
-        "host/protocol/src host/schema/src tests/fuzz tools/app/src tools/data/src/sql",
+        "host/protocol/src host/schema/src tests/fuzz tools/app/src tools/data/src/sql xtask/src/fuzz.rs",
     ),
     check(
         &stories::ACCESS,
-        "host/gateway/src/auth* host/gateway/src/login* host/jwt host/machine/src/access host/pki",
+        "host/gateway/src/auth* host/gateway/src/context.rs host/gateway/src/expiry.rs host/gateway/src/login* \
+         host/gateway/src/origin.rs host/gateway/src/refused.rs host/jwt host/machine/src/access host/machine/src/logins \
+         host/machine/src/passwords host/pki",
     ),
     check(&planted("planted-3"), PLANTED),
-    check(
-        &steps::README,
-        ".cargo/config.toml Cargo.toml xtask/src/build.rs xtask/src/check/first_run.rs xtask/src/demo",
-    ),
     check(&steps::COSTS, "plugins/kv"),
     check(
         &stories::BACKUP,
@@ -76,10 +83,11 @@ pub(super) const ROTATING: &[Check] = &[
     check(&planted("planted-4"), PLANTED),
     check(
         &steps::CLIENTS,
-        "client/go client/python client/typescript tests/conformance/tests/generated* tests/conformance/tests/sockets* \
-         host/gateway/src/socket tests/conformance/tests/support* tools/codegen",
+        "client/go client/python client/typescript host/gateway/src/socket tests/conformance/generated \
+         tests/conformance/python-environment tests/conformance/tests/generated* tests/conformance/tests/sockets* \
+         tests/conformance/tests/support* tools/codegen",
     ),
-    check(&steps::SIM, "tests/simulation"),
+    check(&steps::SIM, "tests/simulation xtask/src/sim.rs"),
     check(
         &stories::DATA,
         "host/machine/src/data hostctl/src/data tools/data",
@@ -87,7 +95,7 @@ pub(super) const ROTATING: &[Check] = &[
     check(&planted("planted-5"), PLANTED),
     check(
         &steps::PACKAGE,
-        "Cargo.lock host/install packaging xtask/src/package xtask/src/release",
+        "Cargo.lock LICENSE-* host/install packaging xtask/src/install.rs xtask/src/package xtask/src/release",
     ),
     check(
         &steps::PLUGIN_CRATES,
@@ -95,8 +103,10 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &stories::HTTP,
-        "host/gateway/src/admission host/gateway/src/http host/gateway/src/live* host/gateway/src/proxies host/gateway/src/watch* \
-         host/machine/src/outbox host/machine/src/watch host/outbox",
+        "host/gateway/src/admission host/gateway/src/answer.rs host/gateway/src/call host/gateway/src/http host/gateway/src/live* \
+         host/gateway/src/output.rs host/gateway/src/parse.rs host/gateway/src/proxies host/gateway/src/shown.rs \
+         host/gateway/src/similar.rs host/gateway/src/tcp_client.rs host/gateway/src/watch* host/machine/src/outbox \
+         host/machine/src/watch host/outbox",
     ),
     check(&planted("planted-6"), PLANTED),
     check(
@@ -107,17 +117,19 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &steps::EXAMPLES,
-        "examples tests/conformance/tests/box_office*",
+        "examples tests/conformance/tests/box_office* xtask/src/example.rs",
     ),
     check(
         &steps::SIM_SEEDS,
-        "host/replica/src host/store/src tests/simulation/src",
+        "host/machine/src/lib.rs host/machine/src/machine host/machine/src/sessions host/machine/src/state host/machine/src/view \
+         host/replica/src host/store/src tests/simulation/src",
     ),
     check(
         &stories::PLUGINS,
-        "host/hostd/src/dev host/machine/src/plugins host/machine/src/sandbox host/machine/src/time plugins/log \
-         plugins/orset plugins/recipes plugins/secrets plugins/ticket plugins/timeseries host/machine/src/deploy \
-         host/hostd/src/service/deploy.rs hostctl/src/deploy",
+        "host/gateway/src/call host/gateway/src/sites.rs host/hostd/src/dev host/hostd/src/service/deploy.rs \
+         host/machine/src/deploy host/machine/src/plugins host/machine/src/sandbox host/machine/src/sites host/machine/src/time \
+         hostctl/src/deploy plugins/log plugins/orset plugins/recipes plugins/secrets plugins/ticket plugins/timeseries \
+         tests/fixtures",
     ),
     check(&planted("planted-7"), PLANTED),
     check(
@@ -126,15 +138,12 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &steps::NEMESIS,
-        "host/replica/src tests/cluster/nemesis tests/history",
-    ),
-    check(
-        &steps::INSTALL,
-        "host/install xtask/src/check/first_run.rs xtask/src/install.rs",
+        "host/replica/src tests/cluster/nemesis tests/history xtask/src/nemesis.rs",
     ),
     check(
         &stories::REDIS,
-        "host/gateway/src/resp host/machine/src/data/keyspace plugins/kv/src",
+        "host/gateway/src/burst.rs host/gateway/src/call host/gateway/src/resp host/gateway/src/tcp_client.rs \
+         host/gateway/src/wait_queues* host/glob host/machine/src/data/keyspace plugins/kv/src",
     ),
     check(&planted("planted-8"), PLANTED),
     check(
@@ -148,7 +157,8 @@ pub(super) const ROTATING: &[Check] = &[
     check(&steps::GUIDE, "docs/guide guest-sdk hostctl/templates"),
     check(
         &steps::WITHOUT_SDK,
-        "docs/reference/plugins/other-languages.md host/machine/src/access/imports.rs host/machine/src/data/keyspace/imports \
+        "docs/reference/plugins/other-languages.md docs/reference/plugins/wasip2.md \
+         host/machine/src/access/imports.rs host/machine/src/data/keyspace/imports \
          host/machine/src/data/settings/imports.rs host/machine/src/data/tables/imports.rs host/machine/src/outbox/imports.rs \
          host/machine/src/plugins/logs/imports.rs host/machine/src/sandbox host/machine/src/time/imports.rs \
          host/machine/src/time/timers/imports.rs host/machine/src/watch/imports.rs plugins/other-languages \
@@ -161,7 +171,9 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &steps::WEB_TEMPLATE,
-        "client/typescript/src hostctl/templates tests/conformance/tests/web_template.rs tests/conformance/web-template tools/project",
+        "client/typescript/src host/gateway/src/sites.rs host/machine/src/logins host/machine/src/passwords \
+         host/machine/src/sites hostctl/templates tests/conformance/tests/web_template.rs tests/conformance/web-template \
+         tools/project",
     ),
     check(
         &steps::CONTAINERS,
@@ -169,129 +181,153 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &steps::COMPILERS,
-        "Cargo.lock host/machine/src/sandbox/engine.rs host/machine/src/sandbox/legacy.rs host/machine/src/sandbox/meter \
-         host/machine/tests/machine/meter.rs host/machine/tests/machine/recorded tests/modules",
+        "Cargo.lock host/machine/build.rs host/machine/src/sandbox/engine.rs host/machine/src/sandbox/legacy.rs \
+         host/machine/src/sandbox/meter host/machine/tests/machine/meter.rs host/machine/tests/machine/recorded tests/modules",
     ),
     check(
         &steps::BENCH,
-        "bench/list bench/node-postgres bench/plugins bench/src examples/conduit/plugin/src xtask/src/bench.rs",
-    ),
-    check(
-        &steps::MACOS,
-        "host/files/src/system xtask/src/check/macos.rs",
+        "bench/list bench/node-postgres bench/plugins bench/src examples/conduit/plugin/src \
+         xtask/src/bench.rs",
     ),
 ];
 
+/// Whether a step is a rotating check.
+pub(super) fn has(step: &Step) -> bool {
+    ROTATING.iter().any(|check| check.step.name == step.name)
+}
+
 impl Check {
-    pub(super) fn covered(&self) -> Result<Covered<'static>> {
+    fn paths(&self) -> Vec<String> {
         let paths = self.paths.split(' ').map(str::to_owned);
-        let paths: Vec<_> = paths.chain(stories::paths(self.step)).collect();
-        Covered::read(workspace_root(), self.step.name, &paths)
+        paths.chain(stories::paths(self.step)).collect()
     }
+
+    pub(super) fn pass(&self) -> Result<Pass> {
+        let (name, root) = (self.step.name, workspace_root());
+        Pass::of(&passes::directory()?, name, root, &self.paths())
+    }
+
+    /// The Unix time of the last commit that has changed its code. A change that is not committed is later than all.
+    fn changed_at(&self) -> Result<u64> {
+        let paths = self.paths();
+        if !git(&["status", "--porcelain", "--"], &paths)?.is_empty() {
+            return Ok(u64::MAX);
+        }
+        Ok(git(&["log", "-1", "--format=%ct", "--"], &paths)?.parse()?)
+    }
+}
+
+fn git(words: &[&str], paths: &[String]) -> Result<String> {
+    let mut git = Command::new("git");
+    let printed = run::output(git.args(words).args(paths).current_dir(workspace_root()));
+    let printed = printed.context("the long suite needs a clone that git has made")?;
+    Ok(printed.trim().to_owned())
 }
 
 /// A check in a plan.
 #[derive(Clone, Copy)]
 struct Entry {
     step: &'static Step,
-    has_changed: bool,
     cost: Duration,
-    is_due: bool,
+    /// When its code has changed. `None` if it has passed since.
+    changed_at: Option<u64>,
 }
 
 /// Which checks one run of the long suite includes.
-pub(super) struct Plan(Vec<Entry>);
+pub(super) struct Plan {
+    /// The most recent change comes first.
+    changed: Vec<Entry>,
+    in_turn: Vec<Entry>,
+    deferred: Vec<Entry>,
+}
 
 impl Plan {
     pub(super) fn of_checkout() -> Result<Self> {
-        let git = |words: &[&str]| {
-            run::output(
-                Command::new("git")
-                    .args(words)
-                    .current_dir(workspace_root()),
-            )
-            .context("the long suite needs a clone that git has made")
-        };
-        let commits = git(&["rev-list", "--count", "HEAD"])?;
-        if git(&["rev-parse", "--is-shallow-repository"])?.trim() == "true" {
+        let commits = git(&["rev-list", "--count", "HEAD"], &[])?;
+        if git(&["rev-parse", "--is-shallow-repository"], &[])? == "true" {
             eprintln!(
                 "warning: in a shallow clone it is always the same checks' turn; run `git fetch --unshallow`"
             );
         }
         let mut entries = Vec::new();
         for check in ROTATING {
-            let covered = check.covered()?;
+            let has_passed = check.pass()?.is_recorded();
             entries.push(Entry {
                 step: check.step,
-                has_changed: !covered.has_passed()?,
-                cost: covered.cost()?.unwrap_or(COST_UNKNOWN),
-                is_due: false,
+                cost: check.step.cost(),
+                changed_at: (!has_passed).then(|| check.changed_at()).transpose()?,
             });
         }
-        Ok(Self::choose(entries, commits.trim().parse()?))
+        Ok(Self::choose(entries, commits.parse()?))
     }
 
     fn choose(mut entries: Vec<Entry>, commits: usize) -> Self {
         let turn = commits % entries.len();
         entries.rotate_left(turn);
-        fill(TURN_BUDGET, entries.iter_mut());
-        let changed = entries.iter_mut().filter(|it| it.has_changed && !it.is_due);
-        fill(CHANGED_BUDGET, changed);
-        Self(entries)
+        let mut changed = entries.clone();
+        changed.retain(|entry| entry.changed_at.is_some());
+        // The sort is stable, so the turn decides between the checks that one commit has changed.
+        changed.sort_by_key(|entry| Reverse(entry.changed_at));
+        take(CHANGED_BUDGET, &mut changed);
+        remove(&mut entries, &changed);
+        let mut in_turn = entries.clone();
+        take(TURN_BUDGET, &mut in_turn);
+        remove(&mut entries, &in_turn);
+        Self {
+            changed,
+            in_turn,
+            deferred: entries,
+        }
     }
 
     pub(super) fn due(&self) -> impl Iterator<Item = &'static Step> {
-        self.0.iter().filter(|it| it.is_due).map(|it| it.step)
+        self.changed.iter().chain(&self.in_turn).map(|it| it.step)
     }
 
     /// Lines that name the checks that are left out.
     pub(super) fn deferred(&self) -> String {
-        let mut text = String::new();
-        for (has_changed, title) in [
-            (false, "deferred"),
-            (true, "DEFERRED, although their code has changed"),
-        ] {
-            let names: Vec<_> = (self.0.iter())
-                .filter(|it| !it.is_due && it.has_changed == has_changed)
-                .map(|it| it.step.name)
-                .collect();
-            if !names.is_empty() {
-                let _ = writeln!(text, "{title}: {}", names.join(", "));
-            }
-        }
-        if !text.is_empty() {
-            text.push_str("run some with `cargo xtask test NAME,NAME`, or all with `cargo xtask test --all`\n");
-        }
-        text
+        let deferred = |has_passed| {
+            let entries = self.deferred.iter();
+            let entries = entries.filter(move |it| it.changed_at.is_none() == has_passed);
+            entries.map(|it| it.step)
+        };
+        [
+            listed("only in --all", steps::NIGHTLY.iter().copied()),
+            listed("deferred, passed with this code", deferred(true)),
+            listed("DEFERRED, no pass with this code is known", deferred(false)),
+            "run some with `cargo xtask test NAME,NAME`, or all with `cargo xtask test --all`\n"
+                .into(),
+        ]
+        .concat()
     }
 }
 
-/// Makes those entries due that fit into the budget. The first is due at any cost, so that no check is too large to run.
-fn fill<'a>(budget: Duration, entries: impl Iterator<Item = &'a mut Entry>) {
+/// Keeps the entries that fit into the budget. The first stays at any cost, so that no check is too large to run.
+fn take(budget: Duration, entries: &mut Vec<Entry>) {
     let mut spent = Duration::ZERO;
-    for (position, entry) in entries.enumerate() {
-        if position == 0 || spent + entry.cost <= budget {
-            entry.is_due = true;
+    entries.retain(|entry| {
+        let fits = spent.is_zero() || spent + entry.cost <= budget;
+        if fits {
             spent += entry.cost;
         }
-    }
+        fits
+    });
+}
+
+fn remove(entries: &mut Vec<Entry>, taken: &[Entry]) {
+    entries.retain(|entry| taken.iter().all(|it| it.step.name != entry.step.name));
 }
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{:<20} {:>9}  why", "=== due", "CPU")?;
-        for entry in self.0.iter().filter(|it| it.is_due) {
-            let why = if entry.has_changed {
-                "its code has changed"
-            } else {
-                "its turn"
-            };
-            writeln!(
-                f,
-                "{:<20} {:>9}  {why}",
-                entry.step.name,
-                minutes(entry.cost)
-            )?;
+        writeln!(f, "{:<20} {:>9}  why", "=== due", "cost")?;
+        for (entries, why) in [
+            (&self.changed, "its code has changed"),
+            (&self.in_turn, "its turn"),
+        ] {
+            for Entry { step, cost, .. } in entries {
+                writeln!(f, "{:<20} {:>9}  {why}", step.name, minutes(*cost))?;
+            }
         }
         f.write_str(&self.deferred())
     }
@@ -299,15 +335,26 @@ impl fmt::Display for Plan {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
-    /// A plan in which all checks have this cost, and those at these positions have changed.
-    fn plan(commits: usize, cost: Duration, changed: &[usize]) -> Plan {
+    /// What needs no rotating check: the tests and the tools of every run, the manifests that every run builds with, and texts.
+    const IN_EVERY_RUN: &str = "*.md *Cargo.toml *clippy.toml .cargo .ci .git* client/tests deny.toml host/*/tests/* \
+        hostctl/tests/cmd* hostctl/tests/hostctl.rs hostctl/tests/support hostctl/tests/terminal.rs tests/cluster/stories/data \
+        tests/cluster/stories/main.rs tests/conformance/scripts tests/conformance/src tests/conformance/tests/exchanges.rs \
+        tests/lint tests/outside tests/support xtask/features xtask/src/build.rs xtask/src/check xtask/src/compat xtask/src/demo \
+        xtask/src/main.rs xtask/src/plugins.rs xtask/src/run.rs";
+
+    /// Measurements that are made by hand. Every run compiles or lints them.
+    const BY_HAND: &str = "bench/bugs bench/login-flood.py bench/pocketbase host/machine/examples host/replica/examples";
+
+    /// A plan in which all checks have this cost. Those at these positions have changed at these times, and all others have passed.
+    fn plan(commits: usize, cost: Duration, changed: &[(usize, u64)]) -> Plan {
         let entries = ROTATING.iter().enumerate().map(|(position, check)| Entry {
             step: check.step,
-            has_changed: changed.contains(&position),
             cost,
-            is_due: false,
+            changed_at: changed.iter().find(|it| it.0 == position).map(|it| it.1),
         });
         Plan::choose(entries.collect(), commits)
     }
@@ -325,36 +372,61 @@ mod tests {
     }
 
     #[test]
-    fn changed_checks_have_a_budget_of_their_own() {
-        let changed = [1, 2, 6, 20];
-        assert_eq!(due(&plan(5, TURN_BUDGET / 2, &changed)), [5, 6, 20, 1, 2]);
-        assert_eq!(due(&plan(5, CHANGED_BUDGET / 2, &changed)), [5, 6, 20]);
+    fn changed_checks_come_first_and_have_a_budget_of_their_own() {
+        let changed = [(1, 10), (2, 30), (6, 10), (20, 10)];
+        assert_eq!(
+            due(&plan(5, TURN_BUDGET / 2, &changed)),
+            [2, 6, 20, 1, 5, 7]
+        );
+        assert_eq!(due(&plan(5, CHANGED_BUDGET / 2, &changed)), [2, 6, 5]);
+    }
+
+    #[test]
+    fn without_a_cache_the_latest_changes_come_first_and_each_check_gets_its_turn() {
+        let all: Vec<_> = (0..ROTATING.len()).zip(0..).collect();
+        let last = ROTATING.len() - 1;
+        for turn in 0..last - 1 {
+            let plan = plan(turn, CHANGED_BUDGET / 2, &all);
+            assert_eq!(due(&plan), [last, last - 1, turn]);
+        }
     }
 
     #[test]
     fn no_check_is_too_large_to_run() {
         for turn in 0..ROTATING.len() {
-            let plan = plan(ROTATING.len() * 7 + turn, CHANGED_BUDGET * 2, &[3]);
-            let expected = if turn == 3 { vec![3] } else { vec![turn, 3] };
-            assert_eq!(due(&plan), expected);
+            let plan = plan(ROTATING.len() * 7 + turn, CHANGED_BUDGET * 2, &[(3, 0)]);
+            assert_eq!(due(&plan), [3, if turn == 3 { 4 } else { turn }]);
         }
     }
 
     #[test]
     fn deferred_checks_are_named_and_changed_ones_stand_out() {
-        let text = plan(0, CHANGED_BUDGET, &[1, 2]).deferred();
-        let [unchanged, changed, _] = text.lines().collect::<Vec<_>>()[..] else {
+        let text = plan(0, CHANGED_BUDGET, &[(1, 0), (2, 0)]).deferred();
+        let [nightly, passed, changed, _] = text.lines().collect::<Vec<_>>()[..] else {
             panic!("{text}");
         };
-        assert_eq!(unchanged.split(", ").count(), ROTATING.len() - 3);
+        assert!(nightly.contains("readme"), "{text}");
+        let (_, passed) = passed.split_once(':').unwrap();
+        assert_eq!(passed.split(", ").count(), ROTATING.len() - 3);
         let name = ROTATING[2].step.name;
-        assert!(changed.ends_with(&format!("has changed: {name}")), "{text}");
+        assert!(changed.ends_with(&format!("known: {name}")), "{text}");
     }
 
     #[test]
-    fn all_paths_of_the_checks_have_files() {
-        for check in ROTATING {
-            check.covered().unwrap();
+    fn every_file_belongs_to_a_check_and_every_path_has_files() {
+        let files = |path: &str| passes::files(workspace_root(), path).unwrap();
+        let rotating = ROTATING.iter().flat_map(Check::paths);
+        let stories = steps::all().flat_map(stories::paths);
+        let others = [IN_EVERY_RUN, BY_HAND].map(|paths| paths.split(' '));
+        let others = others.into_iter().flatten().map(str::to_owned);
+        let mut left: BTreeSet<_> = files(".").into_iter().collect();
+        for path in rotating.chain(stories).chain(others) {
+            let covered = files(&path);
+            assert!(!covered.is_empty(), "{path} has no files");
+            for file in covered {
+                left.remove(&file);
+            }
         }
+        assert!(left.is_empty(), "add to a check in `ROTATING`: {left:#?}");
     }
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use cluster_tests::{Tool, has, skip, target_directory, workspace_root};
 
-use super::lanes::Lane;
 use super::rotation::ROTATING;
 use super::{
     Outcome, advisories, boundaries, features, first_run, imports, lint, macos, named, outside,
@@ -17,9 +16,8 @@ use crate::build::{self, Build};
 use crate::package::{self, Compression};
 use crate::{bench, compat, demo, release, run, sim};
 
-/// `cargo xtask test`. It needs only Rust, and builds only what it runs.
+/// `cargo xtask test`. It needs only Rust, and builds only what it runs. It has no linter, because those change with each Rust.
 pub(super) const SHORT: &[&Step] = &[
-    &FMT,
     &BOUNDARIES,
     &SANDBOX,
     &CONSENSUS,
@@ -33,6 +31,7 @@ pub(super) const SHORT: &[&Step] = &[
 ///
 /// Steps of one lane begin in this order. Clippy keeps cargo's lock, so it runs while the unit tests and the stories need none.
 pub(super) const LONG: &[&Step] = &[
+    &FMT,
     &DENY,
     &ADVISORIES,
     &stories::OLD_DATA,
@@ -49,10 +48,14 @@ pub(super) const LONG: &[&Step] = &[
     &OUTSIDE,
 ];
 
+/// The checks that compile everything anew. Only `cargo xtask test --all` runs them, as CI does each night.
+pub(super) const NIGHTLY: &[&Step] = &[&README, &NEWEST, &CARGO_TEST, &INSTALL, &MACOS];
+
 /// The steps of all suites.
 pub(super) fn all() -> impl Iterator<Item = &'static Step> {
     let rotating = ROTATING.iter().map(|check| check.step);
-    SHORT.iter().chain(LONG).copied().chain(rotating)
+    let always = SHORT.iter().chain(LONG).copied();
+    always.chain(rotating).chain(NIGHTLY.iter().copied())
 }
 
 /// The packages whose tests are in the short suite, except for the slow ones.
@@ -90,6 +93,17 @@ const SEED: &str = "HOSTD_TEST_SEED";
 /// No command of a step takes half as long.
 const HANGS_AFTER: Duration = Duration::from_hours(1);
 
+/// When a step runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lane {
+    /// Before anything is built.
+    Sources,
+    /// It waits for nodes most of the time. It has priority, so that they are not late.
+    Nodes,
+    /// It uses all the processor time that is left.
+    Computing,
+}
+
 /// One step.
 pub(super) struct Step {
     /// What to type to run it alone.
@@ -97,12 +111,18 @@ pub(super) struct Step {
     /// What it checks.
     pub(super) what: &'static str,
     pub(super) lane: Lane,
+    /// What it costs on two Xeon cores of 2 GHz: its processor time, or its elapsed time if it mostly waits. A run's summary has both.
+    pub(super) seconds: u64,
     /// What cargo must build for it. If there is anything, hostd and hostctl are built too, and all plugins unless it is short.
     pub(super) targets: &'static [&'static str],
     pub(super) run: fn(&Step, Build) -> Result<Outcome>,
 }
 
 impl Step {
+    pub(super) fn cost(&self) -> Duration {
+        Duration::from_secs(self.seconds)
+    }
+
     pub(super) fn is_short(&self) -> bool {
         SHORT.iter().any(|step| step.name == self.name)
     }
@@ -112,6 +132,7 @@ const FMT: Step = Step {
     name: "fmt",
     what: "the code is formatted",
     lane: Lane::Sources,
+    seconds: 15,
     targets: &[],
     run: |_, _| {
         with(Tool::RUSTFMT, || {
@@ -124,6 +145,7 @@ const BOUNDARIES: Step = Step {
     name: "boundaries",
     what: "crates reach only what they may, and modules do not use each other in circles",
     lane: Lane::Sources,
+    seconds: 15,
     targets: &[],
     run: |_, _| {
         passed(
@@ -139,6 +161,7 @@ const DENY: Step = Step {
     name: "deny",
     what: "licences, bans and sources of dependencies",
     lane: Lane::Sources,
+    seconds: 10,
     targets: &[],
     run: |_, _| {
         let words = ["deny", "--locked", "check", "licenses", "bans", "sources"];
@@ -150,6 +173,7 @@ const ADVISORIES: Step = Step {
     name: "advisories",
     what: "known vulnerabilities of dependencies",
     lane: Lane::Sources,
+    seconds: 10,
     targets: &[],
     run: |_, _| with(Tool::CARGO_DENY, advisories::check),
 };
@@ -158,6 +182,7 @@ const CONSENSUS: Step = Step {
     name: "consensus",
     what: "Raft, the log, leases and membership",
     lane: Lane::Computing,
+    seconds: 120,
     targets: &[],
     run: |_, build| fast_tests(build, "--package=hostd-replica"),
 };
@@ -166,6 +191,7 @@ const STORAGE: Step = Step {
     name: "storage",
     what: "checkpoints, compaction, and recovery from crashes and damage",
     lane: Lane::Computing,
+    seconds: 60,
     targets: &[],
     run: |_, build| fast_tests(build, "--package=hostd-store"),
 };
@@ -174,6 +200,7 @@ const CLIENT: Step = Step {
     name: "client",
     what: "the client library: retries, pipelines and watches",
     lane: Lane::Computing,
+    seconds: 30,
     targets: &[],
     run: |_, build| fast_tests(build, "--package=hostd-client"),
 };
@@ -182,6 +209,7 @@ const SANDBOX: Step = Step {
     name: "sandbox",
     what: "plugins are deterministic, keep their limits, and are upgraded and migrated",
     lane: Lane::Computing,
+    seconds: 120,
     targets: &[],
     run: |_, build| {
         let targets = ["--package=hostd-machine", "--test=machine"];
@@ -210,6 +238,7 @@ const UNIT: Step = Step {
     name: "unit",
     what: "unit, integration and golden tests beyond the short suite",
     lane: Lane::Computing,
+    seconds: 650,
     targets: &["--tests"],
     run: |step, build| {
         passed(programs::run(build, step.targets, |package| {
@@ -226,6 +255,7 @@ const EXCHANGES: Step = Step {
     name: "exchanges",
     what: "every byte of the Redis protocol, against a real node",
     lane: Lane::Nodes,
+    seconds: 20,
     targets: &["--test=exchanges"],
     run: |step, build| tests(build, step.targets, &[]),
 };
@@ -234,6 +264,7 @@ const DEMO: Step = Step {
     name: "demo",
     what: "the demo runs through",
     lane: Lane::Nodes,
+    seconds: 20,
     targets: &["--bin=hostd"],
     run: |_, _| passed(demo::run_built()),
 };
@@ -243,6 +274,7 @@ const WORKLOADS: Step = Step {
     name: "sim-workloads",
     what: "simulated clusters keep the guarantee of each workload under faults",
     lane: Lane::Computing,
+    seconds: 200,
     targets: &["--test=workloads"],
     run: |step, build| tests(build, step.targets, &[]),
 };
@@ -251,6 +283,7 @@ pub(super) const DIFFERENTIAL: Step = Step {
     name: "differential",
     what: "kv answers random commands as Redis does",
     lane: Lane::Nodes,
+    seconds: 20,
     targets: &["--test=differential"],
     run: |step, build| {
         let mut cargo = build.cargo("test", step.targets);
@@ -268,6 +301,7 @@ pub(super) const MANUAL: Step = Step {
     name: "manual",
     what: "the commands of the manual, with the guide in TypeScript",
     lane: Lane::Nodes,
+    seconds: 120,
     targets: &["--test=pages"],
     run: |step, build| {
         let mut arguments = vec!["--test-threads=1"];
@@ -283,6 +317,7 @@ pub(super) const GUIDE: Step = Step {
     name: "guide",
     what: "the guide's code in Go and Rust, and its web application",
     lane: Lane::Nodes,
+    seconds: 220,
     targets: &["--test=pages"],
     run: |step, build| tests(build, step.targets, OTHER_GUIDES),
 };
@@ -292,6 +327,7 @@ pub(super) const REDIS_LIBRARIES: Step = Step {
     name: "redis-libraries",
     what: "Redis's clients, the libraries on them, and Redis's own tests",
     lane: Lane::Nodes,
+    seconds: 240,
     targets: &["--test=clients", "--test=libraries", "--test=redis_suite"],
     run: |step, build| tests(build, step.targets, &["--test-threads=1"]),
 };
@@ -300,6 +336,7 @@ const SDK_UNIT: Step = Step {
     name: "sdk-unit",
     what: "unit tests of the SDKs for Go and TypeScript",
     lane: Lane::Nodes,
+    seconds: 120,
     targets: &["--test=sdks"],
     run: |step, build| {
         passed(programs::run_chosen(build, step.targets, 2, |name| {
@@ -312,6 +349,7 @@ pub(super) const SDKS: Step = Step {
     name: "sdks",
     what: "the SDKs for Go and TypeScript",
     lane: Lane::Nodes,
+    seconds: 630,
     targets: &["--test=sdks"],
     run: |step, build| tests(build, step.targets, &["--test-threads=2"]),
 };
@@ -320,6 +358,7 @@ pub(super) const CLIENTS: Step = Step {
     name: "client-libraries",
     what: "the clients for Go, Python and TypeScript, and the generated ones",
     lane: Lane::Nodes,
+    seconds: 120,
     targets: &["--test=generated", "--test=sockets"],
     run: |step, build| tests(build, step.targets, &["--test-threads=2"]),
 };
@@ -328,6 +367,7 @@ pub(super) const EXAMPLES: Step = Step {
     name: "examples",
     what: "the example applications, also behind proxies",
     lane: Lane::Nodes,
+    seconds: 120,
     targets: &["--test=box_office"],
     run: |step, build| tests(build, step.targets, &["--test-threads=2"]),
 };
@@ -340,6 +380,7 @@ pub(super) const BENCH: Step = Step {
     name: "bench",
     what: "the benchmark's scenarios run, and Node.js gives the same answers as hostd",
     lane: Lane::Nodes,
+    seconds: 130,
     targets: &["--bin=hostd-bench"],
     run: |_, _| {
         if !has(&[
@@ -362,22 +403,47 @@ pub(super) const WEB_TEMPLATE: Step = Step {
     name: "web-template",
     what: "the template web, on three nodes and in Chromium",
     lane: Lane::Nodes,
+    seconds: 60,
     targets: &["--test=web_template"],
     run: |step, build| tests(build, step.targets, &[]),
 };
 
-pub(super) const README: Step = Step {
+const README: Step = Step {
     name: "readme",
-    what: "the README's two commands in a fresh copy, without git and root",
+    what: "the README's commands and the three templates in a fresh copy, without git and root",
     lane: Lane::Computing,
+    seconds: 2400,
     targets: &[],
-    run: |_, _| passed(first_run::readme()),
+    run: |_, _| {
+        with(Tool::GO, || {
+            with(Tool::NODE, || passed(first_run::readme()))
+        })
+    },
 };
 
-pub(super) const INSTALL: Step = Step {
+const NEWEST: Step = Step {
+    name: "newest",
+    what: "the same as `readme`, with the newest Rust, Go and Node.js of conda-forge",
+    lane: Lane::Computing,
+    seconds: 2400,
+    targets: &[],
+    run: |_, _| with(Tool::MICROMAMBA, || passed(first_run::newest())),
+};
+
+const CARGO_TEST: Step = Step {
+    name: "cargo-test",
+    what: "a plain `cargo test` in a fresh copy",
+    lane: Lane::Computing,
+    seconds: 2400,
+    targets: &[],
+    run: |_, _| passed(first_run::cargo_test()),
+};
+
+const INSTALL: Step = Step {
     name: "install",
     what: "programs from `cargo install --git` and from `cargo xtask install` run the standard plugins",
     lane: Lane::Computing,
+    seconds: 960,
     targets: &["--bin=hostd"],
     run: |_, _| passed(first_run::install()),
 };
@@ -386,6 +452,7 @@ pub(super) const PACKAGE: Step = Step {
     name: "package",
     what: "archive and Debian package install, run as a service, upgrade, and run with the oldest promised glibc",
     lane: Lane::Nodes,
+    seconds: 90,
     targets: &["--test=pages"],
     run: |_, build| with(Tool::DPKG, || package(build)),
 };
@@ -394,6 +461,7 @@ pub(super) const PACKS: Step = Step {
     name: "packs",
     what: "the clients for TypeScript and Python are packed, and work when they are installed from these files",
     lane: Lane::Nodes,
+    seconds: 50,
     targets: &["--bin=hostd"],
     run: |_, _| {
         let check = || passed(release::clients(&build::quick_directory()));
@@ -405,6 +473,7 @@ pub(super) const CONTAINERS: Step = Step {
     name: "containers",
     what: "the Helm chart and the Compose file keep every write through rollouts, lost volumes and scaling",
     lane: Lane::Nodes,
+    seconds: 400,
     targets: &["--bin=hostd"],
     run: |_, _| with(Tool::KUBERNETES, containers),
 };
@@ -413,6 +482,7 @@ pub(super) const NEMESIS: Step = Step {
     name: "nemesis",
     what: "real processes under injected faults, for a fixed time",
     lane: Lane::Nodes,
+    seconds: 60,
     targets: &["--test=nemesis"],
     run: |step, build| tests(build, step.targets, &["--nocapture"]),
 };
@@ -421,6 +491,7 @@ const OUTSIDE: Step = Step {
     name: "outside",
     what: "a program and a plugin for the first version of hostd compile and run",
     lane: Lane::Computing,
+    seconds: 40,
     targets: &["--bin=hostd"],
     run: |_, build| passed(outside::check(build)),
 };
@@ -429,6 +500,7 @@ const API: Step = Step {
     name: "api",
     what: "the public Rust API has everything that the newest release had",
     lane: Lane::Computing,
+    seconds: 60,
     targets: &["--bin=hostd"],
     run: |_, build| passed(compat::check_api(build)),
 };
@@ -437,6 +509,7 @@ pub(super) const COSTS: Step = Step {
     name: "fuel-costs",
     what: "the fuel of kv's commands grows no faster than Redis documents",
     lane: Lane::Computing,
+    seconds: 40,
     targets: &["--test=costs"],
     run: |step, build| tests(build, step.targets, &[]),
 };
@@ -445,6 +518,7 @@ pub(super) const FUZZ: Step = Step {
     name: "fuzz",
     what: "every fuzz target with its corpus, and with the inputs that once failed",
     lane: Lane::Computing,
+    seconds: 30,
     targets: &["--test=bounded"],
     run: |step, build| tests(build, step.targets, &[]),
 };
@@ -455,6 +529,7 @@ pub(super) const COMPILERS: Step = Step {
     name: "compilers",
     what: "recorded logs and generated modules end alike with each setting of Cranelift, and on Pulley",
     lane: Lane::Computing,
+    seconds: 340,
     targets: &[],
     run: |_, _| {
         let targets = [
@@ -471,6 +546,7 @@ const CLIPPY: Step = Step {
     name: "clippy",
     what: "no lints in Rust",
     lane: Lane::Computing,
+    seconds: 500,
     targets: &[],
     run: |_, _| {
         // `--all-targets` and `--tests` leave out the files of tests that have `test = false`, and then ignore `--test`.
@@ -488,6 +564,7 @@ pub(super) const DOC: Step = Step {
     name: "doc",
     what: "the documentation builds without warnings",
     lane: Lane::Computing,
+    seconds: 110,
     targets: &[],
     run: |_, _| {
         let mut command = Build::Unoptimised.cargo("doc", &["--no-deps", "--lib", "--examples"]);
@@ -505,10 +582,11 @@ pub(super) const DOC: Step = Step {
     },
 };
 
-pub(super) const MACOS: Step = Step {
+const MACOS: Step = Step {
     name: "macos",
     what: "hostd and hostctl pass the type check for macOS",
     lane: Lane::Computing,
+    seconds: 690,
     targets: &[],
     run: |_, _| macos::check(),
 };
@@ -517,6 +595,7 @@ const DOCTESTS: Step = Step {
     name: "doctests",
     what: "the examples in the documentation of crates",
     lane: Lane::Computing,
+    seconds: 60,
     targets: &["--bin=hostd"],
     run: |_, build| {
         // Rustdoc needs a second to find that a crate has none.
@@ -535,6 +614,7 @@ const TOOLS: Step = Step {
     name: "tools",
     what: "unit tests of the simulator, the nemesis, the fuzzer and the benchmark",
     lane: Lane::Computing,
+    seconds: 200,
     targets: &["--bin=hostd"],
     run: |_, build| {
         // A seed gives the same run only if no other simulation runs in its process.
@@ -549,6 +629,7 @@ pub(super) const PLUGIN_CRATES: Step = Step {
     name: "plugin-crates",
     what: "hostctl makes, builds, tests and checks a plugin outside of this checkout",
     lane: Lane::Computing,
+    seconds: 270,
     targets: &["--test=plugin"],
     run: |step, build| tests(build, step.targets, &["--skip", "common_crates"]),
 };
@@ -557,14 +638,16 @@ pub(super) const COMMON_CRATES: Step = Step {
     name: "common-crates",
     what: "popular crates work in a plugin",
     lane: Lane::Computing,
+    seconds: 90,
     targets: &["--test=plugin"],
     run: |step, build| tests(build, step.targets, &["common_crates"]),
 };
 
 pub(super) const WITHOUT_SDK: Step = Step {
     name: "without-sdk",
-    what: "plugins in C, JavaScript and Python are built as the manual says, and pass their scripts",
+    what: "plugins in C, JavaScript, Python and plain Rust are built as the manual says, and pass their scripts",
     lane: Lane::Computing,
+    seconds: 210,
     targets: &["--test=languages"],
     run: |step, build| tests(build, step.targets, &[]),
 };
@@ -573,6 +656,7 @@ pub(super) const OPENAPI: Step = Step {
     name: "openapi",
     what: "Schemathesis finds no contradiction between a plugin's routes and their description",
     lane: Lane::Nodes,
+    seconds: 40,
     targets: &["--test=openapi"],
     run: |step, build| tests(build, step.targets, &[]),
 };
@@ -581,6 +665,7 @@ pub(super) const SIM: Step = Step {
     name: "sim",
     what: "tests of the simulator, and regressions that it has found",
     lane: Lane::Computing,
+    seconds: 70,
     targets: &["--test=runs"],
     run: |step, build| tests(build, step.targets, &[]),
 };
@@ -589,6 +674,7 @@ pub(super) const SIM_SEEDS: Step = Step {
     name: "sim-seeds",
     what: "simulated clusters of 17 seeds",
     lane: Lane::Computing,
+    seconds: 150,
     targets: &["--bin=hostd-sim"],
     run: |_, _| {
         let first = first_seed()?.unwrap_or(1).to_string();
@@ -610,6 +696,7 @@ pub(super) const fn planted(name: &'static str) -> Step {
         name,
         what: "the simulator finds a part of the planted bugs",
         lane: Lane::Computing,
+        seconds: 40,
         targets: &["--bin=hostd-sim"],
         run: |step, _| {
             let part = format!(
@@ -626,6 +713,7 @@ const LINT: Step = Step {
     name: "lint",
     what: "no lints in Python, JavaScript, TypeScript, Go, Ruby, shell scripts and workflows",
     lane: Lane::Nodes,
+    seconds: 300,
     targets: &[],
     run: |_, _| lint::check(),
 };

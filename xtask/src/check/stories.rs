@@ -2,8 +2,7 @@
 
 use anyhow::{Context as _, Result};
 
-use super::lanes::Lane;
-use super::steps::{Step, passed};
+use super::steps::{Lane, Step, passed};
 use super::{Outcome, programs};
 use crate::build::Build;
 
@@ -14,33 +13,48 @@ const AT_ONCE: usize = 3;
 
 pub(super) const SHORT: Step = group(
     "stories",
+    60,
     "clusters of real processes form and serve, and the manual's links lead somewhere",
 );
 pub(super) const RESTARTS: Step = group(
     "stories-restarts",
+    60,
     "nodes restart unnoticed, and a retry takes effect once",
 );
-pub(super) const OLD_DATA: Step = group("old-data", "the data and backups of each release open");
+pub(super) const OLD_DATA: Step =
+    group("old-data", 150, "the data and backups of each release open");
 pub(super) const FAILURES: Step = group(
     "stories-failures",
+    240,
     "clusters survive kills, partitions and changes of members",
 );
 pub(super) const NODE: Step = group(
     "stories-node",
+    180,
     "a node's start, files, clock and metrics, and hostctl's output",
 );
-pub(super) const ACCESS: Step = group("stories-access", "certificates, tokens and access rules");
-pub(super) const BACKUP: Step = group("stories-backup", "backups, restores and history");
-pub(super) const DATA: Step = group("stories-data", "tables, SQL, import, export and repair");
+pub(super) const ACCESS: Step = group(
+    "stories-access",
+    60,
+    "certificates, tokens and access rules",
+);
+pub(super) const BACKUP: Step = group("stories-backup", 150, "backups, restores and history");
+pub(super) const DATA: Step = group(
+    "stories-data",
+    120,
+    "tables, SQL, import, export and repair",
+);
 pub(super) const HTTP: Step = group(
     "stories-http",
+    120,
     "HTTP, live queries, webhooks and the outbox",
 );
 pub(super) const PLUGINS: Step = group(
     "stories-plugins",
+    200,
     "upgrades, limits and timers of plugins, and the standard plugins",
 );
-pub(super) const REDIS: Step = group("stories-redis", "the Redis protocol on a cluster");
+pub(super) const REDIS: Step = group("stories-redis", 90, "the Redis protocol on a cluster");
 
 /// The modules of each group. Those of the short suite need no tools, and not kv, which an unoptimised node compiles slowly.
 const MODULES: [(&Step, &str); 11] = [
@@ -84,11 +98,12 @@ const MODULES: [(&Step, &str); 11] = [
     ),
 ];
 
-const fn group(name: &'static str, what: &'static str) -> Step {
+const fn group(name: &'static str, seconds: u64, what: &'static str) -> Step {
     Step {
         name,
         what,
         lane: Lane::Nodes,
+        seconds,
         targets: &["--test=stories"],
         run,
     }
