@@ -55,6 +55,8 @@ fn main() -> io::Result<()> {
     for part in parts.chain(SHARED.into_iter().chain(OTHER_SDKS).map(String::from)) {
         collect(part, &mut files)?;
     }
+    // Its links lead into the manual, which a project does not get.
+    files.remove("wit/README.md");
     let tests: Vec<_> = (files.iter())
         .flat_map(|(file, text)| test_modules(Path::new(file), text))
         .collect();

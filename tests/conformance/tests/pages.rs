@@ -176,6 +176,17 @@ fn first_chapter() -> Result<()> {
     follow(GUIDE[0])
 }
 
+/// The check `readme` runs this test with the programs that the demo has built.
+#[test]
+fn readme() -> Result<()> {
+    // The page leaves the checkout for a directory beside it.
+    let parent = target_directory().join("conformance/pages/readme");
+    if parent.exists() {
+        std::fs::remove_dir_all(parent)?;
+    }
+    follow_all("readme/hostd", &["README.md"], "")
+}
+
 #[test]
 fn guide_in_typescript() -> Result<()> {
     if !has(&[Tool::NODE]) {
