@@ -1,5 +1,5 @@
 //! hostd's chores: `cargo xtask demo`, `box-office`, `tracker`, `test`, `compat`, `build`, `install`, `package`, `release`,
-//! `plugins`, `sim`, `nemesis`, `fuzz`, `bench`.
+//! `plugins`, `docs`, `sim`, `nemesis`, `fuzz`, `bench`.
 
 #![forbid(unsafe_code)]
 
@@ -8,6 +8,7 @@ mod build;
 mod check;
 mod compat;
 mod demo;
+mod docs;
 mod example;
 mod fuzz;
 mod install;
@@ -53,6 +54,8 @@ enum Chore {
     Release(release::Step),
     /// Builds plugins/ into target/plugins/NAME.wasm
     Plugins(plugins::Options),
+    /// Builds the manual and the API reference into target/docs, as a site with search. Needs Node.js, Python and Go
+    Docs(docs::Options),
     /// Simulates clusters: passes its arguments to the simulator
     Sim(sim::Options),
     /// Measures: passes its arguments to the bench
@@ -79,6 +82,7 @@ fn main() -> ExitCode {
         Chore::Package(options) => package::run(&options),
         Chore::Release(step) => release::run(&step),
         Chore::Plugins(options) => plugins::run(&options),
+        Chore::Docs(options) => docs::run(&options),
         Chore::Sim(options) => sim::run(&options),
         Chore::Bench(options) => bench::run(&options),
         Chore::Fuzz(options) => fuzz::run(&options),
