@@ -8,6 +8,7 @@ use cluster_tests::{Tool, workspace_root};
 
 use super::Outcome;
 use super::steps::{passes, with};
+use crate::docs;
 
 const PYTHON_PLUGIN: &str = "plugins/other-languages/python";
 const PYTHON_CLIENT: &str = "client/python";
@@ -117,6 +118,9 @@ fn javascript(place: &Path) -> Result<Outcome> {
             passes(command("npm", words).current_dir(workspace_root().join(package)))?;
         }
     }
+    let site = place.join("site");
+    docs::install(&site)?;
+    passes(command("npm", &["run", "check"]).current_dir(site))?;
     // These have their types in comments.
     let tsc = |words: &[&str]| {
         let mut tsc = command(place.join("node_modules/.bin/tsc"), words);
