@@ -464,6 +464,18 @@ fn ignored_files_fit_a_workspace() {
 }
 
 #[test]
+fn a_new_member_inherits_the_lints_of_its_workspace() {
+    let author = Author::new();
+    for (name, lints) in [("votes", ""), ("likes", "[workspace.lints.rust]\n")] {
+        author.write("Cargo.toml", &format!("[workspace]\n{lints}"));
+        author.done(&["plugin", "new", name]);
+        let manifest = author.read(&format!("{name}/Cargo.toml"));
+        let inherits = manifest.ends_with("\n[lints]\nworkspace = true\n");
+        assert_eq!(inherits, !lints.is_empty(), "{manifest}");
+    }
+}
+
+#[test]
 fn a_script_is_chosen_by_its_listed_name() {
     let author = Author::new();
     author.write("tests/scripts/notepad.script.txt", "");

@@ -136,7 +136,9 @@ pub(crate) fn join(
     let member = member.to_string_lossy();
     match language {
         Language::Rust => {
+            let mut has_lints = false;
             manifest::edit(root, |manifest| {
+                has_lints = manifest["workspace"].get("lints").is_some();
                 let members = manifest::paths(manifest, "members");
                 if !members.iter().any(|pattern| matches(pattern, &member)) {
                     manifest::add_path(manifest, "members", &member);
@@ -149,6 +151,13 @@ pub(crate) fn join(
                     manifest::add_path(manifest, "exclude", DIRECTORY);
                 }
             })?;
+            if has_lints {
+                // As `cargo new` does. Cargo warns about a member that has no `[lints]`.
+                manifest::edit(directory, |manifest| {
+                    manifest["lints"] = toml_edit::table();
+                    manifest["lints"]["workspace"] = toml_edit::value(true);
+                })?;
+            }
             warnings.extend(ignore(root, "/target"));
         }
         Language::Go => {
