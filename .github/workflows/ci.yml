@@ -25,20 +25,20 @@ jobs:
       # Tests make network namespaces, mount small disks, and boot systemd.
       options: --privileged
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           # The number of commits decides whose turn it is among the checks.
           fetch-depth: 0
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 20
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v7
         with:
           go-version-file: bench/pocketbase/go.mod
           cache: false
       # Tools that Debian lacks, and an old glibc, come from conda-forge.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       # The checkout belongs to another user than the container's.
@@ -53,7 +53,7 @@ jobs:
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
         run: HOSTD_TEST_SEED=$((GITHUB_RUN_NUMBER * 1000)) .ci/run --all
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: test-output
           path: target/test-output

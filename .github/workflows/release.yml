@@ -24,11 +24,11 @@ jobs:
     timeout-minutes: 20
     steps:
       - &checkout
-        uses: actions/checkout@v4
+        uses: actions/checkout@v7
         with:
           persist-credentials: false
       - &rust
-        run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --no-self-update --profile minimal --component llvm-tools
+        run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --no-self-update --profile minimal --component llvm-tools --target wasm32-unknown-unknown
       - if: github.ref_type == 'tag'
         run: cargo xtask release tag "$GITHUB_REF_NAME"
 
@@ -52,11 +52,11 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - *rust
       - run: apt-get update && apt-get install -y --no-install-recommends iproute2 procps systemd
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - &node
-        uses: actions/setup-node@v4
+        uses: actions/setup-node@v7
         with:
           node-version: 20
       - run: cargo xtask package
@@ -64,7 +64,7 @@ jobs:
       - run: |
           packaging/test target/package/*.tar.gz target/package/*.deb target/skipped
           [ ! -s target/skipped ] || echo "::warning::$(cat target/skipped)"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: part-linux-${{ matrix.processor }}
           path: |
@@ -84,7 +84,7 @@ jobs:
       - *rust
       - run: cargo xtask package
       - run: cargo xtask release try target/package/*.tar.gz
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: part-${{ matrix.runner }}
           path: target/package/*.tar.gz
@@ -98,12 +98,12 @@ jobs:
     steps:
       - *checkout
       - *rust
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: part-linux-${{ matrix.processor }}
           path: target/linux
       - run: cargo xtask release image target/linux/*.tar.gz
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: part-image-${{ matrix.processor }}
           path: target/package/*-image.tar
@@ -117,16 +117,16 @@ jobs:
       - *checkout
       - *rust
       - *node
-      - uses: actions/setup-python@v5
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.11"
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: part-linux-x86_64
           path: target/linux
       - run: tar -C target/linux --strip-components=1 -xzf target/linux/*.tar.gz
       - run: cargo xtask release clients --binaries target/linux/bin
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: part-clients
           path: target/package/hostd?client-*
@@ -139,13 +139,13 @@ jobs:
     steps:
       - *checkout
       - *rust
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           pattern: part-*
           merge-multiple: true
           path: target/files
       - run: cargo xtask release checksums target/files
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: target/files
