@@ -51,6 +51,8 @@ jobs:
           path: ~/.cache/hostd-ci
           key: &cache-key hostd-ci-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: hostd-ci-
+      # For the manual's plugin without an SDK. Its test is skipped without this download.
+      - run: rustup target add wasm32-wasip2
       - if: github.event_name == 'push' || github.event_name == 'pull_request'
         run: .ci/run
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
@@ -95,7 +97,7 @@ jobs:
           cache: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --no-self-update --profile default --target wasm32-unknown-unknown
-      - run: cargo xtask test readme,templates,cargo-test
+      - run: cargo xtask test readme,cargo-test
         env:
           # Go's default, which setup-go changes. A Go that is newer than the SDK needs it to fetch a tested one.
           GOTOOLCHAIN: auto

@@ -106,7 +106,7 @@ fn typedoc(place: &Path, api: &Path) -> Result<()> {
     for (name, directory, modules) in TYPESCRIPT_PACKAGES {
         let mut typedoc = installed(place, "node_modules/.bin/typedoc");
         typedoc.arg("--options").arg(place.join("typedoc.json"));
-        // The modules are glob patterns, so their paths are relative: an absolute one with `..` matches nothing.
+        // The modules are glob patterns, so an absolute path could have special characters.
         typedoc.current_dir(workspace_root().join(directory));
         typedoc.args(modules.iter().map(|module| format!("src/{module}.ts")));
         run::run(typedoc.arg("--out").arg(api.join(name)))?;

@@ -57,7 +57,8 @@ pub(super) const ROTATING: &[Check] = &[
     check(
         &stories::NODE,
         "host/files host/gateway/src/boxed.rs host/gateway/src/gateway.rs host/gateway/src/lib.rs host/gateway/src/limits.rs \
-         host/gateway/src/seldom.rs host/gateway/src/service.rs host/hostd/src host/version hostctl/src",
+         host/gateway/src/seldom.rs host/gateway/src/service.rs host/hostd/src host/version hostctl/src \
+         tests/cluster/stories/replies",
     ),
     check(&planted("planted-2"), PLANTED),
     check(
@@ -90,7 +91,7 @@ pub(super) const ROTATING: &[Check] = &[
     check(&steps::SIM, "tests/simulation xtask/src/sim.rs"),
     check(
         &stories::DATA,
-        "host/machine/src/data hostctl/src/data tools/data",
+        "host/machine/src/data hostctl/src/data tests/cluster/stories/moving_in* tools/data",
     ),
     check(&planted("planted-5"), PLANTED),
     check(
@@ -184,6 +185,7 @@ pub(super) const ROTATING: &[Check] = &[
         "Cargo.lock host/machine/build.rs host/machine/src/sandbox/engine.rs host/machine/src/sandbox/legacy.rs \
          host/machine/src/sandbox/meter host/machine/tests/machine/meter.rs host/machine/tests/machine/recorded tests/modules",
     ),
+    check(&steps::SITE, "docs/README.md xtask/site xtask/src/docs.rs"),
     check(
         &steps::BENCH,
         "bench/list bench/node-postgres bench/plugins bench/src examples/conduit/plugin/src \

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::build::{self, Build};
 use crate::package::{self, Compression};
-use crate::{bench, compat, demo, release, run, sim};
+use crate::{bench, compat, demo, docs, release, run, sim};
 
 /// `cargo xtask test`. It needs only Rust, and builds only what it runs. It has no linter, because those change with each Rust.
 pub(super) const SHORT: &[&Step] = &[
@@ -579,6 +579,20 @@ pub(super) const DOC: Step = Step {
         );
         command.env("RUSTDOC", workspace_root().join(".cargo/check-doc"));
         passes(command.env("RUSTDOCFLAGS", "-D warnings"))
+    },
+};
+
+pub(super) const SITE: Step = Step {
+    name: "site",
+    what: "the manual builds as a site, without dead links",
+    lane: Lane::Computing,
+    seconds: 300,
+    targets: &[],
+    run: |_, _| {
+        if !has(&docs::TOOLS) {
+            return Ok(Outcome::Skipped);
+        }
+        passed(docs::build())
     },
 };
 
