@@ -63,9 +63,11 @@ func seedObjectIDs(process *[5]byte, counter *uint32) {
 
 func seedReaders() {
 	if ksuidFast != nil {
+		redirectKSUIDs(ksuidFast)
 		ksuidFast = &ulids
 	}
 	if ulidEntropy != nil {
+		redirectULIDs(ulidEntropy)
 		ulids = ulidSource{}
 		ulidEntropy = &ulids
 	}
