@@ -12,7 +12,7 @@ use crate::Inputs;
 const FILES: &str = "GoFiles,SFiles,EmbedFiles,IgnoredGoFiles,InvalidGoFiles";
 
 pub(crate) fn add(inputs: &mut Inputs, directory: &Path) -> Result<()> {
-    let mut list = Go::find(directory)?.for_plugins("list");
+    let mut list = Go::find(directory, false)?.for_plugins("list");
     // With `-e`, packages are listed although they have errors.
     list.args(["-e", "-deps", &format!("-json=Dir,Module,{FILES}")]);
     let listed = Go::output(&mut list)?;

@@ -24,6 +24,9 @@ const GENERATED: &str = "zz_hostd_source.go";
 /// The SDK's file that seeds libraries for ids anew in each call, through their private variables.
 const SEEDS_IDS: &str = "ids_wasip1.go";
 
+/// The SDK's file that also seeds the sources which a package has taken from them. Go 1.27 needs it.
+const SEEDS_KEPT_SOURCES: &str = "ids_kept_wasip1.go";
+
 /// The packages of those libraries, each with the minor version whose variables that file names. With other variables,
 /// all calls would make the same ids.
 const ID_PACKAGES: [(&str, &str); 5] = [
@@ -35,7 +38,7 @@ const ID_PACKAGES: [(&str, &str); 5] = [
 ];
 
 pub(crate) fn build(directory: &Path, options: &Options) -> Result<Vec<u8>> {
-    let go = Go::find(directory)?;
+    let go = Go::find(directory, true)?;
     let package = Package::list(&go)?;
     let scratch = tempfile::tempdir().context("cannot make a temporary directory")?;
     let overlay = scratch.path().join("overlay.json");
@@ -136,15 +139,23 @@ impl Package {
 fn check_id_packages(packages: &[Value]) -> Result<()> {
     let named = |path: &str| packages.iter().find(|it| it["ImportPath"] == path);
     let files = named(&format!("{SDK}/internal/host")).and_then(|it| it["GoFiles"].as_array());
+    let has = |name: &str| files.is_some_and(|files| files.iter().any(|file| file == name));
     // The copy of an older SDK does not touch these libraries.
-    if !files.is_some_and(|files| files.iter().any(|file| file == SEEDS_IDS)) {
+    if !has(SEEDS_IDS) {
         return Ok(());
     }
+    // Through database/sql/driver, libraries import the package `uuid` of Go 1.27, and so are initialized after the SDK.
+    let is_late = named("uuid").is_some() && !has(SEEDS_KEPT_SOURCES);
     for (path, tested) in ID_PACKAGES {
         let Some(module) = named(path).map(|package| &package["Module"]) else {
             continue;
         };
         let [name, version] = ["Path", "Version"].map(|it| module[it].as_str().unwrap_or_default());
+        if is_late {
+            bail!(
+                "with this Go and this copy of the SDK, {name} could make the same ids in every call; run `hostctl plugin sdk`"
+            );
+        }
         if !version.starts_with(&format!("{tested}.")) {
             bail!(
                 "hostd's SDK is not tested with {name} {version}, which could make the same ids in every call; run `go get \
@@ -189,6 +200,20 @@ mod tests {
         parse("older.go", "v1.60.0").unwrap();
         let error = parse(SEEDS_IDS, "v1.60.0").unwrap_err().to_string();
         assert!(error.contains("github.com/rs/xid v1.60.0"), "{error}");
+    }
+
+    #[test]
+    fn an_older_sdk_is_refused_if_a_library_for_ids_is_initialized_after_it() {
+        let check = |files: &[&str]| {
+            check_id_packages(&[
+                json!({"ImportPath": "hostd.local/sdk/internal/host", "GoFiles": files}),
+                json!({"ImportPath": "uuid"}),
+                json!({"ImportPath": "github.com/oklog/ulid/v2", "Module": {"Version": "v2.1.1"}}),
+            ])
+        };
+        check(&[SEEDS_IDS, SEEDS_KEPT_SOURCES]).unwrap();
+        let error = check(&[SEEDS_IDS]).unwrap_err().to_string();
+        assert!(error.contains("hostctl plugin sdk"), "{error}");
     }
 
     #[test]

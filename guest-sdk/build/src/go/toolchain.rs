@@ -5,38 +5,83 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 
 /// `go:wasmexport` came with Go 1.24. The SDK uses private parts of the runtime, which any later version can change
 /// without an error from the linker.
-const MINOR_VERSIONS: RangeInclusive<u32> = 24..=26;
+const MINOR_VERSIONS: RangeInclusive<u32> = 24..=27;
 
-const INSTALL: &str = "install Go 1.24, 1.25 or 1.26 from https://go.dev/dl";
+/// The newest tested release. A newer Go fetches it, and lets it run all commands.
+const NEWEST_TESTED: &str = "go1.27.5";
+
+const INSTALL: &str = "install Go 1.24 or later from https://go.dev/dl";
 
 /// A Go that can build plugins, for the module in a directory. Its go.mod can choose another toolchain.
 pub(super) struct Go {
     directory: PathBuf,
     /// Whether a go.work in a parent directory is for other modules. Go would refuse to build with it.
     ignores_workspace: bool,
+    /// Whether [`NEWEST_TESTED`] runs in place of an untested Go.
+    is_replaced: bool,
 }
 
 impl Go {
-    pub(super) fn find(directory: &Path) -> Result<Self> {
+    /// With `is_verbose`, says so if an untested Go is replaced.
+    pub(super) fn find(directory: &Path, is_verbose: bool) -> Result<Self> {
         let mut go = Self {
             directory: directory.to_owned(),
             ignores_workspace: false,
+            is_replaced: false,
         };
-        let version = Self::output(go.native().arg("version"))?;
-        check_version(&String::from_utf8_lossy(&version))?;
+        // This comes first, because a go.work can choose the version.
         go.ignores_workspace = !go.is_main_module();
+        let version = go.ask(&["env", "GOVERSION"])?;
+        if !is_tested(&version)? {
+            go.replace(is_verbose).with_context(|| {
+                format!("hostd's SDK uses private parts of Go's runtime, and is not tested with {version}")
+            })?;
+        }
         Ok(go)
     }
 
+    /// Switches to [`NEWEST_TESTED`], if the user's settings allow it: <https://go.dev/doc/toolchain>.
+    fn replace(&mut self, is_verbose: bool) -> Result<()> {
+        let setting = self.ask(&["env", "GOTOOLCHAIN"])?;
+        ensure!(
+            matches!(&*setting, "auto" | "local+auto"),
+            "GOTOOLCHAIN={setting} keeps the build from choosing another Go; set GOTOOLCHAIN={NEWEST_TESTED}, or update hostd"
+        );
+        if is_verbose {
+            eprintln!(
+                "note: this Go is newer than hostd's SDK, so the build uses {NEWEST_TESTED}, which Go downloads once"
+            );
+        }
+        self.is_replaced = true;
+        let minor = MINOR_VERSIONS.end();
+        if let Err(error) = self.ask(&["version"]) {
+            bail!(
+                "Go cannot fetch {NEWEST_TESTED}; check the network and GOPROXY, install Go 1.{minor} from https://go.dev/dl, \
+                 or update hostd\n{error:#}"
+            );
+        }
+        if let Err(error) = self.ask(&["list", "-m"]) {
+            bail!(
+                "{NEWEST_TESTED} refuses the module; if go.mod or go.work asks for a newer Go, write `go 1.{minor}` there, or \
+                 update hostd\n{error:#}"
+            );
+        }
+        Ok(())
+    }
+
+    fn ask(&self, arguments: &[&str]) -> Result<String> {
+        let answer = Self::output(self.native().args(arguments))?;
+        Ok(String::from_utf8_lossy(&answer).trim().to_owned())
+    }
+
     fn is_main_module(&self) -> bool {
-        let listed = Self::output(self.native().args(["list", "-m", "-f", "{{.Dir}}"]));
+        let listed = self.ask(&["list", "-m", "-f", "{{.Dir}}"]);
         let own = self.directory.canonicalize().ok();
-        String::from_utf8_lossy(&listed.unwrap_or_default())
-            .lines()
+        (listed.unwrap_or_default().lines())
             .any(|module| Path::new(module).canonicalize().ok() == own)
     }
 
@@ -49,6 +94,9 @@ impl Go {
         }
         if self.ignores_workspace {
             command.env("GOWORK", "off");
+        }
+        if self.is_replaced {
+            command.env("GOTOOLCHAIN", NEWEST_TESTED);
         }
         command.env("CGO_ENABLED", "0");
         command
@@ -78,23 +126,17 @@ impl Go {
     }
 }
 
-/// Checks the output of `go version`.
-fn check_version(line: &str) -> Result<()> {
-    let minor = line.split_once("go1.").and_then(|(_, rest)| {
+/// Whether the SDK is tested with a version such as `go1.26.3`. One that is too old is an error.
+fn is_tested(version: &str) -> Result<bool> {
+    let minor = version.split_once("go1.").and_then(|(_, rest)| {
         let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
         digits.parse::<u32>().ok()
     });
     match minor {
-        Some(minor) if MINOR_VERSIONS.contains(&minor) => Ok(()),
         Some(minor) if minor < *MINOR_VERSIONS.start() => {
             bail!("Go 1.{minor} cannot build plugins; {INSTALL}")
         }
-        _ => bail!(
-            "hostd's SDK is not tested with {}, and uses private parts of its runtime; set GOTOOLCHAIN=go1.{}.0, or \
-             update hostd",
-            line.trim().trim_start_matches("go version "),
-            MINOR_VERSIONS.end()
-        ),
+        _ => Ok(minor.is_some_and(|minor| MINOR_VERSIONS.contains(&minor))),
     }
 }
 
@@ -114,26 +156,22 @@ mod tests {
         for (module, is_ignored) in [("member", false), ("member/an other", true)] {
             write(&format!("{module}/go.mod"), "module m\ngo 1.24\n");
             write(&format!("{module}/main.go"), "package main\n");
-            let go = Go::find(&root.path().join(module)).unwrap();
+            let go = Go::find(&root.path().join(module), false).unwrap();
             assert_eq!(go.ignores_workspace, is_ignored);
             Go::output(&mut go.for_plugins("list")).unwrap();
         }
     }
 
     #[test]
-    fn an_old_or_untested_go_is_refused_by_name() {
-        let error = check_version("go version go1.23.4 linux/amd64").unwrap_err();
+    fn an_old_go_is_refused_and_a_newer_one_is_untested() {
+        let error = is_tested("go1.23.4").unwrap_err();
         assert!(error.to_string().starts_with("Go 1.23 cannot"), "{error}");
-        let check = |version| check_version(&format!("go version {version} linux/amd64"));
-        for tested in ["go1.24.0", "go1.26rc1"] {
-            check(tested).unwrap();
+        for tested in ["go1.24.0", "go1.26rc1", NEWEST_TESTED] {
+            assert!(is_tested(tested).unwrap(), "{tested}");
         }
-        for untested in ["go1.27.0", "devel go1.100-abc", "go2.0"] {
-            let error = check(untested).unwrap_err().to_string();
-            assert!(
-                error.contains(&format!("not tested with {untested}")),
-                "{error}"
-            );
+        for untested in ["go1.28.0", "devel go1.100-abc", "go2.0"] {
+            assert!(!is_tested(untested).unwrap(), "{untested}");
         }
+        assert!(NEWEST_TESTED.starts_with(&format!("go1.{}.", MINOR_VERSIONS.end())));
     }
 }

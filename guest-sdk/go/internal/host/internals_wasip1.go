@@ -9,7 +9,7 @@ import (
 )
 
 // This file has all that depends on private parts of Go's runtime. It links only with -checklinkname=0, which
-// `hostctl plugin build` passes together with the tag `hostd`. It refuses a Go that this file is not tested with.
+// `hostctl plugin build` passes together with the tag `hostd`. It uses only a Go that this file is tested with.
 
 // chaCha8 is the state of a thread's generator (internal/chacha8rand). It computes a new buffer from the seed when next
 // reaches count.
