@@ -56,6 +56,18 @@ impl Package {
     fn is_locked(&self, options: &Options) -> bool {
         options.locked && self.workspace.join("Cargo.lock").exists()
     }
+
+    /// A cargo command that works on the results in [`Package::target_dir`].
+    fn cargo(&self, toolchain: &Toolchain, subcommand: &str) -> Command {
+        let mut command = toolchain.cargo(&self.workspace);
+        command
+            .args([subcommand, "--target", TARGET])
+            .arg("--target-dir")
+            .arg(&self.target_dir)
+            // The user's own build directory may be locked by the cargo whose build script has started this one.
+            .env("CARGO_BUILD_BUILD_DIR", &self.target_dir);
+        command
+    }
 }
 
 /// Asks cargo for the package and its directories.
@@ -168,22 +180,16 @@ fn rustc(toolchain: &Toolchain, package: &Package, options: &Options) -> Result<
 fn rustc_command(toolchain: &Toolchain, package: &Package, options: &Options) -> Result<Command> {
     let directory = package.manifest.parent().unwrap_or(&package.workspace);
     let flags = flags::of(toolchain, directory)?;
-    let mut command = toolchain.cargo(&package.workspace);
+    let mut command = package.cargo(toolchain, "rustc");
     command
-        .arg("rustc")
         .arg("--manifest-path")
         .arg(&package.manifest)
         .args(["--package", &package.id])
         // Overrides the manifest. Otherwise plugins are ordinary libraries, and link-time optimisation does not work
         // for a crate that is also an `rlib`.
         .args(["--lib", "--crate-type", "cdylib"])
-        .args(["--target", TARGET])
         .args(toolchain.cargo_arguments())
         .args(["--message-format", "json-render-diagnostics"])
-        .arg("--target-dir")
-        .arg(&package.target_dir)
-        // The user's own build directory may be locked by the cargo whose build script has started this one.
-        .env("CARGO_BUILD_BUILD_DIR", &package.target_dir)
         .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"));
     let profile = if options.release {
         // Any override for dependencies implies this, and it changes no library. With it, workspaces with and without

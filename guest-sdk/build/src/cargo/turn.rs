@@ -66,12 +66,7 @@ fn claim<'a>(owners: &mut Owners, package: &'a Package) -> Vec<&'a str> {
 }
 
 fn clean(toolchain: &Toolchain, package: &Package, options: &Options, ids: &[&str]) -> Result<()> {
-    let mut command = toolchain.cargo(&package.workspace);
-    command
-        .arg("clean")
-        .args(["--target", crate::TARGET])
-        .arg("--target-dir")
-        .arg(&package.target_dir);
+    let mut command = package.cargo(toolchain, "clean");
     for id in ids {
         command.args(["--package", id]);
     }
