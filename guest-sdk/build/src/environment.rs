@@ -3,8 +3,12 @@
 //! A build is often started from inside another cargo: a test, `cargo xtask`, a build script. That cargo describes its
 //! own package, compiler and flags in the environment. Each of these variables would change the plugin's build, and
 //! most of them without an error.
+//!
+//! `RUSTUP_TOOLCHAIN` stays, so the outer cargo's compiler also builds the plugin. Only a plugin's own toolchain file
+//! overrides it, and only if the user has not asked for that compiler by name.
 
 use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// `CARGO_…` variables that are the user's own settings for the network and for the place of crates.
@@ -17,8 +21,8 @@ const KEPT: [&str; 6] = [
     "CARGO_TERM_",
 ];
 
-/// Other variables that cargo and rustup set for programs that they run.
-const REMOVED: [&str; 16] = [
+/// Other variables that cargo sets for programs that it runs.
+const REMOVED: [&str; 15] = [
     "DEBUG",
     "HOST",
     "LD",
@@ -33,9 +37,11 @@ const REMOVED: [&str; 16] = [
     "RUSTDOC",
     "RUSTDOCFLAGS",
     "RUSTFLAGS",
-    "RUSTUP_TOOLCHAIN",
     "TARGET",
 ];
+
+/// rustup prefers this variable to a toolchain file, and sets it for each program that it starts.
+pub(crate) const TOOLCHAIN: &str = "RUSTUP_TOOLCHAIN";
 
 /// Whether a variable belongs to an outer build.
 fn is_removed(name: &str) -> bool {
@@ -45,13 +51,36 @@ fn is_removed(name: &str) -> bool {
     name.starts_with("RUSTC_") || name.starts_with("DEP_") || REMOVED.contains(&name)
 }
 
-/// A command without the variables that an outer build has set.
-pub(crate) fn clean_command(program: impl Into<OsString>) -> Command {
+/// The toolchain that the user has named, with `cargo +NAME` or in the variable.
+pub(crate) fn named_toolchain() -> Option<String> {
+    let is_named = match std::env::var("RUSTUP_TOOLCHAIN_SOURCE") {
+        Ok(source) => matches!(&*source, "cli" | "env"),
+        // Before version 1.29, rustup does not say why it has set the variable for an outer cargo.
+        Err(_) => std::env::var_os("CARGO").is_none(),
+    };
+    let name = std::env::var(TOOLCHAIN).ok();
+    name.filter(|name| is_named && !name.is_empty())
+}
+
+/// The file from which rustup takes the toolchain for a directory.
+pub(crate) fn toolchain_file(directory: &Path) -> Option<PathBuf> {
+    let directory = directory.canonicalize().ok()?;
+    (directory.ancestors())
+        .flat_map(|above| ["rust-toolchain", "rust-toolchain.toml"].map(|name| above.join(name)))
+        .find(|file| file.is_file())
+}
+
+/// A command that runs in `directory`, without the variables that an outer build has set.
+pub(crate) fn clean_command(program: impl Into<OsString>, directory: &Path) -> Command {
     let mut command = Command::new(program.into());
+    command.current_dir(directory);
     for (name, _) in std::env::vars_os() {
         if name.to_str().is_some_and(is_removed) {
             command.env_remove(name);
         }
+    }
+    if named_toolchain().is_none() && toolchain_file(directory).is_some() {
+        command.env_remove(TOOLCHAIN);
     }
     command
 }
@@ -73,7 +102,6 @@ mod tests {
             "RUSTC_WRAPPER",
             "RUSTC_WORKSPACE_WRAPPER",
             "RUSTFLAGS",
-            "RUSTUP_TOOLCHAIN",
             "OUT_DIR",
         ] {
             assert!(is_removed(name), "{name}");
@@ -86,6 +114,7 @@ mod tests {
             "CARGO_NET_OFFLINE",
             "CARGO_REGISTRIES_OURS_TOKEN",
             "RUSTUP_HOME",
+            "RUSTUP_TOOLCHAIN",
             "RUST_BACKTRACE",
             "HTTPS_PROXY",
         ] {

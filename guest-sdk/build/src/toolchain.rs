@@ -9,12 +9,13 @@ use std::fmt;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::Once;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail};
 
 use crate::TARGET;
-use crate::environment::clean_command;
+use crate::environment::{self, clean_command};
 
 /// Chooses a toolchain instead of looking for one: `rustup` or `debian`.
 const CHOICE_VARIABLE: &str = "HOSTD_PLUGIN_TOOLCHAIN";
@@ -53,15 +54,11 @@ impl Toolchain {
     /// A cargo command of this toolchain, in an environment free of any outer build.
     pub fn cargo(&self, directory: &Path) -> Command {
         match self {
-            Toolchain::Rustup => {
-                let mut command = clean_command("cargo");
-                command.current_dir(directory);
-                command
-            }
+            Toolchain::Rustup => clean_command("cargo", directory),
             Toolchain::Debian => {
-                let mut command = clean_command(DEBIAN_CARGO);
+                let mut command = clean_command(DEBIAN_CARGO, directory);
                 command
-                    .current_dir(directory)
+                    .env_remove(environment::TOOLCHAIN)
                     .env("RUSTC", DEBIAN_RUSTC)
                     // The standard library's sources use unstable features.
                     .env("RUSTC_BOOTSTRAP", "1")
@@ -71,6 +68,24 @@ impl Toolchain {
                 command
             }
         }
+    }
+
+    /// What to tell a user who has chosen another compiler than this one for the crate in `directory`.
+    pub fn warning(&self, directory: &Path) -> Option<String> {
+        if *self == Toolchain::Rustup || std::env::var_os(CHOICE_VARIABLE).is_some() {
+            return None;
+        }
+        let file = || {
+            Some(format!(
+                "of {}",
+                environment::toolchain_file(directory)?.display()
+            ))
+        };
+        let chosen = environment::named_toolchain().or_else(file)?;
+        Some(format!(
+            "{self} builds plugins, because the toolchain {chosen} cannot compile to WebAssembly; to use that one, run `{}`",
+            add_target_command()
+        ))
     }
 
     /// Downloads what a package takes from git repositories, which Debian's cargo cannot do: it is built for another
@@ -101,7 +116,9 @@ impl Toolchain {
     }
 }
 
-/// Finds a toolchain for a crate in `directory`. Its `rust-toolchain.toml` is used.
+/// Finds a toolchain for a crate in `directory`. `cargo +NAME` and the user's `RUSTUP_TOOLCHAIN` come first, then the crate's
+/// `rust-toolchain.toml`, then the toolchain of an outer cargo. If that one lacks the target, Debian's is used, with a
+/// [warning](Toolchain::warning) on standard error.
 ///
 /// If there is none, runs `rustup target add` once, for a minute at most. If that fails, the error
 /// names the command to run.
@@ -117,6 +134,10 @@ pub fn find(directory: impl AsRef<Path>) -> Result<Toolchain> {
         return Ok(Toolchain::Rustup);
     }
     if debian_is_installed() {
+        static WARNED: Once = Once::new();
+        if let Some(warning) = Toolchain::Debian.warning(directory) {
+            WARNED.call_once(|| eprintln!("warning: {warning}"));
+        }
         return Ok(Toolchain::Debian);
     }
     add_rustup_target(directory).map_err(|reason| missing(&reason))?;
@@ -142,8 +163,14 @@ pub fn install(directory: impl AsRef<Path>) -> Result<Toolchain> {
     }
 }
 
+/// The command that gives the chosen toolchain the target.
+fn add_target_command() -> String {
+    let option = environment::named_toolchain().map(|name| format!(" --toolchain {name}"));
+    format!("rustup target add {TARGET}{}", option.unwrap_or_default())
+}
+
 fn missing(reason: &str) -> anyhow::Error {
-    let rustup = format!("rustup target add {TARGET}");
+    let rustup = add_target_command();
     let apt = format!("apt-get install -y --no-install-recommends {DEBIAN_PACKAGES}");
     if is_on_path("rustup") {
         anyhow!(
@@ -162,9 +189,8 @@ fn missing(reason: &str) -> anyhow::Error {
 
 /// Whether the active compiler has a standard library for the target.
 fn target_is_installed(directory: &Path) -> bool {
-    let output = clean_command("rustc")
+    let output = clean_command("rustc", directory)
         .args(["--print", "sysroot"])
-        .current_dir(directory)
         .stderr(Stdio::null())
         .output();
     let Ok(output) = output else { return false };
@@ -196,9 +222,8 @@ fn add_rustup_target(directory: &Path) -> Result<(), String> {
     if !is_on_path("rustup") {
         return Err("rustup is not installed".into());
     }
-    let mut child = clean_command("rustup")
+    let mut child = clean_command("rustup", directory)
         .args(["target", "add", TARGET])
-        .current_dir(directory)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
