@@ -1,5 +1,8 @@
 //! Builds plugins with the toolchain of this machine.
 
+#[path = "build/toolchains.rs"]
+mod toolchains;
+
 use std::path::{Path, PathBuf};
 
 use hostd_plugin_build::{Inputs, Language, Options, Plugin, build};
@@ -142,6 +145,10 @@ fn two_work_trees_with_one_target_directory_get_their_own_code() {
         let text = std::fs::read_to_string(&manifest).unwrap();
         let text = format!("{text}[dependencies]\nhostd-sdk = {{ path = {sdk:?} }}\n");
         std::fs::write(manifest, text).unwrap();
+        // Stale results must also go if the user keeps cargo's intermediate files elsewhere.
+        std::fs::create_dir(tree.path().join(".cargo")).unwrap();
+        let configuration = tree.path().join(".cargo/config.toml");
+        std::fs::write(configuration, "build.build-dir = 'elsewhere'").unwrap();
         // Uses dependencies that are downloaded already.
         std::fs::copy(workspace().join("Cargo.lock"), tree.path().join("Cargo.lock")).unwrap();
         (tree, format!("the {word} tree"))
