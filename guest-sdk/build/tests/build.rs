@@ -154,7 +154,7 @@ fn two_work_trees_with_one_target_directory_get_their_own_code() {
         (tree, format!("the {word} tree"))
     });
     let options = Options {
-        target_dir: Some(shared),
+        target_dir: Some(shared.clone()),
         locked: false,
         ..Options::default()
     };
@@ -164,6 +164,10 @@ fn two_work_trees_with_one_target_directory_get_their_own_code() {
         let text = String::from_utf8_lossy(&component);
         assert!(text.contains(word.as_str()), "{word} is not in its plugin");
     }
+    assert!(
+        shared.join("CACHEDIR.TAG").is_file(),
+        "newer cargo needs it to clean"
+    );
 }
 
 #[test]

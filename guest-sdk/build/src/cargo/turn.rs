@@ -16,6 +16,13 @@ use crate::{Options, Toolchain};
 /// Records in the target directory which workspace has compiled each package last. Locked while a build runs.
 const NOTE: &str = "hostd-workspaces.json";
 
+/// Marks a directory as a cache (<https://bford.info/cachedir>). Cargo writes this file only if it makes the target
+/// directory itself, and newer versions refuse to clean one without it.
+const CACHE_TAG: (&str, &str) = (
+    "CACHEDIR.TAG",
+    "Signature: 8a477f597d28d172789f06886806bc55\n",
+);
+
 /// Names of packages with the directories of their workspaces.
 type Owners = BTreeMap<String, String>;
 
@@ -24,6 +31,11 @@ type Owners = BTreeMap<String, String>;
 pub(super) fn take(toolchain: &Toolchain, package: &Package, options: &Options) -> Result<File> {
     let note = package.target_dir.join(NOTE);
     let mut file = open(&note).with_context(|| format!("cannot write {}", note.display()))?;
+    let tag = package.target_dir.join(CACHE_TAG.0);
+    if !tag.exists() {
+        std::fs::write(&tag, CACHE_TAG.1)
+            .with_context(|| format!("cannot write {}", tag.display()))?;
+    }
     let mut text = Vec::new();
     file.read_to_end(&mut text)?;
     let mut owners: Owners = serde_json::from_slice(&text).unwrap_or_default();
