@@ -61,7 +61,7 @@ pub(crate) fn build() -> Result<()> {
     // VitePress copies `public` into the site as it is.
     let api = place.join("pages/public/api");
     fs::create_dir_all(&api)?;
-    rustdoc(&api)?;
+    rustdoc(&place, &api)?;
     typedoc(&place, &api)?;
     pdoc(&place, &api)?;
     let mut vitepress = installed(&place, "node_modules/.bin/vitepress");
@@ -93,13 +93,14 @@ fn copy(directory: &Path, to: &Path) -> Result<()> {
     run::run(cp.arg("-R").arg(directory.join(".")).arg(to))
 }
 
-fn rustdoc(api: &Path) -> Result<()> {
-    // Otherwise the site and its search would have every crate that was ever documented here.
-    run::run(&mut run::cargo(&["clean", "--doc"]))?;
+fn rustdoc(place: &Path, api: &Path) -> Result<()> {
     let packages = CRATES.map(|name| format!("--package={name}"));
     let mut doc = Build::Unoptimised.cargo("doc", &packages.each_ref().map(String::as_str));
-    run::run(doc.args(["--no-deps", "--lib"]))?;
-    copy(&target_directory().join("doc"), &api.join("rust"))
+    // In the usual directory, the site and its search would get every crate that was ever documented there.
+    let own = place.join("cargo");
+    doc.env("CARGO_BUILD_BUILD_DIR", target_directory());
+    run::run(doc.args(["--no-deps", "--lib", "--target-dir"]).arg(&own))?;
+    copy(&own.join("doc"), &api.join("rust"))
 }
 
 fn typedoc(place: &Path, api: &Path) -> Result<()> {

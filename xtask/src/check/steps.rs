@@ -586,7 +586,7 @@ pub(super) const SITE: Step = Step {
     name: "site",
     what: "the manual builds as a site, without dead links",
     lane: Lane::Computing,
-    seconds: 300,
+    seconds: 200,
     targets: &[],
     run: |_, _| {
         if !has(&docs::TOOLS) {
