@@ -14,12 +14,15 @@ use crate::support::{Resp, story_with};
 
 const ARCHIVES: &str = "tests/cluster/stories/data";
 
-/// The words before a command that give it a date in 2090. So today's date changes nothing, and the tests fail at once if
-/// something in an archive expires.
-fn in_2090(clocks: &Clocks, id: u64) -> Result<Vec<String>> {
+/// The nodes' usual date, in Unix milliseconds. So today's date changes nothing, and the tests fail at once if something in an
+/// archive expires.
+const IN_2090: i64 = 3_800_000_000_000;
+
+/// The words before a command that give it this date.
+fn on_date(clocks: &Clocks, id: u64, date_ms: i64) -> Result<Vec<String>> {
     let words = clocks.through(id)?;
     let now_ms = i64::try_from(UNIX_EPOCH.elapsed()?.as_millis())?;
-    clocks.set(id, 3_800_000_000_000 - now_ms)?;
+    clocks.set(id, date_ms - now_ms)?;
     Ok(words)
 }
 
@@ -85,6 +88,10 @@ fn recordings_and_released_plugins_have_no_build_paths() -> Result<()> {
 
 /// Starts the nodes on the unpacked data. They know each other by their ports, which follow `port`.
 fn start(cluster: &mut Cluster, port: u16) -> Result<()> {
+    start_on(cluster, port, IN_2090)
+}
+
+fn start_on(cluster: &mut Cluster, port: u16, date_ms: i64) -> Result<()> {
     let clocks = fake_clocks(cluster);
     for id in 1..=3 {
         let mut launch = cluster.launch(id)?;
@@ -105,7 +112,7 @@ fn start(cluster: &mut Cluster, port: u16) -> Result<()> {
             ]);
         }
         if let Some(clocks) = &clocks {
-            launch.through = in_2090(clocks, id)?;
+            launch.through = on_date(clocks, id, date_ms)?;
         }
         cluster.spawn(launch)?;
     }
@@ -120,7 +127,7 @@ fn restore(cluster: &Cluster) -> Result<Cluster> {
     let backup = cluster.directory().join("backup.hostd");
     launch.flags = vec!["--restore".into(), backup.display().to_string()];
     if let Some(clocks) = fake_clocks(&restored) {
-        launch.through = in_2090(&clocks, 1)?;
+        launch.through = on_date(&clocks, 1, IN_2090)?;
         // The node makes new certificates, which are valid only from its date on.
         restored.through.clone_from(&launch.through);
     }
@@ -697,7 +704,7 @@ fn check_values_of_4903b62(cluster: &Cluster, is_backup: bool) -> Result<()> {
     wait_for_newest_version(cluster)?;
     let hostctl = cluster.hostctl().timeout("2m");
     let posts = hostctl.json(&["sql", "SELECT text FROM blog.posts ORDER BY id DESC"])?;
-    let posts = posts.as_array().context("no rows")?.iter();
+    let posts = posts["rows"].as_array().context("no rows")?.iter();
     let texts: Vec<_> = posts.map(|post| &post["text"]).collect();
     let expected = &["after the snapshot", "zwölf", "first"][usize::from(is_backup)..];
     assert_eq!(texts, expected);
@@ -726,19 +733,26 @@ fn check_values_of_4903b62(cluster: &Cluster, is_backup: bool) -> Result<()> {
     Ok(())
 }
 
-/// The answer to `me`, for the login in a file of the archive.
-fn me(cluster: &Cluster, restored: &Cluster, file: &str) -> Result<(u16, String)> {
-    let token = std::fs::read_to_string(cluster.directory().join(file))?;
-    let bearer = format!("Bearer {}", token.trim());
-    let headers = [("Authorization", bearer.as_str())];
-    let answer = ask(
-        &restored.address(1)?,
-        "GET",
-        "/v1/call/blog/me",
-        &headers,
-        b"",
-    )?;
-    Ok((answer.status, answer.text()))
+/// `token` is Ada's login, and `ended-token` one that she has ended.
+fn check_logins_of_4903b62(cluster: &Cluster) -> Result<()> {
+    let me = |file: &str| {
+        let token = std::fs::read_to_string(cluster.directory().join(file))?;
+        let bearer = format!("Bearer {}", token.trim());
+        let headers = [("Authorization", bearer.as_str())];
+        ask(
+            &cluster.address(1)?,
+            "GET",
+            "/v1/call/blog/me",
+            &headers,
+            b"",
+        )
+    };
+    assert_eq!(me("ended-token")?.status, 401);
+    if fake_clocks(cluster).is_some() {
+        let answer = me("token")?.text();
+        ensure!(answer.contains("Ada"), "{answer}");
+    }
+    Ok(())
 }
 
 #[test]
@@ -747,8 +761,10 @@ fn data_backup_and_archive_of_4903b62_are_whole() {
         unpack(cluster, "4903b62")?;
         check_values_of_4903b62(&restore(cluster)?, true)?;
         check_values_of_4903b62(&restore_archive(cluster, &[])?, false)?;
-        start(cluster, 28_050)?;
+        // In January 2027, because the login expires a year later.
+        start_on(cluster, 28_050, 1_801_000_000_000)?;
         check_values_of_4903b62(cluster, false)?;
+        check_logins_of_4903b62(cluster)?;
         let page = get("127.0.0.1:28061", "/")?.text();
         ensure!(page.contains("<title>blog</title>"), "{page}");
         cluster.compare_digests()?;
