@@ -41,7 +41,12 @@ impl fmt::Display for UnknownPlugin {
                 "was installed with this program; name a file, such as ./votes.wasm. In a checkout, `cargo xtask plugins` builds \
                  kv and the other standard plugins. This program does not contain them, because {reason}",
             ),
-            _ => write!(
+            Some(_) => write!(
+                f,
+                "was built for this program; in a checkout, `cargo xtask plugins` builds all standard plugins. So far there are: {}",
+                self.shipped.join(", ")
+            ),
+            None => write!(
                 f,
                 "comes with hostd; there are: {}",
                 self.shipped.join(", ")
@@ -158,5 +163,13 @@ mod tests {
         assert!(unknown.contains("name a file"), "{unknown}");
         assert!(unknown.contains("cargo xtask plugins"), "{unknown}");
         assert!(unknown.ends_with("because no toolchain"), "{unknown}");
+
+        // The demo builds only one plugin.
+        fs::create_dir(root.path().join("plugins")).unwrap();
+        fs::write(root.path().join("plugins/ticket.wasm"), "").unwrap();
+        let unknown = find(Path::new("kv"), Some(&bin), Err("not optimised")).unwrap_err();
+        let unknown = unknown.to_string();
+        assert!(unknown.contains("cargo xtask plugins"), "{unknown}");
+        assert!(unknown.ends_with("there are: ticket"), "{unknown}");
     }
 }

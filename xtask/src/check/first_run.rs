@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Artifacts, Cluster, target_directory, workspace_root};
@@ -120,7 +120,9 @@ pub(super) fn newest() -> Result<()> {
 pub(super) fn cargo_test() -> Result<()> {
     let user = NewUser::new()?;
     commit_all(&user.sources)?;
-    passes(&mut user.command("cargo test --no-fail-fast")).map(drop)
+    // This one command takes longer than any other of a step.
+    let mut cargo = user.command("cargo test --no-fail-fast");
+    run::run_within(Duration::from_hours(3), &mut cargo)
 }
 
 /// Installs in both ways, and runs the standard plugins outside of any checkout.

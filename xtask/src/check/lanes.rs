@@ -59,11 +59,11 @@ pub(super) fn run(
         start: Instant::now(),
         within,
         // The costs are those of two cores, and few steps use more.
-        queue: Mutex::new(Queue::new(steps, cores.min(2))),
+        queue: Mutex::new(Queue::new(steps, cores.min(2), within)),
         reports: Mutex::default(),
     };
     run.lane(Lane::Sources);
-    if !run.is_over() && run.build_for(steps) {
+    if !run.is_over() && run.build_waiting() {
         std::thread::scope(|scope| {
             for _ in 0..COMPUTING_AT_ONCE {
                 scope.spawn(|| run.lane(Lane::Computing));
@@ -99,8 +99,9 @@ impl Run {
         self.fail_fast && self.reports().iter().any(Report::has_failed)
     }
 
-    /// Whether everything is built that the steps need.
-    fn build_for(&self, steps: &[&'static Step]) -> bool {
+    /// Whether everything is built that the waiting steps need.
+    fn build_waiting(&self) -> bool {
+        let steps = self.queue().waiting();
         let targets = steps.iter().flat_map(|step| step.targets);
         let targets: Vec<_> = targets.copied().collect();
         if targets.is_empty() {

@@ -63,7 +63,7 @@ pub(super) const ROTATING: &[Check] = &[
     check(&planted("planted-2"), PLANTED),
     check(
         &steps::MANUAL,
-        "README.md docs plugins/*README.md tests/conformance/tests/pages*",
+        "README.md docs hostctl/src plugins/*README.md tests/conformance/tests/pages*",
     ),
     check(
         &steps::FUZZ,
@@ -185,7 +185,7 @@ pub(super) const ROTATING: &[Check] = &[
         "Cargo.lock host/machine/build.rs host/machine/src/sandbox/engine.rs host/machine/src/sandbox/legacy.rs \
          host/machine/src/sandbox/meter host/machine/tests/machine/meter.rs host/machine/tests/machine/recorded tests/modules",
     ),
-    check(&steps::SITE, "docs/README.md xtask/site xtask/src/docs.rs"),
+    check(&steps::SITE, "docs xtask/site xtask/src/docs.rs"),
     check(
         &steps::BENCH,
         "bench/list bench/node-postgres bench/plugins bench/src examples/conduit/plugin/src \

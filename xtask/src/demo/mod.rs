@@ -23,11 +23,14 @@ use crate::build::{self, Build};
 use crate::plugins;
 
 /// `cargo xtask demo`
-#[derive(Default, clap::Args)]
+#[derive(clap::Args)]
 pub(crate) struct Options {
     /// Leave the cluster running, with its data in ./demo-data
     #[arg(long)]
     keep: bool,
+    /// A test leaves the usual ports alone, because a user may start a node there while it runs.
+    #[arg(skip)]
+    is_test: bool,
 }
 
 /// Nodes of the cluster.
@@ -76,7 +79,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 /// Shows what the tests have built.
 pub(crate) fn run_built() -> Result<()> {
-    show(&Narrator::new(6), &Options::default())
+    let (keep, is_test) = (false, true);
+    show(&Narrator::new(6), &Options { keep, is_test })
 }
 
 /// Runs the demo. At its end no process is left, also after an error, unless `--keep` is given.
@@ -115,7 +119,7 @@ fn directory(options: &Options) -> Result<(PathBuf, Option<tempfile::TempDir>)> 
 
 fn tell(narrator: &Narrator, cluster: &mut Cluster, options: &Options) -> Result<()> {
     narrator.step("Starting three nodes");
-    start(narrator, cluster, options.plugins())?;
+    start(narrator, cluster, options)?;
 
     let client = Connection::to(cluster)?;
     let leader = client.wait_leader(NODES)?;
@@ -147,12 +151,12 @@ fn tell(narrator: &Narrator, cluster: &mut Cluster, options: &Options) -> Result
     Ok(())
 }
 
-fn start(narrator: &Narrator, cluster: &mut Cluster, plugins: &[&str]) -> Result<()> {
-    let plugins = plugins.join(" --plugin ");
+fn start(narrator: &Narrator, cluster: &mut Cluster, options: &Options) -> Result<()> {
+    let plugins = options.plugins().join(" --plugin ");
     for id in 1..=NODES as u64 {
         let mut launch = cluster.launch_joining(id)?;
         let usual = format!("127.0.0.1:{}", 11_000 + id).parse()?;
-        launch.listen = if is_free(usual) {
+        launch.listen = if !options.is_test && is_free(usual) {
             usual
         } else {
             free_address()?
