@@ -182,7 +182,7 @@ const CONSENSUS: Step = Step {
     name: "consensus",
     what: "Raft, the log, leases and membership",
     lane: Lane::Computing,
-    seconds: 120,
+    seconds: 100,
     targets: &[],
     run: |_, build| fast_tests(build, "--package=hostd-replica"),
 };
@@ -191,7 +191,7 @@ const STORAGE: Step = Step {
     name: "storage",
     what: "checkpoints, compaction, and recovery from crashes and damage",
     lane: Lane::Computing,
-    seconds: 60,
+    seconds: 80,
     targets: &[],
     run: |_, build| fast_tests(build, "--package=hostd-store"),
 };
@@ -209,7 +209,7 @@ const SANDBOX: Step = Step {
     name: "sandbox",
     what: "plugins are deterministic, keep their limits, and are upgraded and migrated",
     lane: Lane::Computing,
-    seconds: 120,
+    seconds: 210,
     targets: &[],
     run: |_, build| {
         let targets = ["--package=hostd-machine", "--test=machine"];
@@ -238,7 +238,7 @@ const UNIT: Step = Step {
     name: "unit",
     what: "unit, integration and golden tests beyond the short suite",
     lane: Lane::Computing,
-    seconds: 650,
+    seconds: 690,
     targets: &["--tests"],
     run: |step, build| {
         passed(programs::run(build, step.targets, |package| {
@@ -255,7 +255,7 @@ const EXCHANGES: Step = Step {
     name: "exchanges",
     what: "every byte of the Redis protocol, against a real node",
     lane: Lane::Nodes,
-    seconds: 20,
+    seconds: 10,
     targets: &["--test=exchanges"],
     run: |step, build| tests(build, step.targets, &[]),
 };
@@ -274,7 +274,7 @@ const WORKLOADS: Step = Step {
     name: "sim-workloads",
     what: "simulated clusters keep the guarantee of each workload under faults",
     lane: Lane::Computing,
-    seconds: 200,
+    seconds: 170,
     targets: &["--test=workloads"],
     run: |step, build| tests(build, step.targets, &[]),
 };
@@ -301,7 +301,7 @@ pub(super) const MANUAL: Step = Step {
     name: "manual",
     what: "the commands of the manual, with the guide in TypeScript",
     lane: Lane::Nodes,
-    seconds: 120,
+    seconds: 90,
     targets: &["--test=pages"],
     run: |step, build| {
         let mut arguments = vec!["--test-threads=1"];
@@ -317,7 +317,7 @@ pub(super) const GUIDE: Step = Step {
     name: "guide",
     what: "the guide's code in Go and Rust, and its web application",
     lane: Lane::Nodes,
-    seconds: 220,
+    seconds: 200,
     targets: &["--test=pages"],
     run: |step, build| tests(build, step.targets, OTHER_GUIDES),
 };
@@ -336,7 +336,7 @@ const SDK_UNIT: Step = Step {
     name: "sdk-unit",
     what: "unit tests of the SDKs for Go and TypeScript",
     lane: Lane::Nodes,
-    seconds: 120,
+    seconds: 50,
     targets: &["--test=sdks"],
     run: |step, build| {
         passed(programs::run_chosen(build, step.targets, 2, |name| {
@@ -358,7 +358,7 @@ pub(super) const CLIENTS: Step = Step {
     name: "client-libraries",
     what: "the clients for Go, Python and TypeScript, and the generated ones",
     lane: Lane::Nodes,
-    seconds: 120,
+    seconds: 180,
     targets: &["--test=generated", "--test=sockets"],
     run: |step, build| tests(build, step.targets, &["--test-threads=2"]),
 };
@@ -452,7 +452,7 @@ pub(super) const PACKAGE: Step = Step {
     name: "package",
     what: "archive and Debian package install, run as a service, upgrade, and run with the oldest promised glibc",
     lane: Lane::Nodes,
-    seconds: 90,
+    seconds: 80,
     targets: &["--test=pages"],
     run: |_, build| with(Tool::DPKG, || package(build)),
 };
@@ -491,7 +491,7 @@ const OUTSIDE: Step = Step {
     name: "outside",
     what: "a program and a plugin for the first version of hostd compile and run",
     lane: Lane::Computing,
-    seconds: 40,
+    seconds: 50,
     targets: &["--bin=hostd"],
     run: |_, build| passed(outside::check(build)),
 };
@@ -500,7 +500,7 @@ const API: Step = Step {
     name: "api",
     what: "the public Rust API has everything that the newest release had",
     lane: Lane::Computing,
-    seconds: 60,
+    seconds: 180,
     targets: &["--bin=hostd"],
     run: |_, build| passed(compat::check_api(build)),
 };
@@ -546,7 +546,7 @@ const CLIPPY: Step = Step {
     name: "clippy",
     what: "no lints in Rust",
     lane: Lane::Computing,
-    seconds: 500,
+    seconds: 790,
     targets: &[],
     run: |_, _| {
         // `--all-targets` and `--tests` leave out the files of tests that have `test = false`, and then ignore `--test`.
@@ -586,7 +586,7 @@ pub(super) const SITE: Step = Step {
     name: "site",
     what: "the manual builds as a site, without dead links",
     lane: Lane::Computing,
-    seconds: 200,
+    seconds: 180,
     targets: &[],
     run: |_, _| {
         if !has(&docs::TOOLS) {
@@ -609,7 +609,7 @@ const DOCTESTS: Step = Step {
     name: "doctests",
     what: "the examples in the documentation of crates",
     lane: Lane::Computing,
-    seconds: 60,
+    seconds: 20,
     targets: &["--bin=hostd"],
     run: |_, build| {
         // Rustdoc needs a second to find that a crate has none.
@@ -628,7 +628,7 @@ const TOOLS: Step = Step {
     name: "tools",
     what: "unit tests of the simulator, the nemesis, the fuzzer and the benchmark",
     lane: Lane::Computing,
-    seconds: 200,
+    seconds: 310,
     targets: &["--bin=hostd"],
     run: |_, build| {
         // A seed gives the same run only if no other simulation runs in its process.
@@ -643,7 +643,7 @@ pub(super) const PLUGIN_CRATES: Step = Step {
     name: "plugin-crates",
     what: "hostctl makes, builds, tests and checks a plugin outside of this checkout",
     lane: Lane::Computing,
-    seconds: 270,
+    seconds: 150,
     targets: &["--test=plugin"],
     run: |step, build| tests(build, step.targets, &["--skip", "common_crates"]),
 };
@@ -679,7 +679,7 @@ pub(super) const SIM: Step = Step {
     name: "sim",
     what: "tests of the simulator, and regressions that it has found",
     lane: Lane::Computing,
-    seconds: 70,
+    seconds: 130,
     targets: &["--test=runs"],
     run: |step, build| tests(build, step.targets, &[]),
 };
@@ -710,7 +710,7 @@ pub(super) const fn planted(name: &'static str) -> Step {
         name,
         what: "the simulator finds a part of the planted bugs",
         lane: Lane::Computing,
-        seconds: 40,
+        seconds: 50,
         targets: &["--bin=hostd-sim"],
         run: |step, _| {
             let part = format!(
@@ -727,7 +727,7 @@ const LINT: Step = Step {
     name: "lint",
     what: "no lints in Python, JavaScript, TypeScript, Go, Ruby, shell scripts and workflows",
     lane: Lane::Nodes,
-    seconds: 300,
+    seconds: 410,
     targets: &[],
     run: |_, _| lint::check(),
 };

@@ -18,11 +18,11 @@ pub(super) const SHORT: Step = group(
 );
 pub(super) const RESTARTS: Step = group(
     "stories-restarts",
-    60,
+    30,
     "nodes restart unnoticed, and a retry takes effect once",
 );
 pub(super) const OLD_DATA: Step =
-    group("old-data", 150, "the data and backups of each release open");
+    group("old-data", 230, "the data and backups of each release open");
 pub(super) const FAILURES: Step = group(
     "stories-failures",
     240,
