@@ -17,9 +17,8 @@ pub const SUPPORTED: &[(&str, u32)] = &[
     ("48.0.12", 12),
     ("48.0.12", 13),
     ("48.0.12", 14),
+    // This version is released, so the first changed result adds version 16.
     (ANY_WASMTIME, 15),
-    // This version is not released yet, so changed results go into it.
-    (ANY_WASMTIME, 16),
 ];
 
 /// What an identity has in place of wasmtime's version, from [`VERSION_OWN_METER`] on. Older programs print it.
