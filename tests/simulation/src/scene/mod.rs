@@ -4,6 +4,7 @@
 
 mod bad_entry;
 mod erasure;
+mod renewed_founder;
 mod scripts;
 mod template;
 

@@ -7,7 +7,9 @@ use clap::ValueEnum;
 use futures_util::future::join_all;
 use hostd_client::{CallError, Client, PolicyChange, Reply};
 
-use super::{CALLERS, NODES, Scene, WAIT_TIMEOUT, bad_entry, erasure, quiet, template};
+use super::{
+    CALLERS, NODES, Scene, WAIT_TIMEOUT, bad_entry, erasure, quiet, renewed_founder, template,
+};
 use crate::faults::partition::{self, host};
 use crate::fixtures::Fixtures;
 use crate::net::{client_address, node_address};
@@ -42,6 +44,8 @@ pub(crate) enum Script {
     LostAnswer,
     /// An operator skips a command on two nodes, and the third has applied it
     PassedEntry,
+    /// The founder loses its disk, and is cut off when it has got only the entries that it had logged alone
+    RenewedFounder,
     /// A follower passes on a write that a rule allowed, before it hears that the rule is revoked
     RevokedRule,
     /// The leader logs a checkpoint at the same time as an entry with many commands, each of which advances the clock
@@ -65,14 +69,15 @@ impl Script {
 
     /// How its cluster begins.
     pub(crate) fn plan(self, seed: u64) -> Plan {
-        if matches!(self, Self::Erasure) {
-            return erasure::plan(seed);
-        }
-        let has_peers = matches!(self, Self::Template);
-        Plan {
-            has_peers,
-            has_backup: has_peers,
-            ..quiet(seed)
+        match self {
+            Self::Erasure => erasure::plan(seed),
+            Self::RenewedFounder => renewed_founder::plan(seed),
+            Self::Template => Plan {
+                has_peers: true,
+                has_backup: true,
+                ..quiet(seed)
+            },
+            _ => quiet(seed),
         }
     }
 
@@ -89,6 +94,7 @@ impl Script {
             Self::ExpiredSession => expired_session(scene),
             Self::LateAnswers => late_answers(scene),
             Self::LostAnswer => lost_answer(scene),
+            Self::RenewedFounder => renewed_founder::play(scene),
             Self::RevokedRule => revoked_rule(scene),
             Self::SameTime => same_time(scene),
             Self::WrongClock => wrong_clock(scene),
