@@ -129,7 +129,8 @@ impl Node {
 
     async fn open(mut config: ExtendedConfig, progress: Progress) -> Result<Self, StartError> {
         let hangup = Hangup::listen();
-        config.check_addresses(crate::data_dir::has_state(&config.data, config.node_id))?;
+        let has_state = crate::data_dir::has_state(&config.data, config.node_id);
+        config.check_addresses(has_state)?;
         endpoint_secrets::check(&config)?;
         webhook_secrets::check(&config)?;
         crate::browsers::check_providers(&config)?;
@@ -137,7 +138,8 @@ impl Node {
         let backup = backup::open(&config)?;
         let port = progress.open_port(&config);
         let engine = Arc::new(crate::engine::open(&config, &config.data)?);
-        let files = plugins::load_with_progress(&engine, &config.plugins, &progress).await?;
+        let files =
+            plugins::load_with_progress(&engine, &config.plugins, has_state, &progress).await?;
         restore::check(&config, &progress)?;
         progress.wait("waiting for the clock to be set");
         certificates::until_clock_is_set().await;
@@ -375,7 +377,9 @@ impl Node {
                 })?;
             }
             policy::bootstrap(&service, &config.policy, starts_cluster).await?;
+            let names = files.iter().map(|file| file.name().to_owned()).collect();
             plugins::install(&replica, files).await;
+            service.plugin_files.get_or_init(|| names);
             Ok::<_, StartError>(cluster)
         };
         let cluster = tokio::select! {

@@ -1,14 +1,16 @@
-//! Installs the plugin files that a node was started with, if the cluster does not have them. It must not know what a
-//! plugin does.
+//! Installs the plugin files that a node was started with, if the cluster has neither them nor their data. It must not know
+//! what a plugin does.
+//!
+//! A node's flags are often older than the cluster's plugins. So a start never undoes what an operator has done since.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use hostd_install::{Location, locate_plugin};
-use hostd_machine::{Engine, Plugin};
+use hostd_machine::{Engine, Plugin, View};
 use hostd_protocol::slow_command::delay_by;
-use hostd_protocol::{Command, Limits, RejectionCode};
+use hostd_protocol::{Command, Limits, PluginInfo, hex};
 use hostd_replica::Replica;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -29,6 +31,12 @@ pub struct PluginFile {
     path: PathBuf,
     component: Vec<u8>,
     plugin: Arc<Plugin>,
+}
+
+impl PluginFile {
+    pub(crate) fn name(&self) -> &str {
+        &self.plugin.description().name
+    }
 }
 
 /// Reads a plugin: a file, or the name of a shipped one.
@@ -65,6 +73,7 @@ pub fn load(engine: &Engine, paths: &[PathBuf]) -> Result<Vec<PluginFile>, Confi
 pub(crate) async fn load_with_progress(
     engine: &Arc<Engine>,
     paths: &[PathBuf],
+    has_state: bool,
     progress: &Progress,
 ) -> Result<Vec<PluginFile>, StartError> {
     let mut files = Vec::new();
@@ -77,7 +86,16 @@ pub(crate) async fn load_with_progress(
             .name("compile".into())
             .spawn(move || drop(result.send(load(&engine, &one))))?;
         let panicked = |_| StartError::Fault("the thread that compiled has panicked".into());
-        files.extend(loaded.await.map_err(panicked)??);
+        let explain = |error| match error {
+            ConfigError::Plugin { path, detail } if has_state && !path.exists() => {
+                let detail = format!(
+                    "{detail}; a cluster keeps the plugins that were installed, so if it has this one, start without this flag"
+                );
+                ConfigError::Plugin { path, detail }
+            }
+            error => error,
+        };
+        files.extend(loaded.await.map_err(panicked)?.map_err(explain)?);
     }
     Ok(files)
 }
@@ -111,21 +129,17 @@ pub(crate) async fn install(replica: &Replica, files: Vec<PluginFile>) {
     }
 }
 
-/// Returns whether nothing is left to do: the plugin is installed, or the cluster refuses it.
+/// Returns whether nothing is left to do: the cluster knows the plugin, or refuses it.
+#[hostd_planted::site("revive-removed")]
 async fn try_install(replica: &Replica, file: &PluginFile, version_by: Instant) -> bool {
     let name = &file.plugin.description().name;
     let version = &file.plugin.description().version;
-    let digest = file.plugin.digest();
     // A node that is up to date knows the installed plugins without writing to the log.
     let current = replica.read_barrier(Instant::now() + ATTEMPT).await;
     let view = replica.views().latest();
-    let installed = view
-        .catalogue()
-        .plugins()
-        .find(|(description, _)| description.name == *name);
-    if let Some((_, present)) = installed {
-        if present != digest {
-            another_version(name, file);
+    if let Some(known) = find(&view, name) {
+        if current.is_ok() {
+            explain(&known, file);
         }
         return true;
     }
@@ -175,21 +189,62 @@ async fn try_install(replica: &Replica, file: &PluginFile, version_by: Instant) 
                 );
             }
         }
-        Err(rejection) if matches!(rejection.code, RejectionCode::Rejected(_)) => {
-            another_version(name, file);
-        }
         Err(rejection) => {
-            tracing::error!(plugin = name, file = %file.path.display(), %rejection, "the cluster refused the plugin");
+            // Another node or an operator may have been faster.
+            if let Some(known) = find(&replica.views().latest(), name) {
+                explain(&known, file);
+            } else {
+                tracing::error!(plugin = name, file = %file.path.display(), %rejection, "the cluster refused the plugin");
+            }
         }
     }
     true
 }
 
-fn another_version(name: &str, file: &PluginFile) {
-    let path = file.path.display();
-    tracing::warn!(
-        plugin = name,
-        "the cluster runs another version of this plugin, and goes on running it; to replace it: hostctl \
-         plugin upgrade {path}"
+/// A plugin that runs, or that was removed and has data.
+fn find(view: &View, name: &str) -> Option<PluginInfo> {
+    view.plugins().into_iter().find(|it| it.name == name)
+}
+
+/// Logs why a file is not used, unless the cluster runs it.
+fn explain(known: &PluginInfo, file: &PluginFile) {
+    let (plugin, path) = (&known.name, file.path.display());
+    let (digest, version) = (
+        hex(&file.plugin.digest()),
+        &file.plugin.description().version,
     );
+    let Some(running) = known.description.as_ref().map(|it| &it.version) else {
+        return tracing::warn!(
+            plugin,
+            "this plugin was removed and does not run; --plugin does not install it again while its data are kept. To start the \
+             version that ran last: hostctl plugin rollback {plugin}"
+        );
+    };
+    match known.versions.iter().find(|kept| kept.digest == digest) {
+        Some(kept) if kept.active => {}
+        Some(_) => tracing::warn!(
+            plugin,
+            "the cluster runs another version of this plugin ({running}), which has replaced that of {path} ({version}); give \
+             --plugin the file of {running}, or leave the flag out"
+        ),
+        None => tracing::warn!(
+            plugin,
+            "the cluster runs another version of this plugin ({running}), and goes on running it; to replace it with {version}: \
+             hostctl plugin upgrade {path}"
+        ),
+    }
+}
+
+/// What `/readyz` says about those plugins of `--plugin` that do not run.
+pub(crate) fn not_running(view: &View, names: &[String]) -> Option<String> {
+    let runs = |name: &&str| view.catalogue().schema(name).is_some();
+    let missing: Vec<_> = names
+        .iter()
+        .map(String::as_str)
+        .filter(|it| !runs(it))
+        .collect();
+    let missing = Some(missing.join(", ")).filter(|names| !names.is_empty())?;
+    Some(format!(
+        "named by --plugin, but not running: {missing}; see `hostctl plugin list` and this node's log"
+    ))
 }

@@ -17,8 +17,9 @@ pub const SUPPORTED: &[(&str, u32)] = &[
     ("48.0.12", 12),
     ("48.0.12", 13),
     ("48.0.12", 14),
-    // This version is released, so the first changed result adds version 16.
     (ANY_WASMTIME, 15),
+    // Not released yet.
+    (ANY_WASMTIME, 16),
 ];
 
 /// What an identity has in place of wasmtime's version, from [`VERSION_OWN_METER`] on. Older programs print it.
@@ -161,3 +162,6 @@ pub const VERSION_LOGINS: u32 = 15;
 
 /// `wasi:random/random` gives cryptographic bytes.
 pub const VERSION_SECRET_BYTES: u32 = 15;
+
+/// A removed plugin keeps its whole schema, against which the next version is checked. A node's start does not install it again.
+pub const VERSION_LASTING_REMOVAL: u32 = 16;

@@ -13,7 +13,7 @@ use crate::{Check, Proxies, Service};
 
 /// Checks that are only warnings: an operator should act, but the node still serves clients. Such a problem often
 /// concerns all nodes at the same time, and a load balancer must not drop all of them.
-const WARNINGS: [&str; 3] = ["certificate", "disk", "jwt-keys"];
+const WARNINGS: [&str; 4] = ["certificate", "disk", "jwt-keys", "plugins"];
 
 /// `GET /livez`: whether the process runs. A node exits on any fault, so every answer means that it is alive.
 pub(super) async fn live<S>(_: RequestContext<S>, _: Request) -> &'static str {

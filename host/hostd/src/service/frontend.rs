@@ -147,6 +147,12 @@ impl hostd_gateway::Service for Service {
             let name = "started";
             checks.push(Check { name, problem });
         }
+        if let Some(names) = self.plugin_files.get()
+            && let problem @ Some(_) = crate::plugins::not_running(&self.views.latest(), names)
+        {
+            let name = "plugins";
+            checks.push(Check { name, problem });
+        }
         if let Err(closed) = self.refuse_while_unguarded() {
             checks.push(Check {
                 name: "policy",

@@ -28,8 +28,8 @@ mod timers;
 mod write_rows;
 mod zones;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hostd_gateway::Caller;
@@ -86,6 +86,8 @@ pub(crate) struct Service {
     room: MeasureDiskSpace,
     pub(crate) audit: AuditLog,
     pub(crate) readiness: Readiness,
+    /// The names of the plugins in `--plugin`, once the node has tried to install them.
+    pub(crate) plugin_files: Arc<OnceLock<Vec<String>>>,
     /// A [`Serving`].
     serving: Arc<AtomicU8>,
     lanes: query::Lanes,
@@ -185,6 +187,7 @@ impl Service {
             room,
             audit,
             readiness: Readiness::default(),
+            plugin_files: Arc::default(),
             serving: Arc::new(AtomicU8::new(if config.policy.is_empty() {
                 Serving::Everybody as u8
             } else {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use hostd_protocol::cause::OverLimit;
+use hostd_protocol::cluster_version::VERSION_LASTING_REMOVAL;
 use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
 use hostd_protocol::{Activated, Limits, Outcome, PluginChange, RejectionCode, Reply};
 use hostd_store::Table;
@@ -85,7 +86,8 @@ impl Machine {
         }
     }
 
-    /// Installs a component that comes in one piece.
+    /// Installs a component that comes in one piece: the file that a node was started with.
+    #[hostd_planted::site("revive-removed")]
     pub(crate) fn install_at_once(
         &mut self,
         moment: &Moment<'_>,
@@ -102,6 +104,13 @@ impl Machine {
             Ok(plugin) => plugin,
             Err(rejection) => return Ok(Err(rejection)),
         };
+        let name = &plugin.description().name;
+        if self.state.catalogue.is_removed(name)
+            && self.cluster_version() >= VERSION_LASTING_REMOVAL
+        {
+            let message = format!("'{name}' was removed, and its data are kept");
+            return refuse(RejectionCode::Rejected("removed".into()), message);
+        }
         let digest = plugin.digest();
         let known = uploads::component(&self.state.layers, &digest)?.is_some();
         let outcome =

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hostd_protocol::cluster_version::VERSION_RELATIONS;
+use hostd_protocol::cluster_version::{VERSION_LASTING_REMOVAL, VERSION_RELATIONS};
 use hostd_protocol::migration::UpgradeOptions;
 use hostd_schema::{
     COUNTER_TAG, INDEX_TAG, JOB_TAG, Language, ROW_TAG, Report, SEQUENCE_TAG, Schema, Upgrade,
@@ -163,34 +163,43 @@ fn kept_key(plugin: u32) -> Key {
     Table::KeptTables.key(&[&plugin.to_be_bytes()])
 }
 
-/// Keeps the tables of a version that is removed, or with `None` forgets them.
+/// What is kept of the schema of a version that is removed: all that describes stored data.
+pub(crate) fn kept_schema(schema: &Schema, cluster_version: u32) -> Schema {
+    if cluster_version >= VERSION_LASTING_REMOVAL {
+        return Schema {
+            commands: Vec::new(),
+            ..schema.clone()
+        };
+    }
+    let mut kept = Schema {
+        declared: schema.declared,
+        ..Schema::default()
+    };
+    for part in schema.stored_parts() {
+        kept.tables.extend(part.tables);
+        kept.types.extend(part.types);
+    }
+    for (kept, table) in kept.tables.iter_mut().zip(&schema.tables) {
+        kept.references.clone_from(&table.references);
+    }
+    kept
+}
+
+/// Stores a result of [`kept_schema`], or with `None` forgets it.
 pub(crate) fn keep_tables(
     layers: &Layers,
     plugin: u32,
-    schema: Option<&Schema>,
+    kept: Option<&Schema>,
     writes: &mut Writes,
 ) -> Result<(), Fault> {
-    let row = schema.map(|schema| {
-        let mut kept = Schema {
-            declared: schema.declared,
-            ..Schema::default()
-        };
-        for part in schema.stored_parts() {
-            kept.tables.extend(part.tables);
-            kept.types.extend(part.types);
-        }
-        for (kept, table) in kept.tables.iter_mut().zip(&schema.tables) {
-            kept.references.clone_from(&table.references);
-        }
-        serde_json::to_vec(&kept).expect("a schema is JSON").into()
-    });
+    let row = kept.map(|kept| serde_json::to_vec(kept).expect("a schema is JSON").into());
     if layers.get_with(writes, &kept_key(plugin))? != row {
         writes.insert(kept_key(plugin), row);
     }
     Ok(())
 }
 
-/// A schema with the tables of the version that runs, or that ran last.
+/// The schema of the version that runs, or what is kept of the one that ran last.
 pub(crate) fn last_schema(
     layers: &Layers,
     catalogue: &Catalogue,
@@ -205,7 +214,7 @@ pub(crate) fn last_schema(
     Ok(Arc::new(kept.transpose()?.unwrap_or_default()))
 }
 
-/// Compares a version with the one that runs, and with all that have written rows that may still exist. `options` are
+/// Compares a version with the one that runs or ran last, and with all that have written rows that may still exist. `options` are
 /// those of a migration that accounts for the data.
 pub(crate) fn check(
     layers: &Layers,

@@ -268,7 +268,11 @@ fn a_replaced_state_is_reported_once() {
         change(&mut rig, 3_000_000, remove(false)),
         ["3-0: kv renewed"]
     );
-    let back = change(&mut rig, 4_000_000, install());
+    let rollback = plugin(PluginChange::Activate {
+        digest: *blake3::hash(&kv()).as_bytes(),
+        replace: false,
+    });
+    let back = change(&mut rig, 4_000_000, rollback);
     assert_eq!(back, ["4-0: kv renewed"], "it finds what it left behind");
     assert_eq!(change(&mut rig, 5_000_000, install()), [""; 0]);
 }

@@ -50,7 +50,7 @@ pub(super) fn compare_defaults(
 impl Upgrade<'_> {
     /// The rows of a table as the version reads them that runs, or ran last.
     pub(super) fn last_row(&self, table: &Table) -> Option<Typed<'_>> {
-        let last = self.running.or(self.removed)?;
+        let last = self.last()?;
         Some((last, &last.table(&table.name)?.row))
     }
 

@@ -27,7 +27,7 @@ const FINDINGS_MAX: usize = 200;
 pub struct Upgrade<'a> {
     /// The version that runs; `None` if the plugin was removed and its state kept.
     pub running: Option<&'a Schema>,
-    /// The tables of the version that ran last, if the plugin was removed.
+    /// The version that ran last, if the plugin was removed. A removal before cluster version 16 has kept only its tables.
     pub removed: Option<&'a Schema>,
     /// The version that is to take over.
     pub next: &'a Schema,
@@ -92,7 +92,12 @@ pub enum Severity {
     Unchecked,
 }
 
-impl Upgrade<'_> {
+impl<'a> Upgrade<'a> {
+    /// The version that runs, or that ran last.
+    fn last(&self) -> Option<&'a Schema> {
+        self.running.or(self.removed)
+    }
+
     /// Compares the next version with the running one, and with all that have written rows.
     pub fn check(&self) -> Report {
         let mut report = Report::default();

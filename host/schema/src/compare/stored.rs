@@ -30,8 +30,10 @@ impl Upgrade<'_> {
         }
         if let Some(running) = self.running.filter(|running| running.declared) {
             self.additions(running, report);
-            self.timers(running, report);
-            self.undeclared_collections(running, report);
+        }
+        if let Some(last) = self.last().filter(|last| last.declared) {
+            self.timers(last, report);
+            self.undeclared_collections(last, report);
         }
     }
 
@@ -55,7 +57,7 @@ impl Upgrade<'_> {
             return self.converted(&place, written, &first.old, Some(table), report);
         }
         let migration = self.migration_advice("table", &table.name);
-        let running = self.running;
+        let running = self.last();
         let running = running.and_then(|schema| Some((schema, &schema.table(&table.name)?.row)));
         let Some(next) = self.next.table(&table.name) else {
             if running.is_some() {
@@ -83,7 +85,7 @@ impl Upgrade<'_> {
 
     fn job(&self, writer: &Schema, job: &Job, report: &mut Report) {
         let place = format!("job {}", job.name);
-        let running = self.running;
+        let running = self.last();
         let running = running.and_then(|schema| Some((schema, &schema.job(&job.name)?.state)));
         let Some(next) = self.next.job(&job.name) else {
             if running.is_some() {
@@ -384,12 +386,16 @@ impl Upgrade<'_> {
     }
 
     /// Requests in the outbox are stored with a handler's name and its context.
-    /// Compares with the running version only: hostd does not note which version has made a request.
+    /// Compares with the last version only: hostd does not note which version has made a request.
     pub(super) fn compare_handlers(&self, report: &mut Report) {
         if !self.has_requests {
             return;
         }
-        let Some(running) = self.running else {
+        // The tables that an older cluster version has kept have no name.
+        let Some(running) = self
+            .running
+            .or(self.removed.filter(|it| !it.name.is_empty()))
+        else {
             let change =
                 "were made before the plugin was removed, so hostd cannot check their handlers";
             return report.add(Severity::Unchecked, "requests".into(), change, "");

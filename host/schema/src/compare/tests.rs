@@ -384,6 +384,41 @@ fn a_type_that_maps_may_hold_changes_only_with_the_state_version() {
 }
 
 #[test]
+fn the_data_of_a_removed_plugin_are_checked_as_those_of_one_that_runs() {
+    let version = |ty: &str, fields: &[(&str, Value)]| {
+        let others = json!({
+            "name": "p",
+            "state_version": 1,
+            "timer": ty,
+            "handlers": [{"name": "sent", "context": ty}],
+            "stored": {"Value": ty},
+        });
+        let Schema { tables, types, .. } = table("1", fields);
+        Schema {
+            tables,
+            types,
+            ..schema("1", others)
+        }
+    };
+    let old = version("text", &[("owner", json!({"option": "text"}))]);
+    let (new, writers) = (version("u64", &[]), parts(&[&old]));
+    let running = Upgrade {
+        has_timers: true,
+        has_requests: true,
+        has_other_rows: true,
+        ..upgrade(&old, &new, &writers)
+    };
+    let removed = Upgrade {
+        running: None,
+        removed: Some(&old),
+        ..running
+    };
+    let found = lines(&removed);
+    assert_eq!(found, lines(&running));
+    assert_eq!(found[3], "Breaks: table t, field owner is removed");
+}
+
+#[test]
 fn recursive_types_are_compared() {
     let tree = |leaf: &str| {
         table(

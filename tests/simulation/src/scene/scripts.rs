@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use futures_util::future::join_all;
-use hostd_client::{CallError, Client, PolicyChange, Reply};
+use hostd_client::{CallError, Client, PluginChange, PolicyChange, Reply};
 
 use super::{
     CALLERS, NODES, Scene, WAIT_TIMEOUT, bad_entry, erasure, quiet, renewed_founder, template,
@@ -44,6 +44,8 @@ pub(crate) enum Script {
     LostAnswer,
     /// An operator skips a command on two nodes, and the third has applied it
     PassedEntry,
+    /// A plugin is removed, and all nodes restart with it in `--plugin`
+    RemovedPlugin,
     /// The founder loses its disk, and is cut off when it has got only the entries that it had logged alone
     RenewedFounder,
     /// A follower passes on a write that a rule allowed, before it hears that the rule is revoked
@@ -94,6 +96,7 @@ impl Script {
             Self::ExpiredSession => expired_session(scene),
             Self::LateAnswers => late_answers(scene),
             Self::LostAnswer => lost_answer(scene),
+            Self::RemovedPlugin => removed_plugin(scene),
             Self::RenewedFounder => renewed_founder::play(scene),
             Self::RevokedRule => revoked_rule(scene),
             Self::SameTime => same_time(scene),
@@ -176,6 +179,26 @@ fn lost_answer(scene: &mut Scene) -> Result<(), Violation> {
     }
     let text = format!("a write has taken effect, although it was refused: {error}");
     Err(Violation::new("exactly once", text))
+}
+
+fn removed_plugin(scene: &mut Scene) -> Result<(), Violation> {
+    scene.call("ticket", &[]);
+    let (plugin, purge) = ("ticket".into(), false);
+    let remove = PluginChange::Remove { plugin, purge };
+    scene.ask(async |client| client.change_plugins(remove).await.unwrap());
+    // First one node at a time, and then all at once, so that none has a majority at its start.
+    for ids in [1..=1, 2..=2, 3..=3, 1..=NODES] {
+        for id in ids {
+            scene.world.crash(id, Death::Power, 500);
+        }
+        scene.pass(600);
+        assert!(scene.world.run_until(60_000, World::all_well)?);
+        match scene.try_call("ticket", &[]) {
+            Ok(_) => return Err(Violation::new("plugins", "a removed plugin runs again")),
+            Err(error) => assert_eq!(error.code(), "unknown_command"),
+        }
+    }
+    Ok(())
 }
 
 fn revoked_rule(scene: &mut Scene) -> Result<(), Violation> {

@@ -444,6 +444,11 @@ impl Catalogue {
         installed.or_else(|| self.removed.get(name))
     }
 
+    /// Whether a plugin was removed and its state kept.
+    pub(crate) fn is_removed(&self, name: &str) -> bool {
+        self.removed.contains_key(name)
+    }
+
     /// Refuses a name that no plugin has, whether it runs or not.
     pub(crate) fn require(&self, name: &str) -> Result<(), Rejection> {
         self.record(name).map(drop).ok_or_else(|| {

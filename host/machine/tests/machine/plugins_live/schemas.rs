@@ -286,6 +286,13 @@ fn a_removed_plugin_keeps_its_shapes_and_indexes_until_it_is_purged() {
         let refused = cluster.upgrade(file(name)).unwrap_err();
         assert!(refused.message.contains(reason), "{}", refused.message);
     }
+    // That is what a node logs for the file of `--plugin`.
+    let install = Command::Install {
+        principal: "hostd".into(),
+        component: file("orders").to_vec(),
+    };
+    let refused = cluster.one(install).unwrap_err();
+    assert_eq!(refused.code, RejectionCode::Rejected("removed".into()));
     assert_eq!(result(&cluster.one(activate(file("orders")))), "installed");
     assert_eq!(checked(&cluster).1, 3);
     cluster.one(remove(true)).unwrap();

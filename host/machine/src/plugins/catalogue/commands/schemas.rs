@@ -177,7 +177,8 @@ impl Plugins<'_> {
         }
         if self.cx.cluster_version >= VERSION_ACCOUNTING {
             let last = writers::last_schema(layers, self.catalogue, record)?;
-            writers::keep_tables(layers, record.id, Some(&last), writes)?;
+            let kept = writers::kept_schema(&last, self.cx.cluster_version);
+            writers::keep_tables(layers, record.id, Some(&kept), writes)?;
         }
         indexes::keep(layers, record.id, &self.maintained(record)?, writes)
     }
