@@ -1,4 +1,8 @@
 //! Reads a stream of the plugin `log` to its end and then waits for new records. It must not know nodes or connections.
+//!
+//! A name can come to mean another stream, whose offsets have other records. So reads and commits name the stream's id, and
+//! the cluster's identity is checked, because a restored cluster has the same ids. Events have neither. They count only if a
+//! read has found the stream after their watch began.
 
 use std::time::Duration;
 
@@ -46,12 +50,19 @@ impl Records {
 /// Follows a stream. Made by [`Client::follow`].
 ///
 /// Each record is returned once and in order, also when connections break and nodes stop. New records arrive as soon as
-/// their writer has its answer; while there are none, nothing is sent.
+/// their writer has its answer; while there are none, nothing is sent. It follows exactly one stream, and fails if that is
+/// deleted or its cluster is restored, also if there is a new stream of the same name by then.
 #[derive(Debug)]
 pub struct Follower {
     client: Client,
     stream: String,
     origin: Origin,
+    /// The cluster's identity; `None` before the first answer.
+    cluster: Option<String>,
+    /// Whether the stream was found. Until then, the follower waits for its first record.
+    is_found: bool,
+    /// The stream's id. The plugin of hostd 0.6.0 and before has none.
+    id: Option<String>,
     /// Offset of the next record; `None` before the first answer.
     offset: Option<u64>,
     /// The offset up to which the group has committed.
@@ -62,6 +73,13 @@ pub struct Follower {
     live: bool,
 }
 
+/// The reply of the command `stream`.
+struct Facts {
+    first: u64,
+    next: u64,
+    id: Option<String>,
+}
+
 impl Client {
     /// Follows a stream of the plugin `log`. Nothing is sent before the first [`Follower::next`].
     pub fn follow(&self, stream: impl Into<String>, origin: Origin) -> Follower {
@@ -69,6 +87,9 @@ impl Client {
             client: self.clone(),
             stream: stream.into(),
             origin,
+            cluster: None,
+            is_found: false,
+            id: None,
             offset: None,
             committed: 0,
             watcher: None,
@@ -82,8 +103,8 @@ impl Follower {
     /// future loses nothing.
     ///
     /// # Errors
-    /// `not_found` when the record that comes next was removed before it was read, or the stream was
-    /// deleted. Other errors are of the request itself, such as `permission_denied`.
+    /// `not_found` when the record that comes next was removed before it was read, the stream was deleted, or
+    /// the cluster was restored. Other errors are of the request itself, such as `permission_denied`.
     pub async fn next(&mut self) -> Result<Records, CallError> {
         let offset = match self.offset {
             Some(offset) => offset,
@@ -109,36 +130,50 @@ impl Follower {
     /// `rejected`, with the plugin's code `conflict`, when another consumer of the group has committed
     /// some of them.
     pub async fn commit(&mut self) -> Result<(), CallError> {
+        self.commit_until(u64::MAX).await
+    }
+
+    /// As [`commit`](Self::commit), but only the records before the offset `end`.
+    pub async fn commit_until(&mut self, end: u64) -> Result<(), CallError> {
         let Origin::Group(group) = &self.origin else {
             return Err(failure::setup(
                 "only a follower with a group can commit; start it with Origin::Group",
             ));
         };
-        let (from, to) = (self.committed, self.offset.unwrap_or(self.committed));
+        let from = self.committed;
+        let to = self.offset.unwrap_or(from).min(end);
         if from < to {
-            let arguments = [&self.stream, group, &from.to_string(), &to.to_string()];
+            let arguments = self.of_stream([group.clone(), from.to_string(), to.to_string()]);
             self.ask("commit", &arguments, Some(random_key()?)).await?;
             self.committed = to;
         }
         Ok(())
     }
 
+    /// Whether the stream has no id, because the cluster runs the plugin of hostd 0.6.0 or before. The follower then notices a
+    /// deletion only while it waits for new records.
+    pub fn lacks_id(&self) -> bool {
+        self.is_found && self.id.is_none()
+    }
+
     /// The offset with which to begin.
     async fn begin(&mut self) -> Result<u64, CallError> {
-        let offset = match &self.origin {
-            Origin::Offset(offset) => *offset,
-            Origin::End => self.bounds().await?.1,
-            Origin::Group(group) => {
-                let answer = self.ask("position", &[&self.stream, group], None).await;
-                match answer {
-                    Ok(Reply::Integer(position)) => position as u64,
-                    Ok(_) => return Err(failure::unexpected()),
-                    // The stream does not exist yet.
-                    Err(error) if error.code() == "not_found" => 0,
-                    Err(error) => return Err(error),
+        self.cluster = Some(self.client.identity().await?);
+        let facts = self.facts().await?;
+        let offset = match (&self.origin, &facts) {
+            (Origin::Offset(offset), _) => *offset,
+            (_, None) => 0,
+            (Origin::End, Some(facts)) => facts.next,
+            (Origin::Group(group), Some(_)) => {
+                let arguments = [self.stream.clone(), group.clone()];
+                match self.ask("position", &arguments, None).await? {
+                    Reply::Integer(position) => position as u64,
+                    _ => return Err(failure::unexpected()),
                 }
             }
         };
+        self.is_found = facts.is_some();
+        self.id = facts.and_then(|facts| facts.id);
         self.offset = Some(offset);
         self.committed = offset;
         Ok(offset)
@@ -147,17 +182,27 @@ impl Follower {
     /// Reads further records. At the end it starts a watch, and then reads again, for records that came before the
     /// watch.
     async fn read(&mut self, offset: u64) -> Result<Option<Records>, CallError> {
-        let arguments = [&self.stream, &offset.to_string()];
-        let error = match self.ask("read", &arguments, None).await {
-            Ok(reply) => return records(offset, reply).map(Some),
-            Err(error) if error.code() == "not_found" => error,
-            Err(error) => return Err(error),
-        };
-        let (first, next) = self.bounds().await?;
-        if (first..next).contains(&offset) {
-            // A record has arrived meanwhile.
-            return Ok(None);
+        let mut error = not_found(format!("there is no stream '{}'", self.stream));
+        if self.is_found {
+            let arguments = self.of_stream([offset.to_string()]);
+            error = match self.ask("read", &arguments, None).await {
+                Ok(reply) => return records(offset, reply).map(Some),
+                Err(error) if error.code() == "not_found" => error,
+                Err(error) => return Err(error),
+            };
         }
+        let next = match self.facts().await? {
+            None if self.is_found => return Err(self.deleted()),
+            None => 0,
+            Some(facts) if !self.is_found => {
+                (self.is_found, self.id, self.watcher) = (true, facts.id, None);
+                return Ok(None);
+            }
+            Some(facts) if self.id.is_some() && facts.id != self.id => return Err(self.deleted()),
+            // A record has arrived meanwhile.
+            Some(facts) if (facts.first..facts.next).contains(&offset) => return Ok(None),
+            Some(facts) => facts.next,
+        };
         if offset != next {
             return Err(error);
         }
@@ -182,7 +227,7 @@ impl Follower {
         match watcher.next().await {
             Ok(WatchItem::Changed(changed)) => self.take(offset, &changed),
             Ok(_) => Ok(None),
-            // There were more changes than nodes keep for watchers. The stream still has the records.
+            // There were more changes than nodes keep for watchers, or the cluster was restored. A read finds out.
             Err(error) if error.code() == "compacted" => {
                 self.watcher = None;
                 Ok(None)
@@ -200,58 +245,124 @@ impl Follower {
                 continue;
             };
             // Names of other streams can begin with this name and a slash.
-            let place = topic[self.stream.len()..].trim_start_matches('/');
+            let place = &topic[self.stream.len() + 1..];
             if place == "deleted" {
-                let message = format!("the stream '{}' was deleted", self.stream);
-                return Err(Rejection::new(RejectionCode::NotFound, message).into());
+                (self.is_found, self.watcher) = (true, None);
+                return Err(self.deleted());
+            }
+            let Ok(place) = place.parse::<u64>() else {
+                continue;
+            };
+            let next = offset + records.len() as u64;
+            if !self.is_found || place > next || (place == 0 && next > 0) {
+                // It may be of a new stream: a purge of the plugin has no event.
+                self.live = false;
+                return Ok(None);
             }
             // Records that were read already are skipped.
-            if place.parse() == Ok(offset + records.len() as u64) {
+            if place == next {
                 records.push(payload.to_vec());
             }
         }
         Ok((!records.is_empty()).then_some(Records { offset, records }))
     }
 
-    /// The offsets of the stream's first record and of the next one. A stream that does not exist counts as empty.
-    async fn bounds(&self) -> Result<(u64, u64), CallError> {
-        let facts = match self.ask("stream", &[&self.stream], None).await {
+    fn deleted(&self) -> CallError {
+        not_found(format!("the stream '{}' was deleted", self.stream))
+    }
+
+    /// The arguments of a command that is only for this very stream.
+    fn of_stream(&self, others: impl IntoIterator<Item = String>) -> Vec<String> {
+        let mut arguments = vec![self.stream.clone()];
+        arguments.extend(others);
+        arguments.extend(self.id.iter().flat_map(|id| ["ID".into(), id.clone()]));
+        arguments
+    }
+
+    /// `None` if no stream has the name.
+    async fn facts(&self) -> Result<Option<Facts>, CallError> {
+        let arguments = std::slice::from_ref(&self.stream);
+        let facts = match self.ask("stream", arguments, None).await {
             Ok(Reply::Map(facts)) => facts,
             Ok(_) => return Err(failure::unexpected()),
-            Err(error) if error.code() == "not_found" => return Ok((0, 0)),
+            Err(error) if error.code() == "not_found" => {
+                // That may also mean that the cluster was restored.
+                self.repeat(|| self.check_cluster()).await?;
+                return Ok(None);
+            }
             Err(error) => return Err(error),
         };
         let fact = |name: &str| {
-            let found = facts
-                .iter()
-                .find(|(key, _)| *key == Reply::Text(name.into()));
-            match found {
-                Some((_, Reply::Integer(value))) => Ok(*value as u64),
-                _ => Err(failure::unexpected()),
-            }
+            let found = facts.iter().find(|it| it.0 == Reply::Text(name.into()));
+            found.map(|(_, value)| value)
         };
-        Ok((fact("first")?, fact("next")?))
+        let (Some(&Reply::Integer(first)), Some(&Reply::Integer(next))) =
+            (fact("first"), fact("next"))
+        else {
+            return Err(failure::unexpected());
+        };
+        Ok(Some(Facts {
+            first: first as u64,
+            next: next as u64,
+            id: match fact("id") {
+                Some(Reply::Text(id)) => Some(id.clone()),
+                _ => None,
+            },
+        }))
     }
 
-    /// Calls a command of the plugin. Once the first offset is known, the call is repeated until a node answers.
+    /// Calls a command of the plugin, in the cluster in which the follower began.
     async fn ask(
         &self,
         command: &str,
-        arguments: &[&String],
+        arguments: &[String],
         key: Option<String>,
     ) -> Result<Reply, CallError> {
+        let writes = key.is_some();
         let options = CallOptions {
             plugin: Some(PLUGIN.to_owned()),
             key,
             ..CallOptions::default()
         };
+        let attempt = || async {
+            if writes {
+                self.check_cluster().await?;
+            }
+            let reply = self.client.call_with(command, arguments, &options).await?;
+            if !writes {
+                self.check_cluster().await?;
+            }
+            Ok(reply)
+        };
+        self.repeat(attempt).await
+    }
+
+    async fn check_cluster(&self) -> Result<(), CallError> {
+        if Some(self.client.identity().await?) == self.cluster {
+            return Ok(());
+        }
+        Err(not_found(format!(
+            "the cluster was restored or replaced, so the offsets of '{}' may have other records; follow it anew",
+            self.stream
+        )))
+    }
+
+    /// Once the first offset is known, repeats a request until a node answers.
+    async fn repeat<T, F>(&self, request: impl Fn() -> F) -> Result<T, CallError>
+    where
+        F: Future<Output = Result<T, CallError>>,
+    {
         loop {
-            match self.client.call_with(command, arguments, &options).await {
+            match request().await {
                 Err(error) if self.offset.is_some() && error.is_retryable() => sleep(PAUSE).await,
                 answer => return answer,
             }
         }
     }
+}
+
+fn not_found(message: String) -> CallError {
+    Rejection::new(RejectionCode::NotFound, message).into()
 }
 
 /// A reply of `read`.

@@ -37,15 +37,15 @@ func (s service) produce(ctx context.Context, request message, send func(fields)
 }
 
 func (s service) consume(ctx context.Context, request message, send func(fields) error) error {
-	c := consumer{s, get(request, "offset").Uint(), send}
+	c := consumer{service: s, offset: get(request, "offset").Uint(), send: send}
 	return c.read(ctx, 1)
 }
 
 func (s service) consumeStream(ctx context.Context, request message, send func(fields) error) error {
-	c := consumer{s, get(request, "offset").Uint(), send}
+	c := consumer{service: s, offset: get(request, "offset").Uint(), send: send}
 	for {
 		// A slow consumer can fall behind what the nodes keep for watches. The stream still has its records.
-		if err := c.follow(ctx); !errors.Is(err, hostd.ErrCompacted) {
+		if err := c.follow(ctx); !errors.Is(err, hostd.ErrCompacted) && !errors.Is(err, errWatchAgain) {
 			return err
 		}
 	}
@@ -62,8 +62,14 @@ type consumer struct {
 	service
 	// offset is that of the next record to send.
 	offset uint64
-	send   func(fields) error
+	// id tells the stream from a later one of the same name. The plugin of hostd 0.6.0 has none.
+	id    *string
+	found bool
+	send  func(fields) error
 }
+
+// errWatchAgain ends a watch whose events may be of another stream with the same name.
+var errWatchAgain = errors.New("watch again")
 
 // follow begins the watch before it reads the old records, so that none is missed between the two.
 func (c *consumer) follow(ctx context.Context) error {
@@ -72,10 +78,13 @@ func (c *consumer) follow(ctx context.Context) error {
 		case err != nil:
 		case event.Type == hostd.EventBegin:
 			err = c.catchUp(ctx)
-		case event.Key == fmt.Sprintf("%s/%d", c.stream, c.offset):
-			err = c.deliver(event.Value)
 		case event.Key == c.stream+"/deleted":
 			err = outOfRange(c.offset)
+		case event.Key == c.stream+"/0" && (!c.found || c.offset > 0):
+			// A stream has begun. Only its id shows which one.
+			err = c.catchUp(ctx)
+		case event.Key == fmt.Sprintf("%s/%d", c.stream, c.offset):
+			err = c.deliver(event.Value)
 		}
 		if err != nil {
 			return err
@@ -85,12 +94,19 @@ func (c *consumer) follow(ctx context.Context) error {
 }
 
 func (c *consumer) catchUp(ctx context.Context) error {
-	type bounds struct {
-		Next uint64 `hostd:"next"`
+	type facts struct {
+		Next uint64  `hostd:"next"`
+		ID   *string `hostd:"id"`
 	}
-	end, err := typed.Read[bounds](ctx, c.plugin(), "stream", typed.Args{"stream": c.stream}, nil)
-	if errors.Is(err, hostd.ErrNotFound) {
+	end, err := typed.Read[facts](ctx, c.plugin(), "stream", typed.Args{"stream": c.stream}, nil)
+	switch missing := errors.Is(err, hostd.ErrNotFound); {
+	case missing && !c.found:
 		return nil // The first record creates the stream.
+	case err == nil && !c.found:
+		c.found, c.id = true, end.ID
+		return errWatchAgain
+	case missing, err == nil && c.id != nil && (end.ID == nil || *end.ID != *c.id):
+		return outOfRange(c.offset)
 	}
 	for err == nil && c.offset < end.Next {
 		err = c.read(ctx, end.Next-c.offset)
@@ -101,6 +117,9 @@ func (c *consumer) catchUp(ctx context.Context) error {
 // read sends at least one record, and at most count.
 func (c *consumer) read(ctx context.Context, count uint64) error {
 	args := typed.Args{"stream": c.stream, "offset": c.offset, "count": count}
+	if c.id != nil {
+		args["id"] = *c.id
+	}
 	values, err := typed.Read[[][]byte](ctx, c.plugin(), "read", args, nil)
 	if errors.Is(err, hostd.ErrNotFound) {
 		return outOfRange(c.offset)

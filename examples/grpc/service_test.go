@@ -149,6 +149,27 @@ func TestConsumersWaitForNewRecordsButNotForRemovedOnes(t *testing.T) {
 	f.isOutOfRange(late, 3)
 }
 
+func TestASlowConsumerGetsNoRecordsOfANewStream(t *testing.T) {
+	f := start(t)
+	call := func(command string, args ...any) {
+		_, err := f.client.Call(f.ctx, command, append([]any{f.stream}, args...)...)
+		f.equal(err, nil)
+	}
+	// Each needs a read of its own.
+	large := make([]byte, 200<<10)
+	call("log.append", large, large)
+	sent := 0
+	slow := consumer{service: f.service, send: func(fields) error {
+		sent++
+		call("log.delete")
+		call("log.append", "new", "new")
+		return nil
+	}}
+	f.equal(slow.follow(f.ctx), errWatchAgain)
+	f.equal(status.Convert(slow.follow(f.ctx)).Message(), "offset out of range: 1")
+	f.equal(sent, 1)
+}
+
 func TestClientsFindTheServerAndItsDefinition(t *testing.T) {
 	f := start(t)
 	address := f.connection.Target()

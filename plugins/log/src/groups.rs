@@ -54,11 +54,22 @@ impl Groups {
     ///
     /// These are the records from `from` on and before `to`, which becomes the group's position. Rejected with
     /// `conflict` if the group's position is not `from`: another consumer has committed these records. The first
-    /// commit creates the group, and may start anywhere.
+    /// commit creates the group, and may start anywhere. Rejected with `not_found` if the stream does not have this
+    /// ID, which STREAM shows.
     ///
     /// The cost is small and does not depend on the amount of data.
     #[write(example = "commit orders billing 0 100")]
-    fn commit(ctx: &Context, #[key] stream: &str, group: String, from: u64, to: u64) -> Result<()> {
+    fn commit(
+        ctx: &Context,
+        #[key] stream: &str,
+        group: String,
+        from: u64,
+        to: u64,
+        #[keyword("ID")] id: Option<&str>,
+    ) -> Result<()> {
+        if id.is_some() {
+            Stream::find_same(ctx, stream, id)?;
+        }
         commit(ctx, stream, group, from, to)
     }
 
@@ -85,7 +96,7 @@ impl Groups {
 
     /// The groups of a stream, with their positions.
     ///
-    /// Also how many records each group has not committed, and when its position changed.
+    /// Also how many of the records that are kept each group has not committed, and when its position changed.
     ///
     /// Cost grows with the number of groups.
     #[read(example = "groups orders")]
@@ -98,7 +109,7 @@ impl Groups {
                 .map(|((_, name), Group { position, since })| {
                     let facts = Facts {
                         position,
-                        behind: source.next - position,
+                        behind: source.next - position.max(source.first),
                         since: since.to_string(),
                     };
                     (name, facts)

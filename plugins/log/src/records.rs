@@ -73,6 +73,7 @@ impl Records {
     ///
     /// The reply ends after COUNT records, at the end of the stream, or at 256 KiB; continue after its last record.
     /// If no record has this offset, the command is rejected with `not_found`, which says which offsets there are.
+    /// So it is if the stream does not have this ID, which STREAM shows.
     ///
     /// Cost grows with the length of the reply, wherever in the stream it begins.
     #[read(example = "read orders 0", example = "read orders 100 COUNT 10")]
@@ -81,8 +82,9 @@ impl Records {
         #[key] stream: &str,
         offset: u64,
         #[keyword("COUNT")] count: Option<u64>,
+        #[keyword("ID")] id: Option<&str>,
     ) -> Result<Vec<Vec<u8>>> {
-        let source = Stream::find(view, stream)?;
+        let source = Stream::find_same(view, stream, id)?;
         source.check(stream, offset)?;
         Ok(read(view, &source, offset, count.unwrap_or(u64::MAX)))
     }

@@ -5,6 +5,7 @@
 //! | `streams` | name | what is known of the stream |
 //! | `rows` | number, offset, time, bytes before | records that were appended together |
 //! | `groups` | number, group | where the group goes on |
+//! | `created` | number | when the stream was created; streams of hostd 0.6.0 have no row |
 //! | `deleted` | number | nothing: the rows of a deleted stream are still to be removed |
 //!
 //! Every stream has its own number. It is never reused, not even for a stream with the same name.
@@ -20,6 +21,7 @@ use hostd_sdk::state::{Map, MapIter};
 
 const STREAMS: &str = "streams";
 const ROWS: &str = "rows";
+const CREATED: &str = "created";
 
 /// Size from which a row is full, so that reading one record does not fetch many others. A larger
 /// record has a row of its own.
@@ -72,19 +74,40 @@ impl Stream {
         Self::get(view, name).ok_or_else(none)
     }
 
+    /// As [`Self::find`]. With an id, it also refuses a later stream of the same name.
+    pub(crate) fn find_same(view: &View, name: &str, id: Option<&str>) -> Result<Self> {
+        let found = Self::find(view, name)?;
+        if id.is_some_and(|id| id != found.id(view)) {
+            let message = format!("the stream '{name}' was deleted, and a new one has its name");
+            return Err(Rejection::not_found(message));
+        }
+        Ok(found)
+    }
+
+    /// What tells it from all other streams. The number alone does not: it begins anew in another cluster, and after a purge.
+    pub(crate) fn id(&self, view: &View) -> String {
+        let created = view.map::<u64, Time>(CREATED).get(&self.number);
+        format!("{}-{:x}", self.number, created.map_or(0, Time::as_nanos))
+    }
+
     /// The stream of this name. It is created if there is none.
     pub(crate) fn open(ctx: &Context, name: &str) -> Result<Self> {
         if name.is_empty() {
             return Err(Rejection::invalid_argument("a stream needs a name"));
         }
-        Ok(Self::get(ctx, name).unwrap_or_else(|| Self {
-            number: ctx.counter("numbers").add(1) as u64,
+        if let Some(stream) = Self::get(ctx, name) {
+            return Ok(stream);
+        }
+        let number = ctx.counter("numbers").add(1) as u64;
+        ctx.map::<u64, Time>(CREATED).insert(&number, &ctx.now());
+        Ok(Self {
+            number,
             first: 0,
             next: 0,
             bytes: 0,
             bytes_removed: 0,
             keep: Keep::default(),
-        }))
+        })
     }
 
     pub(crate) fn save(&self, ctx: &Context, name: &str) {
@@ -92,7 +115,8 @@ impl Stream {
     }
 
     /// Removes the stream. Its rows are removed later.
-    pub(crate) fn delete(ctx: &Context, name: &str) {
+    pub(crate) fn delete(&self, ctx: &Context, name: &str) {
+        ctx.map::<u64, Time>(CREATED).remove(&self.number);
         ctx.map::<String, Self>(STREAMS).remove(name);
     }
 

@@ -17,6 +17,7 @@ struct Facts {
     oldest: Option<String>,
     newest: Option<String>,
     keep: Option<Keep>,
+    id: String,
 }
 
 #[commands]
@@ -33,7 +34,7 @@ impl Streams {
     /// Information about a stream.
     ///
     /// The offsets of its first and its next record, its size in bytes, the times of its oldest and newest record,
-    /// and the limits set by KEEP.
+    /// the limits set by KEEP, and its id. A stream that is deleted and created again has another id.
     ///
     /// The cost is small and does not depend on the amount of data.
     #[read(example = "stream orders")]
@@ -42,6 +43,7 @@ impl Streams {
         let time = |offset| Some(found.row_at(view, offset)?.2.to_string());
         let is_empty = found.first == found.next;
         Ok(Facts {
+            id: found.id(view),
             first: found.first,
             next: found.next,
             bytes: found.bytes - found.bytes_removed,
@@ -58,6 +60,8 @@ impl Streams {
     /// read them or not. That happens in small steps, which do not delay other commands. Offsets continue as
     /// before.
     ///
+    /// It replaces all earlier limits of the stream. If it drops one, the reply says so.
+    ///
     /// Cost of one step: at most the records of a thousand calls.
     #[write(
         example = "keep orders AGE 7d",
@@ -69,12 +73,24 @@ impl Streams {
         #[keyword("AGE")] age: Option<Duration>,
         #[keyword("BYTES")] bytes: Option<u64>,
         #[keyword("COUNT")] count: Option<u64>,
-    ) -> Result<()> {
+    ) -> Result<Reply> {
         let mut target = Stream::open(ctx, stream)?;
-        target.keep = Keep { age, bytes, count };
+        let old = core::mem::replace(&mut target.keep, Keep { age, bytes, count });
         retention::enforce(ctx, stream, &mut target);
         target.save(ctx, stream);
-        Ok(())
+        let dropped = [
+            ("AGE", old.age.is_some() && age.is_none()),
+            ("BYTES", old.bytes.is_some() && bytes.is_none()),
+            ("COUNT", old.count.is_some() && count.is_none()),
+        ];
+        let dropped: Vec<_> = dropped.iter().filter(|it| it.1).map(|it| it.0).collect();
+        if dropped.is_empty() {
+            return Ok(Reply::Ok);
+        }
+        Ok(Reply::Text(format!(
+            "OK, and the earlier limit of {} is dropped; name all limits in one KEEP",
+            dropped.join(" and ")
+        )))
     }
 
     /// Removes the records of a stream before an offset, and replies with their number.
@@ -104,7 +120,7 @@ impl Streams {
     #[write(example = "delete orders")]
     fn delete(ctx: &Context, #[key] stream: &str) -> Result<()> {
         let deleted = Stream::find(ctx, stream)?;
-        Stream::delete(ctx, stream);
+        deleted.delete(ctx, stream);
         groups::delete(ctx, deleted.number);
         retention::delete(ctx, deleted.number);
         ctx.timer(stream).cancel();

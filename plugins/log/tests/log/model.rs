@@ -140,9 +140,17 @@ fn expect(
         }
         Step::Keep(keep) => {
             let model = models.entry(name).or_default();
-            model.keep = keep.clone();
+            let old = std::mem::replace(&mut model.keep, keep.clone());
             model.enforce(now);
-            Some(Reply::Ok)
+            let (old, new) = (old.arguments(), keep.arguments());
+            let names = old.iter().step_by(2).filter(|name| !new.contains(name));
+            let dropped = names.cloned().collect::<Vec<_>>().join(" and ");
+            Some(match &*dropped {
+                "" => Reply::Ok,
+                _ => Reply::Text(format!(
+                    "OK, and the earlier limit of {dropped} is dropped; name all limits in one KEEP"
+                )),
+            })
         }
         Step::Truncate(before) => {
             let model = models.get_mut(name)?;
