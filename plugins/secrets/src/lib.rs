@@ -2,12 +2,14 @@
 //! old versions are kept for a while, and `hostctl pull` mirrors a part of the tree to a directory.
 //!
 //! Read the files in this order: the commands below; `path`, which defines paths, and `change`, which defines the
-//! changes of CHANGE; `tree`, which stores the objects and their versions.
+//! changes of CHANGE; `tree`, which stores the objects and their versions; `sealed`, which refuses clear text
+//! among encrypted objects.
 
 #![forbid(unsafe_code)]
 
 mod change;
 mod path;
+mod sealed;
 mod tree;
 
 use hostd_sdk::ReplyMap;
@@ -28,9 +30,9 @@ impl Secrets {
     ///
     /// Versions count the changes of the whole tree, so an object's versions only grow, even if it was removed in
     /// between. With IF the object is stored only if this is its newest version; IF 0 means that there must be no
-    /// object. An object has at most 15 MiB.
+    /// object. An object has at most 15 MiB. Rejected with `sealed` in a directory whose objects are encrypted.
     ///
-    /// Cost grows with the length of the bytes. A new path also costs a read for each directory above it.
+    /// Cost grows with the length of the bytes. It also costs a few reads for each directory above the path.
     #[write(
         example = "store /app/db/password hunter2",
         example = "store /app/db/password hunter3 IF 1"
@@ -43,6 +45,7 @@ impl Secrets {
     ) -> Result<u64> {
         tree::expect_version(ctx, path, version)?;
         let new = tree::next_version(ctx);
+        sealed::Guard::default().admit(ctx, path, bytes, "")?;
         tree::store(ctx, path, bytes, "", new)?;
         Ok(new)
     }
@@ -116,12 +119,24 @@ impl Secrets {
                 tree::remove(ctx, path, new);
             }
         }
+        let mut guard = sealed::Guard::default();
         for (change, path, bytes) in &changes {
             if let Change::Store { tag } = change {
+                guard.admit(ctx, path, bytes, tag)?;
                 tree::store(ctx, path, bytes, tag, new)?;
             }
         }
         Ok(new)
+    }
+
+    /// Marks a directory as sealed: it takes no clear text while there is a sealed object below it.
+    ///
+    /// It encrypts nothing. `hostctl store --seal` calls it. The directory that has a sealed object needs no mark.
+    ///
+    /// The cost is small and does not depend on the amount of data.
+    #[write(example = "marksealed /app")]
+    fn marksealed(ctx: &Context, prefix: &Prefix) {
+        sealed::mark(ctx, prefix.as_str());
     }
 
     /// Lists the versions of an object that are kept, the newest first.

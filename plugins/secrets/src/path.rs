@@ -16,7 +16,7 @@ const MIRRORS_OWN: &str = ".hostd";
 #[derive(Debug)]
 pub(crate) struct Path(String);
 
-/// A directory: a path, perhaps with a slash at its end; `/`; or empty, which means the whole tree. Saved as the prefix
+/// A directory: a path, perhaps with a slash at its end; `/`; or empty, which also has the paths without a leading slash. Saved as the prefix
 /// of all paths in it.
 #[derive(Debug)]
 pub(crate) struct Prefix(String);
