@@ -613,6 +613,7 @@ impl Client {
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Reply, CallError>> {
         Box::pin(async move {
+            let has_callers_key = matches!(call.once, Some(Once::Key(_)));
             if call.once.is_none() && self.inner.one_shot {
                 // Reads ignore the key, so it is not necessary to know whether this command writes.
                 call.once = Some(Once::Key(random_key()?));
@@ -628,7 +629,10 @@ impl Client {
                     ..Plan::READ
                 }
             } else {
-                Plan::WRITE
+                Plan {
+                    has_callers_key,
+                    ..Plan::WRITE
+                }
             };
             let send = async |request: &mut Request,
                               sessions: &Sessions,

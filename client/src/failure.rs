@@ -4,7 +4,7 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use hostd_protocol::{ARGUMENTS_MAX, CallError, Failure, FailureCode, Limits};
+use hostd_protocol::{ARGUMENTS_MAX, CallError, Failure, FailureCode, Limits, Revision};
 use hostd_quic::Ended;
 
 /// No node could be reached, so nothing was sent.
@@ -55,7 +55,7 @@ pub(crate) fn timeout(after: Duration, of_write: bool) -> CallError {
 /// As [`timeout`], for a write without an idempotency key.
 pub(crate) fn timeout_without_key(after: Duration) -> CallError {
     let message = format!(
-        "no answer within {}; whether the call took effect is unknown. Check that before you repeat it",
+        "no answer within {}; whether the call took effect is unknown. Check that before you repeat it. A call with an idempotency key (hostctl: --key) can be repeated safely",
         rounded(after)
     );
     Failure::new(FailureCode::Timeout, message).into()
@@ -89,6 +89,15 @@ pub(crate) fn lost(address: &str, why: &str) -> CallError {
         ),
     )
     .into()
+}
+
+/// A watch cannot continue, because a node has lost its data and bootstrapped a new cluster.
+pub(crate) fn other_cluster(address: &str) -> CallError {
+    let first = Revision::start_of(0);
+    let message = format!(
+        "first={first}: {address} belongs to another cluster than when the watch began. Read the present state, and watch from there"
+    );
+    Failure::new(FailureCode::Compacted(first), message).into()
 }
 
 /// The arguments have more bytes than any cluster takes.

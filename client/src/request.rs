@@ -53,6 +53,8 @@ pub(crate) struct Plan {
     pub(crate) rotate: bool,
     /// The request may wait for a compilation. It ends with the node's report of progress, for the caller to repeat it.
     pub(crate) compiles: bool,
+    /// The caller has chosen an idempotency key, and so can repeat the call safely.
+    pub(crate) has_callers_key: bool,
 }
 
 impl Plan {
@@ -67,6 +69,7 @@ impl Plan {
             writes: matches!(retry, Retry::Idempotent | Retry::ChangeOnce),
             rotate: false,
             compiles: false,
+            has_callers_key: false,
         }
     }
 }
@@ -446,7 +449,7 @@ impl Attempts<'_> {
     fn timed_out(&self, after: Duration, of_write: bool) -> CallError {
         if of_write && !self.plan.repeatable {
             failure::timeout_of_change(after)
-        } else if of_write && !self.has_key {
+        } else if of_write && !self.plan.has_callers_key {
             failure::timeout_without_key(after)
         } else {
             failure::timeout(after, of_write)

@@ -86,6 +86,25 @@ impl Object {
         }
     }
 
+    /// Whether the newest version that the cluster has of this path is a removal. It keeps that for 30 days.
+    pub async fn was_removed(client: &Client, path: &str) -> Result<bool, CallError> {
+        let options = CallOptions {
+            plugin: Some(PLUGIN.to_owned()),
+            ..CallOptions::default()
+        };
+        let versions = match client.call_with("history", [path], &options).await {
+            Ok(Reply::Map(versions)) => versions,
+            Ok(_) => return Err(failure::unexpected()),
+            Err(error) if error.code() == "not_found" => return Ok(false),
+            Err(error) => return Err(error),
+        };
+        let Some((_, Reply::Map(newest))) = versions.first() else {
+            return Err(failure::unexpected());
+        };
+        let removed = Reply::Text("removed".into());
+        Ok(newest.iter().any(|(name, _)| *name == removed))
+    }
+
     /// Reads the value that watchers see: `VERSION BYTES TIME TAG`.
     fn read(path: &[u8], shown: &[u8]) -> Option<Self> {
         let mut words = std::str::from_utf8(shown).ok()?.split(' ');
@@ -127,6 +146,13 @@ impl Client {
 }
 
 impl Tree {
+    /// Says of which cluster the revision `from` is: see [`Client::identity`]. In another one, the objects are listed again.
+    #[must_use]
+    pub fn of_cluster(mut self, identity: &str) -> Self {
+        self.watcher.expect_cluster(identity);
+        self
+    }
+
     /// Returns the next item. Waits without a limit, but for the first item only as long as a call may take. Dropping the
     /// future loses nothing.
     ///

@@ -42,6 +42,8 @@ pub struct Watcher {
     watch: Watch,
     /// Where to continue, once it is known.
     resume: Option<Revision>,
+    /// The identity of the cluster in which the watch has begun. In another one, `resume` means nothing.
+    cluster: Option<String>,
     live: Option<Live>,
     /// The addresses that were tried, the latest last. They are asked in this order, after all others. So a node that
     /// does not answer is not asked first again, also if the caller has dropped the future meanwhile.
@@ -61,6 +63,8 @@ struct Live {
     node: Arc<Node>,
     /// The first item. It was read already to find out whether the watch begins.
     first: Option<WatchItem>,
+    /// The identity of the node's cluster.
+    cluster: Option<String>,
 }
 
 /// Why a node cannot serve the watch.
@@ -78,6 +82,7 @@ impl Client {
             client: self.clone(),
             watch,
             resume: None,
+            cluster: None,
             live: None,
             tried: Vec::new(),
             unserved_since: None,
@@ -102,10 +107,15 @@ impl Watcher {
     /// future loses nothing.
     ///
     /// # Errors
-    /// `compacted` if no node keeps all changes since the last one any more: begin a new watch with [`Start::Present`]. Other
-    /// errors concern the request itself, such as `permission_denied`.
+    /// `compacted` if no node keeps all changes since the last one any more, or the nodes belong to another cluster by now: begin
+    /// a new watch with [`Start::Present`]. Other errors concern the request itself, such as `permission_denied`.
     pub async fn next(&mut self) -> Result<WatchItem, CallError> {
         self.wait().await
+    }
+
+    /// Says of which cluster the revision is with which the watch begins.
+    pub(crate) fn expect_cluster(&mut self, identity: &str) {
+        self.cluster = Some(identity.to_owned());
     }
 
     // Boxed and not inlined, so that it is compiled here and not again in every program.
@@ -174,6 +184,7 @@ impl Watcher {
             let trouble = match self.round().await {
                 Ok(live) => {
                     self.unserved_since = None;
+                    self.cluster.clone_from(&live.cluster);
                     return Ok(live);
                 }
                 Err(Trouble::Final(error)) if error.code() == "compacted" && !asked_for_members => {
@@ -256,13 +267,18 @@ impl Watcher {
         if let Some(resume) = self.resume {
             watch.start = Start::From(resume);
         }
+        let continues = matches!(watch.start, Start::From(_));
         let mut bytes = Vec::new();
         encode_frame(&(0u64, Request::Watch(watch)), &mut bytes);
         let open = async {
             let lost = |error: &dyn std::fmt::Display| {
                 Trouble::Passing(no_watch(node, &error.to_string()))
             };
-            let (mut send, recv) = connection.0.open_bi().await.map_err(|error| lost(&error))?;
+            let (mut send, recv) = connection
+                .quic
+                .open_bi()
+                .await
+                .map_err(|error| lost(&error))?;
             let sent = send.write_all(&bytes).await;
             sent.map_err(|error| lost(&error))?;
             let mut live = Live {
@@ -272,7 +288,17 @@ impl Watcher {
                 connection: Arc::clone(&connection),
                 node: Arc::clone(node),
                 first: None,
+                cluster: None,
             };
+            let identity = connection.cluster().await.map_err(|error| lost(&error))?;
+            if continues
+                && identity
+                    .zip(self.cluster.as_deref())
+                    .is_some_and(|(now, before)| now != before)
+            {
+                return Err(Trouble::Final(failure::other_cluster(node.address())));
+            }
+            live.cluster = identity.map(str::to_owned);
             live.first = Some(live.next().await?);
             Ok(live)
         };
@@ -293,7 +319,7 @@ impl Live {
         let frame = match self.frames.next(&mut self.recv).await {
             Ok(frame) => frame,
             Err(error) => {
-                let closed = self.connection.0.close_reason();
+                let closed = self.connection.quic.close_reason();
                 let why = closed.map_or(error.to_string(), |error| error.to_string());
                 return Err(Trouble::Passing(no_watch(&self.node, &why)));
             }

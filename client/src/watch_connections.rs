@@ -2,11 +2,15 @@
 //! not know what is watched.
 
 use std::collections::HashMap;
+use std::error::Error;
 use std::sync::{Arc, Weak};
 
-use hostd_quic::{Close, Ended};
+use hostd_protocol::codec::{FRAME_BYTES_MAX, decode, encode_frame};
+use hostd_protocol::{CallError, Reply, Request, Response};
+use hostd_quic::{Close, Ended, FrameChunks};
 use parking_lot::Mutex;
 use quinn::Connection;
+use tokio::sync::OnceCell;
 
 use crate::node::Dialer;
 
@@ -15,11 +19,40 @@ const WATCHES_MAX: usize = 2_000;
 
 /// A connection, closed with its last watch.
 #[derive(Debug)]
-pub(crate) struct WatchConnection(pub(crate) Connection);
+pub(crate) struct WatchConnection {
+    pub(crate) quic: Connection,
+    cluster: OnceCell<Option<String>>,
+}
+
+impl WatchConnection {
+    pub(crate) fn new(quic: Connection) -> Self {
+        let cluster = OnceCell::new();
+        Self { quic, cluster }
+    }
+
+    /// The identity of the node's cluster, which is asked for once. `None` if the node does not tell it.
+    pub(crate) async fn cluster(&self) -> Result<Option<&str>, Box<dyn Error + Send + Sync>> {
+        let ask = async || {
+            let mut request = Vec::new();
+            encode_frame(&(0u64, Request::Cluster), &mut request);
+            let (mut send, mut recv) = self.quic.open_bi().await?;
+            send.write_all(&request).await?;
+            let frame = FrameChunks::new(FRAME_BYTES_MAX).next(&mut recv).await?;
+            Ok::<_, Box<dyn Error + Send + Sync>>(
+                match decode::<(u64, Result<Response, CallError>)>(&frame)?.1 {
+                    Ok(Response::Reply(Reply::Text(identity))) => Some(identity),
+                    Err(error) if error.is_retryable() => return Err(error.into()),
+                    _ => None,
+                },
+            )
+        };
+        Ok(self.cluster.get_or_try_init(ask).await?.as_deref())
+    }
+}
 
 impl Drop for WatchConnection {
     fn drop(&mut self) {
-        Close::Done.close(&self.0, "");
+        Close::Done.close(&self.quic, "");
     }
 }
 
@@ -47,11 +80,11 @@ impl WatchConnections {
             .iter()
             .filter(|connection| connection.strong_count() < WATCHES_MAX)
             .filter_map(Weak::upgrade)
-            .find(|connection| connection.0.close_reason().is_none());
+            .find(|connection| connection.quic.close_reason().is_none());
         if let Some(connection) = with_capacity {
             return Ok(connection);
         }
-        let connection = Arc::new(WatchConnection(dialer.connect(address).await?));
+        let connection = Arc::new(WatchConnection::new(dialer.connect(address).await?));
         open.push(Arc::downgrade(&connection));
         Ok(connection)
     }

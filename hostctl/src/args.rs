@@ -10,6 +10,8 @@ use clap::{Args, ValueEnum};
 use hostd_protocol::text::check_address;
 use hostd_protocol::{Consistency, DEFAULT_ADDRESS, NodeId};
 
+use crate::exit::Exit;
+
 /// Options of every command.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Global options")]
@@ -90,6 +92,16 @@ impl Global {
         Self {
             timeout: self.timeout.max(min),
             ..self.clone()
+        }
+    }
+
+    /// Refuses `-o json` for a command that prints something else.
+    pub(crate) fn refuse_json(&self, printed: &str) -> Result<(), Exit> {
+        match self.output {
+            Format::Text => Ok(()),
+            Format::Json => Err(Exit::Usage(format!(
+                "standard output gets {printed}, which is not JSON; leave out -o json"
+            ))),
         }
     }
 }
@@ -174,6 +186,12 @@ fn address(text: &str) -> Result<String, String> {
     } else {
         Err(format!("write host:port, such as {DEFAULT_ADDRESS}"))
     }
+}
+
+/// Whether text has the marks of an address, a port or a dot, and not only the letters of a host's name.
+pub(crate) fn is_surely_address(text: &[u8]) -> bool {
+    let is_marked = |text: &str| text == "localhost" || text.contains([':', '.']);
+    str::from_utf8(text).is_ok_and(|text| is_marked(text) && addresses(text).is_ok())
 }
 
 /// Parses the address at which other nodes dial a member.

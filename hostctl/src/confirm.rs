@@ -1,18 +1,18 @@
 //! Asks before a command destroys something.
 
-use std::io::{self, IsTerminal as _};
+use std::io;
 
-use crate::output;
+use crate::{files, output};
 
 /// Whether the user agrees to an effect; `None` without a terminal.
 pub(crate) async fn ask(effect: &str) -> io::Result<Option<bool>> {
-    if !io::stdin().is_terminal() || !output::notes_are_seen() {
+    if !files::is_typed() || !output::notes_are_seen() {
         return Ok(None);
     }
     output::note(&format!("{effect} Continue? Type yes:"));
     // The connection needs this thread to stay alive.
-    let answer = tokio::task::spawn_blocking(|| io::stdin().lines().next());
-    let answer = answer.await.map_err(io::Error::other)?.transpose()?;
+    let answer = tokio::task::spawn_blocking(files::typed_line);
+    let answer = answer.await.map_err(io::Error::other)??;
     let is_yes = |answer: String| answer.trim().eq_ignore_ascii_case("yes");
     Ok(Some(answer.is_some_and(is_yes)))
 }

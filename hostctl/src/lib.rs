@@ -2,7 +2,7 @@
 //! as text or JSON.
 //!
 //! The commands are grouped by what the user does: `call`, `data`, `past`, `plugin`, `deploy`, `secrets`, `outbox`, `cluster`, `access` and
-//! `backup`. `cli` lists them, and all share `args`, `connect`, `output` and `exit`. All larger work is done by the crates
+//! `backup`. `cli` lists them, and all share `args`, `connect`, `files`, `output` and `exit`. All larger work is done by the crates
 //! in `tools/`.
 //!
 //! Exit codes: 0 done; 2 wrong usage; otherwise see [`CallError::exit_code`](hostd_protocol::CallError::exit_code).
@@ -20,6 +20,7 @@ mod connect;
 mod data;
 mod deploy;
 mod exit;
+mod files;
 mod outbox;
 mod output;
 mod past;
@@ -76,7 +77,7 @@ pub fn run(version: &'static str) -> ExitCode {
         Command::Log(command) => log::run(&global, command),
         Command::Plugin(command) => plugin::run(&global, command),
         Command::Deploy(arguments) => deploy::run(&global, &arguments),
-        Command::Completion { shell } => completion(shell),
+        Command::Completion { shell } => completion(&global, shell),
         Command::InstallFiles(to) => {
             hostd_install::install_files(Arguments::command(), &to).map_err(Exit::Io)
         }

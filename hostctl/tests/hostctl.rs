@@ -168,7 +168,7 @@ fn an_argument_can_come_from_standard_input_and_bytes_go_through_unchanged() {
     };
     let bytes = [0, 159, 146, 150, b'\n'];
     let output = call(&["call", "echo", "--stdin"], &bytes);
-    assert_eq!(output.stdout, [bytes.as_slice(), b"\n"].concat());
+    assert_eq!(output.stdout, bytes);
     let output = call(&["call", "echo", "--stdin", "-o", "json"], &bytes);
     assert_eq!(output.stdout, b"{\"base64\":\"AJ+Slgo=\"}\n");
 

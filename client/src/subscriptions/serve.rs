@@ -114,16 +114,16 @@ impl Task {
     async fn serve(&mut self, address: &str) -> CallError {
         // Calls have another connection, because an old node closes this one.
         let connection = match self.cluster.dialer.connect(address).await {
-            Ok(connection) => WatchConnection(connection),
+            Ok(connection) => WatchConnection::new(connection),
             Err(ended) => return lost(address, &ended),
         };
         let exchanged = async {
-            let stream = FrameStream::open(&connection.0, FRAME_BYTES_MAX).await?;
+            let stream = FrameStream::open(&connection.quic, FRAME_BYTES_MAX).await?;
             self.exchange(address, stream).await
         };
         match exchanged.await {
             Ok(error) => error,
-            Err(ended) => match timeout(LAST_WORDS, connection.0.closed()).await {
+            Err(ended) => match timeout(LAST_WORDS, connection.quic.closed()).await {
                 Ok(reason) => lost(address, &Ended::new(&reason)),
                 Err(_) => lost(address, &ended),
             },

@@ -435,3 +435,20 @@ async fn a_node_that_closes_every_connection_is_dialled_again_after_a_pause() {
     let elapsed = begun.elapsed();
     assert!(elapsed > Duration::from_secs(1), "{elapsed:?}");
 }
+
+#[tokio::test]
+async fn only_a_caller_with_a_key_is_told_that_repeating_is_safe() {
+    let world = paused_world(1);
+    // It gives each call a key, which its caller does not know.
+    let client = world.builder(&[1]).one_shot().connect().await.unwrap();
+    for key in [None, Some("order-7".to_owned())] {
+        let options = CallOptions {
+            key,
+            ..CallOptions::default()
+        };
+        let error = client.call_with("hold", ["x"], &options).await.unwrap_err();
+        assert_eq!(error.code(), "timeout");
+        let is_told = error.message().contains("Repeat it with the same");
+        assert_eq!(is_told, options.key.is_some(), "{error}");
+    }
+}

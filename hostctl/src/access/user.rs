@@ -78,6 +78,9 @@ pub(crate) async fn run(global: &Global, client: &Client, command: Command) -> R
             client
                 .change_policy(PolicyChange::RemoveUser { name })
                 .await?;
+            if global.output == Format::Json {
+                output::json("OK")?;
+            }
         }
         Command::LogOut { plugin, user } => {
             let ended = client.end_logins(&plugin, &user).await?;

@@ -2,8 +2,8 @@
 //! needs no server.
 
 use std::fs::File;
-use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
+use std::io::{self, Write};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use tokio::task::spawn_blocking;
 use crate::args::{Format, Global};
 use crate::backup::new_node::NewNode;
 use crate::exit::Exit;
+use crate::files::{Destination, Source};
 use crate::{output, run_connected, run_here};
 
 /// A node may make no progress for at least so long: it shows none while it writes a checkpoint.
@@ -31,6 +32,7 @@ const DIGEST_DIGITS: usize = 16;
 #[command(after_help = "\
 Examples:
   hostctl snapshot save backup.snapshot    take a snapshot and download it
+  hostctl snapshot save - | age -r KEY > backup.age
   hostctl snapshot check backup.snapshot   check that the file is complete
   hostctl snapshot restore backup.snapshot --data new-data
   hostd -d new-data                        start it as a new cluster of one node
@@ -45,18 +47,18 @@ pub(crate) enum Command {
     List,
     /// Take a snapshot and download it into a file
     Save {
-        /// File to write; it must not exist yet
-        file: PathBuf,
+        /// File to write, which must not exist yet; or - for standard output, a pipe or a device
+        file: Destination,
     },
     /// Check a snapshot file, and show what it contains
     Check {
-        /// The snapshot file
-        file: PathBuf,
+        /// The snapshot file, or - for standard input
+        file: Source,
     },
     /// Make the data directory of a new cluster of one node from a snapshot file
     Restore {
-        /// The snapshot file
-        file: PathBuf,
+        /// The snapshot file, or - for standard input
+        file: Source,
         #[command(flatten)]
         node: NewNode,
     },
@@ -66,7 +68,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
     match command {
         Command::Now => run_connected(global, now, ()),
         Command::List => run_connected(global, list, ()),
-        Command::Save { file } => run_connected(global, save, &*file),
+        Command::Save { file } => run_connected(global, save, &file),
         Command::Check { file } => check(global, &file),
         Command::Restore { file, node } => run_here(restore_file(global, &file, &node)),
     }
@@ -151,8 +153,13 @@ async fn list(global: &Global, client: &Client, (): ()) -> Result<(), Exit> {
 }
 
 /// Downloads a snapshot and checks it. The file appears only when it is complete.
-async fn save(global: &Global, client: &Client, file: &Path) -> Result<(), Exit> {
+async fn save(global: &Global, client: &Client, to: &Destination) -> Result<(), Exit> {
+    let file = &*to.0;
+    let stream = to.open_stream(global, "a snapshot")?;
     let node = &client.snapshots().await?;
+    if let Some(stream) = stream {
+        return tell(global, file, &download(global, node, file, stream).await?);
+    }
     if file.exists() {
         return Err(Exit::invalid(format!(
             "{} exists already; choose another name",
@@ -173,13 +180,8 @@ async fn save(global: &Global, client: &Client, file: &Path) -> Result<(), Exit>
             directory.display()
         ))
     })?;
-    let info = match take_or_newest(global, node).await {
-        Err(Exit::Call(error)) if matches!(error.code(), "no_quorum" | "no_leader") => {
-            take_alone(global, node, &error).await?
-        }
-        taken => taken?.0,
-    };
-    let checked = download(global, node, &info, file, unfinished.as_file()).await?;
+    let out = Syncing::new(unfinished.as_file().try_clone()?);
+    let checked = download(global, node, file, out).await?;
     unfinished
         .persist_noclobber(file)
         .map_err(|error| Exit::Io(error.error))?;
@@ -187,14 +189,19 @@ async fn save(global: &Global, client: &Client, file: &Path) -> Result<(), Exit>
     tell(global, file, &checked)
 }
 
-/// Writes a snapshot to `out`. Another thread checks the bytes as they arrive, so the file is not read again.
+/// Takes a snapshot and writes it to `out`. Another thread checks the bytes as they arrive, so the file is not read again.
 async fn download(
     global: &Global,
     node: &Snapshots,
-    info: &SnapshotInfo,
     name: &Path,
-    out: &File,
+    out: impl Write + Send + 'static,
 ) -> Result<Checked, Exit> {
+    let info = &match take_or_newest(global, node).await {
+        Err(Exit::Call(error)) if matches!(error.code(), "no_quorum" | "no_leader") => {
+            take_alone(global, node, &error).await?
+        }
+        taken => taken?.0,
+    };
     let (arrived, to_check) = io::pipe()?;
     let (name, progress) = (name.to_owned(), bar("downloading", info.size_bytes));
     let checked = spawn_blocking(move || {
@@ -204,7 +211,6 @@ async fn download(
     });
     // A slow disk must not block this thread, which keeps the connection alive.
     let (pieces, to_write) = mpsc::channel(1);
-    let out = Syncing::new(out.try_clone()?);
     let written = spawn_blocking(move || write_pieces(to_write, out, to_check));
     let mut download = node.download(info, global.timeout.max(STALL_MIN));
     let received = async move {
@@ -222,7 +228,7 @@ async fn download(
 
 fn write_pieces(
     mut pieces: mpsc::Receiver<Vec<u8>>,
-    mut out: Syncing,
+    mut out: impl Write,
     mut to_check: io::PipeWriter,
 ) -> io::Result<()> {
     while let Some(piece) = pieces.blocking_recv() {
@@ -235,13 +241,18 @@ fn write_pieces(
     out.flush()
 }
 
-fn check(global: &Global, file: &Path) -> Result<(), Exit> {
+fn check(global: &Global, file: &Source) -> Result<(), Exit> {
     let checked = open(file, "checking")?.check();
-    tell(global, file, &checked.map_err(refusal)?)
+    tell(global, &file.0, &checked.map_err(refusal)?)
 }
 
 /// Opens a snapshot that shows how much of it was read.
-fn open(file: &Path, step: &'static str) -> Result<SnapshotFile, Exit> {
+fn open(source: &Source, step: &'static str) -> Result<SnapshotFile, Exit> {
+    if let Some(input) = source.standard()? {
+        let name = Path::new("standard input");
+        return SnapshotFile::from_reader(name, Box::new(input)).map_err(refusal);
+    }
+    let file = &source.0;
     let opened = SnapshotFile::open(file).map_err(refusal)?;
     Ok(opened.with_progress(bar(step, file.metadata()?.len())))
 }
@@ -285,7 +296,7 @@ fn tell(global: &Global, file: &Path, checked: &Checked) -> Result<(), Exit> {
     )?)
 }
 
-async fn restore_file(global: &Global, file: &Path, node: &NewNode) -> Result<(), Exit> {
+async fn restore_file(global: &Global, file: &Source, node: &NewNode) -> Result<(), Exit> {
     let snapshot = open(file, "restoring")?;
     let restoring = node.restore(|directory, engine, restoration| {
         restore(snapshot, directory, Arc::new(engine), restoration).map_err(refusal)

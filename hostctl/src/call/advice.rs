@@ -28,7 +28,15 @@ pub(crate) async fn after_call(
         RejectionCode::UnknownCommand => {
             let plugins = timeout(ADVICE_TIMEOUT, client.commands()).await;
             let plugins = plugins.ok().and_then(Result::ok);
-            let advice = about_name(plugins.as_deref(), plugin, command);
+            let mut advice = about_name(plugins.as_deref(), plugin, command);
+            if let Ok(Ok((all, _))) = timeout(ADVICE_TIMEOUT, client.plugins()).await {
+                let removed = all.iter().filter(|it| it.description.is_none());
+                let names: Vec<_> = removed.map(|it| it.name.as_str()).collect();
+                if !names.is_empty() {
+                    advice += ". Removed, until `hostctl plugin rollback NAME`: ";
+                    advice += &names.join(", ");
+                }
+            }
             Some(format!("{}; {advice}", rejection.message))
         }
         RejectionCode::TooLarge => match timeout(ADVICE_TIMEOUT, client.plugins()).await {

@@ -12,8 +12,7 @@ use crate::call::advice;
 use crate::call::typed::{self, Declared};
 use crate::call::watch::show_outages;
 use crate::connect;
-use crate::exit::Exit;
-use crate::exit::stop::stopped;
+use crate::exit::{Exit, stop};
 use crate::output::{self, reply};
 
 /// Runs until a signal, a closed pipe or an error ends it.
@@ -56,11 +55,7 @@ pub(crate) async fn run(
             .await
             .into())
     };
-    tokio::select! {
-        failed = printing => failed,
-        () = stopped()? => Ok(()),
-        () = output::closed() => Ok(()),
-    }
+    stop::while_read(printing).await
 }
 
 fn print(

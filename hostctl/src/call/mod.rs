@@ -11,19 +11,19 @@ mod typed;
 pub(crate) mod watch;
 
 use std::ffi::OsString;
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::os::unix::ffi::OsStringExt;
 
-use hostd_client::{ARGUMENTS_BYTES_MAX, CallError, CallOptions, Reply};
+use hostd_client::{ARGUMENTS_BYTES_MAX, CallError, CallOptions, Client, Reply};
 use hostd_data::DataError;
 use hostd_past::Past;
 
 use self::typed::Declared;
 use crate::args::{Format, Global, Read};
-use crate::connect;
-use crate::exit::Exit;
+use crate::exit::{Exit, stop};
 use crate::output::{self, reply};
 use crate::past::{self, At};
+use crate::{connect, files};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -33,7 +33,8 @@ Examples:
   hostctl call get greeting --read stale
   hostctl call incrby hits -5
   hostctl call set picture --stdin < picture.png
-  hostctl call set -- --odd-key value         an argument, not an option
+  hostctl call get picture --raw > copy.png
+  hostctl call -- set \"$key\" \"$value\"         in scripts: no value is an option
   hostctl call incr orders --key order-4711   repeated, it changes nothing
   hostctl call get greeting --live            now, and whenever it changes
   hostctl call order 7 --typed                times as dates, not nanoseconds
@@ -41,6 +42,8 @@ Examples:
 
 Every node takes calls and passes writes on to the leader. hostctl tries again when a node does not \
 answer; a write still takes effect once.
+
+Text is printed with a line break at its end, and other bytes exactly as they are. Ctrl-C and SIGTERM withdraw a call that blocks.
 
 With --at or --before, admins read the past: from a node as far as its log reaches, and otherwise from the cluster's \
 archive. The command must only read, and its reply lacks secret fields.
@@ -79,18 +82,31 @@ pub(crate) struct Call {
     #[arg(long)]
     typed: bool,
 
+    /// Add no line break to the end of the reply
+    #[arg(long, conflicts_with = "live")]
+    raw: bool,
+
     #[command(flatten)]
     at: At,
 }
 
 pub(crate) async fn run(global: &Global, call: Call) -> Result<(), Exit> {
+    if call.raw {
+        global.refuse_json("the bare reply with --raw")?;
+    }
+    let print = |reply: &Reply, declared: Option<Declared>| match (declared, global.output) {
+        (Some(declared), Format::Json) => output::json(&declared.json(reply)),
+        (None, Format::Json) => reply::print(reply, Format::Json),
+        (Some(declared), Format::Text) => reply::print_text(&declared.text(reply), call.raw),
+        (None, Format::Text) => reply::print_text(reply, call.raw),
+    };
     let mut arguments: Vec<Vec<u8>> = call
         .arguments
         .into_iter()
         .map(OsStringExt::into_vec)
         .collect();
     if call.stdin {
-        let last = hostd_files::read_from(io::stdin().lock(), ARGUMENTS_BYTES_MAX as u64);
+        let last = hostd_files::read_from(files::standard_input()?, ARGUMENTS_BYTES_MAX as u64);
         arguments.push(last.map_err(|error| match error.kind() {
             ErrorKind::FileTooLarge => Exit::too_large(format!("standard input: {error}")),
             _ => error.into(),
@@ -126,12 +142,7 @@ pub(crate) async fn run(global: &Global, call: Call) -> Result<(), Exit> {
                     &call.command,
                 );
             }
-            let reply = answer?;
-            Ok(print(
-                &reply,
-                declared.filter(|_| call.typed),
-                global.output,
-            )?)
+            Ok(print(&answer?, declared.filter(|_| call.typed))?)
         };
         return past::with(global, source, then).await;
     }
@@ -145,7 +156,20 @@ pub(crate) async fn run(global: &Global, call: Call) -> Result<(), Exit> {
         // Before the call, so that a write does not take effect if its reply cannot be typed.
         declared = Declared::fetch(&client, &call.command, &options).await?;
     }
-    let mut answer = client.call_with(&call.command, arguments, &options).await;
+    let ended = tokio::select! {
+        biased;
+        answer = client.call_with(&call.command, arguments, &options) => Ok(answer),
+        signal = stop::signalled()? => Err(Some(signal)),
+        () = unread_and_blocking(&client, &call.command, &options) => Err(None),
+    };
+    let mut answer = match ended {
+        Ok(answer) => answer,
+        Err(signal) => {
+            // Otherwise the node goes on waiting for some seconds, and may take an element for nobody.
+            client.close().await;
+            return signal.map_or(Ok(()), |signal| stop::die_of(signal));
+        }
+    };
     if let Err(error) = answer {
         let plugin = options.plugin.as_deref();
         answer = Err(advice::after_call(&client, plugin, &call.command, error).await);
@@ -153,13 +177,14 @@ pub(crate) async fn run(global: &Global, call: Call) -> Result<(), Exit> {
         Declared::refresh(&mut declared, &client, &call.command, &options).await;
     }
     client.close().await;
-    Ok(print(&answer?, declared, global.output)?)
+    Ok(print(&answer?, declared)?)
 }
 
-fn print(reply: &Reply, declared: Option<Declared>, format: Format) -> io::Result<()> {
-    match (declared, format) {
-        (Some(declared), Format::Json) => output::json(&declared.json(reply)),
-        (Some(declared), Format::Text) => reply::print(&declared.text(reply), Format::Text),
-        (None, format) => reply::print(reply, format),
+/// Completes when the reader has gone, if the command can block. Any other call goes on: its effect may be wanted.
+async fn unread_and_blocking(client: &Client, command: &str, options: &CallOptions) {
+    output::closed().await;
+    let declared = Declared::fetch(client, command, options).await;
+    if !declared.is_ok_and(|it| it.is_some_and(|it| it.blocks())) {
+        std::future::pending::<()>().await;
     }
 }

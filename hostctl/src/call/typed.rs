@@ -1,5 +1,7 @@
 //! What `hostctl call` does with the types that a command declares: typed replies, and JSON arguments from files.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use hostd_client::{CallOptions, Client};
 use hostd_protocol::past::Moment;
 use hostd_protocol::{
@@ -72,6 +74,11 @@ impl Declared {
         }
     }
 
+    pub(crate) fn blocks(&self) -> bool {
+        let command = self.schema.command(&self.description.name);
+        command.is_some_and(|command| command.blocks.is_some())
+    }
+
     /// The reply as a call with named arguments gets it over HTTP.
     pub(crate) fn json(&self, reply: &Reply) -> Value {
         let command = self.schema.command(&self.description.name);
@@ -89,6 +96,10 @@ impl Declared {
 fn with_values(plain: &Reply, typed: Value) -> Reply {
     match (plain, typed) {
         (Reply::Bytes(_) | Reply::Ok, _) => plain.clone(),
+        // Text is printed as text, also where the type is bytes and JSON has Base64.
+        (Reply::Text(text), Value::String(typed)) if typed == STANDARD.encode(text) => {
+            plain.clone()
+        }
         (Reply::Array(plain), Value::Array(typed)) => {
             let items = plain.iter().zip(typed);
             Reply::Array(
@@ -97,13 +108,25 @@ fn with_values(plain: &Reply, typed: Value) -> Reply {
                     .collect(),
             )
         }
+        // JSON has a list of pairs for a map whose keys cannot be names.
+        (Reply::Map(plain), Value::Array(typed)) => {
+            let pair = |((key, value), mut typed): (&(Reply, Reply), Value)| {
+                let mut take = |at| typed.get_mut(at).map(Value::take).unwrap_or_default();
+                (with_values(key, take(0)), with_values(value, take(1)))
+            };
+            Reply::Map(plain.iter().zip(typed).map(pair).collect())
+        }
         (_, Value::Object(mut typed)) => {
             let mut pairs = Vec::new();
             if let Reply::Map(plain) = plain {
                 for (key, plain) in plain {
-                    if let Reply::Text(name) = key
-                        && let Some(typed) = typed.remove(name.as_str())
-                    {
+                    let name = match key {
+                        Reply::Text(name) => name.clone(),
+                        Reply::Bytes(name) => String::from_utf8_lossy(name).into_owned(),
+                        Reply::Integer(number) => number.to_string(),
+                        _ => continue,
+                    };
+                    if let Some(typed) = typed.remove(&name) {
                         pairs.push((key.clone(), with_values(plain, typed)));
                     }
                 }

@@ -11,8 +11,7 @@ use serde_json::{Value, json};
 use crate::args::{Format, Global};
 use crate::connect;
 use crate::connect::schemas::Cache;
-use crate::exit::Exit;
-use crate::exit::stop::stopped;
+use crate::exit::{Exit, stop};
 use crate::output::{self, Page};
 
 #[derive(Debug, clap::Args)]
@@ -72,23 +71,17 @@ pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exi
     let client = connect::builder(global)?.connect().await?;
     show_outages();
     let mut watcher = client.watch(watch);
-    let stopped = stopped()?;
-    tokio::pin!(stopped);
     let format = global.output;
     let mut schemas = Cache::default();
-    loop {
-        let step = async {
+    let printing = async {
+        loop {
             let item = watcher.next().await?;
             load_schemas(&mut schemas, &client, &item).await;
             let schemas = schemas.clone();
             output::aside(move || print(&item, &schemas, format)).await?;
-            Ok::<_, Exit>(())
-        };
-        tokio::select! {
-            done = step => done?,
-            () = &mut stopped => return Ok(()),
         }
-    }
+    };
+    stop::while_read(printing).await
 }
 
 /// Prints the client library's warnings that no node serves a watch or a live query.

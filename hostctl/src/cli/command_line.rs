@@ -2,12 +2,13 @@
 
 use std::ffi::{OsStr, OsString};
 
-use clap::error::{ContextKind, ErrorKind};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command, CommandFactory as _, Error, FromArgMatches as _};
 use hostd_install::escaped;
+use hostd_protocol::text::one_line;
 
-use crate::cli::Arguments;
-use crate::output;
+use super::{Arguments, words};
+use crate::{files, output};
 
 /// Options for which an empty text has a meaning.
 const MAY_BE_EMPTY: [&str; 3] = ["prefix", "exclude", "null"];
@@ -15,7 +16,7 @@ const MAY_BE_EMPTY: [&str; 3] = ["prefix", "exclude", "null"];
 /// Reads them. Ends the process if they are wrong, or ask for help.
 pub(crate) fn read(version: &'static str) -> Arguments {
     let command = with_variables(Arguments::command(), |name| std::env::var_os(name));
-    let mut command = command.version(version);
+    let mut command = files::with_dashes(command).version(version);
     parse(&mut command, std::env::args_os()).unwrap_or_else(|error| {
         let Some(help) = help_for_missing_command(&command, &error) else {
             error.exit()
@@ -29,10 +30,10 @@ fn parse(
     command: &mut Command,
     words: impl IntoIterator<Item = OsString>,
 ) -> Result<Arguments, Error> {
-    let words: Vec<_> = words.into_iter().collect();
-    let matches = command
-        .try_get_matches_from_mut(&words)
-        .or_else(|error| commented_query(command, words).ok_or_else(|| escaped(error)))?;
+    command.build();
+    let words = words::arrange(command, words)?;
+    let matches = command.try_get_matches_from_mut(words);
+    let matches = matches.map_err(|error| escaped(without_value(error)))?;
     if let Some(flag) = empty_option(command, &matches) {
         let message = format!("the value of --{flag} is empty; write one, or remove the option");
         return Err(command.error(ErrorKind::InvalidValue, message));
@@ -41,14 +42,44 @@ fn parse(
     arguments.map_err(|error| escaped(error.format(command)))
 }
 
-/// Reads `hostctl sql` with a query that begins with a comment, which clap takes for an option.
-fn commented_query(command: &mut Command, words: Vec<OsString>) -> Option<ArgMatches> {
-    let words = words.into_iter().map(|word| match word.to_str() {
-        Some(text) if text.starts_with("--") && text.contains('\n') => format!(" {text}").into(),
-        _ => word,
-    });
-    let matches = command.try_get_matches_from_mut(words).ok();
-    matches.filter(|it| it.subcommand_name() == Some("sql"))
+/// Takes what the user has typed out of an error, because it may be a secret and errors end up in logs. The names of mistyped
+/// commands and options stay.
+fn without_value(mut error: Error) -> Error {
+    let kind = match error.kind() {
+        ErrorKind::UnknownArgument => ContextKind::InvalidArg,
+        ErrorKind::InvalidSubcommand => ContextKind::InvalidSubcommand,
+        _ => ContextKind::InvalidValue,
+    };
+    let Some(ContextValue::String(typed)) = error.get(kind).cloned() else {
+        return error;
+    };
+    let is_shown = match kind {
+        ContextKind::InvalidArg => words::mistyped(&typed).is_some(),
+        ContextKind::InvalidSubcommand => words::is_name(&typed),
+        _ => typed.is_empty(),
+    };
+    if is_shown {
+        return error;
+    }
+    if let Some(why) = std::error::Error::source(&error).map(ToString::to_string) {
+        let name = error.get(ContextKind::InvalidArg).map(ToString::to_string);
+        // A parser may quote a part of the value.
+        let parts = std::iter::once(&*typed).chain(typed.split(['=', ',']));
+        let hidden = parts.fold(why, |why, part| {
+            let forms = [format!("{part:?}"), format!("'{part}'")];
+            forms.iter().fold(why, |why, form| why.replace(form, "it"))
+        });
+        let why = one_line(&hidden);
+        let (name, more) = (
+            name.unwrap_or_default(),
+            "For more information, try '--help'.",
+        );
+        let message = format!("invalid value for '{name}': {why}\n\n{more}\n");
+        return Error::raw(error.kind(), message);
+    }
+    error.insert(kind, ContextValue::String("…".into()));
+    error.remove(ContextKind::Suggested);
+    error
 }
 
 /// The help of `hostctl` or of a group such as `hostctl member`, if no command follows. clap shows it only if no
@@ -105,9 +136,9 @@ mod tests {
     use std::path::Path;
 
     use clap::builder::Styles;
-    use hostd_protocol::text::one_line;
 
     use super::*;
+    use crate::cli::all_commands;
 
     /// Reads a command line, and variables that are set to these values.
     fn parse_with(variables: &[(&str, &str)], words: &[&str]) -> Result<Arguments, Error> {
@@ -175,39 +206,137 @@ mod tests {
         }
     }
 
+    fn call(words: &[&str]) -> String {
+        let parsed = parse_with(&[], &[&["call", "set"], words].concat());
+        format!("{:?}", parsed.unwrap())
+    }
+
     #[test]
-    fn an_error_shows_control_characters_and_line_breaks_of_an_argument() {
-        const TYPED: &str = "x\u{1b}[31m\nforged\u{9b}2J\u{202e}";
-        let option = format!("--{TYPED}");
-        for words in [
-            &["user", "add", TYPED][..],
-            &["call", "ticket", &option],
-            &["status", &option],
-            &["status", TYPED],
-            &["-o", TYPED, "status"],
-            &["-s", TYPED, "status"],
-            &["--timeout", TYPED, "status"],
-            &["member", "add", "4", TYPED],
-            &["member", "remove", TYPED],
-            &["watch", "--from", TYPED],
-            &["plugin", "limits", TYPED],
-            &["plugin", "limits", &format!("keys_max={TYPED}")],
-            &["pull", TYPED, "mirror"],
-            &["completion", TYPED],
-            &[TYPED],
-        ] {
-            let Err(error) = parse_with(&[], words) else {
-                // `call` passes such an argument on.
-                assert_eq!(words[0], "call");
-                continue;
-            };
-            let shown = error.render().ansi().to_string();
-            assert!(
-                shown.contains(r"x\u{1b}[31m\nforged\u{9b}2J\u{202e}"),
-                "{shown}"
+    fn a_word_that_cannot_be_an_option_is_a_value() {
+        let pem = "-----BEGIN KEY-----\nc2VjcmV0\n-----END KEY-----";
+        for value in ["-", "-5", "-5m", "-1.5e3", "-.5", "-inf", pem, "-- a\nb"] {
+            let (plain, marked) = (
+                ["k", value, "x", "--typed"],
+                ["--typed", "--", "k", value, "x"],
             );
-            for line in shown.lines() {
-                assert_eq!(one_line(line), line, "{words:?}");
+            assert_eq!(call(&plain), call(&marked), "{value}");
+            assert!(call(&plain).contains(&format!("{value:?}")), "{value}");
+        }
+    }
+
+    #[test]
+    fn exact_options_count_also_after_the_values() {
+        let expected = call(&["--key=-7", "--output=json", "--server=db:1", "--", "k", "v"]);
+        for words in [
+            &["k", "v", "--key", "-7", "-o", "json", "-s", "db:1"][..],
+            &["k", "-ojson", "v", "-sdb:1", "--key=-7"],
+            &["-o=json", "-s=db:1", "k", "--key", "-7", "--", "v"],
+        ] {
+            assert_eq!(call(words), expected, "{words:?}");
+        }
+        let logs = |words: &[&str]| format!("{:?}", parse_with(&[], words).unwrap());
+        assert_eq!(
+            logs(&["plugin", "logs", "kv", "-fn5"]),
+            logs(&["plugin", "logs", "kv", "--follow", "-n", "5"])
+        );
+        let parts = logs(&["data", "shop", "orders", "--key", "a", "-5m", "--reverse"]);
+        assert!(parts.contains(r#"parts: ["a", "-5m"]"#), "{parts}");
+    }
+
+    #[test]
+    fn a_value_is_not_taken_for_the_name_of_a_server() {
+        let refused = parse_with(&[], &["call", "rpush", "jobs", "a", "-secret"]);
+        assert_eq!(refused.unwrap_err().exit_code(), 2);
+        parse_with(&[], &["-sdb1", "call", "ticket"]).unwrap();
+        parse_with(&[], &["status", "-sdb1"]).unwrap();
+    }
+
+    fn error_of(path: &[String], words: &[&str]) -> Option<Error> {
+        let words: Vec<_> = path
+            .iter()
+            .map(String::as_str)
+            .chain(words.iter().copied())
+            .collect();
+        parse_with(&[], &words).err()
+    }
+
+    #[test]
+    fn only_an_exact_option_prints_the_help_of_any_command() {
+        let all = all_commands();
+        assert!(all.len() > 100);
+        for (path, _) in all {
+            for exact in ["-h", "--help"] {
+                let kind = error_of(&path, &[exact]).map(|error| error.kind());
+                assert_eq!(kind, Some(ErrorKind::DisplayHelp), "{path:?}");
+            }
+            for word in ["-hT4_w9Kq2", "-hh", "-V1", "--helpT4", "--help=T4"] {
+                let error = error_of(&path, &[word]).expect(word);
+                assert_eq!(error.exit_code(), 2, "{path:?} {word}");
+            }
+        }
+    }
+
+    #[test]
+    fn no_error_of_any_command_repeats_a_value() {
+        const SECRETS: [&str; 5] = [
+            "S3cr3t \u{1b}[31m\nforged",
+            "-S3cr3t",
+            "--S3cr3t",
+            "keys_max=S3cr3t",
+            "-----BEGIN KEY-----\nS3cr3t",
+        ];
+        let (mut errors, mut repeated) = (0, Vec::new());
+        for (path, command) in all_commands() {
+            let names = command.get_arguments().filter_map(|it| it.get_long());
+            // All commands have the same global options.
+            let is_global =
+                |name: &str| ["server", "pki", "identity", "output", "timeout"].contains(&name);
+            let names = names.filter(|name| path.is_empty() || !is_global(name));
+            let options: Vec<_> = names.map(|name| format!("--{name}")).collect();
+            for secret in SECRETS {
+                let attached: Vec<_> = options.iter().map(|it| format!("{it}={secret}")).collect();
+                let lines = attached.iter().map(|option| vec![option.as_str()]);
+                let after = |count| [vec!["1"; count], vec![secret]].concat();
+                for words in lines.chain((0..=command.get_positionals().count()).map(after)) {
+                    let Some(error) = error_of(&path, &words) else {
+                        continue;
+                    };
+                    let shown = error.render().ansi().to_string();
+                    if shown.contains("S3cr3t") {
+                        repeated.push(format!("{path:?} {words:?}: {shown}"));
+                    }
+                    errors += 1;
+                }
+            }
+        }
+        assert_eq!(repeated.concat(), "");
+        assert!(errors > 1_000, "{errors}");
+    }
+
+    #[test]
+    fn a_mistyped_name_is_shown_with_a_suggestion() {
+        for (words, typed, meant) in [
+            (&["call", "ticket", "--typd"][..], "'--typd'", "'--typed'"),
+            (&["plugin", "instal"], "'instal'", "'install'"),
+            (&["call", "ticket", "--read", "stal"], "--read", "'stale'"),
+        ] {
+            let shown = parse_with(&[], words).unwrap_err().to_string();
+            assert!(shown.contains(typed) && shown.contains(meant), "{shown}");
+        }
+    }
+
+    /// `arrange` writes options so, and repeats one that takes several values.
+    #[test]
+    fn each_option_has_a_long_name_and_can_be_repeated_if_it_takes_several_values() {
+        for (path, command) in all_commands() {
+            for option in command.get_arguments().filter(|it| !it.is_positional()) {
+                assert!(option.get_long().is_some(), "{path:?}");
+                let count = option.get_num_args().unwrap();
+                let appends = matches!(option.get_action(), clap::ArgAction::Append);
+                assert!(
+                    count.max_values() <= 1 || (appends && count.min_values() == 1),
+                    "{option}"
+                );
             }
         }
     }

@@ -1,6 +1,7 @@
 //! The top level of the command line: the list of commands.
 
 pub(crate) mod command_line;
+mod words;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 use clap_complete::{Shell, generate};
@@ -33,7 +34,8 @@ Examples:
   hostctl -s 10.0.0.1:11001 status     show the members of a cluster
   hostctl commands                     list the commands of all plugins
 
-Errors go to standard error as `code: message`.
+In scripts, write `--` before values from variables: hostctl call -- set \"$key\" \"$value\". In place of a file, - is \
+standard input or output. Errors go to standard error as `code: message`.
 
 Exit codes: 0 done; 1 other errors; 2 wrong usage; 3 the call is wrong; 4 the plugin refused it; 5 not allowed; \
 6 the plugin failed; 7 the cluster cannot answer now; 8 the nodes no longer keep the changes that a watch begins with."
@@ -155,11 +157,31 @@ Examples:
 }
 
 /// Prints a completion script for a shell.
-pub(crate) fn completion(shell: Shell) -> Result<(), Exit> {
+pub(crate) fn completion(global: &Global, shell: Shell) -> Result<(), Exit> {
+    global.refuse_json("a completion script")?;
     // Into memory first: `generate` panics when its writer fails, as a closed pipe does.
     let mut script = Vec::new();
     generate(shell, &mut Arguments::command(), "hostctl", &mut script);
     Ok(output::write(&script)?)
+}
+
+/// Each command with the words that lead to it.
+#[cfg(test)]
+pub(crate) fn all_commands() -> Vec<(Vec<String>, clap::Command)> {
+    let mut root = Arguments::command();
+    root.build();
+    let (mut all, mut left) = (Vec::new(), vec![(Vec::new(), root)]);
+    while let Some((path, command)) = left.pop() {
+        for below in command
+            .get_subcommands()
+            .filter(|it| it.get_name() != "help")
+        {
+            let path = [&path[..], &[below.get_name().to_owned()]].concat();
+            left.push((path, below.clone()));
+        }
+        all.push((path, command));
+    }
+    all
 }
 
 #[cfg(test)]

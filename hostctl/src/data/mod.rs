@@ -33,7 +33,9 @@ async fn open(global: &Global, at: At, purpose: &str, secrets: bool) -> Result<S
 
 /// All of standard input. `too_large` is the error if it has more than `bytes_max`.
 fn standard_input(bytes_max: u64, too_large: &str) -> Result<Vec<u8>, Exit> {
-    hostd_files::read_from(io::stdin(), bytes_max).map_err(|error| match error.kind() {
+    hostd_files::read_from(crate::files::standard_input()?, bytes_max).map_err(|error| match error
+        .kind()
+    {
         io::ErrorKind::FileTooLarge => Exit::too_large(too_large),
         _ => error.into(),
     })

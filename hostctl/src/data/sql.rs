@@ -1,6 +1,6 @@
 //! `hostctl sql`: runs a query over the tables of all plugins, and prints its result.
 
-use std::io::{self, IsTerminal as _};
+use std::io;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use clap::{Arg, ArgAction, ArgMatches, Command};
@@ -161,7 +161,7 @@ fn finish(printer: Printer<impl FnMut(&[u8]) -> io::Result<()>>) -> io::Result<(
 }
 
 fn standard_input() -> Result<String, Exit> {
-    if io::stdin().is_terminal() {
+    if crate::files::is_typed() {
         let message = "give a query, as an argument or on standard input; `hostctl sql --tables` lists the tables";
         return Err(Exit::Usage(message.into()));
     }

@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use hostd_backup::ArchiveError;
 use hostd_data::{DataError, error_message};
 use hostd_pki::PkiError;
+use hostd_protocol::text::one_line;
 use hostd_protocol::{CallError, Failure, FailureCode, Rejection, RejectionCode};
 
 use crate::output;
@@ -105,7 +106,7 @@ impl Exit {
             Self::Io(error) if output::is_end(error) => return ExitCode::SUCCESS,
             Self::Io(error) => ("io", error.to_string(), 1),
         };
-        let text = format!("{code}: {message}");
+        let text = without_keys(format!("{code}: {message}"));
         match self {
             // What cargo and the toolchain say has several lines.
             Self::Build(_) => output::notes(&text.lines().collect::<Vec<_>>()),
@@ -113,6 +114,22 @@ impl Exit {
         }
         ExitCode::from(exit)
     }
+}
+
+/// Hides private keys that were given in place of a file's name, as in `--seal "$(cat key.txt)"`.
+fn without_keys(mut message: String) -> String {
+    for word in std::env::args_os().filter_map(|word| word.into_string().ok()) {
+        let option = word
+            .split_once('=')
+            .filter(|it| it.0.starts_with("--") && !it.0.contains(' '));
+        let value = option.map_or(&*word, |it| it.1);
+        if value.contains("PRIVATE KEY-----") || value.contains("AGE-SECRET-KEY-") {
+            for form in [value, &one_line(value), &value.escape_debug().to_string()] {
+                message = message.replace(form, "<a private key, which is not shown>");
+            }
+        }
+    }
+    message
 }
 
 /// Whether this user has no permission to look into a directory.

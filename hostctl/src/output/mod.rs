@@ -14,6 +14,7 @@ mod table;
 mod unwaited;
 mod wrap;
 
+use std::fs::File;
 use std::future::pending;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
@@ -200,6 +201,19 @@ pub(crate) async fn closed() {
     if out.ready(Interest::ERROR).await.is_err() {
         pending::<()>().await;
     }
+}
+
+/// Standard output, for a file's content. What would be printed there from now on goes to standard error.
+pub(crate) fn take_over() -> io::Result<File> {
+    let out = io::stdout().as_fd().try_clone_to_owned()?;
+    rustix::stdio::dup2_stdout(io::stderr())?;
+    Ok(out.into())
+}
+
+/// Whether standard output is a pipe.
+pub(crate) fn is_piped() -> bool {
+    let out = rustix::fs::fstat(io::stdout());
+    out.is_ok_and(|it| rustix::fs::FileType::from_raw_mode(it.st_mode).is_fifo())
 }
 
 /// Prints bytes that this program made itself, such as a completion script.

@@ -12,12 +12,26 @@ use crate::output;
 pub(crate) fn print(reply: &Reply, format: Format) -> io::Result<()> {
     match format {
         Format::Json => output::json(&json::of_reply(reply)),
-        Format::Text => {
-            let mut text = Vec::new();
-            write_text(reply, &mut text)?;
-            output::values(&text)
-        }
+        Format::Text => print_text(reply, false),
     }
+}
+
+/// Prints a reply as text. It has no line break at its end if it is `raw`, or if a program gets bytes that are not text.
+pub(crate) fn print_text(reply: &Reply, raw: bool) -> io::Result<()> {
+    let mut text = Vec::new();
+    write_text(reply, &mut text)?;
+    let is_binary = matches!(reply, Reply::Bytes(bytes) if !is_text(bytes));
+    if raw || (is_binary && !output::values_are_seen()) {
+        text.pop();
+    }
+    output::values(&text)
+}
+
+fn is_text(bytes: &[u8]) -> bool {
+    // Escape sequences colour text.
+    let is_odd =
+        |letter: char| letter.is_ascii_control() && !letter.is_whitespace() && letter != '\x1b';
+    str::from_utf8(bytes).is_ok_and(|text| !text.contains(is_odd))
 }
 
 /// Prints one of many replies as text. Each has at least one line, and an empty line ends an array or a map.

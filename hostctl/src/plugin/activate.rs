@@ -121,26 +121,43 @@ pub(super) async fn upgrade(global: &Global, upgrade: Upgrade) -> Result<(), Exi
 async fn file(global: &Global, file: PathBuf, mut how: Activation) -> Result<(), Exit> {
     let component = super::read_component(&file)?;
     let upload = async |client: &Client| {
-        if how.replace {
-            how.foreign_state = check_upgrade(client, &component, &file).await?;
+        let known = find_known(client, &component, &file, how.replace).await?;
+        if let Some((plugin, next)) = &known {
+            how.foreign_state = check_state(plugin, next);
         }
         let template = "uploading {bar:30} {bytes}/{total_bytes}";
         let bar = progress::bar(component.len() as u64, template);
         let advance = |bytes| bar.set_position(bytes);
         let digest = client.upload(&component, advance).await?;
         drop(bar);
-        activate(global, client, digest, how).await
+        let mut activated = activate(global, client, digest, how).await;
+        if let (Err(Exit::Call(CallError::Rejected(rejection))), Some((plugin, _))) =
+            (&mut activated, &known)
+            && plugin.description.is_none()
+        {
+            rejection.message = format!("{}. {}", rejection.message, super::remove::kept(plugin));
+        }
+        activated
     };
     connect::with(global, upload).await
 }
 
-/// Refuses to upgrade a plugin that the cluster does not have: the cluster or the file may be the wrong one. Then as
-/// [`check_state`].
-async fn check_upgrade(
+/// The plugin whose data a component would take over, and the component's description. Refuses to upgrade a plugin that does
+/// not run: the cluster or the file may be the wrong one.
+async fn find_known(
     client: &Client,
     component: &[u8],
     file: &Path,
-) -> Result<Option<u32>, Exit> {
+    replace: bool,
+) -> Result<Option<(PluginInfo, PluginDescription)>, Exit> {
+    let (mut plugins, _) = client.plugins().await?;
+    if !replace {
+        // An installation takes over only the data of a removed plugin.
+        plugins.retain(|plugin| plugin.description.is_none());
+        if plugins.is_empty() {
+            return Ok(None);
+        }
+    }
     // What this hostctl cannot read may be a plugin for a newer cluster, which reports what is wrong with it.
     let progress = Progress::start("compiling the new version here, to check it");
     let next = Report::of(component)
@@ -150,22 +167,26 @@ async fn check_upgrade(
     let Some(next) = next else {
         return Ok(None);
     };
-    let (plugins, _) = client.plugins().await?;
-    let mut running = plugins.iter().filter(|it| it.description.is_some());
-    let Some(plugin) = running.find(|plugin| plugin.name == next.name) else {
-        return Err(Exit::invalid(format!(
-            "the cluster has no plugin {} to upgrade; to add it: hostctl plugin install {}",
-            next.name,
-            file.display()
-        )));
-    };
-    Ok(check_state(plugin, &next))
+    let (name, file) = (&next.name, file.display());
+    match plugins.into_iter().find(|plugin| plugin.name == *name) {
+        None if replace => Err(Exit::invalid(format!(
+            "the cluster has no plugin {name} to upgrade; to add it: hostctl plugin install {file}"
+        ))),
+        Some(plugin) if replace && plugin.description.is_none() => Err(Exit::invalid(format!(
+            "the cluster has no plugin {name} to upgrade: it was removed. To run this version on its data: hostctl plugin \
+             install {file}"
+        ))),
+        plugin => Ok(plugin.map(|plugin| (plugin, next))),
+    }
 }
 
 /// Warns about an upgrade that cannot be undone. Returns [`Activation::foreign_state`].
 pub(crate) fn check_state(plugin: &PluginInfo, next: &PluginDescription) -> Option<u32> {
-    let present = plugin.description.as_ref()?;
-    if plugin.keys > 0 && !can_use(present, next.state_version) {
+    if let Some(present) = &plugin.description
+        && plugin.keys > 0
+        && !can_use(present, next.state_version)
+        && can_use(next, plugin.state_version)
+    {
         output::warn(&format!(
             "there is no rollback from {} {} to {}, which cannot read the new state; the way back is a snapshot from before \
              this upgrade (`hostctl snapshot save`)",

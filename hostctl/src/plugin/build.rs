@@ -1,5 +1,6 @@
 //! `hostctl plugin build`: builds a plugin's directory into a component.
 
+use std::io::Write as _;
 use std::path::PathBuf;
 
 use hostd_plugin_build::Options;
@@ -8,6 +9,7 @@ use super::check::Report;
 use super::package;
 use crate::args::Global;
 use crate::exit::Exit;
+use crate::files::Destination;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -24,9 +26,9 @@ pub(crate) struct Build {
     #[arg(value_name = "DIR", default_value = ".")]
     directory: PathBuf,
 
-    /// File to write [default: target/plugins/NAME.wasm in DIR, or in its Cargo workspace]
+    /// File to write, or - for standard output [default: target/plugins/NAME.wasm in DIR, or in its Cargo workspace]
     #[arg(long, value_name = "FILE")]
-    out: Option<PathBuf>,
+    out: Option<Destination>,
 
     /// Do not optimise Rust: compiles faster, and makes a large and slow plugin
     #[arg(long)]
@@ -43,9 +45,12 @@ pub(super) fn run(global: &Global, arguments: Build) -> Result<(), Exit> {
         keep_names: arguments.names,
         ..Options::default()
     };
+    let open = |out: &Destination| out.open_stream(global, "a component");
+    let stream = arguments.out.as_ref().map(open).transpose()?.flatten();
     let built = package::build(&arguments.directory, options)?;
     let report = Report::of(&built.component)?;
-    let file = arguments.out.or(built.file).unwrap_or_else(|| {
+    let named = arguments.out.map(|out| out.0);
+    let file = named.or(built.file).unwrap_or_else(|| {
         let name = report.name().unwrap_or("plugin");
         let directory = arguments
             .directory
@@ -53,8 +58,11 @@ pub(super) fn run(global: &Global, arguments: Build) -> Result<(), Exit> {
             .unwrap_or(&arguments.directory);
         directory.join(format!("target/plugins/{name}.wasm"))
     });
-    hostd_plugin_build::write_component(&file, &built.component)
-        .map_err(|error| Exit::Build(format!("{error:#}")))?;
+    match stream {
+        Some(mut stream) => stream.write_all(&built.component)?,
+        None => hostd_plugin_build::write_component(&file, &built.component)
+            .map_err(|error| Exit::Build(format!("{error:#}")))?,
+    }
     let file = package::from_here(&file);
     report.print(global.output, &file)?;
     report.verdict(&file)

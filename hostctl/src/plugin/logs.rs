@@ -11,8 +11,7 @@ use hostd_protocol::{NodeId, TimeNs};
 use humantime::format_rfc3339_millis;
 
 use crate::args::{Format, Global};
-use crate::exit::Exit;
-use crate::exit::stop::stopped;
+use crate::exit::{Exit, stop};
 use crate::output::Page;
 use crate::{connect, output};
 
@@ -69,13 +68,7 @@ fn since(text: &str) -> Result<TimeNs, &'static str> {
 
 pub(super) async fn run(global: &Global, options: Logs) -> Result<(), Exit> {
     let client = connect::builder(global)?.connect().await?;
-    let stopped = stopped()?;
-    output::end_when_closed();
-    let done = tokio::select! {
-        done = show(&client, options, global.output) => done,
-        () = stopped => Ok(()),
-        () = output::closed() => Ok(()),
-    };
+    let done = stop::while_read(show(&client, options, global.output)).await;
     client.close().await;
     done
 }

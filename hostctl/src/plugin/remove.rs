@@ -18,8 +18,9 @@ const PAGES_MAX: usize = 10;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Without --purge the cluster keeps the state, and the plugin has it again once it is installed again. Timers that \
-were due in between run then.
+Without --purge the cluster keeps the state. `hostctl plugin rollback NAME` starts the version again that ran last, and \
+`hostctl plugin install` another one, which is checked as in an upgrade. Timers that were due in between run then. A node's \
+--plugin installs it again only after --purge.
 
 If other plugins call it, or it has requests in the outbox, hostctl says what would break and ends with 4, unless you \
 add --allow-breaking.")]
@@ -68,8 +69,32 @@ pub(super) async fn run(global: &Global, client: &Client, remove: Remove) -> Res
     if !is_known {
         // Not an error: a removal may be repeated.
         output::note(&format!("no plugin is named '{name}'; nothing to do"));
+    } else if remove.purge {
+        output::note(&format!(
+            "note: a node that has {name} in --plugin installs it again at its next start, without data"
+        ));
+    } else {
+        plugins
+            .iter()
+            .filter(|it| it.name == *name)
+            .for_each(|it| output::note(&format!("note: {}", kept(it))));
     }
     Ok(output::result(global.output, &"OK", "OK")?)
+}
+
+/// Says that a plugin is removed, and how to start it without its file.
+pub(super) fn kept(plugin: &PluginInfo) -> String {
+    let name = &plugin.name;
+    let way_back = plugin.versions.last().map_or_else(
+        || "`hostctl plugin install FILE` starts it again".to_owned(),
+        |last| {
+            format!(
+                "`hostctl plugin rollback {name}` starts {} again",
+                last.version
+            )
+        },
+    );
+    format!("{name} is removed, and its data are kept; {way_back}")
 }
 
 /// What the removal means for other plugins and for the outbox. Older nodes have neither calls nor an outbox.

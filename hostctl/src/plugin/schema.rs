@@ -9,6 +9,7 @@ use super::check::Report;
 use crate::args::{Format, Global};
 use crate::connect::{self, schemas};
 use crate::exit::Exit;
+use crate::files::STANDARD_INPUT;
 use crate::{output, run_here};
 
 #[derive(Debug, clap::Args)]
@@ -47,7 +48,8 @@ pub(super) fn load(global: &Global, plugin: &Path) -> Result<hostd_schema::Schem
 fn of_file(file: &Path) -> Result<hostd_schema::Schema, Exit> {
     let (content, shown) = (super::read(file)?, file.display());
     let extension = file.extension().unwrap_or_default();
-    if extension.eq_ignore_ascii_case("json") {
+    let is_piped_text = file == Path::new(STANDARD_INPUT) && !content.starts_with(b"\0asm");
+    if extension.eq_ignore_ascii_case("json") || is_piped_text {
         return of_json(&content).map_err(|why| {
             Exit::invalid(format!(
                 "{shown} is not the output of `hostctl plugin schema`: {why}"

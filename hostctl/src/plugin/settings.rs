@@ -101,7 +101,7 @@ fn split<'a>(assignment: &'a str, advice: &str) -> Result<(&'a str, &'a str), Ex
 
 fn read(file: &str) -> io::Result<String> {
     let text = if file == "-" {
-        let bytes = hostd_files::read_from(io::stdin(), TEXT_BYTES_MAX)?;
+        let bytes = hostd_files::read_from(crate::files::standard_input()?, TEXT_BYTES_MAX)?;
         text::decode(&bytes).map_err(io::Error::other)?
     } else {
         input::text_file(Path::new(file))?

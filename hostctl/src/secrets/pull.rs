@@ -36,22 +36,25 @@ The object /app/tls/key becomes the file /run/app/tls/key.
 
 Runs until you stop it, and updates each file as soon as its object changes. A program that reads a file sees the old \
 content or the new one, never a part. hostctl neither overwrites nor removes files that it has \
-not written. As a systemd service with Type=notify it counts as started once all files are up to date. On SIGHUP it \
-compares all files with their objects.
+not written. As a systemd service with Type=notify it counts as started once each file is up to date or named in a warning. \
+At its start and on SIGHUP it compares all files with their objects. It ends if its directory is removed or replaced.
+
+A file is deleted only if the cluster that stored it has removed its object. If the cluster is empty or restored instead, the \
+file stays, and a warning names it.
 
 New files have mode 0600. An update keeps a file's owner, group, mode, ACL and SELinux label, except for what --owner, \
 --group and --mode set.
 
 Triggers run a command after changes. Each is a file NAME or NAME.json in --triggers-dir: \
 {\"path\": \"/app/tls\", \"command\": \"systemctl reload nginx\"}. The command runs once for all changes that belong \
-together at this path or below. HOSTD_CHANGED has the changed paths, one a line (or only the trigger's path, if there \
+together at this path or below, and only while all files there are up to date. HOSTD_CHANGED has the changed paths, one a line (or only the trigger's path, if there \
 are very many), and HOSTD_DIR the directory. A command that fails is run again. So is one that takes more than \
 5 minutes, after it was ended; \"timeout\": \"30s\" sets another limit, and \"0s\" none.
 
-Exit codes: 0 stopped, or with --once everything is up to date; 1 with --once a file or a trigger failed; 5 not \
+Exit codes: 0 stopped, or with --once everything is up to date; 1 the directory is gone, or with --once a file differs or a trigger failed; 5 not \
 allowed; 7 the cluster did not answer at the start.")]
 pub(crate) struct Arguments {
-    /// Path in the tree, such as /app, or / for everything
+    /// Path in the tree, such as /app, or / for all paths that begin with a slash
     #[arg(value_parser = parse_prefix)]
     prefix: String,
 
@@ -62,6 +65,10 @@ pub(crate) struct Arguments {
     /// End when the files are up to date
     #[arg(long)]
     once: bool,
+
+    /// Also delete the mirror's files whose objects are gone without a removal, as after a restore
+    #[arg(long, requires = "once")]
+    prune: bool,
 
     /// Directory with triggers: commands to run after changes
     #[arg(long, value_name = "DIR")]
@@ -108,6 +115,7 @@ async fn mirror(global: &Global, arguments: Arguments) -> Result<(), Exit> {
         prefix: arguments.prefix,
         directory: arguments.directory,
         once: arguments.once,
+        prune: arguments.prune,
         triggers: arguments.triggers_dir,
         key: arguments.unseal.as_deref().map(super::key).transpose()?,
         access: Access {
@@ -129,6 +137,23 @@ impl Supervisor for Printer {
     fn updated(&self, done: &Done) -> io::Result<()> {
         for why in first_reasons(&done.refused).chain(first_reasons(&done.doubtful)) {
             output::warn(&why);
+        }
+        for trigger in &done.waiting {
+            output::warn(&format!(
+                "trigger {trigger}: it does not run until all files at its path are up to date"
+            ));
+        }
+        if !done.kept.is_empty() {
+            let kept: Vec<_> = done
+                .kept
+                .iter()
+                .map(|it| it.display().to_string())
+                .collect();
+            output::warn(&format!(
+                "the cluster has not removed the objects of these files, but does not have them, so they may be the last copies \
+                 and stay: {}. `hostctl store` puts them back; `hostctl pull --once --prune` deletes them",
+                first_reasons(&kept).collect::<Vec<_>>().join(", ")
+            ));
         }
         let (written, bytes, removed) = (done.written, done.written_bytes, done.removed);
         if written == 0 && removed == 0 {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use hostd_data::secrets::parse_prefix;
-use hostd_data::secrets::store::Upload;
+use hostd_data::secrets::store::{Delete, Upload};
 use serde_json::json;
 
 use crate::args::Global;
@@ -18,14 +18,14 @@ Examples:
   hostctl store ./config /app --delete        also remove objects without a file
   hostctl store ./config /app --seal key.txt  encrypt the objects first
 
-The file ./config/tls/key becomes the object /app/tls/key.
+The file ./config/tls/key becomes the object /app/tls/key. DIR may be a mounted Secret of Kubernetes.
 
 Sends only files that have changed. Up to 4 MiB in up to 1000 files take effect together; more are sent in several \
 steps. If a file cannot be an object, hostctl says so and stores nothing.
 
 The key file is one of age (`age-keygen -o key.txt`). Names and sizes are not encrypted.
 
-Exit codes: 0 done; 2 the directory does not exist; 3 a file cannot be an object; 4 refused, such as a file where the \
+Exit codes: 0 done; 2 the directory does not exist; 3 a file cannot be an object, or --delete would remove everything; 4 refused, such as a file where the \
 tree has a directory (--delete removes it); 5 not allowed; 7 the cluster did not answer: run the command again, and it \
 continues.")]
 pub(crate) struct Arguments {
@@ -40,6 +40,10 @@ pub(crate) struct Arguments {
     /// Remove objects below PREFIX that have no file
     #[arg(long)]
     delete: bool,
+
+    /// As --delete, also if that removes all objects below PREFIX
+    #[arg(long)]
+    delete_all: bool,
 
     /// Follow symbolic links to files
     #[arg(long)]
@@ -57,10 +61,24 @@ pub(crate) async fn run(global: &Global, given: Arguments) -> Result<(), Exit> {
     let template = "storing {bar:30} {bytes} of {total_bytes}, {eta} left";
     let bar = progress::bar(upload.bytes(), template);
     let advance = move |bytes| bar.inc(bytes);
-    let done = upload
-        .run(&client, given.delete, global.timeout, advance)
-        .await?;
+    let delete = match (given.delete_all, given.delete) {
+        (true, _) => Delete::All,
+        (false, true) => Delete::Some,
+        (false, false) => Delete::Nothing,
+    };
+    let done = upload.run(&client, delete, global.timeout, advance).await?;
     client.close().await;
+    let prefix = &given.prefix;
+    if !prefix.starts_with('/') {
+        output::warn(&format!(
+            "{prefix} is another directory than /{prefix}, and `hostctl pull /` leaves it out"
+        ));
+    }
+    if let Some(why) = &done.unguarded {
+        output::warn(&format!(
+            "other clients may still store clear text below {prefix}: {why}"
+        ));
+    }
     if let empty @ 1.. = done.empty_directories {
         output::warn(&format!(
             "empty directories were left out ({empty}): the tree has only objects"

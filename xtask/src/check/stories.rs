@@ -69,7 +69,7 @@ const MODULES: [(&Step, &str); 11] = [
     (
         &NODE,
         "address_space bad_files bad_starts cli_replies clock_and_chance disk_full idle monitoring no_descriptors \
-         other_systems signals time",
+         other_systems shell signals time",
     ),
     (
         &ACCESS,
@@ -89,8 +89,8 @@ const MODULES: [(&Step, &str); 11] = [
     ),
     (
         &PLUGINS,
-        "bad_calls bad_plugins calls_inspected deploy develop sites failed_timers hostile_uploads large_migrations live_plugins log \
-         mirror orset plugin_logs plugin_profile read_lanes recipes schema_upgrades settings slow_commands slow_compilation timeseries zones",
+        "bad_calls bad_plugins calls_inspected deploy develop sites failed_timers follow hostile_uploads large_migrations live_plugins log \
+         mirror orset plugin_life plugin_logs plugin_profile read_lanes recipes schema_upgrades settings slow_commands slow_compilation timeseries zones",
     ),
     (
         &REDIS,

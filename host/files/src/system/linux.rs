@@ -25,6 +25,13 @@ pub fn has_lost_memory_files() -> bool {
     file.is_err_and(|error| error.kind() == std::io::ErrorKind::Unsupported)
 }
 
+/// An empty file that is only in memory, and that only its owner can open.
+pub fn memory_file() -> Result<File, Errno> {
+    let file = rustix::fs::memfd_create("hostd", rustix::fs::MemfdFlags::CLOEXEC)?;
+    rustix::fs::fchmod(&file, Mode::RUSR | Mode::WUSR)?;
+    Ok(file.into())
+}
+
 /// An id that changes whenever the machine boots. Empty if it is unknown.
 pub fn boot_id() -> String {
     read("/proc/sys/kernel/random/boot_id").trim().to_owned()

@@ -107,6 +107,11 @@ pub fn create_unnamed(_directory: &OwnedFd, _mode: Mode) -> Result<File, Errno> 
     Err(Errno::NOTSUP)
 }
 
+/// Always fails: there are no such files.
+pub fn memory_file() -> Result<File, Errno> {
+    Err(Errno::NOTSUP)
+}
+
 /// Always fails, like [`create_unnamed`].
 pub fn link_unnamed(_file: &File, _directory: &OwnedFd, _name: &str) -> Result<(), Errno> {
     Err(Errno::NOTSUP)

@@ -287,7 +287,7 @@ fn of_repeat(commands: &[Command], outcome: Outcome) -> Result<Outcome, Failure>
         Err(rejection) if has_key && rejection.code == NoSpace => Err(Failure::new(
             FailureCode::Timeout,
             format!(
-                "the leader was lost, so the outcome is unknown; repeat the call with the same key. The last attempt got {rejection}"
+                "the leader was lost, so the outcome is unknown; if you gave the call a key, repeat it with the same key. The last attempt got {rejection}"
             ),
         )),
         Err(rejection) if matches!(rejection.code, SessionExpired | SessionFull) => {

@@ -1,6 +1,6 @@
 //! `hostctl table export`: writes tables, as they are at one revision, to files or to PostgreSQL.
 
-use std::io;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -13,6 +13,7 @@ use serde_json::json;
 use super::file_formats;
 use crate::args::{Format, Global};
 use crate::exit::{Exit, stop};
+use crate::files::Destination;
 use crate::output::{self, progress::Terminal};
 use crate::{connect, data, past};
 
@@ -75,7 +76,8 @@ pub(super) async fn run(global: &Global, export: Export) -> Result<(), Exit> {
         );
     }
     let (plugin, table, secrets) = (export.plugin, export.table, export.secrets);
-    let is_piped = to == "-";
+    let destination = Destination(to.into());
+    let is_piped = destination.is_stream();
     let named = export.format.or(FileFormat::of_name(Path::new(to)));
     let format = named.or(is_piped.then_some(FileFormat::Csv));
     let Some(format) = format.filter(|_| !to.contains("://")) else {
@@ -83,6 +85,9 @@ pub(super) async fn run(global: &Global, export: Export) -> Result<(), Exit> {
             "--to must be FILE.csv, FILE.jsonl, FILE.sqlite or a postgres:// URL; a file with another name needs --format",
         );
     };
+    if destination.is_standard() && format == FileFormat::Csv {
+        global.refuse_json("CSV without --format jsonl")?;
+    }
     if is_for_csv && format != FileFormat::Csv {
         return usage("--bom and --no-apostrophes are only for CSV");
     }
@@ -107,7 +112,8 @@ pub(super) async fn run(global: &Global, export: Export) -> Result<(), Exit> {
             return Err(Exit::Usage(format!("the plugin {plugin} has no tables")));
         }
         if is_piped {
-            return print(&files, &source, &tables).await.map(|()| tables);
+            let printed = print(global, &files, &source, &tables);
+            return printed.await.map(|()| tables);
         }
         // Dropping the work removes its unfinished files.
         let stopped = stop::stopped()?;
@@ -135,16 +141,26 @@ pub(super) async fn run(global: &Global, export: Export) -> Result<(), Exit> {
 }
 
 async fn print(
+    global: &Global,
     files: &Files<'_>,
     source: &Source,
     tables: &[Arc<SourceTable>],
 ) -> Result<(), Exit> {
     let ([table], FileFormat::Csv | FileFormat::Jsonl) = (tables, files.format) else {
         return Err(Exit::Usage(
-            "standard output takes one table, as csv or jsonl: name a table, or a file".into(),
+            "standard output or a pipe takes one table, as csv or jsonl: name a table, or a file"
+                .into(),
         ));
     };
     let _progress = (!output::values_are_seen()).then(|| source.progress(&Terminal, "exporting"));
+    let destination = Destination(files.to.into());
+    if !destination.is_standard()
+        && let Some(stream) = destination.open_stream(global, "a table")?
+    {
+        let write = |lines: &[u8]| (&stream).write_all(lines);
+        files.lines(source, table, write).await?;
+        return Ok(());
+    }
     output::end_when_closed();
     files.lines(source, table, output::values).await?;
     Ok(())

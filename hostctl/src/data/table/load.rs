@@ -17,6 +17,7 @@ use super::file_formats;
 use crate::args::{Choice, Format, Global};
 use crate::connect;
 use crate::exit::{Exit, stop};
+use crate::files::Source;
 use crate::output::{self, progress::Terminal};
 
 const EXAMPLES: &str = "\
@@ -73,7 +74,7 @@ pub(crate) struct Load {
 #[group(skip)]
 struct FileOptions {
     /// CSV, a text dump of PostgreSQL or MySQL, JSONL or SQLite; - for standard input
-    file: Option<PathBuf>,
+    file: Option<Source>,
     /// The format of the file [default: by its name or content]
     #[arg(long, value_parser = file_formats(), requires = "file")]
     format: Option<FileFormat>,
@@ -197,7 +198,7 @@ impl From<FileOptions> for load::FileOptions {
     fn from(given: FileOptions) -> Self {
         let reading = given.reading;
         Self {
-            file: given.file.unwrap_or_default(),
+            file: given.file.unwrap_or_default().0,
             format: given.format,
             from_table: given.from_table,
             scratch: given.scratch,
@@ -232,9 +233,11 @@ pub(super) async fn run(global: &Global, given: Load) -> Result<(), Exit> {
     if given.replace && given.file.reading.new_ids {
         return Err(Exit::Usage("--replace needs rows with ids; run `hostctl table truncate` first, then import with --new-ids alone".into()));
     }
-    let Some(file) = &given.file.file else {
+    let Some(source @ Source(file)) = &given.file.file else {
         return Box::pin(whole_database(global, given)).await;
     };
+    // The library reads it.
+    source.standard()?;
     // No message may quote a URL, which can have a password.
     if given.table.contains("://") || file.to_string_lossy().contains("://") && !file.exists() {
         return Err(Exit::Usage("only a postgres:// URL can be imported, with all its tables together; leave out TABLE, and use --ignore for the others".into()));

@@ -1,7 +1,7 @@
 //! `hostctl log replay`: rebuilds an earlier state from a copy of a node's files and answers reads from it.
 
 use std::ffi::OsString;
-use std::io::{self, BufRead as _, Read as _};
+use std::io::{BufRead as _, Read as _};
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
@@ -103,7 +103,7 @@ fn rebuild(global: &Global, replay: Replay) -> Result<(), Exit> {
 
 /// Answers the calls on standard input, one a line. A call that fails does not stop it.
 fn ask_lines(global: &Global, view: &View, plugin: Option<&str>) -> Result<(), Exit> {
-    let mut input = io::stdin().lock();
+    let mut input = crate::files::standard_input()?.lock();
     for number in 1.. {
         let mut line = Vec::new();
         let bytes = input

@@ -195,7 +195,7 @@ fn a_mirror_changes_only_files_that_it_has_written() {
         hostctl.ok(once)?;
         fs::remove_dir_all(&directories.source)?;
         fs::create_dir(&directories.source)?;
-        directories.store(&hostctl)?;
+        hostctl.ok(["store", text(&directories.source), "/app", "--delete-all"])?;
         hostctl.ok(once)?;
         let left = read(target)?;
         let left: Vec<_> = left.keys().collect();

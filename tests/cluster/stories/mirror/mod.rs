@@ -5,6 +5,8 @@ mod access;
 mod cut_off;
 mod files;
 mod kills;
+mod mistakes;
+mod model;
 mod seal;
 mod triggers;
 mod unread;

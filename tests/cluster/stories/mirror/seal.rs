@@ -76,8 +76,22 @@ fn the_cluster_never_sees_sealed_content_and_only_changes_are_sealed_again() {
         // If `--seal` is forgotten, nothing is uploaded.
         let forgotten = hostctl.run(["store", text(source), "/app"])?;
         ensure!(forgotten.refused(3, "invalid_argument")?.contains("--seal"));
-        // An object that was not sealed is refused, and the old file is kept.
-        hostctl.call(&["store", "/app/password", "forged"])?;
+        // The plugin refuses clear text, also where only the command that stored the tree shows that it is sealed.
+        hostctl.call(&["remove", "/app/password"])?;
+        for words in [
+            &["call", "store", "/app/password", "clear"][..],
+            &["store", text(source), "/app/mail"],
+        ] {
+            ensure!(
+                hostctl
+                    .run(words)?
+                    .refused(4, "rejected")?
+                    .contains("/app/ is sealed")
+            );
+        }
+        // An object that only looks sealed is refused, and the old file is kept.
+        let forged = "age-encryption.org/v1 forged";
+        hostctl.call(&["change", "store:sealed:0", "/app/password", forged])?;
         let refused = hostctl.run(pull)?;
         ensure!(
             refused.code == Some(1) && refused.stderr.contains("cannot be unsealed"),

@@ -124,7 +124,7 @@ fn a_mirror_reports_ready_when_all_files_exist_and_runs_triggers_for_missed_chan
         // In the form that an editor on Windows saves.
         let trigger = format!(
             "\u{feff}{:#}\n",
-            json!({ "path": "/app", "command": command })
+            json!({ "path": "/app/a", "command": command })
         );
         let saved: Vec<u8> = trigger.encode_utf16().flat_map(u16::to_le_bytes).collect();
         write(&triggers, &[("note.json", saved.as_slice())])?;
@@ -233,7 +233,7 @@ fn a_trigger_that_hangs_is_ended_with_its_children_and_run_again() {
 }
 
 #[test]
-fn a_trigger_that_hangs_delays_nothing_and_ends_with_the_mirror() {
+fn a_trigger_that_hangs_stops_nothing_and_ends_with_the_mirror() {
     story_with(&["secrets"], 1, |cluster| {
         let directories = Directories::new()?;
         let (hostctl, other) = (cluster.hostctl(), &directories.other);

@@ -17,6 +17,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use cluster_tests::Cluster;
 use hostd_client::{Client, Credentials};
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
 pub(crate) use cluster_tests::resp::{Resp, command};
 pub(crate) use diverge::{make_wrong, set};
@@ -90,6 +92,41 @@ pub(crate) fn copy_directory(from: &Path, to: &Path) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Draws the steps of a generated test. The same seed gives the same steps.
+pub(crate) struct Dice(SplitMix64);
+
+impl Dice {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self(SplitMix64::seed_from_u64(seed))
+    }
+
+    pub(crate) fn below(&mut self, end: usize) -> usize {
+        (self.0.next_u64() % end as u64) as usize
+    }
+}
+
+/// Replaces a cluster of one node by another with the same address and certificates: a restored one, or an empty one.
+pub(crate) fn replace_cluster(cluster: &mut Cluster, snapshot: Option<&Path>) -> Result<()> {
+    cluster.stop()?;
+    let data = cluster.data();
+    std::fs::remove_dir_all(data.join("node-1"))?;
+    if let Some(file) = snapshot {
+        let (file, data) = (file.to_string_lossy(), data.to_string_lossy());
+        let address = cluster.address(1)?;
+        let restore = [
+            "snapshot",
+            "restore",
+            &file,
+            "--data",
+            &data,
+            "--advertise",
+            &address,
+        ];
+        cluster.hostctl().ok(restore)?;
+    }
+    cluster.restart(1)
 }
 
 /// The line in which hostd says why it ended; empty if there is none.

@@ -32,6 +32,9 @@ use crate::secrets::names::{MIRRORS_OWN, parents};
 /// Where new files are written before they are moved to their places.
 const INCOMING: &str = "incoming";
 
+/// BLAKE3 of a file.
+pub(super) type Digest = [u8; 32];
+
 #[derive(Debug)]
 pub(super) struct Files {
     path: PathBuf,
@@ -65,6 +68,7 @@ pub(super) struct Staged {
     /// Its name in [`INCOMING`].
     name: String,
     inode: u64,
+    pub(super) digest: Digest,
     /// The file itself if it is on another mount than [`INCOMING`], and so has no name.
     unnamed: Option<File>,
 }
@@ -111,6 +115,41 @@ impl Files {
         given.map_err(|error| DataError::Usage(may_not_give(&error)))
     }
 
+    /// Fails if the path leads to another directory by now, or one of the mirror's own files is gone.
+    pub(super) fn check_place(&self, own_file: &str) -> Result<(), DataError> {
+        let own = self.path.join(MIRRORS_OWN);
+        let is_at = |path: &Path, open: &OwnedFd| match (rustix::fs::stat(path), fstat(open)) {
+            (Ok(named), Ok(open)) => (named.st_dev, named.st_ino) == (open.st_dev, open.st_ino),
+            _ => false,
+        };
+        let is_same = is_at(&self.path, &self.root) && is_at(&own.join(INCOMING), &self.incoming);
+        if is_same && own.join(own_file).exists() {
+            return Ok(());
+        }
+        Err(DataError::Failed(format!(
+            "{} or its {MIRRORS_OWN} was removed or replaced, so its files are not up to date; run `hostctl pull` again",
+            self.path.display()
+        )))
+    }
+
+    /// The names of the files in the directory and below it, except the mirror's own. Leaves out what cannot be read.
+    pub(super) fn names(&self) -> impl Iterator<Item = String> {
+        let mut left = vec![String::new()];
+        std::iter::from_fn(move || {
+            loop {
+                let name = left.pop()?;
+                let path = self.path(&name);
+                if !name.is_empty() && !path.symlink_metadata().is_ok_and(|it| it.is_dir()) {
+                    return Some(name);
+                }
+                let entries = path.read_dir().into_iter().flatten().flatten();
+                let below = entries.map(|entry| Path::new(&name).join(entry.file_name()));
+                let below = below.map(|name| name.to_string_lossy().into_owned());
+                left.extend(below.filter(|name| name != MIRRORS_OWN));
+            }
+        })
+    }
+
     /// The path of the directory.
     pub(super) fn directory(&self) -> &Path {
         &self.path
@@ -137,6 +176,11 @@ impl Files {
         }
     }
 
+    pub(super) fn digest(&self, name: &str) -> io::Result<Digest> {
+        let file = beneath::open(&self.root, name, false)?;
+        Ok(blake3::Hasher::new().update_reader(file)?.finalize().into())
+    }
+
     /// Whether a file has exactly these bytes.
     pub(super) fn has(&self, name: &str, bytes: &[u8]) -> io::Result<bool> {
         let file = beneath::open(&self.root, name, false)?;
@@ -153,7 +197,8 @@ impl Files {
         bytes: &[u8],
         time_ns: u64,
     ) -> io::Result<Staged> {
-        let (mut file, staged) = self.create(name)?;
+        let (mut file, mut staged) = self.create(name)?;
+        staged.digest = blake3::hash(bytes).into();
         file.write_all(bytes)?;
         let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(time_ns);
         file.set_times(FileTimes::new().set_modified(time))?;
@@ -184,6 +229,7 @@ impl Files {
             files: Arc::clone(self),
             name: number,
             inode: file.metadata()?.ino(),
+            digest: Digest::default(),
             unnamed,
         };
         Ok((file, staged))

@@ -5,11 +5,13 @@
 //! | `objects` | version, size, time and tag of each object, as the cluster last reported them |
 //! | `coming` | the same, while the cluster reports all objects again |
 //! | `own` | the files that the mirror has written, or is about to write |
+//! | `digests` | BLAKE3 of those files. A mirror of hostd 0.6.0 has none at first |
+//! | `vanished` | those files whose objects are gone without a reported removal, and whether that was in the same cluster |
 //! | `due` | changed paths, by trigger and batch, until the trigger has run |
 //! | `facts` | which directory is mirrored, and up to which revision of which cluster its changes are known |
 //!
 //! Objects and files are named by their path below the mirrored directory. A file has its object's time as its modification
-//! time, which shows whether it is up to date. So a mirror can be killed at any moment: the next start compares `objects`
+//! time, which shows its version, and the digest shows whether somebody has changed it. So a mirror can be killed at any moment: the next start compares `objects`
 //! with the files.
 
 use std::collections::BTreeSet;
@@ -18,15 +20,15 @@ use std::ops::Bound;
 use hostd_client::{Object, ObjectChange, Revision};
 use redb::backends::FileBackend;
 use redb::{
-    Database, Durability, Error, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _,
+    Database, Durability, Error, ReadTransaction, ReadableDatabase as _, ReadableTable as _,
     ReadableTableMetadata as _, TableDefinition, WriteTransaction,
 };
 
-use super::files::{FileStatus, Files};
+use super::files::{Digest, FileStatus, Files};
 use crate::DataError;
 use crate::secrets::names::{MIRRORS_OWN, parents};
 
-const FILE: &str = "index.redb";
+pub(super) const FILE: &str = "index.redb";
 
 /// Version, size in bytes, time in nanoseconds, tag.
 type Row<'a> = (u64, u64, u64, &'a str);
@@ -34,6 +36,8 @@ type Row<'a> = (u64, u64, u64, &'a str);
 const OBJECTS: TableDefinition<&str, Row<'static>> = TableDefinition::new("objects");
 const COMING: TableDefinition<&str, Row<'static>> = TableDefinition::new("coming");
 const OWN: TableDefinition<&str, ()> = TableDefinition::new("own");
+const DIGESTS: TableDefinition<&str, Digest> = TableDefinition::new("digests");
+const VANISHED: TableDefinition<&str, bool> = TableDefinition::new("vanished");
 const DUE: TableDefinition<(&str, u64), &str> = TableDefinition::new("due");
 const FACTS: TableDefinition<&str, &str> = TableDefinition::new("facts");
 
@@ -68,6 +72,25 @@ pub(super) struct Missing {
     pub(super) found: FileStatus,
     /// Whether the mirror has written a file at this path.
     pub(super) own: bool,
+}
+
+/// A file of the mirror that has no object.
+#[derive(Debug)]
+pub(super) struct Surplus {
+    /// Its path relative to the mirrored directory.
+    pub(super) name: String,
+    pub(super) cause: Cause,
+}
+
+/// Why a file has no object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// The cluster has reported the removal.
+    Removed,
+    /// The cluster no longer lists it. The mirror may have missed the removal, or the plugin's data were purged.
+    Unlisted,
+    /// The file is from another cluster, or from before a restore.
+    OtherCluster,
 }
 
 /// Changes for which a trigger has to run.
@@ -111,6 +134,8 @@ impl Index {
         let before = index.write(|write| {
             // Creates the tables, because reading a missing table is an error.
             write.open_table(OBJECTS)?;
+            write.open_table(DIGESTS)?;
+            write.open_table(VANISHED)?;
             write.open_table(DUE)?;
             let has_written = !write.open_table(OWN)?.is_empty()?;
             let mut facts = write.open_table(FACTS)?;
@@ -144,6 +169,12 @@ impl Index {
         Ok(revision)
     }
 
+    /// Whether no cluster has been mirrored to this directory yet.
+    pub(super) fn is_new(&self) -> Result<bool, Error> {
+        let facts = self.database.begin_read()?.open_table(FACTS)?;
+        Ok(facts.get(REACHED)?.is_none())
+    }
+
     /// Saves the revision up to which all changes are known.
     pub(super) fn reach(&self, cluster: &str, revision: Revision) -> Result<(), Error> {
         self.write(|write| reach(write, cluster, revision))
@@ -169,9 +200,11 @@ impl Index {
         })
     }
 
-    /// Ends the list. It replaces everything that was known before.
+    /// Ends the list. It replaces everything that was known before, but says nothing about why an object is not in it.
     pub(super) fn finish(&self, cluster: &str, revision: Revision) -> Result<(), Error> {
+        let is_same_cluster = self.reached(cluster)?.is_some();
         self.write(|write| {
+            note_vanished(write, is_same_cluster)?;
             write.delete_table(OBJECTS)?;
             write.rename_table(COMING, OBJECTS)?;
             reach(write, cluster, revision)
@@ -207,6 +240,13 @@ impl Index {
         Ok(self.database.begin_read()?.open_table(OBJECTS)?.len()?)
     }
 
+    /// Whether an object has this name, or the mirror has written such a file.
+    pub(super) fn knows(&self, name: &str) -> Result<bool, Error> {
+        let read = self.database.begin_read()?;
+        let is_object = read.open_table(OBJECTS)?.get(name)?.is_some();
+        Ok(is_object || read.open_table(OWN)?.get(name)?.is_some())
+    }
+
     /// Whether an object has the name of a directory that this file is in.
     pub(super) fn is_below_object(&self, name: &str) -> Result<bool, Error> {
         let objects = self.database.begin_read()?.open_table(OBJECTS)?;
@@ -222,13 +262,12 @@ impl Index {
     /// that were compared.
     pub(super) fn missing(&self, files: &Files, after: &str) -> Result<(Vec<Missing>, u64), Error> {
         let read = self.database.begin_read()?;
-        let own = read.open_table(OWN)?;
         let behind = (Bound::Excluded(after), Bound::Unbounded);
         let (mut missing, mut looked_at) = (Vec::new(), 0);
         for item in read.open_table(OBJECTS)?.range::<&str>(behind)? {
             let (name, row) = item?;
             looked_at += 1;
-            missing.extend(self.compare(files, &own, name.value(), row.value())?);
+            missing.extend(self.compare(files, &read, name.value(), row.value())?);
             if missing.len() == GROUP {
                 break;
             }
@@ -236,8 +275,8 @@ impl Index {
         Ok((missing, looked_at))
     }
 
-    /// The next files after a name that the mirror has written and whose objects were removed, [`GROUP`] at most.
-    pub(super) fn surplus(&self, after: &str) -> Result<Vec<String>, Error> {
+    /// The next files after a name that the mirror has written and that have no objects, [`GROUP`] at most.
+    pub(super) fn surplus(&self, after: &str) -> Result<Vec<Surplus>, Error> {
         let read = self.database.begin_read()?;
         let objects = read.open_table(OBJECTS)?;
         let behind = (Bound::Excluded(after), Bound::Unbounded);
@@ -245,7 +284,7 @@ impl Index {
         for item in read.open_table(OWN)?.range::<&str>(behind)? {
             let (name, _) = item?;
             if objects.get(name.value())?.is_none() {
-                surplus.push(name.value().to_owned());
+                surplus.push(surplus_of(&read, name.value())?);
             }
             if surplus.len() == GROUP {
                 break;
@@ -254,20 +293,20 @@ impl Index {
         Ok(surplus)
     }
 
-    /// Compares some paths. Returns objects whose files are missing or differ, and files whose objects were removed.
+    /// Compares some paths. Returns objects whose files are missing or differ, and files without objects.
     pub(super) fn look(
         &self,
         files: &Files,
         paths: &BTreeSet<String>,
-    ) -> Result<(Vec<Missing>, Vec<String>), Error> {
+    ) -> Result<(Vec<Missing>, Vec<Surplus>), Error> {
         let read = self.database.begin_read()?;
         let (objects, own) = (read.open_table(OBJECTS)?, read.open_table(OWN)?);
         let (mut missing, mut surplus) = (Vec::new(), Vec::new());
         for path in paths {
             let name = self.name(path);
             match objects.get(name)? {
-                Some(row) => missing.extend(self.compare(files, &own, name, row.value())?),
-                None if own.get(name)?.is_some() => surplus.push(name.to_owned()),
+                Some(row) => missing.extend(self.compare(files, &read, name, row.value())?),
+                None if own.get(name)?.is_some() => surplus.push(surplus_of(&read, name)?),
                 None => {}
             }
         }
@@ -278,14 +317,17 @@ impl Index {
     /// is written.
     pub(super) fn claim<'a>(
         &self,
-        names: impl Iterator<Item = &'a str>,
+        files: impl Iterator<Item = (&'a str, Digest)>,
         batch: u64,
         due: &[(String, String)],
     ) -> Result<(), Error> {
         self.write(|write| {
-            let mut own = write.open_table(OWN)?;
-            for name in names {
+            let (mut own, mut digests) = (write.open_table(OWN)?, write.open_table(DIGESTS)?);
+            let mut vanished = write.open_table(VANISHED)?;
+            for (name, digest) in files {
                 own.insert(name, ())?;
+                digests.insert(name, digest)?;
+                vanished.remove(name)?;
             }
             let mut table = write.open_table(DUE)?;
             for (trigger, paths) in due {
@@ -297,39 +339,15 @@ impl Index {
         })
     }
 
-    /// Removes paths whose files could not be changed, so that triggers do not run for each attempt.
-    pub(super) fn withdraw(
-        &self,
-        paths: &[String],
-        batch: u64,
-        due: &[(String, String)],
-    ) -> Result<(), Error> {
-        self.write(|write| {
-            let mut table = write.open_table(DUE)?;
-            for (trigger, _) in due {
-                let key = (trigger.as_str(), batch);
-                let before = table.get(key)?.map(|paths| paths.value().to_owned());
-                let before = before.unwrap_or_default();
-                let left = before
-                    .lines()
-                    .filter(|path| !paths.iter().any(|of| of == path));
-                let left = left.collect::<Vec<_>>().join("\n");
-                if !left.is_empty() {
-                    table.insert(key, &*left)?;
-                } else if !before.is_empty() {
-                    table.remove(key)?;
-                }
-            }
-            Ok(())
-        })
-    }
-
     /// Removes files from those that the mirror has written: they were deleted, or could not be written.
     pub(super) fn release(&self, names: &[String]) -> Result<(), Error> {
         self.write(|write| {
-            let mut own = write.open_table(OWN)?;
+            let (mut own, mut digests) = (write.open_table(OWN)?, write.open_table(DIGESTS)?);
+            let mut vanished = write.open_table(VANISHED)?;
             for name in names {
                 own.remove(&**name)?;
+                digests.remove(&**name)?;
+                vanished.remove(&**name)?;
             }
             Ok(())
         })
@@ -418,14 +436,17 @@ impl Index {
     fn compare(
         &self,
         files: &Files,
-        own: &ReadOnlyTable<&str, ()>,
+        read: &ReadTransaction,
         name: &str,
         (version, size_bytes, time_ns, tag): Row<'_>,
     ) -> Result<Option<Missing>, Error> {
-        let own = own.get(name)?.is_some();
+        let own = read.open_table(OWN)?.get(name)?.is_some();
+        let digest = read.open_table(DIGESTS)?.get(name)?.map(|it| it.value());
         let found = files.find(name);
-        let missing = !own || found != FileStatus::File(time_ns);
-        Ok(missing.then(|| Missing {
+        let is_current = own
+            && found == FileStatus::File(time_ns)
+            && digest.is_some_and(|digest| files.digest(name).is_ok_and(|it| it == digest));
+        Ok((!is_current).then(|| Missing {
             name: name.to_owned(),
             object: Object {
                 path: self.path(name),
@@ -447,6 +468,31 @@ impl From<Error> for DataError {
             error => Self::Failed(format!("the mirror's index: {error}")),
         }
     }
+}
+
+/// Notes the mirror's files whose objects were known, and are not in the new list.
+fn note_vanished(write: &WriteTransaction, is_same_cluster: bool) -> Result<(), Error> {
+    let (before, now) = (write.open_table(OBJECTS)?, write.open_table(COMING)?);
+    let mut vanished = write.open_table(VANISHED)?;
+    for item in write.open_table(OWN)?.iter()? {
+        let (name, _) = item?;
+        let name = name.value();
+        let earlier = vanished.remove(name)?.map(|it| it.value());
+        if now.get(name)?.is_none() && (earlier.is_some() || before.get(name)?.is_some()) {
+            vanished.insert(name, is_same_cluster && earlier != Some(false))?;
+        }
+    }
+    Ok(())
+}
+
+fn surplus_of(read: &ReadTransaction, name: &str) -> Result<Surplus, Error> {
+    let cause = match read.open_table(VANISHED)?.get(name)?.map(|it| it.value()) {
+        None => Cause::Removed,
+        Some(true) => Cause::Unlisted,
+        Some(false) => Cause::OtherCluster,
+    };
+    let name = name.to_owned();
+    Ok(Surplus { name, cause })
 }
 
 fn reach(write: &WriteTransaction, cluster: &str, revision: Revision) -> Result<(), Error> {

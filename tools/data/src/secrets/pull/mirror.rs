@@ -1,18 +1,23 @@
-//! Updates the files of objects that have changed, and removes files whose objects are gone.
+//! Updates the files of objects that have changed, and deletes the files of objects that were removed.
+//!
+//! That an object is missing does not show that somebody has removed it: the cluster may have lost its data, and the file
+//! may be the last copy. Such a file is kept and reported.
 
 use std::collections::BTreeSet;
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hostd_client::Client;
+use futures_util::future::try_join_all;
+use hostd_client::{Client, Object};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
 
-use super::Supervisor;
-use super::files::{FileStatus, Files, Staged};
-use super::index::{Index, Missing};
+use super::files::{Digest, FileStatus, Files, Staged};
+use super::index::{Cause, Index, Missing, Surplus};
 use super::triggers::{Trigger, Triggers};
+use super::{Options, Supervisor};
 use crate::DataError;
 use crate::secrets::names;
 use crate::secrets::seal::{Key, SEALED};
@@ -22,12 +27,19 @@ use crate::secrets::seal::{Key, SEALED};
 const FETCHED_BYTES_MAX: u64 = 4 << 20;
 const FETCHED_BYTES_MIN: u64 = 64 << 10;
 
+/// The shortest time limit for fetching an object.
+const FETCH_TIMEOUT: Duration = Duration::from_mins(1);
+
 #[derive(Debug)]
 pub(super) struct Mirror {
     source: Arc<Source>,
     index: Arc<Index>,
     triggers: Option<Triggers>,
     supervisor: Arc<dyn Supervisor>,
+    /// See [`Options::prune`].
+    prune: bool,
+    /// Paths whose files could not be updated or deleted.
+    unsettled: BTreeSet<String>,
 }
 
 /// Where objects come from, and where their files are written.
@@ -53,6 +65,10 @@ pub struct Done {
     pub removed: u64,
     /// Messages about objects whose files are missing or old.
     pub refused: Vec<String>,
+    /// Files that were not deleted, because their objects are gone without a removal.
+    pub kept: Vec<PathBuf>,
+    /// The triggers that wait for the files in `refused`.
+    pub waiting: Vec<String>,
     /// Messages about files that were written and need attention.
     pub doubtful: Vec<String>,
     /// Paths of objects that could not be fetched in this version. Either there is a newer one, which the cluster is
@@ -63,6 +79,8 @@ pub struct Done {
 /// The result of fetching an object.
 enum Fetched {
     Staged(Missing, Staged),
+    /// The file is right, and only its digest was not known.
+    Same(Missing, Digest),
     Outdated(String),
     Refused(String),
 }
@@ -76,8 +94,7 @@ struct Batch {
 impl Mirror {
     pub(super) fn new(
         client: Client,
-        timeout: Duration,
-        key: Option<Key>,
+        options: Options,
         files: Arc<Files>,
         index: Arc<Index>,
         triggers: Option<Triggers>,
@@ -85,8 +102,8 @@ impl Mirror {
     ) -> Self {
         let source = Source {
             client,
-            key,
-            timeout,
+            key: options.key,
+            timeout: options.timeout.max(FETCH_TIMEOUT),
             files,
             budget: Semaphore::new(FETCHED_BYTES_MAX as usize),
         };
@@ -95,6 +112,8 @@ impl Mirror {
             index,
             triggers,
             supervisor,
+            prune: options.prune,
+            unsettled: BTreeSet::new(),
         }
     }
 
@@ -103,17 +122,18 @@ impl Mirror {
         let batch = self.begin()?;
         let mut done = Done::default();
         let (missing, surplus) = self.index.look(&self.source.files, paths)?;
+        self.unsettled.retain(|path| !paths.contains(path));
         let (staged, all) = self.fetch(missing, &mut done).await;
         // The changes of one command belong together: until all of its objects are fetched and on disk, no file is
         // replaced.
         all?;
-        self.place(staged, surplus, &batch, &mut done)?;
+        let removed = self.removed(surplus, &mut done).await?;
+        self.place(staged, removed, &batch, &mut done).await?;
         if !done.refused.is_empty() && done.removed > 0 {
             // The files that prevented others may be removed now.
             self.compare(&batch, &mut done).await?;
         }
-        self.end(&batch)?;
-        Ok(done)
+        self.end(&batch, done).await
     }
 
     /// Updates all files.
@@ -121,17 +141,18 @@ impl Mirror {
         let batch = self.begin()?;
         let mut done = Done::default();
         self.compare(&batch, &mut done).await?;
-        self.end(&batch)?;
-        Ok(done)
+        self.end(&batch, done).await
     }
 
-    async fn compare(&self, batch: &Batch, done: &mut Done) -> Result<(), DataError> {
+    async fn compare(&mut self, batch: &Batch, done: &mut Done) -> Result<(), DataError> {
         loop {
             let removed = done.removed;
             done.refused.clear();
+            done.kept.clear();
+            self.unsettled.clear();
             self.write_missing(batch, done).await?;
             // Removals come last, so that a renamed object always has a file.
-            self.remove_surplus(batch, done)?;
+            self.remove_surplus(batch, done).await?;
             if done.refused.is_empty() || done.removed == removed {
                 return Ok(());
             }
@@ -146,7 +167,7 @@ impl Mirror {
         }
     }
 
-    async fn write_missing(&self, batch: &Batch, done: &mut Done) -> Result<(), DataError> {
+    async fn write_missing(&mut self, batch: &Batch, done: &mut Done) -> Result<(), DataError> {
         let advance = self.supervisor.progress(self.index.count()?);
         let mut after = String::new();
         loop {
@@ -156,22 +177,48 @@ impl Mirror {
             };
             after.clone_from(&last.name);
             let (staged, all) = self.fetch(missing, done).await;
-            self.place(staged, Vec::new(), batch, done)?;
+            self.place(staged, Vec::new(), batch, done).await?;
             all?;
             advance(looked_at);
         }
     }
 
-    fn remove_surplus(&self, batch: &Batch, done: &mut Done) -> Result<(), DataError> {
+    async fn remove_surplus(&mut self, batch: &Batch, done: &mut Done) -> Result<(), DataError> {
         let mut after = String::new();
         loop {
             let surplus = self.index.surplus(&after)?;
             let Some(last) = surplus.last() else {
                 return Ok(());
             };
-            after.clone_from(last);
-            self.place(Vec::new(), surplus, batch, done)?;
+            after.clone_from(&last.name);
+            let removed = self.removed(surplus, done).await?;
+            self.place(Vec::new(), removed, batch, done).await?;
         }
+    }
+
+    /// The names of the files that may be deleted. The others are noted as kept.
+    async fn removed(
+        &self,
+        surplus: Vec<Surplus>,
+        done: &mut Done,
+    ) -> Result<Vec<String>, DataError> {
+        let Source { client, files, .. } = &*self.source;
+        let may_delete = async |Surplus { name, cause }: &Surplus| match cause {
+            _ if self.prune || files.find(name) == FileStatus::Nothing => Ok(true),
+            Cause::Removed => Ok(true),
+            Cause::Unlisted => Object::was_removed(client, &self.index.path(name)).await,
+            Cause::OtherCluster => Ok(false),
+        };
+        let verdicts = try_join_all(surplus.iter().map(may_delete)).await?;
+        let mut removed = Vec::new();
+        for (Surplus { name, .. }, may_delete) in surplus.into_iter().zip(verdicts) {
+            if may_delete {
+                removed.push(name);
+            } else {
+                done.kept.push(files.path(&name));
+            }
+        }
+        Ok(removed)
     }
 
     fn begin(&self) -> Result<Batch, DataError> {
@@ -182,16 +229,20 @@ impl Mirror {
         })
     }
 
-    fn end(&mut self, batch: &Batch) -> Result<(), DataError> {
-        match &mut self.triggers {
-            Some(triggers) => triggers.placed(batch.number),
-            None => Ok(()),
+    async fn end(&mut self, batch: &Batch, mut done: Done) -> Result<Done, DataError> {
+        if let Some(triggers) = &mut self.triggers {
+            let (number, unsettled) = (batch.number, &self.unsettled);
+            triggers.placed(number, &batch.triggers, unsettled).await?;
+            if !done.refused.is_empty() {
+                done.waiting = triggers.waiting();
+            }
         }
+        Ok(done)
     }
 
     /// Moves new files to their paths, and removes others. A file that fails is reported, and does not stop the others.
-    fn place(
-        &self,
+    async fn place(
+        &mut self,
         staged: Vec<(Missing, Staged)>,
         surplus: Vec<String>,
         batch: &Batch,
@@ -207,15 +258,23 @@ impl Mirror {
         let due: Vec<_> = due
             .filter_map(|trigger| trigger.concern(changed.clone()))
             .collect();
-        let names = staged.iter().map(|(missing, _)| &*missing.name);
-        self.index.claim(names, batch.number, &due)?;
+        if let Some(triggers) = &mut self.triggers {
+            for (name, _) in &due {
+                triggers.hold(name).await;
+            }
+        }
+        let claimed = staged.iter().map(|(it, file)| (&*it.name, file.digest));
+        self.index.claim(claimed, batch.number, &due)?;
 
         let files = &self.source.files;
-        let (mut placed, mut removed, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut placed, mut removed) = (Vec::new(), Vec::new());
+        for (missing, _) in &staged {
+            self.unsettled.remove(&missing.object.path);
+        }
         // Files that were claimed above and could not be written.
         let mut disowned = Vec::new();
         let mut refuse = |name: &str, error: io::Error| {
-            failed.push(self.index.path(name));
+            self.unsettled.insert(self.index.path(name));
             done.refused
                 .push(format!("{}: {error}", files.path(name).display()));
         };
@@ -252,26 +311,28 @@ impl Mirror {
         if !removed.is_empty() {
             self.index.release(&removed)?;
         }
-        if !failed.is_empty() {
-            self.index.withdraw(&failed, batch.number, &due)?;
-        }
         Ok(())
     }
 
     /// Fetches objects until one fails. Those that were fetched before can still be used.
     async fn fetch(
-        &self,
+        &mut self,
         missing: Vec<Missing>,
         done: &mut Done,
     ) -> (Vec<(Missing, Staged)>, Result<(), DataError>) {
         let mut fetches = JoinSet::new();
         for missing in missing {
+            self.unsettled.insert(missing.object.path.clone());
             fetches.spawn(Arc::clone(&self.source).fetch(missing));
         }
-        let (mut staged, mut all) = (Vec::new(), Ok(()));
+        let (mut staged, mut same, mut all) = (Vec::new(), Vec::new(), Ok(()));
         while let Some(ended) = fetches.join_next().await {
             match ended {
                 Ok(Ok(Fetched::Staged(missing, file))) => staged.push((missing, file)),
+                Ok(Ok(Fetched::Same(missing, digest))) => {
+                    self.unsettled.remove(&missing.object.path);
+                    same.push((missing.name, digest));
+                }
                 Ok(Ok(Fetched::Outdated(path))) => done.outdated.push(path),
                 Ok(Ok(Fetched::Refused(why))) => done.refused.push(why),
                 Ok(Err(error)) => {
@@ -281,6 +342,10 @@ impl Mirror {
                 Err(error) if error.is_cancelled() => {}
                 Err(error) => all = Err(io::Error::other(error).into()),
             }
+        }
+        if !same.is_empty() {
+            let same = same.iter().map(|(name, digest)| (&**name, *digest));
+            all = all.and(self.index.claim(same, 0, &[]).map_err(DataError::from));
         }
         staged.sort_by(|(one, _), (other, _)| one.name.cmp(&other.name));
         (staged, all)
@@ -334,6 +399,12 @@ impl Source {
         }
         let source = Arc::clone(&self);
         let write = move || {
+            if missing.own
+                && missing.found == FileStatus::File(missing.object.time_ns)
+                && source.files.has(&missing.name, &bytes).unwrap_or(false)
+            {
+                return Ok(Fetched::Same(missing, blake3::hash(&bytes).into()));
+            }
             let foreign = !missing.own && missing.found != FileStatus::Nothing;
             if foreign {
                 match source.files.has(&missing.name, &bytes) {

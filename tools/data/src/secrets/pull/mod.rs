@@ -28,6 +28,7 @@ use self::index::Index;
 pub use self::mirror::Done;
 use self::mirror::Mirror;
 use self::triggers::Triggers;
+use super::REASONS_MAX;
 use super::seal::Key;
 use crate::DataError;
 
@@ -45,9 +46,6 @@ const BEHIND_MAX: Duration = Duration::from_secs(1);
 const BACKOFF: ExponentialBackoff =
     ExponentialBackoff::new(Duration::from_secs(1), Duration::from_mins(5));
 
-/// The shortest time limit for fetching an object.
-const FETCH_TIMEOUT: Duration = Duration::from_mins(1);
-
 /// What is mirrored, and where to.
 pub struct Options {
     /// A result of [`parse_prefix`](super::parse_prefix).
@@ -56,6 +54,8 @@ pub struct Options {
     pub directory: PathBuf,
     /// End when all files are up to date, or when something fails.
     pub once: bool,
+    /// Also delete the mirror's files whose objects are gone without a removal, as after the loss of a cluster.
+    pub prune: bool,
     /// The directory with the triggers.
     pub triggers: Option<PathBuf>,
     /// Unseals the objects.
@@ -91,6 +91,8 @@ pub trait Supervisor: Debug + Send + Sync {
 struct Pull<R> {
     mirror: Mirror,
     index: Arc<Index>,
+    files: Arc<Files>,
+    client: Client,
     tree: Tree,
     /// The cluster's identity.
     cluster: String,
@@ -107,6 +109,8 @@ struct Pull<R> {
     behind_for: Duration,
     /// Something has failed since all files were last compared.
     failed: bool,
+    /// Files were kept whose objects are gone without a removal.
+    has_kept: bool,
     /// When to try again what failed, and how long to wait after that.
     again: Option<Instant>,
     backoff: ExponentialBackoff,
@@ -122,7 +126,7 @@ pub async fn run(
     supervisor: Arc<dyn Supervisor>,
     recheck: impl AsyncFnMut(),
 ) -> Result<(), DataError> {
-    let (prefix, directory) = (&options.prefix, &options.directory);
+    let (prefix, directory, once) = (&options.prefix.clone(), &options.directory, options.once);
     let cluster = client.identity().await?;
     let umask = options.access.loosen_umask();
     let files = Files::open(directory, options.access)
@@ -134,37 +138,49 @@ pub async fn run(
     let open = |triggers| Triggers::open(triggers, &options, &index, umask, &supervisor);
     let triggers = options.triggers.as_deref().map(open).transpose()?;
     let from = index.reached(&cluster)?;
-    let timeout = options.timeout.max(FETCH_TIMEOUT);
+    let is_new = index.is_new()?;
     let mut pull = Pull {
         mirror: Mirror::new(
             client.clone(),
-            timeout,
-            options.key,
-            files,
+            options,
+            Arc::clone(&files),
             Arc::clone(&index),
             triggers,
             Arc::clone(&supervisor),
         ),
+        files,
+        client: client.clone(),
         index,
-        tree: client.tree(prefix.clone(), from, PROGRESS_FIRST_MS),
+        tree: client
+            .tree(prefix.clone(), from, PROGRESS_FIRST_MS)
+            .of_cluster(&cluster),
         cluster,
         supervisor,
-        once: options.once,
+        once,
         changed: BTreeSet::new(),
         only_learns: false,
         behind: None,
         behind_for: BEHIND,
         failed: false,
+        has_kept: false,
         again: None,
         backoff: BACKOFF,
         recheck,
     };
     let known = pull.catch_up(from).await?;
-    if options.once {
+    if is_new {
+        pull.name_other_files()?;
+    }
+    if prefix == "/" {
+        pull.name_other_objects().await;
+    }
+    if once {
         return pull.finish().await;
     }
     pull.supervisor.ready()?;
-    pull.tree = client.tree(options.prefix, known, PROGRESS_MS);
+    pull.tree = client
+        .tree(prefix.clone(), known, PROGRESS_MS)
+        .of_cluster(&pull.cluster);
     loop {
         pull.step().await?;
     }
@@ -213,6 +229,8 @@ impl<R: AsyncFnMut()> Pull<R> {
             TreeItem::Begin => self.index.begin()?,
             TreeItem::Present(objects) => self.index.tell(&objects)?,
             TreeItem::Synced(revision) => {
+                // A node may have come back with another cluster, and the same certificates.
+                self.cluster = self.client.identity().await?;
                 self.index.finish(&self.cluster, revision)?;
                 if !self.only_learns {
                     self.settle_all().await?;
@@ -240,8 +258,60 @@ impl<R: AsyncFnMut()> Pull<R> {
         Ok(None)
     }
 
+    /// Names files that were there before the mirror. If its index was lost, they may be of objects that were removed since.
+    fn name_other_files(&self) -> Result<(), DataError> {
+        let mut others = Vec::new();
+        for name in self.files.names() {
+            if !self.index.knows(&name)? {
+                others.push(self.files.path(&name).display().to_string());
+            }
+            if others.len() > REASONS_MAX {
+                break;
+            }
+        }
+        self.name("these files have no objects, and stay", &others);
+        Ok(())
+    }
+
+    /// Names the objects that `/` does not include.
+    async fn name_other_objects(&self) {
+        let (mut all, mut others) = (self.client.tree("", None, 0), Vec::new());
+        // A client may lack the right to see them.
+        while others.len() <= REASONS_MAX
+            && let Ok(item) = all.next().await
+        {
+            match item {
+                TreeItem::Begin => others.clear(),
+                TreeItem::Present(objects) => {
+                    let paths = objects.into_iter().map(|object| object.path);
+                    others.extend(paths.filter(|path| !path.starts_with('/')));
+                }
+                _ => break,
+            }
+        }
+        let what = "these objects are not mirrored, because their paths do not begin with a slash";
+        self.name(what, &others);
+    }
+
+    fn name(&self, what: &str, names: &[String]) {
+        if !names.is_empty() {
+            let first = names[..names.len().min(REASONS_MAX)].join(", ");
+            let more = if names.len() > REASONS_MAX {
+                ", …"
+            } else {
+                ""
+            };
+            self.supervisor.warn(&format!("{what}: {first}{more}"));
+        }
+    }
+
     /// Updates the files of changed objects.
     async fn settle(&mut self) -> Result<(), DataError> {
+        if self.failed {
+            // Otherwise a trigger could run while the files of the failed update are still old.
+            return self.settle_all().await;
+        }
+        self.files.check_place(index::FILE)?;
         self.behind = None;
         let done = self.mirror.settle(&self.changed).await;
         self.changed.clear();
@@ -250,8 +320,9 @@ impl<R: AsyncFnMut()> Pull<R> {
 
     /// Compares all files with their objects and updates those that differ.
     async fn settle_all(&mut self) -> Result<(), DataError> {
+        self.files.check_place(index::FILE)?;
         (self.behind, self.again) = (None, None);
-        self.failed = false;
+        (self.failed, self.has_kept) = (false, false);
         self.changed.clear();
         let done = self.mirror.settle_all().await;
         self.take(done)?;
@@ -263,6 +334,7 @@ impl<R: AsyncFnMut()> Pull<R> {
 
     /// Reports what was done and schedules another attempt for the rest. With `--once`, a failure ends the program.
     fn take(&mut self, done: Result<Done, DataError>) -> Result<(), DataError> {
+        self.files.check_place(index::FILE)?;
         let done = match done {
             Err(error) if !self.once => {
                 self.supervisor.failed(error);
@@ -273,6 +345,7 @@ impl<R: AsyncFnMut()> Pull<R> {
             done => done?,
         };
         self.supervisor.updated(&done)?;
+        self.has_kept |= !done.kept.is_empty();
         if !done.refused.is_empty() {
             self.again = Some(Instant::now() + self.backoff.next_pause());
         }
@@ -298,6 +371,11 @@ impl<R: AsyncFnMut()> Pull<R> {
         if self.again.is_some() || self.behind.is_some() {
             return Err(DataError::Failed(
                 "some files are not up to date; the warnings say why".into(),
+            ));
+        }
+        if self.has_kept {
+            return Err(DataError::Failed(
+                "some files have no objects and were kept; the warnings name them".into(),
             ));
         }
         if !failed.is_empty() {

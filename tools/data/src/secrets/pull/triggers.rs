@@ -1,9 +1,14 @@
 //! Triggers: commands that run after files have changed.
 //!
 //! The index keeps the changed paths until a trigger's command has succeeded, also when hostctl is stopped. Triggers run
-//! beside the mirror and beside each other: a slow command delays nothing else, and one that hangs is ended and run again.
+//! beside the mirror and beside each other: a slow command delays the mirror only for a moment, and one that hangs is ended
+//! and run again.
+//!
+//! A command must not see half of a change, such as a new certificate with the old key. So each trigger has a lock. The mirror
+//! holds it from before it changes a file at the trigger's path until all files there are up to date, and a command holds it
+//! for its first seconds.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,7 +22,7 @@ use humantime::format_duration;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use tokio::process::Command;
-use tokio::sync::watch;
+use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -32,6 +37,9 @@ const TIMEOUT: Duration = Duration::from_mins(5);
 
 /// After this time the user is told that a command still runs.
 const SLOW: Duration = Duration::from_secs(30);
+
+/// For so long after a command has begun, the files at its path do not change.
+const STEADY: Duration = Duration::from_secs(5);
 
 /// The content of a trigger's file.
 #[derive(Debug, Default, Deserialize)]
@@ -72,6 +80,8 @@ struct Runner {
     /// The umask that hostctl was started with.
     umask: u32,
     processes: Processes,
+    /// By the name of the trigger.
+    locks: Mutex<BTreeMap<String, Arc<AsyncMutex<()>>>>,
     supervisor: Arc<dyn Supervisor>,
 }
 
@@ -80,6 +90,8 @@ pub(super) struct Triggers {
     runner: Arc<Runner>,
     /// The last batch whose files are all up to date.
     placed: watch::Sender<u64>,
+    /// Triggers that must not run now.
+    held: BTreeMap<String, OwnedMutexGuard<()>>,
     /// Triggers that have a task. The tasks end when this is dropped.
     served: BTreeSet<String>,
     tasks: JoinSet<()>,
@@ -116,9 +128,11 @@ impl Triggers {
                 left,
                 umask,
                 processes: Processes::default(),
+                locks: Mutex::default(),
                 supervisor: Arc::clone(supervisor),
             }),
             placed: watch::Sender::new(left),
+            held: BTreeMap::new(),
             served: BTreeSet::new(),
             tasks: JoinSet::new(),
             warned: Mutex::default(),
@@ -172,13 +186,35 @@ impl Triggers {
         }
     }
 
-    /// All files of a batch are up to date: runs its triggers, and those of earlier batches that have not succeeded.
-    pub(super) fn placed(&mut self, batch: u64) -> Result<(), DataError> {
+    /// Keeps a trigger from running, because files at its path are about to change. Waits for a command that has just begun.
+    pub(super) async fn hold(&mut self, name: &str) {
+        if !self.held.contains_key(name) {
+            let guard = self.runner.lock(name).await;
+            self.held.insert(name.to_owned(), guard);
+        }
+    }
+
+    /// A batch has ended: runs its triggers, and those of earlier batches that have not succeeded. But a trigger waits while
+    /// one of the `unsettled` paths, whose files are not up to date, is at its path.
+    pub(super) async fn placed(
+        &mut self,
+        batch: u64,
+        triggers: &[Trigger],
+        unsettled: &BTreeSet<String>,
+    ) -> Result<(), DataError> {
+        let is_waiting = |it: &&Trigger| unsettled.iter().any(|path| it.is_for(path));
+        let waiting: Vec<_> = triggers.iter().filter(is_waiting).collect();
+        let due = self.runner.index.triggers()?.0;
+        for trigger in &waiting {
+            self.hold(&trigger.name).await;
+        }
+        self.held
+            .retain(|name, _| waiting.iter().any(|it| it.name == *name));
         self.placed.send_replace(batch);
         if self.once {
             return Ok(());
         }
-        for name in self.runner.index.triggers()?.0 {
+        for name in due {
             if self.served.insert(name.clone()) {
                 let runner = Arc::clone(&self.runner);
                 self.tasks
@@ -188,7 +224,12 @@ impl Triggers {
         Ok(())
     }
 
-    /// Runs all triggers that are due and waits for them. Returns the names of those that failed, which stay due.
+    /// The names of the triggers that wait for files.
+    pub(super) fn waiting(&self) -> Vec<String> {
+        self.held.keys().cloned().collect()
+    }
+
+    /// Runs all triggers that are due and do not wait for files. Returns the names of those that failed, which stay due.
     pub(super) async fn run_once(&self) -> Result<Vec<String>, DataError> {
         let batch = *self.placed.borrow();
         let run = async |name: String| loop {
@@ -201,7 +242,8 @@ impl Triggers {
                 }
             }
         };
-        let due = self.runner.index.triggers()?.0;
+        let mut due = self.runner.index.triggers()?.0;
+        due.retain(|name| !self.held.contains_key(name));
         let ended = join_all(due.into_iter().map(run)).await;
         Ok(ended.into_iter().flatten().collect())
     }
@@ -243,14 +285,13 @@ impl Trigger {
         &self,
         paths: impl Iterator<Item = &'a str>,
     ) -> Option<(String, String)> {
-        let directory = self.path.strip_suffix('/').unwrap_or(&self.path);
-        let concerns = |path: &&str| {
-            let rest = path.strip_prefix(directory);
-            self.path.is_empty()
-                || rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        };
-        let paths: Vec<_> = paths.filter(concerns).collect();
+        let paths: Vec<_> = paths.filter(|path| self.is_for(path)).collect();
         (!paths.is_empty()).then(|| (self.name.clone(), paths.join("\n")))
+    }
+
+    fn is_for(&self, path: &str) -> bool {
+        let rest = path.strip_prefix(self.path.strip_suffix('/').unwrap_or(&self.path));
+        self.path.is_empty() || rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 }
 
@@ -303,7 +344,16 @@ impl Runner {
         Ok(true)
     }
 
+    async fn lock(&self, name: &str) -> OwnedMutexGuard<()> {
+        let lock = {
+            let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
+            Arc::clone(locks.entry(name.to_owned()).or_default())
+        };
+        lock.lock_owned().await
+    }
+
     async fn run(&self, trigger: &Trigger, paths: &str) -> Result<(), String> {
+        let steady = self.lock(&trigger.name).await;
         let script = format!("umask {:o}; {}", self.umask, trigger.command);
         let mut command = Command::new("sh");
         command
@@ -314,7 +364,14 @@ impl Runner {
             .stdout(self.supervisor.trigger_output());
         let limit = trigger.timeout.unwrap_or(TIMEOUT);
         let mut running = pin!(self.processes.run(&mut command, limit));
-        let ended = if let Ok(ended) = timeout(SLOW, &mut running).await {
+        let quick = async {
+            if let Ok(ended) = timeout(STEADY, &mut running).await {
+                return ended;
+            }
+            drop(steady);
+            (&mut running).await
+        };
+        let ended = if let Ok(ended) = timeout(SLOW, quick).await {
             ended
         } else {
             let why = format!("its command still runs after {SLOW:?}");

@@ -2,9 +2,31 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::secrets::names::{self, MIRRORS_OWN, PATH_BYTES_MAX};
+
+/// The link by which Kubernetes switches all files of a mounted Secret or ConfigMap at once.
+const KUBERNETES_DATA: &str = "..data";
+
+/// The directory with the present files, if this is a volume of Kubernetes: `..data` is a link to a directory beside it, and
+/// each file `NAME` is a link to `..data/NAME`.
+pub(super) fn kubernetes_data(directory: &Path) -> Option<PathBuf> {
+    let is_internal = |name: &Path| {
+        name.to_str()
+            .is_some_and(|it| it.starts_with("..") && it.len() > 2 && !it.contains('/'))
+    };
+    let data = directory.join(KUBERNETES_DATA).read_link().ok()?;
+    for entry in directory.read_dir().ok()? {
+        let name = PathBuf::from(entry.ok()?.file_name());
+        let link = directory.join(&name).read_link();
+        if !is_internal(&name) && link.ok()? != Path::new(KUBERNETES_DATA).join(name) {
+            return None;
+        }
+    }
+    let present = directory.join(&data);
+    (is_internal(&data) && !present.is_symlink()).then_some(present)
+}
 
 /// The content of a directory.
 #[derive(Debug, Default)]

@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::os::fd::OwnedFd;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hostd_client::{Client, TreeItem};
+use hostd_client::{CallOptions, Client, TreeItem};
 
 use self::batch::Batch;
-use self::local::Local;
+use self::local::{Local, kubernetes_data};
 use crate::DataError;
 use crate::secrets::seal::{Key, SEALED};
 use crate::secrets::{beneath, first_reasons, names};
@@ -40,11 +40,25 @@ pub struct Done {
     /// Number of directories that were left out, because the tree has only objects.
     #[serde(skip)]
     pub empty_directories: u64,
+    /// Why the plugin may still take clear text among the objects that were sealed.
+    #[serde(skip)]
+    pub unguarded: Option<String>,
+}
+
+/// Which objects without a file are removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Delete {
+    /// They all stay.
+    Nothing,
+    /// They are removed, unless that looks like a wrong directory: none of the objects has a file.
+    Some,
+    /// They are removed in any case.
+    All,
 }
 
 /// A directory whose files can all be objects.
 pub struct Upload<'a> {
-    directory: &'a Path,
+    directory: PathBuf,
     prefix: &'a str,
     key: Option<Key>,
     follow_links: bool,
@@ -55,21 +69,30 @@ pub struct Upload<'a> {
 impl<'a> Upload<'a> {
     /// Checks the files. `prefix` is a result of [`parse_prefix`](super::parse_prefix), and `key` seals the objects.
     pub fn new(
-        directory: &'a Path,
+        named: &Path,
         prefix: &'a str,
         key: Option<Key>,
         follow_links: bool,
     ) -> Result<Self, DataError> {
         let bytes_max = OBJECT_BYTES_MAX - key.as_ref().map_or(0, |_| SEAL_BYTES_MAX);
-        let local = Local::read(directory, prefix.len(), bytes_max, follow_links)
-            .map_err(|error| DataError::Usage(format!("{}: {error}", directory.display())))?;
+        let data = kubernetes_data(named);
+        let directory = data.clone().unwrap_or_else(|| named.to_owned());
+        let local = Local::read(&directory, prefix.len(), bytes_max, follow_links);
+        if kubernetes_data(named) != data {
+            return Err(DataError::Failed(format!(
+                "nothing was stored, because Kubernetes has updated {} meanwhile; run the command again",
+                named.display()
+            )));
+        }
+        let local =
+            local.map_err(|error| DataError::Usage(format!("{}: {error}", named.display())))?;
         refuse(&local.refused)?;
         Ok(Self {
+            root: File::open(&directory)?.into(),
             directory,
             prefix,
             key,
             follow_links,
-            root: File::open(directory)?.into(),
             local,
         })
     }
@@ -79,11 +102,11 @@ impl<'a> Upload<'a> {
         self.local.files.values().sum()
     }
 
-    /// Sends the files that have changed. With `delete`, it removes objects without a file. `advance` gets each file's size.
+    /// Sends the files that have changed. `advance` gets each file's size.
     pub async fn run(
         self,
         client: &Client,
-        delete: bool,
+        delete: Delete,
         timeout: Duration,
         advance: impl Fn(u64),
     ) -> Result<Done, DataError> {
@@ -101,7 +124,18 @@ impl<'a> Upload<'a> {
             Some(format!("{}: {why}", directory.join(name).display()))
         });
         refuse(&misleading.collect::<Vec<_>>())?;
-        let surplus = tags.extract_if(.., |name, _| delete && !local.files.contains_key(name));
+        // Renaming the only file is no sign of a wrong directory.
+        let is_suspect = tags.len() > usize::from(!local.files.is_empty());
+        let has_file = |name: &String| local.files.contains_key(name);
+        if delete == Delete::Some && is_suspect && !tags.keys().any(has_file) {
+            return Err(DataError::invalid(format!(
+                "nothing was changed: {} has a file for none of the objects below {prefix} ({}), so --delete would remove them \
+                 all. Is it the right directory, and is its volume mounted? If you mean that, use --delete-all",
+                directory.display(),
+                tags.len()
+            )));
+        }
+        let surplus = tags.extract_if(.., |name, _| delete != Delete::Nothing && !has_file(name));
         let (first, last): (Vec<_>, Vec<_>) = surplus
             .map(|(name, _)| name)
             .partition(|name| is_in_the_way(name, &local.files));
@@ -144,7 +178,26 @@ impl<'a> Upload<'a> {
             batch.add("remove".into(), path, Vec::new()).await?;
         }
         batch.send().await?;
+        if key.is_some() && !local.files.is_empty() {
+            done.unguarded = mark_sealed(client, prefix).await?;
+        }
         Ok(done)
+    }
+}
+
+/// Makes the plugin refuse clear text below a prefix. Returns the reason if it cannot.
+async fn mark_sealed(client: &Client, prefix: &str) -> Result<Option<String>, DataError> {
+    let options = CallOptions {
+        plugin: Some("secrets".to_owned()),
+        ..CallOptions::default()
+    };
+    match client.call_with("marksealed", [prefix], &options).await {
+        Ok(_) => Ok(None),
+        Err(error) if error.code() == "unknown_command" => Ok(Some(
+            "the cluster's plugin is too old; run `hostctl plugin upgrade secrets`".into(),
+        )),
+        Err(error) if error.code() == "permission_denied" => Ok(Some(error.message().into())),
+        Err(error) => Err(error.into()),
     }
 }
 
