@@ -6,7 +6,7 @@ use std::{
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -86,6 +86,10 @@ pub struct FileBackend {
     /// Bytes that were written since the last sync.
     unsynced: AtomicU64,
     is_optional: Arc<AtomicBool>,
+    /// The error of the first sync that has failed. The kernel reports it only once, and redb's readers, which flush pages
+    /// too, drop it. So every later write and sync fails with it.
+    failed_sync: OnceLock<String>,
+    syncing: Mutex<()>,
 }
 
 #[derive(Debug)]
@@ -114,6 +118,8 @@ impl FileBackend {
             }),
             unsynced: AtomicU64::new(0),
             is_optional: Arc::default(),
+            failed_sync: OnceLock::new(),
+            syncing: Mutex::new(()),
         })
     }
 
@@ -126,11 +132,30 @@ impl FileBackend {
     }
 
     fn change(&self, mut attempt: impl FnMut() -> io::Result<()>) -> io::Result<()> {
+        self.check_syncs()?;
         if self.is_optional.load(Ordering::Relaxed) {
             attempt()
         } else {
             disk_full::write(attempt)
         }
+    }
+
+    fn check_syncs(&self) -> io::Result<()> {
+        self.failed_sync.get().map_or(Ok(()), |error| {
+            Err(io::Error::other(format!(
+                "an earlier sync has failed: {error}"
+            )))
+        })
+    }
+
+    fn sync_with(&self, sync: fn(&File) -> io::Result<()>) -> io::Result<()> {
+        if !self.sync {
+            return Ok(());
+        }
+        // A sync beside one that fails could succeed before that is known.
+        let _turn = self.syncing.lock();
+        self.check_syncs()?;
+        sync(&self.file).inspect_err(|error| drop(self.failed_sync.set(error.to_string())))
     }
 
     fn write_zeros(&self, from: u64, to: u64) -> io::Result<()> {
@@ -140,10 +165,7 @@ impl FileBackend {
             self.write(offset, &ZEROS[..count as usize])?;
             offset += count;
         }
-        if self.sync {
-            self.file.sync_all()?;
-        }
-        Ok(())
+        self.sync_with(File::sync_all)
     }
 }
 
@@ -207,11 +229,7 @@ impl StorageBackend for FileBackend {
 
     fn sync_data(&self) -> io::Result<()> {
         self.unsynced.store(0, Ordering::Relaxed);
-        if self.sync {
-            self.file.sync_data()
-        } else {
-            Ok(())
-        }
+        self.sync_with(File::sync_data)
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
@@ -257,6 +275,17 @@ mod tests {
             }
         }
         transaction.commit().unwrap();
+    }
+
+    #[test]
+    fn after_a_failed_sync_nothing_is_written_or_synced() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = open_database(&directory.path().join("state"), true, 1 << 20).unwrap();
+        file.sync_with(|_| Err(io::Error::other("lost")))
+            .unwrap_err();
+        for later in [file.sync_data(), file.write(0, b"row")] {
+            assert!(later.unwrap_err().to_string().contains("lost"));
+        }
     }
 
     #[test]
