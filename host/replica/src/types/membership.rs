@@ -62,7 +62,7 @@ impl Membership {
         Self { voters, nodes }
     }
 
-    /// The sets of voters, each of which must give a majority: one, or the old and the new one during a change.
+    /// The sets of voters, each of which must give a majority: one, or the old and the new ones during a change.
     pub fn get_joint_config(&self) -> &Vec<BTreeSet<NodeId>> {
         &self.voters
     }
@@ -127,7 +127,8 @@ impl RaftMembership for Membership {
     }
 
     fn joint_with(&self, goal: &Self) -> Self {
-        let voters = self.voters.last().into_iter().chain(&goal.voters);
+        let added = goal.voters.iter().filter(|set| !self.voters.contains(set));
+        let voters = self.voters.iter().chain(added);
         let mut joint = Self::new(voters.cloned().collect(), goal.nodes.clone());
         for (id, node) in &self.nodes {
             if joint.votes(*id) {
@@ -179,6 +180,17 @@ impl RaftMembershipEdit<Membership> for ChangeMembers<NodeId, Node> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// openraft requires that each quorum of the result is a quorum of both memberships.
+    #[test]
+    fn a_change_during_another_one_keeps_all_sets_of_voters() {
+        let nodes = Nodes::from([1, 2, 3].map(|id| (id, Node::default())));
+        let sets = [BTreeSet::from([1, 2, 3]), [2, 3].into(), [3].into()];
+        let before = Membership::new(sets[..2].to_vec(), nodes);
+        let remove = ChangeMembers::<NodeId, Node>::RemoveVoters([2].into());
+        let goal = remove.apply(&before, true).unwrap();
+        assert_eq!(before.joint_with(&goal).voters, sets);
+    }
 
     #[test]
     fn a_single_voter_is_removed_by_joint_consensus() {
