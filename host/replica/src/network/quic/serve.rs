@@ -132,13 +132,13 @@ async fn stream_of(
             drop(stream.send.set_priority(priority::APPEND));
             let ended = serve_stream(stream, FuturesOrdered::new(), |request| {
                 let (service, from) = (service.clone(), Arc::clone(&from));
-                async move {
+                in_turn(async move {
                     let RequestFrame { id, body, .. }: RequestFrame<AppendRequest> = request;
                     ResponseFrame {
                         id,
                         body: service.append(&from, body.into()).await,
                     }
-                }
+                })
             });
             tokio::select! {
                 biased;
@@ -169,6 +169,12 @@ async fn stream_of(
             }
         }
     }
+}
+
+/// Lets an append reach Raft's queue when it is first polled, so that appends get there in the log's order. Otherwise tokio
+/// postpones those after the first 128, and wakes them in reverse. That queue is far longer than a stream's requests in flight.
+fn in_turn<F: Future>(append: F) -> impl Future<Output = F::Output> {
+    tokio::task::coop::unconstrained(append)
 }
 
 /// Counts the bytes of entries or of a snapshot as heartbeats. On a slow link the real ones wait behind these bytes in
@@ -296,5 +302,24 @@ fn known_group(group: u64) -> Result<(), String> {
         Ok(())
     } else {
         Err(format!("this node has no group {group}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn many_appends_that_wait_together_reach_a_queue_in_order() {
+        const COUNT: usize = 1_000;
+        let (queue, mut arrived) = tokio::sync::mpsc::channel(COUNT);
+        let appends = async move {
+            let appends = (0..COUNT).map(|number| in_turn(queue.send(number)));
+            appends.collect::<FuturesOrdered<_>>().count().await
+        };
+        tokio::spawn(appends).await.unwrap();
+        let mut order = Vec::new();
+        arrived.recv_many(&mut order, COUNT).await;
+        assert_eq!(order, Vec::from_iter(0..COUNT));
     }
 }
