@@ -1,6 +1,6 @@
 //! Adds, promotes, demotes and removes members, as an administrator asks.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use hostd_machine::{
     Engine,
@@ -284,6 +284,11 @@ impl MemberChanges {
             deadline,
         )
         .await
+    }
+
+    /// See [`Handover::hand_over`].
+    pub(super) async fn hand_over(&self, within: Duration) {
+        self.handover.hand_over(within).await;
     }
 
     /// Waits until no other change is under way.

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{
     change::MemberChanges,
-    members::{has_caught_up, in_sync},
+    members::{has_caught_up, in_sync, is_voter},
     propose::{CHECK_INTERVAL, OWN_CHANGE_TIMEOUT, propose, under_way},
 };
 use crate::{
@@ -51,6 +51,14 @@ async fn keep_once(cluster: &Cluster, changes: &MemberChanges) -> bool {
     if !cluster.is_leader() {
         return moved;
     }
+    if is_demoted(cluster) {
+        // The demotion hands leadership over itself, unless it has timed out or an earlier leader has begun it.
+        tokio::time::sleep(cluster.config().timing.election_timeout()).await;
+        if is_demoted(cluster) {
+            changes.hand_over(OWN_CHANGE_TIMEOUT).await;
+        }
+        return true;
+    }
     let ready = ready_learners(cluster).await;
     match intended(cluster, &ready) {
         None => return moved,
@@ -72,6 +80,14 @@ async fn keep_once(cluster: &Cluster, changes: &MemberChanges) -> bool {
         }
     }
     true
+}
+
+/// Whether this node is meant to be a learner, and has lost its vote.
+fn is_demoted(cluster: &Cluster) -> bool {
+    let own = cluster.member(cluster.id());
+    own.is_some_and(|own| own.standing == Standing::Learner)
+        && !is_voter(cluster, cluster.id())
+        && !under_way(cluster)
 }
 
 /// Tells the leader this node's new address.

@@ -309,6 +309,22 @@ async fn the_last_voter_is_not_taken_for_an_old_copy() {
     equal_states(&[&second, &first]).await;
 }
 
+#[tokio::test]
+async fn a_leader_whose_demotion_has_timed_out_does_not_lead_as_a_learner() {
+    let cluster = Cluster::paused();
+    let [first, second, _third] = cluster.three().await;
+    lead(&first, &second).await;
+    until_only_voters(&first, 3).await;
+    let entries = [2, 3].map(|id| cluster.hub.hold(id, Lane::Append));
+    let deadline = tokio::time::Instant::now() + std::time::Duration::from_millis(300);
+    let demoted = first.change_membership(MemberChange::Demote(1), deadline);
+    assert_eq!(demoted.await.unwrap_err().code.as_str(), "timeout");
+    drop(entries);
+    until_only_voters(&first, 2).await;
+    until("a voter leads", async || !first.is_leader()).await;
+    ticket(&first).await.unwrap();
+}
+
 /// The leader knows that this follower had more entries.
 #[tokio::test]
 async fn an_old_copy_of_a_follower_stops_and_says_why() {
