@@ -15,7 +15,7 @@ use hostd_replica::{CertificateWarner, Measures, Replica};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-use crate::config::{Config, Pki};
+use crate::config::{Config, ExtendedConfig, Pki};
 use crate::end_users::EndUsers;
 
 /// How often the wall clock is looked at. It can jump, so a timer alone would not do.
@@ -90,14 +90,20 @@ fn expiry(name: &str, end: SystemTime, now: SystemTime) -> String {
 
 /// Answers which of this node's certificates need an operator, what is wrong with its issuers, and which command is slow.
 pub(crate) fn warner(
-    config: &Config,
+    config: &ExtendedConfig,
     current: CurrentCredentials,
     end_users: EndUsers,
     measures: Arc<Measures>,
 ) -> CertificateWarner {
     let (pki, id) = (config.pki.clone(), config.node_id);
+    let mistaken = config.mistaken_secret().map(|error| {
+        let problem =
+            format!("{error}. To change a cluster secret, see docs/reference/security.md");
+        CertificateWarning::other(CertificateWarning::SECRET, problem)
+    });
     Arc::new(move || {
         let mut all = warnings(&pki, id, &current, SystemTime::now());
+        all.extend(mistaken.clone());
         all.extend(end_users.warnings(id));
         let now = || humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
         all.extend(measures.slow_command().map(|slow| slow.warning(id, now())));

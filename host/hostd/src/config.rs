@@ -145,6 +145,25 @@ impl ExtendedConfig {
         self.recover || self.peers.is_some()
     }
 
+    /// What is wrong with a secret that others can probably guess. No new cluster starts with it.
+    pub(crate) fn mistaken_secret(&self) -> Option<ConfigError> {
+        let cluster = self
+            .cluster_secret
+            .as_ref()
+            .and_then(ClusterSecret::mistaken);
+        let password = self
+            .auth
+            .as_ref()
+            .and_then(|it| hostd_pki::mistaken_secret(it.expose()));
+        let (flag, form) = cluster
+            .map(|it| ("--cluster-secret", it))
+            .or(password.map(|it| ("--auth", it)))?;
+        let detail = format!(
+            "others can guess this secret, because it looks like {form}. `openssl rand -hex 32` makes a good one"
+        );
+        Some(ConfigError::flag(flag, detail))
+    }
+
     /// Whether the start verifies all of the state. To recover, a node must find the damage that has stopped it.
     pub(crate) fn verifies(&self) -> bool {
         self.recover || self.is_suspect

@@ -131,6 +131,12 @@ impl Node {
         let hangup = Hangup::listen();
         let has_state = crate::data_dir::has_state(&config.data, config.node_id);
         config.check_addresses(has_state)?;
+        if let Some(error) = config.mistaken_secret() {
+            if config.restore.is_some() {
+                return Err(error.into());
+            }
+            tracing::warn!("{error}");
+        }
         endpoint_secrets::check(&config)?;
         webhook_secrets::check(&config)?;
         crate::browsers::check_providers(&config)?;

@@ -9,17 +9,17 @@ use hostd_archive::Archive;
 use hostd_replica::{Backup, FormError, Replica};
 use tokio::sync::watch;
 
-use crate::config::Peers;
+use crate::config::{ExtendedConfig, Peers};
 use crate::readiness::Readiness;
 use crate::recover;
 
 /// The pause before the evidence is looked at again.
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// Makes the node a member of the cluster of its peers, or of a new one. `data` is the directory of `--data`.
+/// Makes the node a member of the cluster of its peers, or of a new one.
 pub(crate) async fn form(
     peers: &Peers,
-    data: &Path,
+    config: &ExtendedConfig,
     backup: Option<&Backup>,
     replica: &Replica,
     readiness: &Readiness,
@@ -27,11 +27,16 @@ pub(crate) async fn form(
     let unknown = "this node checks that the archive of --backup-to is empty";
     let (obstacle, obstacles) = watch::channel(Some(unknown.to_owned()));
     let look = async {
-        while let Some(found) = earlier_cluster(data, backup).await {
+        while let Some(found) = earlier_cluster(&config.data, backup).await {
             obstacle.send_replace(Some(found));
             tokio::time::sleep(PAUSE).await;
         }
-        obstacle.send_replace(None);
+        // A node that has lost its data may still join a cluster that has such a secret. /readyz shows the obstacle to anybody.
+        let mistaken = config.mistaken_secret();
+        obstacle
+            .send_replace(mistaken.map(|_| {
+                "no new cluster starts with these flags; this node's log says why".into()
+            }));
         std::future::pending::<Infallible>().await
     };
     let waiting = |reason: &str| readiness.wait_for(reason);

@@ -134,10 +134,23 @@ pub(crate) async fn form(
     (backup, readiness): (Option<&Backup>, &Readiness),
 ) -> Result<bool, StartError> {
     let formed = match &config.peers {
-        Some(all) => peers::form(all, &config.data, backup, replica, readiness)
+        Some(all) => peers::form(all, config, backup, replica, readiness)
             .await
             .map(|()| true),
-        None => form_by_flags(config, replica, bound).await,
+        None => match formation_by_flags(config, replica, bound).await {
+            Ok(formation) => {
+                let is_new =
+                    !replica.is_initialized() && !matches!(formation, Formation::Join { .. });
+                if let Some(error) = config
+                    .mistaken_secret()
+                    .filter(|_| is_new && !config.recover)
+                {
+                    return Err(error.into());
+                }
+                form_as(config, replica, formation).await
+            }
+            Err(error) => Err(error),
+        },
     };
     match formed {
         Ok(starts_cluster) => Ok(starts_cluster),
@@ -179,12 +192,12 @@ async fn formation_of_first(config: &Config, replica: &Replica) -> Result<Format
     Ok(Formation::Alone)
 }
 
-async fn form_by_flags(
+async fn formation_by_flags(
     config: &Config,
     replica: &Replica,
     bound: SocketAddr,
-) -> Result<bool, FormError> {
-    let formation = match config.formation.clone() {
+) -> Result<Formation, FormError> {
+    Ok(match config.formation.clone() {
         config::Formation::Found => Formation::Alone,
         config::Formation::Join(through)
             if are_own(&through, &config.address(bound), bound).await =>
@@ -199,7 +212,14 @@ async fn form_by_flags(
             through: members,
             count: expect,
         },
-    };
+    })
+}
+
+async fn form_as(
+    config: &Config,
+    replica: &Replica,
+    formation: Formation,
+) -> Result<bool, FormError> {
     let starts_cluster = !matches!(formation, Formation::Join { .. });
     let can_be_all_new = !config.recover
         && matches!(&formation, Formation::Join { through, .. } if through.len() > 1);

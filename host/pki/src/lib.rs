@@ -49,10 +49,11 @@ mod files;
 mod identity;
 mod info;
 mod issued;
+#[cfg(feature = "secret")]
+mod lookalike;
 mod names;
 mod renewal;
 mod rotation;
-#[cfg(feature = "secret")]
 mod secret;
 mod tls;
 mod validity;
@@ -69,9 +70,10 @@ pub use files::{
 pub use identity::Identity;
 pub use info::{CertificateInfo, show};
 pub use issued::issued_at;
+#[cfg(feature = "secret")]
+pub use lookalike::mistaken_secret;
 pub use names::ServerNames;
 pub use renewal::is_renewal;
-#[cfg(feature = "secret")]
 pub use secret::ClusterSecret;
 pub use validity::Validity;
 pub use verifier::{Expected, Trusted, Verifier, provider};

@@ -21,7 +21,7 @@ use crate::identity::cluster_of_authority;
 use crate::rotation::authorities;
 use crate::{
     ADMIN, CA_FILE, CA_KEY_FILE, CertificateAuthority, Existing, LEAF_VALIDITY_DAYS, PkiError,
-    Subject, certificate_file, files, node_stem,
+    Subject, certificate_file, files, mistaken_secret, node_stem,
 };
 
 /// The cluster's name in certificates. It cannot follow from the secret, because it must outlast a rotation.
@@ -60,7 +60,7 @@ impl ClusterSecret {
                 decode(&file).map_err(|error| format!("{path}: {error}"))?
             }
         };
-        let secrets: Vec<String> = text.split_whitespace().map(str::to_owned).collect();
+        let secrets = split(&text);
         if secrets.is_empty()
             || secrets
                 .iter()
@@ -74,6 +74,11 @@ impl ClusterSecret {
             return Err("this is the path of a file; write @ before it".into());
         }
         Ok(Self(secrets))
+    }
+
+    /// As [`mistaken_secret`], for any of the secrets.
+    pub fn mistaken(&self) -> Option<&'static str> {
+        self.0.iter().find_map(|secret| mistaken_secret(secret))
     }
 
     /// Makes `ca.pem` trust exactly these secrets, and the first one issue. If that is another one than before, the certificate of
@@ -154,6 +159,31 @@ impl ClusterSecret {
             Err(error) => Err(error),
         }
     }
+}
+
+/// The words of a text. A last line of wrapped Base64 that is too short for a secret belongs to the line before it.
+fn split(text: &str) -> Vec<String> {
+    let is_base64 = |word: &str| {
+        let is_digit = |it: u8| it.is_ascii_alphanumeric() || b"+/=".contains(&it);
+        word.len().is_multiple_of(4) && word.bytes().all(is_digit)
+    };
+    let is_full_line = |line: &str| {
+        [64, 76].contains(&line.len())
+            && is_base64(line)
+            && !line.bytes().all(|it| it.is_ascii_hexdigit())
+    };
+    let mut secrets: Vec<String> = Vec::new();
+    for word in text.split_whitespace() {
+        match secrets.last_mut() {
+            Some(line)
+                if word.len() < SECRET_CHARS_MIN && is_base64(word) && is_full_line(line) =>
+            {
+                *line += word
+            }
+            _ => secrets.push(word.to_owned()),
+        }
+    }
+    secrets
 }
 
 /// The CA's key. Every release must derive the same.
@@ -260,6 +290,18 @@ mod tests {
         start(&typo, 1, &[NEW]).unwrap();
         assert!(trusts(&right, &typo, 1));
         assert!(secret.provide_authority(&random, Some(1), true).is_err());
+    }
+
+    #[test]
+    fn wrapped_base64_is_one_secret_unless_a_release_has_read_it_as_two() {
+        let line = "Zm9v/mFy".repeat(8);
+        let read = |text: String| ClusterSecret::read(&text).unwrap().0;
+        assert_eq!(
+            read(format!("{line}\r\nYmF6Cg==\r\n{OLD}")),
+            [&format!("{line}YmF6Cg=="), OLD]
+        );
+        assert_eq!(read(format!("{line}\n{line}\n")), [&*line, &line]);
+        assert!(ClusterSecret::read(&format!("{OLD}{OLD}\nword")).is_err());
     }
 
     #[test]

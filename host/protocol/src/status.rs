@@ -177,6 +177,17 @@ impl CertificateWarning {
     pub const JWT_ISSUER: &'static str = "jwt_issuer";
     /// In place of a certificate: a [`SlowCommand`] holds up the node's writes.
     pub const SLOW_COMMAND: &'static str = "slow_command";
+    /// In place of a certificate: a secret looks like a path, a variable or a comment. The health stays `ok`.
+    pub const SECRET: &'static str = "secret";
+
+    /// A warning of a kind that is no certificate, and so does not expire.
+    pub fn other(kind: &str, problem: String) -> Self {
+        Self {
+            certificate: kind.to_owned(),
+            expires: String::new(),
+            problem,
+        }
+    }
 }
 
 impl SlowCommand {

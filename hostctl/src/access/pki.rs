@@ -87,6 +87,9 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
                     let secret = ClusterSecret::read(&given);
                     let secret =
                         secret.map_err(|why| Exit::Usage(format!("--cluster-secret: {why}")))?;
+                    if let Some(form) = secret.mistaken() {
+                        output::warn(&format!("--cluster-secret looks like {form}"));
+                    }
                     secret.provide_authority(&global.pki, None, false)
                 }
                 None => CertificateAuthority::init(&global.pki).map(drop),

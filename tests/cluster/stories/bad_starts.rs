@@ -80,6 +80,34 @@ fn a_member_with_an_address_that_cannot_be_dialled_warns_and_keeps_its_old_one()
     });
 }
 
+#[test]
+fn a_secret_that_looks_like_a_mistake_starts_no_cluster_and_stops_none() {
+    const PATH: &str = "secrets/production/cluster-secret";
+    story(0, |cluster| {
+        let mut launch = cluster.launch(1)?;
+        for flag in ["--auth", "--cluster-secret"] {
+            let mut refused = launch.clone();
+            refused.data = cluster.directory().join(flag);
+            refused.flags = vec![flag.into(), PATH.into()];
+            let node = cluster.spawn(refused)?;
+            ensure!(node.wait_exit(WAIT_TIMEOUT)? == Some(2));
+            let log = node.log_since_start();
+            ensure!(
+                log.contains("write @ before a path") && !log.contains(PATH),
+                "{log}"
+            );
+        }
+        cluster.start(launch.clone())?;
+        cluster.node(1)?.stop(WAIT_TIMEOUT)?;
+        launch.flags = vec!["--auth".into(), "${PASSWORD}".into()];
+        cluster.start(launch)?;
+        ensure_says(
+            &cluster.hostctl().ok(["status"])?,
+            &["--auth: others can guess"],
+        )
+    });
+}
+
 /// Adds variables, as a unit file or a compose file would.
 fn with_variables(launch: &mut Launch, variables: &[&str]) {
     launch.through = vec!["env".into()];
