@@ -35,8 +35,8 @@ pub use self::{
     snapshot::{
         BadCommand, Checked, Diagnosis, OUTBOX_PAUSED, Restored, RestoredMoment, SnapshotError,
         SnapshotFile, SnapshotHeader, Snapshots, StoppedNode, Survivor, Syncing,
-        UNFINISHED_RESTORE_FILE, announce_restore, begin_from_survivor, finish_restore,
-        has_unfinished_restore, restore, restore_moment, write_snapshot,
+        UNFINISHED_RESTORE_FILE, WHAT_RETURNS, announce_restore, begin_from_survivor,
+        finish_restore, has_unfinished_restore, restore, restore_moment, write_snapshot,
     },
     verify::Verification,
 };

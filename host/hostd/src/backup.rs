@@ -1,5 +1,6 @@
 //! `--backup-to`: checks the settings of the continuous backup, and opens its store. It must not know what is uploaded.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
@@ -49,11 +50,18 @@ pub(crate) fn open(config: &ExtendedConfig) -> Result<Option<Backup>, ConfigErro
     let bad = |detail: String| ConfigError::flag("--backup-to", detail);
     let location: Location = to.parse().map_err(bad)?;
     let own = data_dir::of_node(&config.data, config.node_id);
-    if location.directory().is_some_and(|it| is_inside(it, &own)) {
-        return Err(bad(format!(
-            "{location} is inside this node's directory {}, and would be lost with it; name a place on another disk",
-            own.display()
-        )));
+    match location.directory().and_then(|it| nearness(it, &own)) {
+        Some(Nearness::Inside) => {
+            return Err(bad(format!(
+                "{location} is inside this node's directory {}, and would be lost with it; name a place on another disk",
+                own.display()
+            )));
+        }
+        Some(Nearness::SameDevice) => tracing::warn!(
+            "--backup-to: {location} is on the same file system as this node's data, and would be lost with them. Mount another disk there, \
+             or use S3"
+        ),
+        None => {}
     }
     let store = location.open(Access::Write);
     let mut backup = Backup::to(store.map_err(|error| bad(error.to_string()))?);
@@ -73,11 +81,28 @@ pub(crate) fn log(backup: &Backup) {
     );
 }
 
-fn is_inside(archive: &Path, directory: &Path) -> bool {
+enum Nearness {
+    Inside,
+    SameDevice,
+}
+
+/// `None` if an archive is apart from a node's directory, or does not answer. Neither needs to exist yet.
+fn nearness(archive: &Path, directory: &Path) -> Option<Nearness> {
     let (archive, directory) = (archive.to_owned(), resolved(directory));
+    let device = |path: &Path| {
+        path.ancestors()
+            .find_map(|it| Some(it.metadata().ok()?.dev()))
+    };
     let (answer, answered) = std::sync::mpsc::channel();
-    std::thread::spawn(move || answer.send(resolved(&archive).starts_with(directory)));
-    answered.recv_timeout(RESOLVE_TIMEOUT).unwrap_or(false)
+    std::thread::spawn(move || {
+        let archive = resolved(&archive);
+        answer.send(if archive.starts_with(&directory) {
+            Some(Nearness::Inside)
+        } else {
+            (device(&archive) == device(&directory)).then_some(Nearness::SameDevice)
+        })
+    });
+    answered.recv_timeout(RESOLVE_TIMEOUT).ok()?
 }
 
 /// A path without links and `..`. It need not exist.

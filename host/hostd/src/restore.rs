@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use hostd_backup::{OUTBOX_PAUSED, Restoration, SnapshotError, SnapshotFile};
+use hostd_backup::{OUTBOX_PAUSED, Restoration, SnapshotError, SnapshotFile, WHAT_RETURNS};
 use hostd_machine::Engine;
 use hostd_protocol::NodeId;
 
@@ -48,6 +48,7 @@ pub(crate) fn restore(
         cluster = restoration.cluster,
         "restored a snapshot: this node starts a new cluster"
     );
+    tracing::warn!("{WHAT_RETURNS}");
     if restored.is_outbox_paused {
         tracing::warn!("{OUTBOX_PAUSED}");
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use hostd_backup::{
-    OUTBOX_PAUSED, Restoration, Survivor, UNFINISHED_RESTORE_FILE, announce_restore,
+    OUTBOX_PAUSED, Restoration, Survivor, UNFINISHED_RESTORE_FILE, WHAT_RETURNS, announce_restore,
 };
 use hostd_machine::Engine;
 use hostd_protocol::{DEFAULT_ADDRESS, NodeId, hex};
@@ -112,6 +112,7 @@ impl NewNode {
         mut more: Value,
     ) -> io::Result<()> {
         let (data, node) = (self.data.to_string_lossy(), self.node);
+        output::note(&format!("note: {WHAT_RETURNS}"));
         if global.output == Format::Json {
             more["data"] = json!(data);
             more["node"] = json!(node);

@@ -44,6 +44,11 @@ pub struct Restored {
 pub const OUTBOX_PAUSED: &str = "The outbox is paused, because the old cluster may have sent its requests already. Look \
     at them with `hostctl outbox list`, then send them with `hostctl outbox resume`.";
 
+/// What to tell the operator of every restored or recovered cluster.
+pub const WHAT_RETURNS: &str = "Access that was revoked after this moment is back: users, rules, certificates, join tokens and \
+    old passwords. Ids, tickets and lock tokens that were given out since will be given out again. Deleted data are back too. \
+    Correct that before clients return.";
+
 /// Makes the files of a node in `directory` that begins with the state of a snapshot, alone.
 ///
 /// # Errors
