@@ -41,6 +41,14 @@ groups:
           summary: The state of {{ $labels.instance }} differs from the majority's; it has stopped serving
           description: Start it again with --recover, and keep the directory that it sets aside.
 
+      - alert: HostdWritesDisputed
+        expr: max by (job) (hostd_members_disputed{job="hostd"}) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: A hostd node may have acknowledged writes that its cluster lacks
+          description: Run hostctl status, and keep the data of the node that it names.
+
       - alert: HostdNoSpace
         expr: hostd_health{job="hostd", state="no_space"} == 1
         labels:

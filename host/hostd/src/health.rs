@@ -39,7 +39,8 @@ pub(crate) fn checks(replica: &Replica, credentials: &CurrentCredentials) -> Vec
             unless(
                 Health::NoSpace,
                 "the disk is almost full: reads work, and only writes that free space; make room",
-            ),
+            )
+            .or_else(|| replica.hung_disk()),
         ),
         check("certificate", certificates::problem(credentials)),
     ]

@@ -13,6 +13,7 @@ mod backup;
 mod browsers;
 mod certificates;
 mod config;
+pub mod confirm_move;
 mod data_dir;
 pub mod dev;
 mod end_users;

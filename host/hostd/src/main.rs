@@ -16,7 +16,7 @@ use allocator::SmallPages;
 use hostd::dev::{self, DevOptions};
 use hostd::options::{Command, ExtendedOptions, LogFormat, LogLevel};
 use hostd::recover_cluster::{self, RecoverClusterError};
-use hostd::{Node, StartError, logging, open_files, recover_entry, supervisor};
+use hostd::{Node, StartError, confirm_move, logging, open_files, recover_entry, supervisor};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -79,6 +79,9 @@ fn run() -> ExitCode {
             return outlive_aborts();
         }
         return recover(recover_entry::run(options));
+    }
+    if let Some(options) = options.confirm_move.take() {
+        return recover(async { confirm_move::run(&options) });
     }
     match options.base.command.take() {
         Some(Command::Dev(options)) => return develop(options),
@@ -230,7 +233,7 @@ fn develop(options: DevOptions) -> ExitCode {
     }
 }
 
-/// `hostd recover-cluster` and `hostd recover-entry`, which work on the files of a stopped node.
+/// The commands that work on a node's files.
 fn recover(work: impl Future<Output = Result<(), RecoverClusterError>>) -> ExitCode {
     logging::start(LogLevel::Warn, LogFormat::default());
     let runtime = match tokio::runtime::Runtime::new() {

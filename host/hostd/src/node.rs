@@ -209,6 +209,13 @@ impl Node {
         }
         let (started, data) = match started {
             Err(error) if config.heals() && StartError::calls_for_recovery(&error) => {
+                let is_damaged = matches!(error, StartError::State { .. } | StartError::Log { .. });
+                if is_damaged && !config.recover && !recover::was_only_voter(&data, config.node_id)
+                {
+                    progress
+                        .wait("waiting for a majority without this node, whose data are damaged");
+                    replication::until_replaceable(&config, &credentials, &doors.quic).await?;
+                }
                 let (base, data) = recover::set_aside(config.base, data, &error)?;
                 config.base = base;
                 (start(&config, &data).await, data)
@@ -310,14 +317,15 @@ impl Node {
             replication::open(config, environment, address, extras.backup.clone()).await?;
         extras.progress.wait("waiting for other nodes");
         let was_empty = !replica.is_initialized();
-        if config.heals() && !was_empty {
-            if let Some(outdated) = replication::outdated(config, &replica).await {
-                replica.shutdown().await;
-                return Err(outdated);
-            }
-            if config.recover {
-                tracing::info!("--recover: this node's data is good, so nothing is set aside");
-            }
+        let was_held = replica.is_held();
+        let may_heal = config.heals() && !was_empty;
+        let mut outdated = None;
+        if may_heal && !was_held {
+            outdated = replication::outdated(config, &replica).await;
+        }
+        if let Some(outdated) = outdated.take_if(|it| is_decided(config, it)) {
+            replica.shutdown().await;
+            return Err(outdated);
         }
         if let Some(bound) = config.erase_after {
             replica.erase_after(bound);
@@ -364,6 +372,33 @@ impl Node {
             service.clone(),
             Arc::new(move |id, connection| peers.accept_peer(id, connection)),
         );
+        let examined = async {
+            if was_held {
+                replication::examine(config, &replica, None).await?;
+                if may_heal {
+                    outdated = replication::outdated(config, &replica).await;
+                }
+            }
+            match outdated {
+                Some(outdated) if is_decided(config, &outdated) => Err(outdated),
+                outdated => replication::examine(config, &replica, outdated).await,
+            }
+        };
+        let examined = tokio::select! {
+            biased;
+            examined = examined => examined,
+            reason = replica.fault() => return Err(StartError::Fault(reason)),
+        };
+        if let Err(error) = examined {
+            // The port and the files are free for a start with an empty directory.
+            outbox.shutdown().await;
+            gateway.shutdown(STOP_GRACE).await;
+            replica.shutdown().await;
+            return Err(error);
+        }
+        if may_heal && config.recover {
+            tracing::info!("--recover: this node's data is good, so nothing is set aside");
+        }
         let formed = async {
             let starts_cluster = replication::form(
                 config,
@@ -628,6 +663,11 @@ impl Node {
         self.endpoint.close(0u32.into(), b"the node stops");
         let _ = timeout(Duration::from_secs(1), self.endpoint.wait_idle()).await;
     }
+}
+
+/// Whether an operator has chosen to give an outdated directory up: with `--recover`, or by restoring the cluster.
+fn is_decided(config: &ExtendedConfig, outdated: &StartError) -> bool {
+    config.recover || matches!(outdated, StartError::Superseded { .. })
 }
 
 /// Waits until the cluster can rely on this node.

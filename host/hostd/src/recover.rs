@@ -142,17 +142,25 @@ pub(crate) fn set_aside(
     reason: &StartError,
 ) -> Result<(Config, DataDir), StartError> {
     let members = read_members(&data.file(MEMBERS_FILE));
-    let others: Vec<&Known> = members
+    let (own, mut others): (Vec<_>, Vec<_>) = members
         .iter()
-        .filter(|member| member.id != config.node_id)
-        .collect();
+        .partition(|member| member.id == config.node_id);
+    // A copy of a running node is often damaged, and must not ask the members of its original for a place.
+    let is_damaged = matches!(reason, StartError::State { .. } | StartError::Log { .. });
+    if is_damaged
+        && own
+            .iter()
+            .any(|it| it.address != config.address(config.listen))
+    {
+        others.clear();
+    }
     let refuse = |why: &str| {
         Err(StartError::CannotRecover {
             reason: reason.to_string().trim_end_matches('.').to_owned(),
             why: why.to_owned(),
         })
     };
-    let alone = !members.is_empty() && !others.iter().any(|member| member.voter);
+    let alone = was_only_voter(&data, config.node_id);
     // If another leader contradicts this node, there are other voters, and the list is old.
     if alone && !matches!(reason, StartError::Contradicted) {
         return refuse(
@@ -177,6 +185,12 @@ pub(crate) fn set_aside(
         );
     }
     begin_again(config, data, reason)
+}
+
+/// Whether the list of members has no other voter than this node.
+pub(crate) fn was_only_voter(data: &DataDir, node: NodeId) -> bool {
+    let members = read_members(&data.file(MEMBERS_FILE));
+    !members.is_empty() && members.iter().all(|it| it.id == node || !it.voter)
 }
 
 /// Sets the directory aside. The new one lists the members of `config` to join through.

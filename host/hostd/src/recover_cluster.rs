@@ -171,6 +171,12 @@ pub(crate) fn open_node(
     data: &Path,
     node: Option<NodeId>,
 ) -> Result<(NodeId, DataDir), RecoverClusterError> {
+    let node = find_node(data, node)?;
+    Ok((node, DataDir::open(data, node)?))
+}
+
+/// The given node, or the only one, if it has data.
+pub(crate) fn find_node(data: &Path, node: Option<NodeId>) -> Result<NodeId, RecoverClusterError> {
     let node = node.map_or_else(|| only_node(data), Ok)?;
     if !of_node(data, node).join(LOG_FILE).exists() {
         return Err(RecoverClusterError::Usage(format!(
@@ -178,7 +184,7 @@ pub(crate) fn open_node(
             data.display()
         )));
     }
-    Ok((node, DataDir::open(data, node)?))
+    Ok(node)
 }
 
 /// The only node that has data in a directory.

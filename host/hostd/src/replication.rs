@@ -11,8 +11,8 @@ use hostd_protocol::Limits;
 use hostd_quic::{Ended, Profile};
 use hostd_replica::network::quic::QuicTransport;
 use hostd_replica::{
-    Backup, Bootstrap, Entropy, FormError, Formation, LOG_FILE, OpenError, OpenLogError,
-    ProposeLimits, Replica, ReplicaConfig, ReplicaParts, Timing,
+    Backup, Bootstrap, Entropy, Flags, FormError, Formation, LOG_FILE, OpenError, OpenLogError,
+    ProposeLimits, Replica, ReplicaConfig, ReplicaParts, Timing, Unfit,
 };
 use tokio::net::lookup_host;
 
@@ -52,6 +52,7 @@ pub(crate) async fn open(
     let replica_config = ReplicaConfig {
         id: config.node_id,
         address: config.address(address),
+        is_advertised: config.address(address) != address.to_string(),
         mode,
         timing,
         checkpoint,
@@ -89,6 +90,50 @@ pub(crate) async fn open(
         })
 }
 
+/// Waits until it is known that the node's directory may serve. It must accept connections meanwhile, if it is held or `outdated`.
+pub(crate) async fn examine(
+    config: &ExtendedConfig,
+    replica: &Replica,
+    outdated: Option<StartError>,
+) -> Result<(), StartError> {
+    let named = config
+        .peers
+        .as_ref()
+        .map_or(config.formation.members(), |it| &it.addresses);
+    let flags = Flags {
+        named,
+        recover: config.recover,
+    };
+    match replica.examine(flags, outdated.is_some()).await {
+        Ok(()) => Ok(()),
+        Err(Unfit::Replaceable) => Err(outdated.unwrap_or(StartError::Contradicted)),
+        Err(Unfit::Refused(reason)) => Err(StartError::Formation(reason)),
+        Err(Unfit::Io(error)) => Err(error.into()),
+    }
+}
+
+/// Waits until a majority serves without this node, which has `--peers` and cannot open its files.
+pub(crate) async fn until_replaceable(
+    config: &ExtendedConfig,
+    credentials: &CurrentCredentials,
+    endpoint: &quinn::Endpoint,
+) -> Result<(), StartError> {
+    let (own, peers) = (
+        config.address(endpoint.local_addr()?),
+        transport(credentials, endpoint)?,
+    );
+    let mut named = config.formation.members().to_vec();
+    named.retain(|it| *it != own);
+    hostd_replica::until_replaceable(
+        &peers,
+        (config.node_id, &own),
+        &named,
+        2 * config.election_timeout,
+    )
+    .await;
+    Ok(())
+}
+
 /// How often a node looks for its own cluster again before it decides that a new one has replaced it.
 const SUPERSEDED_LOOKS: u32 = 5;
 
@@ -97,9 +142,6 @@ pub(crate) async fn outdated(config: &ExtendedConfig, replica: &Replica) -> Opti
     let outdated = |reason: &str| Some(StartError::Outdated(reason.to_owned()));
     if replica.quarantined() {
         return outdated("this node's state differs from that of the majority");
-    }
-    if replica.was_contradicted() {
-        return Some(StartError::Contradicted);
     }
     let told = config.formation.members().to_vec();
     if replica.is_removed(told.clone()).await {

@@ -179,6 +179,12 @@ impl CertificateWarning {
     pub const SLOW_COMMAND: &'static str = "slow_command";
     /// In place of a certificate: a secret looks like a path, a variable or a comment. The health stays `ok`.
     pub const SECRET: &'static str = "secret";
+    /// In place of a certificate: the node takes no part in its cluster until it knows that its directory may serve.
+    pub const HELD: &'static str = "held";
+    /// In place of a certificate: another member has writes that the cluster may lack. The health stays `ok`.
+    pub const DISPUTED: &'static str = "disputed";
+    /// In place of a certificate: the node's disk does not finish a write.
+    pub const DISK_HUNG: &'static str = "disk_hung";
 
     /// A warning of a kind that is no certificate, and so does not expire.
     pub fn other(kind: &str, problem: String) -> Self {
@@ -242,11 +248,13 @@ pub struct StatusRow<'a> {
 }
 
 impl StatusRow<'_> {
-    /// The health that is shown in place of `ok` while an issuer conflicts or has no keys, or a command is slow. It is no
-    /// [`Health`], because older programs could not decode it, and such a node is as fit to lead as any other.
+    /// The health that is shown in place of `ok` or `lagging` if a warning says more. It is no [`Health`], because older programs
+    /// could not decode it.
     pub fn degraded(&self) -> Option<&'static str> {
         let has = |kind: &str| self.certificates.iter().any(|it| it.certificate == kind);
         match self.status.health {
+            Health::Ok | Health::Lagging if has(CertificateWarning::HELD) => Some("held"),
+            Health::Ok | Health::Lagging if has(CertificateWarning::DISK_HUNG) => Some("disk_hung"),
             Health::Ok if has(CertificateWarning::JWT_CONFLICT) => Some("jwt_conflict"),
             Health::Ok if has(CertificateWarning::JWT_KEYS) => Some("no_keys"),
             Health::Ok if has(CertificateWarning::SLOW_COMMAND) => Some("slow_command"),

@@ -43,3 +43,34 @@ pub fn duplicate(caller: &str, file: &Path) -> String {
         file.display()
     )
 }
+
+/// The `--data` and the directory of the node with this file, as words of a shell.
+fn places(state_file: &Path) -> [String; 2] {
+    let above = |steps| state_file.ancestors().nth(steps).unwrap_or(Path::new("."));
+    [2, 1].map(|steps| format!("'{}'", above(steps).display()))
+}
+
+/// The two ways on for a node whose directory may be a copy.
+pub(crate) fn moved_or_copied(state_file: &Path, node: NodeId) -> String {
+    let [data, own] = places(state_file);
+    format!(
+        "If this node has moved here, see that the old one never starts again, and run `hostd confirm-move --data {data} --node-id {node}`. \
+         If it is a copy, as for staging, stop it and make a cluster of its own: `hostctl backup clone {own} --data NEW`"
+    )
+}
+
+/// What a node says whose committed entries differ from the cluster's, as far as it can tell from the index `from` on.
+pub(crate) fn disputed(address: &str, from: u64) -> String {
+    format!(
+        "this node may have acknowledged writes that the other members lack, because some node was started from an old copy of its \
+         disk. It waits, and keeps its data. To list the writes: `hostctl -s {address} log show --from {from}`. To give them up, start it \
+         once with --recover. To keep them and give up the others' newer writes, stop all nodes, and run `hostd recover-cluster` here"
+    )
+}
+
+/// What the other members say about such a node.
+pub(crate) fn disputed_member(node: NodeId) -> String {
+    format!(
+        "node {node} may have acknowledged writes that this cluster lacks. Keep its data; its log says how to list them"
+    )
+}

@@ -22,14 +22,16 @@ use tokio::{sync::watch, time::Instant};
 
 use crate::{
     config::ReplicaConfig,
+    hold::Hold,
     measure::Measures,
-    messages::{Destination, NodeInfo, PeerRequest, PeerResponse, Refusal},
+    messages::{Destination, Hello, NodeInfo, PeerRequest, PeerResponse, Refusal},
     observe,
     peers::Peers,
     raft::{Raft, backlog::Backlog},
     refusal::{no_leader, no_quorum, removed},
     state::State,
     types::{LogId, Membership, Node, Nodes, Standing, StoredMembership, TypeConfig, Vote},
+    witness::Witness,
 };
 
 /// Time limit for asking a node for its identity or status.
@@ -41,10 +43,15 @@ const CALLERS_MAX: usize = 16;
 /// The cluster as this node sees it, and the way to its other members.
 pub(crate) struct Cluster {
     config: ReplicaConfig,
-    node: Node,
+    /// Random number of this process.
+    boot: u64,
+    hold: Hold,
+    witness: Witness,
     raft: Raft,
     peers: Arc<dyn Peers>,
     state: Arc<State>,
+    /// For how many seconds a write of the log has waited for the disk, if that is too long; else 0.
+    disk_hung: AtomicU64,
     /// This node is or was a member of its cluster.
     joined: AtomicBool,
     /// Another member has said that this node is removed.
@@ -64,7 +71,7 @@ pub(crate) struct Cluster {
 impl Cluster {
     pub(crate) fn new(
         config: ReplicaConfig,
-        node: Node,
+        (boot, hold): (u64, Hold),
         raft: Raft,
         peers: Arc<dyn Peers>,
         state: &Arc<State>,
@@ -72,7 +79,10 @@ impl Cluster {
     ) -> Arc<Self> {
         Arc::new(Self {
             config,
-            node,
+            boot,
+            hold,
+            witness: Witness::default(),
+            disk_hung: AtomicU64::new(0),
             raft,
             peers,
             state: Arc::clone(state),
@@ -94,7 +104,7 @@ impl Cluster {
 
     /// Random number of this node's data directory.
     pub(crate) fn incarnation(&self) -> u64 {
-        self.node.incarnation
+        self.hold.incarnation()
     }
 
     /// Who leads; changes can be awaited.
@@ -144,7 +154,7 @@ impl Cluster {
 
     /// Whether this node replaces a member that had its number.
     pub(crate) fn replaces(&self) -> bool {
-        self.config.replaces
+        self.config.replaces || self.hold.is_moving()
     }
 
     /// Says whether this node takes part in bootstrapping a cluster, although it would replace a member of an existing one.
@@ -283,7 +293,7 @@ impl Cluster {
         if failure.leader.is_none() {
             failure.leader.clone_from(&self.leadership.borrow().leader);
         }
-        failure
+        self.with_own_cause(failure)
     }
 
     /// The leader, if it is another node, and `None` if this node leads. An error if no leader is known.
@@ -367,6 +377,10 @@ impl Cluster {
 
     /// Why this node can neither write nor do linearizable reads at present, as far as it knows; `None` if it can.
     pub(crate) fn indecision(&self) -> Option<Failure> {
+        self.lack_of_leader().map(|it| self.with_own_cause(it))
+    }
+
+    fn lack_of_leader(&self) -> Option<Failure> {
         if self.is_leader() {
             return (!self.has_quorum()).then(no_quorum);
         }
@@ -442,7 +456,7 @@ impl Cluster {
     /// Whether this node may stand for election and take over leadership.
     #[hostd_planted::site("stand-for-another")]
     pub(crate) fn may_lead(&self) -> bool {
-        self.member_as_of().is_some() && !self.state.quarantined()
+        self.member_as_of().is_some() && !self.state.quarantined() && self.hold.doubt().is_none()
     }
 
     pub(crate) async fn identify(&self, address: &str) -> Result<NodeInfo, Failure> {
@@ -516,8 +530,64 @@ impl Cluster {
         &self.config
     }
 
-    pub(crate) fn node(&self) -> &Node {
-        &self.node
+    /// What a membership would say about this node.
+    pub(crate) fn node(&self) -> Node {
+        Node {
+            address: self.config.address.clone(),
+            incarnation: self.incarnation(),
+            standing: Standing::Voter,
+        }
+    }
+
+    pub(crate) fn boot(&self) -> u64 {
+        self.boot
+    }
+
+    pub(crate) fn hold(&self) -> &Hold {
+        &self.hold
+    }
+
+    pub(crate) fn witness(&self) -> &Witness {
+        &self.witness
+    }
+
+    /// See [`Hello::cluster`].
+    pub(crate) fn lineage(&self) -> Option<String> {
+        Some(Hello::cluster_of(
+            &self.state.cluster_id()?,
+            self.hold.generation(),
+        ))
+    }
+
+    /// Goes on with this incarnation, which has or has not been a member.
+    pub(crate) fn appear_as(&self, incarnation: u64, has_joined: bool) {
+        self.hold.appear_as(incarnation);
+        self.joined.store(has_joined, Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_disk_hung(&self, since: Option<Duration>) {
+        self.disk_hung
+            .store(since.map_or(0, |it| it.as_secs()), Ordering::Relaxed);
+    }
+
+    /// What to say while this node's disk does not finish a write.
+    pub(crate) fn hung_disk(&self) -> Option<String> {
+        let seconds = self.disk_hung.load(Ordering::Relaxed);
+        (seconds > 0).then(|| format!(
+            "the disk of node {} has not finished a write for {seconds} s, so it hangs or is full. Check that disk, and use the other \
+             nodes meanwhile",
+            self.id()
+        ))
+    }
+
+    /// Replaces the reason why this node knows no leader, if the cause is here and not in the other members.
+    fn with_own_cause(&self, mut failure: Failure) -> Failure {
+        if matches!(failure.code, FailureCode::NoLeader | FailureCode::NoQuorum)
+            && let Some(cause) = self.hold.reason().or_else(|| self.hung_disk())
+        {
+            failure.message = cause;
+        }
+        failure
     }
 
     pub(crate) fn raft(&self) -> &Raft {

@@ -17,6 +17,8 @@ pub struct ReplicaConfig {
     pub id: NodeId,
     /// `host:port` that the others dial.
     pub address: String,
+    /// That address is not the socket's own, so it may lead to another machine.
+    pub is_advertised: bool,
     /// Where the log writer, the apply thread and the checkpoints run.
     pub mode: WriterMode,
     /// Heartbeats and elections.

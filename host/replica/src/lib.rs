@@ -14,6 +14,7 @@
 //! network                                       the transport, and the answers to other nodes
 //! inspect                                       what the crate hostd-backup reads
 //! replica                                       the handle, which owns the parts
+//! directory                                     whether a copied, moved or old directory may serve
 //! archiver   erasure                            the continuous backup, and the erasure of deleted data
 //! tasks                                         checkpoints, purges, timers, and other watchdogs
 //! archived   archiving                          the content of the backup's objects, and its progress
@@ -23,6 +24,7 @@
 //! writes                                        forwarding, pipelines, low-disk mode
 //! cluster                                       members, leader, and requests for them
 //! state                                         what this node has applied
+//! hold   witness                                keeps this node out of its cluster; what it saw of others
 //! proposer                                      calls become entries
 //! raft                                          what openraft needs: log, state machine, lease
 //! clock                                         the cluster's time
@@ -45,9 +47,11 @@ mod archiving;
 mod clock;
 mod cluster;
 mod config;
+mod directory;
 mod erasure;
 mod faults;
 mod files;
+mod hold;
 pub mod inspect;
 mod measure;
 mod membership;
@@ -74,6 +78,7 @@ pub mod types;
 mod verification;
 mod watch;
 mod watchers;
+mod witness;
 mod writes;
 
 pub use cluster::Leadership;
@@ -81,10 +86,12 @@ pub use config::{
     Backup, Bootstrap, CheckpointPolicy, Clock, DiskSpace, Entropy, MeasureDiskSpace,
     ProposeLimits, ReplicaConfig, ReplicaParts, Timing, Uptime,
 };
+pub use directory::{Flags, Unfit, until_replaceable};
 pub use files::{
     FileBackend, JOURNAL_FILE, LOG_FILE, LogDisk, MARK_FILE, STATE_FILE, Untouched, once_free,
     open_database,
 };
+pub use hold::CONFIRMED_FILE;
 pub use measure::{Distribution, Measures};
 pub use membership::{DUPLICATE_FILE, FormError, Formation};
 pub use messages::{Issuers, OutboxAnswer, OutboxQuestion, Tried};

@@ -31,7 +31,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     files::partial::Prefix,
     types::{
-        LogId, Node, Nodes,
+        Fingerprint, LogId, Node, Nodes,
         wire::{
             self, AppendRequest, AppendResponse, TransferError, TransferRequest, VoteRequest,
             VoteResponse,
@@ -58,7 +58,8 @@ pub struct Hello {
     /// Random number of this process: a peer that sees a new one knows that all its connections
     /// to the old process are dead.
     pub boot: u64,
-    /// The cluster's identity, once the node knows one.
+    /// The cluster's identity, once the node knows one. From generation 1 on, `+` and the generation follow, so that nodes of all
+    /// releases refuse other generations.
     pub cluster: Option<String>,
     /// Log index of the newest membership that the node knows, if that names this data directory. A peer with an older
     /// membership cannot decide which node has the number now.
@@ -111,6 +112,9 @@ impl HelloRejection {
 
 /// How the refusal of a node begins that belongs to another cluster. Nodes of older releases read it too.
 const OTHER_CLUSTER: &str = "it belongs to cluster ";
+
+/// How the refusal of a node ends that has the number of the refusing one. hostd 0.6.0 and before refuse probes with it too.
+pub(crate) const SAME_NUMBER: &str = "is in use by another process";
 
 /// What a node that has dialled puts before a [`HelloRejection`] of the other node, and before its own.
 pub(crate) const REFUSED_THERE: &str = "it refuses this node: ";
@@ -273,6 +277,38 @@ pub enum PeerRequest {
     Profile,
     /// Any node: how far have you erased? Sent from cluster version 15 on.
     Erasure,
+    /// Any node: what do you know about my directory? Sent to those for which [`Hello::can_testify`] holds.
+    Testify(Inquiry),
+}
+
+/// What a node asks and tells about its directory.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Inquiry {
+    /// The index of an entry to compare.
+    pub(crate) index: Option<u64>,
+    /// Look whether another process answers at the member's address.
+    pub(crate) for_twin: bool,
+    /// It is held because it has a new address.
+    pub(crate) has_moved: bool,
+    /// It waits with writes that the cluster may lack.
+    pub(crate) is_disputed: bool,
+}
+
+/// The answer to an [`Inquiry`].
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Testimony {
+    /// The answering node is held because it has a new address.
+    pub(crate) has_moved: bool,
+    /// The number of voters in its cluster.
+    pub(crate) voters: usize,
+    /// Its commit index.
+    pub(crate) committed: u64,
+    /// Its entry at the index, if it has one.
+    pub(crate) entry: Option<Fingerprint>,
+    /// An incarnation of the asking member, and an index that this has had on disk.
+    pub(crate) acknowledged: Option<(u64, u64)>,
+    /// Another process runs as the asking member.
+    pub(crate) knows_twin: bool,
 }
 
 /// Selects lines of a plugin on one node.
@@ -396,15 +432,57 @@ pub enum Destination {
 }
 
 impl Hello {
-    /// The introduction for [`Destination::Foreign`].
-    #[must_use]
-    pub fn without_cluster(self) -> Self {
+    /// The introduction of a probe. It names no directory, so that no node of any release takes it for a member.
+    pub(crate) fn of_probe(node: NodeId, address: &str, boot: u64) -> Self {
         Self {
+            protocol: PROTOCOL_VERSION,
+            software: env!("CARGO_PKG_VERSION").into(),
+            node,
+            identity: Node {
+                address: address.to_owned(),
+                ..Node::default()
+            },
+            boot,
             cluster: None,
             member_as_of: None,
             replaces: true,
-            ..self
         }
+    }
+
+    /// The introduction for [`Destination::Foreign`].
+    #[must_use]
+    pub fn without_cluster(self) -> Self {
+        Self::of_probe(self.node, &self.identity.address, self.boot)
+    }
+
+    pub(crate) fn is_probe(&self) -> bool {
+        self.identity.incarnation == 0 && self.cluster.is_none() && self.replaces
+    }
+
+    /// What [`Self::cluster`] has for a cluster's identity and generation.
+    pub(crate) fn cluster_of(identity: &str, generation: u32) -> String {
+        match generation {
+            0 => identity.to_owned(),
+            _ => format!("{identity}+{generation}"),
+        }
+    }
+
+    /// The cluster's identity and generation.
+    pub(crate) fn lineage(&self) -> Option<(&str, u32)> {
+        let cluster = self.cluster.as_deref()?;
+        let split = cluster
+            .rsplit_once('+')
+            .and_then(|(it, number)| Some((it, number.parse().ok()?)));
+        Some(split.unwrap_or((cluster, 0)))
+    }
+
+    /// Whether it runs hostd 0.7.0 or later. A request that a node does not know would break the stream.
+    pub(crate) fn can_testify(&self) -> bool {
+        let numbers = self
+            .software
+            .split('.')
+            .map_while(|it| it.parse::<u32>().ok());
+        numbers.ge([0, 7])
     }
 }
 
@@ -460,6 +538,8 @@ pub enum PeerResponse {
     Profile(Box<NodeProfile>),
     /// To `Erasure`.
     Erasure(Box<ErasureReport>),
+    /// To `Testify`.
+    Testimony(Testimony),
 }
 
 /// The results of commands, in their order.

@@ -4,6 +4,7 @@
 
 use std::{
     convert::Infallible,
+    path::Path,
     sync::{Arc, OnceLock, atomic::AtomicU64},
     time::Duration,
 };
@@ -22,9 +23,11 @@ use crate::{
     clock::ClusterClock,
     cluster::Cluster,
     config::{MeasureDiskSpace, ReplicaConfig, ReplicaParts},
+    directory,
     erasure::Eraser,
     faults::Faults,
     files::{partial::Incoming, spool},
+    hold::Hold,
     measure::Measures,
     membership::{self, Handover, MemberChanges},
     network::{Core, Factory, PeerService, Transport, quic::QuicTransport},
@@ -54,7 +57,7 @@ use crate::{
         self, checkpointer::Checkpoints, cluster_version::Upgrader, purge::LogRetention,
         timekeeper::Timekeeper,
     },
-    types::{GROUP, LogId, Node, Standing, position_log_id},
+    types::{GROUP, LogId, position_log_id},
     verification::StoredRows,
     watch::Hub,
     watchers::Watches,
@@ -208,14 +211,11 @@ impl Replica {
         database.finish_start();
         lease.follow(raft.metrics());
 
-        let node = Node {
-            address: config.address.clone(),
-            incarnation: database.incarnation(),
-            standing: Standing::Voter,
-        };
-        if !config.replaces {
+        let own = config.state_file.parent().unwrap_or(Path::new(""));
+        let hold = Hold::open(own, database.incarnation())?;
+        if !config.replaces && log.knows(Fact::Incomplete) {
             // The error may have been in the other nodes, and be corrected. If not, it will be noticed again.
-            log.note(Fact::Contradicted, false).await?;
+            log.forget_contradiction().await?;
         }
         let boot = random();
         let joined = log.knows(Fact::Joined);
@@ -235,7 +235,7 @@ impl Replica {
         let restarted = joined.then(tokio::time::Instant::now);
         let state = State::new(views, progress, &apply, &clock, replay_source);
         let peers = Arc::<T>::clone(&transport);
-        let cluster = Cluster::new(config, node, raft.clone(), peers, &state, joined);
+        let cluster = Cluster::new(config, (boot, hold), raft.clone(), peers, &state, joined);
         let writes = WritePath::new(&cluster, proposer.clone(), &low_disk, &apply_groups);
         let reads = ReadPath::new(&cluster, &writes, &lease, &apply_groups);
         let status = Status::new(&cluster, &low_disk);
@@ -300,6 +300,10 @@ impl Replica {
         raft.is_initialized()
             .await
             .map_err(|error| OpenError::Raft(error.to_string()))?;
+        inner
+            .cluster
+            .hold()
+            .set(directory::doubt(&inner.cluster, &inner.log));
         // Only started now, because messages of other nodes are checked against the membership.
         transport.start(PeerService::new(Core {
             id: inner.cluster.id(),
@@ -378,6 +382,7 @@ fn start_tasks(
     if matches!(parts.cluster.config().mode, WriterMode::Thread) {
         running.spawn(tasks::slow_commands::watch(cluster(), measures()));
     }
+    running.spawn(tasks::acknowledged::watch(cluster(), writer()));
     let (_, is_empty) = parts.log.beginning();
     running.spawn(membership::stop_if_duplicate(cluster(), faults(), is_empty));
 }

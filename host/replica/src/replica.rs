@@ -28,6 +28,7 @@ use tokio::{sync::watch, task::JoinSet, time::Instant};
 use crate::{
     archiver::Archiver,
     cluster::{Cluster, Leadership},
+    directory::{Examination, Flags, Unfit},
     erasure::Eraser,
     faults::Faults,
     files::partial::Incoming,
@@ -652,6 +653,39 @@ impl Replica {
             addresses,
             only_later,
         ))
+    }
+
+    /// Whether this node takes no part in its cluster until [`Replica::examine`] has released it.
+    pub fn is_held(&self) -> bool {
+        self.inner.cluster.hold().doubt().is_some()
+    }
+
+    /// Decides whether this node's directory may serve, and waits as long as that is open. It must be called at each start. A node
+    /// that is held must accept connections meanwhile. If the directory `is_outdated`, this waits until it may be replaced.
+    #[inline(never)]
+    pub fn examine<'a>(
+        &'a self,
+        flags: Flags<'a>,
+        is_outdated: bool,
+    ) -> BoxFuture<'a, Result<(), Unfit>> {
+        let examination = Examination {
+            cluster: &self.inner.cluster,
+            log: &self.inner.log,
+            archiver: &self.inner.archiver,
+            flags,
+        };
+        Box::pin(examination.run(is_outdated))
+    }
+
+    /// The other members that wait with acknowledged writes which this cluster may lack.
+    pub fn disputed_members(&self) -> Vec<NodeId> {
+        let cluster = &self.inner.cluster;
+        cluster.witness().disputed(&cluster.other_nodes())
+    }
+
+    /// What to say while this node's disk does not finish a write.
+    pub fn hung_disk(&self) -> Option<String> {
+        self.inner.cluster.hung_disk()
     }
 
     /// Whether this node is meant to vote, and does not count for the majority yet.

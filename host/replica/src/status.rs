@@ -65,12 +65,13 @@ impl Status {
         let view = self.state.latest();
         let config = self.cluster.config();
         let journal_file = config.log_file.with_file_name(JOURNAL_FILE);
+        let role = self.role(server.state);
         NodeStatus {
             id: self.cluster.id(),
             address: config.address.clone(),
             version: env!("CARGO_PKG_VERSION").into(),
-            role: self.role(server.state),
-            leader: server.state == ServerState::Leader,
+            role,
+            leader: role == Role::Leader,
             term: server.vote.leader_id().term,
             first_log: data.purged.as_ref().map_or(0, |purged| purged.index() + 1),
             last_log: data.last_log.as_ref().map_or(0, openraft::LogId::index),
@@ -117,6 +118,14 @@ impl Status {
         let mut all: Vec<_> = asked.await.into_iter().map(row).collect();
         all.push(self.own_status());
         all.sort_by_key(|status| status.id);
+        // A leader may not have noticed its successor yet.
+        let newest = all.iter().filter(|it| it.leader).map(|it| it.term).max();
+        for deposed in all
+            .iter_mut()
+            .filter(|it| it.leader && Some(it.term) < newest)
+        {
+            (deposed.leader, deposed.role) = (false, Role::Candidate);
+        }
         all
     }
 
@@ -150,6 +159,12 @@ impl Status {
     fn role(&self, state: ServerState) -> Role {
         match state {
             ServerState::Shutdown => Role::Unknown,
+            // Raft cannot step down before its disk has saved that.
+            ServerState::Leader
+                if self.cluster.hung_disk().is_some() && !self.cluster.has_quorum() =>
+            {
+                Role::Candidate
+            }
             ServerState::Leader => Role::Leader,
             ServerState::Candidate => Role::Candidate,
             _ if self.cluster.knows_of_removal() => Role::Unknown,

@@ -18,6 +18,7 @@ use hostd_protocol::{
 use tokio::time::{Instant, sleep};
 
 use crate::{
+    advice,
     cluster::{Cluster, REQUEST_TIMEOUT, remaining},
     messages::{Destination, Issuers, PeerRequest, PeerResponse},
 };
@@ -80,7 +81,25 @@ impl Surveys {
 
     pub(crate) fn own_certificate_warnings(&self) -> Vec<CertificateWarning> {
         let warner = self.certificate_warner.get();
-        warner.map_or_else(Vec::new, |warner| warner())
+        let mut all = warner.map_or_else(Vec::new, |warner| warner());
+        let (cluster, warn) = (&self.cluster, CertificateWarning::other);
+        let held = cluster
+            .hold()
+            .reason()
+            .map(|it| format!("node {}: {it}", cluster.id()));
+        all.extend(held.map(|it| warn(CertificateWarning::HELD, it)));
+        all.extend(
+            cluster
+                .hung_disk()
+                .map(|it| warn(CertificateWarning::DISK_HUNG, it)),
+        );
+        let disputed = cluster.witness().disputed(&cluster.other_nodes());
+        all.extend(
+            disputed
+                .into_iter()
+                .map(|id| warn(CertificateWarning::DISPUTED, advice::disputed_member(id))),
+        );
+        all
     }
 
     async fn ask_issuers(&self, others: &mut BTreeMap<NodeId, Issuers>) {

@@ -72,6 +72,7 @@ A terminal shows the most important columns that it has room for; a pipe gets al
 HEALTH is `ok`, or says what is wrong: `lagging`, the node is behind or knows no leader; `no_space`, its disk \
 is almost full; `quarantined`, its state differs from that of most members, so it serves nothing; `removed`, it is no \
 member any more; `unreachable`, it does not answer.
+With `held`, it may be a copy, or have writes that the others lack; with `disk_hung`, its disk does not finish a write.
 With `no_keys`, it lacks an issuer's keys, so those end users cannot log in there.
 With `jwt_conflict`, its issuers contradict those of another member.
 With `slow_command`, one command holds up all writes. A line below the table names it.
@@ -355,7 +356,7 @@ fn health(shown: &StatusRow<'_>) -> &'static str {
     match node.health {
         _ if is_removed(node) => "removed",
         Health::Ok => shown.degraded().unwrap_or("ok"),
-        Health::Lagging => "lagging",
+        Health::Lagging => shown.degraded().unwrap_or("lagging"),
         Health::NoSpace => "no_space",
         Health::Quarantined => "quarantined",
         Health::Unreachable => "unreachable",

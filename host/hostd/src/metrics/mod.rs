@@ -202,6 +202,11 @@ impl Sources {
             "Whether this node reaches a leader that a majority follows",
             self.replica.indecision().is_none().into(),
         )?;
+        page.gauge(
+            "members_disputed",
+            "Other members that wait with acknowledged writes which this cluster may lack",
+            self.replica.disputed_members().len() as u64,
+        )?;
         let own = self.status.health;
         page.gauges(
             "health",

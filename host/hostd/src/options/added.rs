@@ -9,10 +9,12 @@ use toml::de::{DeTable, DeValue, Deserializer};
 
 use super::{Options, peers, sources};
 use crate::config::{ConfigError, ExtendedConfig};
+use crate::confirm_move::ConfirmMoveOptions;
 use crate::recover_entry::RecoverEntryOptions;
 use crate::{browsers, memory, values, webhook_secrets};
 
 const RECOVER_ENTRY: &str = "recover-entry";
+const CONFIRM_MOVE: &str = "confirm-move";
 
 // A doc comment here would replace the description of `hostd` in its help.
 #[derive(Debug, Args, Deserialize)]
@@ -254,6 +256,8 @@ pub struct ExtendedOptions {
     pub base: Options,
     /// The command `recover-entry`, for which the released [`Command`](super::Command) cannot get a variant.
     pub recover_entry: Option<RecoverEntryOptions>,
+    /// The same for `confirm-move`.
+    pub confirm_move: Option<ConfirmMoveOptions>,
     added: AddedOptions,
 }
 
@@ -261,7 +265,8 @@ impl ExtendedOptions {
     /// The command line of `hostd`.
     pub fn command() -> clap::Command {
         let recover_entry = RecoverEntryOptions::augment_args(clap::Command::new(RECOVER_ENTRY));
-        AddedOptions::augment_args(Options::command()).subcommand(recover_entry)
+        let confirm_move = ConfirmMoveOptions::augment_args(clap::Command::new(CONFIRM_MOVE));
+        AddedOptions::augment_args(Options::command()).subcommands([recover_entry, confirm_move])
     }
 
     /// The options of a command line that [`ExtendedOptions::command`] has parsed.
@@ -271,6 +276,9 @@ impl ExtendedOptions {
             base: Options::from_arg_matches(matches)?,
             recover_entry: recover_entry
                 .map(RecoverEntryOptions::from_arg_matches)
+                .transpose()?,
+            confirm_move: (matches.subcommand_matches(CONFIRM_MOVE))
+                .map(ConfirmMoveOptions::from_arg_matches)
                 .transpose()?,
             added: AddedOptions::from_arg_matches(matches)?,
         })
@@ -312,6 +320,7 @@ impl ExtendedOptions {
         Ok(Self {
             base,
             recover_entry: None,
+            confirm_move: None,
             added,
         })
     }
@@ -325,6 +334,7 @@ impl ExtendedOptions {
         Ok(Self {
             base: self.base.or(file.base),
             recover_entry: self.recover_entry,
+            confirm_move: self.confirm_move,
             added: self.added.or(file.added),
         })
     }

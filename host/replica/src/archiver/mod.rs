@@ -116,6 +116,20 @@ impl Archiver {
         }
     }
 
+    /// Whether the archive has an entry after this index. False if it cannot be listed in time.
+    pub(crate) async fn reaches_beyond(&self, index: u64) -> bool {
+        const LISTING_TIMEOUT: Duration = Duration::from_secs(10);
+        let (Some(archiving), Some(cluster)) = (&self.archiving, self.state.cluster_id()) else {
+            return false;
+        };
+        let archive = Archive {
+            cluster: cluster.into(),
+            store: archiving.settings.store.clone(),
+        };
+        let listed = timeout(LISTING_TIMEOUT, archive.list(|| {})).await;
+        listed.is_ok_and(|it| it.is_ok_and(|timeline| timeline.end() > index + 1))
+    }
+
     pub(crate) fn backup_report(&self) -> Option<BackupReport> {
         let state = self.archiving.as_ref()?.state.lock();
         let mut report = state.report.clone();
@@ -181,6 +195,14 @@ pub(crate) async fn run(archiver: Arc<Archiver>, faults: Arc<Faults>) {
 }
 
 async fn take_part(archiver: &Archiver, archiving: &Archiving) {
+    drop(
+        archiver
+            .cluster
+            .hold()
+            .doubts()
+            .wait_for(Option::is_none)
+            .await,
+    );
     let archive = Archive {
         cluster: archiver.state.bootstrapped().await.into(),
         store: archiving.settings.store.clone(),

@@ -70,7 +70,7 @@ struct Survey {
 impl Survey {
     async fn of(cluster: &Cluster, peers: &[String], count: usize) -> Result<Self, FormError> {
         let mut survey = Self {
-            new: Nodes::from([(cluster.id(), cluster.node().clone())]),
+            new: Nodes::from([(cluster.id(), cluster.node())]),
             members: Vec::new(),
             doubt: None,
         };

@@ -33,6 +33,7 @@ use crate::{cluster::Cluster, raft::promise::Promise};
 pub(crate) async fn keep_elections(cluster: Arc<Cluster>, promise: Promise) {
     let mut server = cluster.raft().changes();
     let mut diverged = cluster.state().progress().diverged.clone();
+    let mut doubts = cluster.hold().doubts();
     loop {
         let bound = promise.holds();
         let may_stand = !bound && cluster.may_lead();
@@ -40,6 +41,7 @@ pub(crate) async fn keep_elections(cluster: Arc<Cluster>, promise: Promise) {
         let changed = tokio::select! {
             changed = server.changed() => changed.is_ok(),
             changed = diverged.changed() => changed.is_ok(),
+            changed = doubts.changed() => changed.is_ok(),
             () = promise.ended(), if bound => true,
         };
         if !changed {

@@ -73,7 +73,7 @@ pub(crate) async fn form(cluster: &Cluster, formation: Formation) -> Result<(), 
     }
     match formation {
         Formation::Alone => {
-            let own = (cluster.id(), cluster.node().clone());
+            let own = (cluster.id(), cluster.node());
             initialize(cluster, Nodes::from([own])).await
         }
         Formation::Join { through, learner } => join(cluster, through, learner).await,
@@ -132,7 +132,7 @@ async fn join(cluster: &Cluster, through: Vec<String>, learner: bool) -> Result<
 }
 
 /// Asks the nodes at these addresses, and the leaders that they name. Returns why this node is not a member yet.
-pub(super) async fn try_join(
+pub(crate) async fn try_join(
     cluster: &Cluster,
     through: &[String],
     learner: bool,
@@ -145,7 +145,7 @@ pub(super) async fn try_join(
             } else {
                 Standing::Voter
             },
-            ..cluster.node().clone()
+            ..cluster.node()
         },
         replaces: cluster.replaces(),
         honours: cluster.state().supported_versions(),
@@ -213,7 +213,7 @@ pub(crate) async fn is_removed(cluster: &Cluster, mut addresses: Vec<String>) ->
     addresses.extend(cluster.nodes().into_values().map(|node| node.address));
     addresses.sort();
     addresses.dedup();
-    addresses.retain(|address| *address != cluster.node().address);
+    addresses.retain(|address| *address != cluster.config().address);
     let answers = addresses.iter().map(|address| cluster.identify(address));
     let answers = futures_util::future::join_all(answers).await;
     let is_removed = answers.into_iter().flatten().any(|info| {
@@ -238,7 +238,7 @@ async fn expect(cluster: &Cluster, through: Vec<String>, count: usize) -> Result
     let mut complaints = Complaints::new();
     cluster.offer_bootstrap(true);
     loop {
-        let mut met = Nodes::from([(cluster.id(), cluster.node().clone())]);
+        let mut met = Nodes::from([(cluster.id(), cluster.node())]);
         let mut begun = false;
         let mut reason = String::new();
         for address in &through {
@@ -319,7 +319,7 @@ pub(crate) async fn trace_votes(cluster: Arc<Cluster>) {
 }
 
 /// Logs why a node waits: at once, and then every few seconds at most.
-pub(super) struct Complaints {
+pub(crate) struct Complaints {
     next: Instant,
     last: String,
 }
@@ -327,14 +327,14 @@ pub(super) struct Complaints {
 impl Complaints {
     const PERIOD: Duration = Duration::from_secs(5);
 
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             next: Instant::now(),
             last: String::new(),
         }
     }
 
-    pub(super) fn complain(&mut self, what: &str, reason: &str) {
+    pub(crate) fn complain(&mut self, what: &str, reason: &str) {
         let text = format!("{what}; {reason}");
         let now = Instant::now();
         if text == self.last && now < self.next {

@@ -44,7 +44,7 @@ async fn keep_once(cluster: &Cluster, changes: &MemberChanges) -> bool {
     let own = cluster.id();
     let moved = cluster
         .member(own)
-        .is_some_and(|known| known.address != cluster.node().address);
+        .is_some_and(|known| known.address != cluster.config().address);
     if moved {
         announce(cluster, changes).await;
     }
@@ -94,7 +94,7 @@ fn is_demoted(cluster: &Cluster) -> bool {
 async fn announce(cluster: &Cluster, changes: &MemberChanges) {
     let joiner = Joiner {
         id: cluster.id(),
-        node: cluster.node().clone(),
+        node: cluster.node(),
         replaces: false,
         honours: cluster.state().supported_versions(),
     };

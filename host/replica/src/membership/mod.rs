@@ -22,7 +22,7 @@ pub(crate) use self::{
     change::MemberChanges,
     discover::discover,
     elections::keep_elections,
-    join::{form, is_removed, note_joined, trace_votes, until_joined},
+    join::{Complaints, form, is_removed, note_joined, trace_votes, try_join, until_joined},
     keep::keep,
     majority::keep_majority,
     members::caught_up_voter,

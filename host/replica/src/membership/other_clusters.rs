@@ -36,7 +36,7 @@ async fn claims(cluster: &Cluster, callers: BTreeSet<String>) -> Vec<String> {
     for address in callers {
         if let Ok(info) = cluster.identify_foreign(&address).await
             && let Some(member) = info.members.get(&cluster.id())
-            && member.address == cluster.node().address
+            && member.address == cluster.config().address
             && member.incarnation != cluster.incarnation()
         {
             claims.push(address);
@@ -83,7 +83,7 @@ pub(crate) async fn superseded_by(
     addresses.extend(cluster.nodes().into_values().map(|node| node.address));
     addresses.sort();
     addresses.dedup();
-    addresses.retain(|address| *address != cluster.node().address);
+    addresses.retain(|address| *address != cluster.config().address);
     let answers = join_all(addresses.iter().map(|address| cluster.identify(address))).await;
     if answers
         .iter()

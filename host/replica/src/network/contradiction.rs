@@ -10,17 +10,26 @@
 //! committed membership cannot be one. Its messages are refused, and this node goes on. Otherwise
 //! this node cannot follow its cluster any more. It stops and keeps its data.
 
-use std::{fmt::Display, sync::atomic::Ordering};
+use std::{
+    fmt::Display,
+    io,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use hostd_protocol::NodeId;
 use thiserror::Error;
 
 use crate::{
-    messages::Hello,
+    directory,
+    hold::Doubt,
+    messages::{Destination, Hello, Inquiry, PeerRequest, PeerResponse},
     raft::log_store::{Contradiction, Fact, epoch},
     replica::ReplicaInner,
-    types::{LogId, Vote, wire::AppendResponse},
+    types::{Fingerprint, LogId, Vote, log_id, wire::AppendResponse},
 };
+
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Refuses a message of the leader `from`, which has this vote, if the leader's log contradicts what is committed here.
 /// `entries` are some entries of that log, and `committed` is its commit index. If this node is the one that is wrong,
@@ -29,7 +38,7 @@ use crate::{
 /// A leader that was deposed without noticing it may have other entries at the end of its log. Raft
 /// refuses its old vote.
 pub(crate) async fn refuse(
-    replica: &ReplicaInner,
+    replica: &Arc<ReplicaInner>,
     from: &Hello,
     vote: &Vote,
     committed: Option<LogId>,
@@ -47,6 +56,15 @@ pub(crate) async fn refuse(
     if contradicted.is_none() && !replica.log.outvotes(vote) {
         let found = replica.log.contradicted_by(entries);
         contradicted = found.map_err(|error| error.to_string())?;
+        if replica
+            .cluster
+            .witness()
+            .is_new_leader(from.boot, vote.leader_id.term)
+            && from.can_testify()
+            && let Some(own) = replica.log.last_committed()
+        {
+            tokio::spawn(compare_entry(Arc::clone(replica), from.clone(), own));
+        }
     }
     let Some(committed) = contradicted else {
         return check_only_voter(replica, from).await;
@@ -64,15 +82,36 @@ pub(crate) async fn refuse(
         }
         return Err("this log contradicts committed entries of the cluster".into());
     }
-    Err(stop(replica, from, &Contradiction(committed)).await)
+    Err(dispute(replica, from, &Contradiction(committed)))
+}
+
+/// Stops this node if a new leader has other commands under the term and the index of a committed entry. Raft takes the two for
+/// the same. It happens when a node has forgotten its vote, so that a term has had two leaders.
+#[hostd_planted::site("trust-equal-terms")]
+async fn compare_entry(replica: Arc<ReplicaInner>, from: Hello, own: Fingerprint) {
+    let request = PeerRequest::Testify(Inquiry {
+        index: Some(own.index),
+        ..Inquiry::default()
+    });
+    let leader = Destination::Member(from.node, from.identity.clone());
+    if replica.cluster.member(from.node).is_some_and(|it| {
+        it.address == from.identity.address && it.incarnation == from.identity.incarnation
+    }) && let Ok(PeerResponse::Testimony(testimony)) =
+        replica.cluster.ask(leader, request, COMPARE_TIMEOUT).await
+        && testimony
+            .entry
+            .is_some_and(|it| it.term == own.term && it != own)
+    {
+        dispute(&replica, &from, &Contradiction(log_id(own.term, own.index)));
+    }
 }
 
 /// The error of a node that lacks a committed membership, and is the only voter of an earlier one.
 #[derive(Clone, Copy, Debug, Error)]
 #[error(
     "this node takes itself for the only voter, but node {0} has a newer committed membership. This node had that entry \
-     too, and its log does not have it. Its directory is an old copy, or its disk has lost writes. Start it again with \
-     --recover"
+     too, and its log does not have it. Its directory is an old copy, or its disk has lost writes. It may have acknowledged \
+     writes since. At its next start it waits, and says how to see them, keep them, or give them up with --recover"
 )]
 struct NotAlone(NodeId);
 
@@ -83,7 +122,10 @@ struct NotAlone(NodeId);
 /// old copy elects itself in terms that the cluster has used, so different entries can have the same term and index.
 ///
 /// A healthy node may lack a membership that is not committed. Its refusal does no harm, because it elects itself.
-pub(crate) async fn check_only_voter(replica: &ReplicaInner, from: &Hello) -> Result<(), String> {
+pub(crate) async fn check_only_voter(
+    replica: &Arc<ReplicaInner>,
+    from: &Hello,
+) -> Result<(), String> {
     let own = replica.cluster.membership_index();
     if from.member_as_of <= own || !replica.cluster.is_alone() {
         return Ok(());
@@ -98,7 +140,7 @@ pub(crate) async fn check_only_voter(replica: &ReplicaInner, from: &Hello) -> Re
             newest.as_ref().map(LogId::index) == own
         });
         if unchanged.await.map_err(|error| error.to_string())? {
-            return Err(stop(replica, from, &NotAlone(from.node)).await);
+            return Err(dispute(replica, from, &NotAlone(from.node)));
         }
     }
     Err("this node is the only voter, and does not know the sender's membership".into())
@@ -139,15 +181,37 @@ pub(crate) async fn check_heartbeat(
     answer: AppendResponse,
 ) -> Result<AppendResponse, String> {
     match (&answer, acknowledged) {
-        (AppendResponse::Conflict, Some(entry)) => Err(stop(replica, from, &Lost(entry)).await),
+        (AppendResponse::Conflict, Some(entry)) => {
+            let noted = replica.log.note_incomplete().await;
+            Err(stop(replica, from, &Lost(entry), noted).await)
+        }
         _ => Ok(answer),
     }
 }
 
-/// Stops this node, and returns the reason. This is saved, so that the next start knows that the data must not be used.
-async fn stop(replica: &ReplicaInner, from: &Hello, reason: &impl Display) -> String {
+/// Stops this node, which may have writes that the others lack, and tells them so. Returns the reason.
+#[hostd_planted::site("discard-disputed")]
+fn dispute(replica: &Arc<ReplicaInner>, from: &Hello, reason: &impl Display) -> String {
+    replica.cluster.hold().set(Some(Doubt::Contradicted));
+    let (replica, from, said) = (Arc::clone(replica), from.clone(), reason.to_string());
+    // In a task, because the leader may give its request up meanwhile.
+    tokio::spawn(async move {
+        let noted = replica.log.note(Fact::Contradicted, true).await;
+        directory::report_dispute(&replica.cluster).await;
+        stop(&replica, &from, &said, noted).await
+    });
+    reason.to_string()
+}
+
+/// Stops this node, and returns the reason. `noted` is the result of saving it for the next start.
+async fn stop(
+    replica: &ReplicaInner,
+    from: &Hello,
+    reason: &impl Display,
+    noted: io::Result<()>,
+) -> String {
     tracing::error!(peer = from.node, "{reason}");
-    if let Err(error) = replica.log.note(Fact::Contradicted, true).await {
+    if let Err(error) = noted {
         tracing::error!(%error, "this node cannot save that its log contradicts the leader's");
     }
     replica.faults.give_up(reason).await;

@@ -20,11 +20,12 @@ pub use self::{receiver::SnapshotReceiver, service::PeerService};
 pub use crate::{
     files::partial::Prefix,
     messages::{
-        ControlRequest, ControlResponse, Destination, Hello, HelloRejection, Joiner, NodeInfo,
-        Opening, PROTOCOL_VERSION, PeerRequest, PeerResponse, RESPONSE_BYTES_MAX, Refusal,
-        RequestFrame, ResponseFrame, SnapshotHead, SnapshotPart, SnapshotReport, SnapshotResult,
+        ControlRequest, ControlResponse, Destination, Hello, HelloRejection, Inquiry, Joiner,
+        NodeInfo, Opening, PROTOCOL_VERSION, PeerRequest, PeerResponse, RESPONSE_BYTES_MAX,
+        Refusal, RequestFrame, ResponseFrame, SnapshotHead, SnapshotPart, SnapshotReport,
+        SnapshotResult,
     },
-    peers::Peers,
+    peers::{Answer, Peers},
     raft::heartbeats::PeerClient,
 };
 use crate::{

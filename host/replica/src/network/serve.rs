@@ -6,6 +6,7 @@ use hostd_protocol::{EnrollRequest, Failure, FailureCode, NodeId, Outcome, Reply
 use tokio::time::Instant;
 
 use crate::{
+    cluster::misunderstood,
     messages::{NodeInfo, Outcomes, PeerRequest, PeerResponse, RESPONSE_BYTES_MAX, Refusal},
     refusal::stopped,
     replica::{Replica, ReplicaInner},
@@ -48,6 +49,7 @@ impl ReplicaInner {
             PeerRequest::Profile => PeerResponse::Profile(Box::new(surveys.own_profile())),
             PeerRequest::Erasure => PeerResponse::Erasure(Box::new(self.eraser.report().await)),
             PeerRequest::Issuers => PeerResponse::Issuers(surveys.own_issuers()),
+            PeerRequest::Testify(_) => return Err(misunderstood()),
             // The following requests are for the leader. If they were passed on again, they could go round in circles.
             _ if !cluster.is_leader() => {
                 let failure = Failure::new(FailureCode::NoLeader, "this node is not the leader");
@@ -131,7 +133,7 @@ impl ReplicaInner {
         let nodes = applied.membership().nodes();
         NodeInfo {
             id: self.cluster.id(),
-            node: self.cluster.node().clone(),
+            node: self.cluster.node(),
             initialized: self.cluster.forbids_bootstrap(),
             joined: self.cluster.has_joined(),
             members: nodes.map(|(id, node)| (*id, node.clone())).collect(),

@@ -11,10 +11,12 @@ use openraft::raft::AppendEntriesRequest;
 
 use super::{contradiction, receiver::SnapshotReceiver};
 use crate::{
+    directory,
+    hold::Doubt,
     membership::number_in_use,
     messages::{
         ControlRequest, ControlResponse, Hello, HelloRejection, PROTOCOL_VERSION, PeerRequest,
-        PeerResponse, Refusal, SnapshotHead,
+        PeerResponse, Refusal, SAME_NUMBER, SnapshotHead,
     },
     observe,
     pace::WriterMode,
@@ -22,6 +24,11 @@ use crate::{
     replica::ReplicaInner,
     types::{LogId, Nodes, TypeConfig, wire::AppendResponse},
 };
+
+const HELD: &str = "it takes no part in the cluster yet; its log says why";
+
+const OTHER_GENERATION: &str = "the members of one of the two have all changed their addresses, so they may be copies. If the \
+    node that has kept its address belongs to them, run `hostd confirm-move` there, and restart it";
 
 /// The receiving side of a transport.
 #[derive(Clone)]
@@ -63,9 +70,9 @@ impl PeerService {
             protocol: PROTOCOL_VERSION,
             software: env!("CARGO_PKG_VERSION").into(),
             node: cluster.id(),
-            identity: cluster.node().clone(),
+            identity: cluster.node(),
             boot: self.0.boot,
-            cluster: cluster.state().cluster_id(),
+            cluster: cluster.lineage(),
             member_as_of: cluster.member_as_of(),
             replaces: cluster.replaces(),
         })
@@ -92,20 +99,27 @@ impl PeerService {
                 hello.node
             )));
         }
+        if hello.is_probe() {
+            return Ok(());
+        }
         if hello.node == core.id && hello.boot != core.boot {
             return Err(HelloRejection::permanent(format!(
-                "node number {} is in use by another process",
+                "node number {} {SAME_NUMBER}",
                 core.id
             )));
         }
         let replica = self.replica().map_err(HelloRejection::temporary)?;
-        let own = replica.state.cluster_id();
-        if let Some(other) = hello.cluster.as_ref().filter(|it| own.as_ref() != Some(it)) {
-            replica.cluster.note_caller(&hello.identity.address);
-            if let Some(own) = own {
-                return Err(HelloRejection::other_cluster(other, &own));
-            }
+        // The members may ask a contradicted node for its status.
+        if matches!(
+            replica.cluster.hold().doubt(),
+            Some(Doubt::Twin | Doubt::Moved)
+        ) {
+            return Err(HelloRejection::temporary(HELD));
         }
+        if hello.cluster.is_some() && hello.cluster != replica.cluster.lineage() {
+            replica.cluster.note_caller(&hello.identity.address);
+        }
+        check_cluster(&replica, hello)?;
         // A node that replaces a member is not known here before the leader has added it.
         if hello.replaces || hello.member_as_of > replica.cluster.membership_index() {
             return Ok(());
@@ -124,17 +138,42 @@ impl PeerService {
             .replica()
             .ok()
             .and_then(|replica| replica.cluster.member(hello.node));
-        member.is_none_or(|member| member.incarnation == hello.identity.incarnation)
+        !hello.is_probe()
+            && member.is_none_or(|member| member.incarnation == hello.identity.incarnation)
     }
 
-    /// The members, without this node.
+    /// Whether this node must dial no member.
+    pub(crate) fn is_held(&self) -> bool {
+        self.replica()
+            .is_ok_and(|it| it.cluster.hold().doubt().is_some())
+    }
+
+    /// The replica, if it may take a message of Raft from this node.
+    fn replica_for(&self, from: &Hello) -> Result<Arc<ReplicaInner>, String> {
+        let replica = self.replica()?;
+        let hold = replica.cluster.hold();
+        if hold.doubt().is_some() {
+            return Err(HELD.into());
+        }
+        // A new node has the generation of the cluster whose log it gets.
+        if let Some((_, generation)) = from.lineage().filter(|_| !replica.cluster.has_joined()) {
+            hold.save(|it| it.generation = generation)
+                .map_err(|error| error.to_string())?;
+        }
+        Ok(replica)
+    }
+
+    /// The members that this node may dial.
     pub(crate) fn other_members(&self) -> Nodes {
-        let replica = self.0.replica.upgrade();
+        let replica = self.0.replica.upgrade().filter(|_| !self.is_held());
         replica.map_or_else(Nodes::new, |it| it.cluster.other_nodes())
     }
 
     /// Called when a node that may have been unreachable was heard: replication to it continues at once.
     pub async fn came_back(&self, node: NodeId) {
+        if let Ok(replica) = self.replica() {
+            replica.cluster.witness().note_dispute(node, None);
+        }
         // Raft may have stopped.
         drop(self.0.raft.trigger().reset_backoff([node]).await);
     }
@@ -154,7 +193,14 @@ impl PeerService {
         let entries = entries.chain(known);
         let committed = request.leader_commit;
         let term = request.vote.leader_id.term;
-        contradiction::refuse(&*self.replica()?, from, &request.vote, committed, entries).await?;
+        contradiction::refuse(
+            &self.replica_for(from)?,
+            from,
+            &request.vote,
+            committed,
+            entries,
+        )
+        .await?;
         if let Ok(replica) = self.replica() {
             request.leader_commit = admitted_commit(&replica, &request);
         }
@@ -198,7 +244,7 @@ impl PeerService {
     ) -> Result<ControlResponse, String> {
         let raft = &self.0.raft;
         if !matches!(request, ControlRequest::Heartbeat(_)) {
-            contradiction::check_only_voter(&*self.replica()?, from).await?;
+            contradiction::check_only_voter(&self.replica_for(from)?, from).await?;
         }
         if let ControlRequest::Vote(vote) | ControlRequest::PreVote(vote) = &request {
             contradiction::check_candidate(&*self.replica()?, vote.last_log_id())?;
@@ -256,14 +302,12 @@ impl PeerService {
             .replica()
             .map_err(|reason| Refusal::untouched(Failure::new(FailureCode::NoLeader, reason)))?;
         // This node may have joined another cluster since the connection was made.
-        if let Some(other) = &from.cluster
-            && let Some(own) = replica.state.latest().cluster().filter(|own| own != other)
-        {
-            let reason = HelloRejection::other_cluster(other, own).reason;
-            return Err(Refusal::untouched(Failure::new(
-                FailureCode::InvalidArgument,
-                reason,
-            )));
+        check_cluster(&replica, from).map_err(|it| {
+            Refusal::untouched(Failure::new(FailureCode::InvalidArgument, it.reason))
+        })?;
+        if let PeerRequest::Testify(inquiry) = request {
+            let testimony = directory::testify(&replica.cluster, &replica.log, from, inquiry);
+            return Ok(PeerResponse::Testimony(testimony.await));
         }
         replica.serve(from.node, request).await
     }
@@ -290,7 +334,14 @@ impl PeerService {
         head: SnapshotHead,
     ) -> Result<SnapshotReceiver, String> {
         let (vote, last) = (head.vote.into(), head.last_log_id());
-        contradiction::refuse(&*self.replica()?, from, &vote, last, last.into_iter()).await?;
+        contradiction::refuse(
+            &self.replica_for(from)?,
+            from,
+            &vote,
+            last,
+            last.into_iter(),
+        )
+        .await?;
         SnapshotReceiver::open(self.replica()?, head).await
     }
 
@@ -306,6 +357,23 @@ impl PeerService {
         let replica = self.0.replica.upgrade();
         replica.is_some_and(|replica| replica.retention.keep_after(member, index))
     }
+}
+
+/// Refuses a node of another cluster, or of another generation of this one.
+#[hostd_planted::site("mix-generations")]
+fn check_cluster(replica: &ReplicaInner, hello: &Hello) -> Result<(), HelloRejection> {
+    let view = replica.state.latest();
+    let (Some(own), Some((other, generation))) = (view.cluster(), hello.lineage()) else {
+        return Ok(());
+    };
+    let cluster = &replica.cluster;
+    if other != own {
+        return Err(HelloRejection::other_cluster(other, own));
+    }
+    if generation != cluster.hold().generation() && cluster.has_joined() {
+        return Err(HelloRejection::permanent(OTHER_GENERATION));
+    }
+    Ok(())
 }
 
 /// What Raft is told of the commit in a leader's request.

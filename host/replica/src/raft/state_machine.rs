@@ -14,7 +14,7 @@ use openraft::{
 
 use super::{
     apply::{ApplyFault, ApplyHandle, Item},
-    log_store::{Fact, LogStore},
+    log_store::LogStore,
 };
 use crate::{
     files::{
@@ -128,7 +128,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 let applied = self.apply.apply(group).await;
                 if let Err(ApplyFault::Gap) = applied {
                     // So that `--recover` replaces the data instead of using it.
-                    let noted = self.log.note(Fact::Contradicted, true).await;
+                    let noted = self.log.note_incomplete().await;
                     self.apply
                         .run(|applier| applier.stop(&ApplyFault::Gap))
                         .await?;

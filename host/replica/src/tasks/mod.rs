@@ -2,6 +2,7 @@
 //!
 //! This module must not know what clients ask for.
 
+pub(crate) mod acknowledged;
 pub(crate) mod apply_lag;
 pub(crate) mod checkpointer;
 pub(crate) mod clock;

@@ -222,6 +222,30 @@ impl<T: Send + 'static> Responder<TypeConfig, T> for Callback<T> {
     }
 }
 
+/// Tells an entry from those of other logs. Term and index do not, once a node has forgotten its vote with an old copy of its disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Fingerprint {
+    pub(crate) index: u64,
+    pub(crate) term: u64,
+    /// BLAKE3 of its commands, if it has any.
+    pub(crate) commands: Option<[u8; 32]>,
+}
+
+impl Fingerprint {
+    pub(crate) fn of(entry: &LogEntry) -> Self {
+        let (term, index) = term_and_index(&entry.log_id);
+        let commands = match &entry.payload {
+            openraft::EntryPayload::Normal(payload) => Some(blake3::hash(payload.bytes()).into()),
+            _ => None,
+        };
+        Self {
+            index,
+            term,
+            commands,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,7 +5,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use cluster_tests::{free_address, is_free};
 use hostd_protocol::{Command, FailureCode, NodeId};
 use hostd_replica::{
-    FormError, Formation, Replica,
+    Flags, FormError, Formation, Replica,
     network::{Destination, PeerRequest, Peers},
 };
 
@@ -49,6 +49,7 @@ impl Cluster {
         let replica = open(settings, &directory, Arc::new(wire.transport.clone()))
             .await
             .unwrap();
+        replica.examine(Flags::default(), false).await.unwrap();
         Running { replica, wire }
     }
 

@@ -11,7 +11,7 @@ import { link } from "./route.js";
 
 const HEALTH = {
   ok: "good", lagging: "warn", no_keys: "warn", no_space: "warn", slow_command: "warn",
-  jwt_conflict: "bad", quarantined: "bad", unreachable: "bad",
+  held: "bad", disk_hung: "bad", jwt_conflict: "bad", quarantined: "bad", unreachable: "bad",
 };
 
 const CHARTS = [

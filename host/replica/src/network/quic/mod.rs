@@ -11,6 +11,7 @@ mod error;
 mod link;
 mod names;
 mod pool;
+mod probe;
 mod requests;
 mod serve;
 mod snapshot;
@@ -54,6 +55,8 @@ use super::{
     PeerService, Peers, Refusal, SnapshotHead, Transport,
 };
 use crate::{
+    messages::{Hello, Inquiry},
+    peers::Answer,
     raft::state_machine::SnapshotData,
     types::{GROUP, Node, Nodes, Snapshot, TypeConfig, Vote, uncommitted},
 };
@@ -87,9 +90,7 @@ impl Transport for QuicTransport {
     fn start(&self, service: PeerService) {
         let members = service.other_members();
         self.0.service.send_replace(Some(service));
-        for (id, node) in &members {
-            self.0.announce(*id, node);
-        }
+        self.announce(&members);
     }
 
     fn network(&self, target: NodeId, node: &Node, _lane: Lane) -> QuicNetwork {
@@ -130,6 +131,23 @@ impl Peers for QuicTransport {
             }
             ask_once(&pool, &peer, request, deadline).await
         })
+    }
+
+    fn probe(
+        &self,
+        address: &str,
+        own: &Hello,
+        inquiry: Inquiry,
+        within: Duration,
+    ) -> BoxFuture<'static, Option<Vec<Answer>>> {
+        let (pool, address, own) = (Arc::clone(&self.0), address.to_owned(), own.clone());
+        Box::pin(async move { probe::probe(&pool, &address, &own, inquiry, within).await })
+    }
+
+    fn announce(&self, nodes: &Nodes) {
+        for (id, node) in nodes {
+            self.0.announce(*id, node);
+        }
     }
 
     fn accept(&self, node: NodeId, connection: quinn::Connection) {

@@ -74,7 +74,12 @@ impl Pool {
             return Err(PeerError::Unreachable("this node is stopping".into()));
         }
         // Checked before an attempt begins, whose failure would count against the peer.
-        if self.service.borrow().is_none() {
+        if self
+            .service
+            .borrow()
+            .as_ref()
+            .is_none_or(PeerService::is_held)
+        {
             return Err(unreachable("this node is starting"));
         }
         Peer::link(peer, self).await

@@ -223,6 +223,16 @@ impl LogDatabase {
         self.identity.incarnation
     }
 
+    /// Sets the incarnation that the log has when it is opened again.
+    pub(crate) fn set_incarnation(&self, incarnation: u64) -> io::Result<()> {
+        let _writing = self.writing.lock();
+        let identity = Identity {
+            incarnation,
+            ..self.identity
+        };
+        self.explained(|| self.rows.set_identity(&identity))
+    }
+
     /// Vote, commit index and other values of a group, after the last commit.
     pub(crate) fn group_meta(&self, group: u64) -> GroupMeta {
         let durable = self.durable.lock();

@@ -51,9 +51,9 @@ pub enum OpenLogError {
 /// Why a node does not follow its leader any more.
 #[derive(Clone, Copy, Debug, Error)]
 #[error(
-    "this node's log is committed up to entry {}, and the leader's log has other entries there. \
-     Nothing was changed. If this node's directory is an old copy, or its disk has lost writes, start it \
-     again with --recover; if the other nodes were started from old copies, stop those first",
+    "this node's log is committed up to entry {}, and the leader's log has other entries there. Some node was started from an \
+     old copy of its disk, so this one may have acknowledged writes that the others lack. Nothing was changed. At its next start \
+     it waits, and says how to see those writes, keep them, or give them up with --recover",
     .0.index()
 )]
 pub(crate) struct Contradiction(pub(crate) LogId);

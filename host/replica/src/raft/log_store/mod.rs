@@ -51,7 +51,7 @@ use self::{
 };
 use crate::{
     observe,
-    types::{LogEntry, LogId, TypeConfig, Vote},
+    types::{Fingerprint, LogEntry, LogId, TypeConfig, Vote},
 };
 
 /// The log of one Raft group.
@@ -185,6 +185,45 @@ impl LogStore {
     /// Takes a step of [`LogDatabase::erase`], which blocks.
     pub(crate) fn erase(&self, at: LogErasure) -> io::Result<Option<LogErasure>> {
         self.group.database.erase(at)
+    }
+
+    /// See [`LogDatabase::set_incarnation`], which blocks.
+    pub(crate) fn set_incarnation(&self, incarnation: u64) -> io::Result<()> {
+        self.group.database.set_incarnation(incarnation)
+    }
+
+    /// The fingerprint of an entry, if the log has it.
+    pub(crate) fn fingerprint(&self, index: u64) -> Option<Fingerprint> {
+        let reader = self.reader();
+        if reader.first()? > index || reader.last_index() < index {
+            return None;
+        }
+        Some(Fingerprint::of(
+            reader.read(index..index + 1, 1).ok()?.first()?,
+        ))
+    }
+
+    /// The fingerprint of the newest committed entry with commands. Others can be equal in logs that differ before them.
+    pub(crate) fn last_committed(&self) -> Option<Fingerprint> {
+        const LOOKS_MAX: usize = 16;
+        let committed = self.reader().committed_index();
+        let newest = (0..=committed).rev().take(LOOKS_MAX);
+        let mut found = newest.map_while(|index| self.fingerprint(index));
+        found
+            .find(|it| it.commands.is_some())
+            .or_else(|| self.fingerprint(committed))
+    }
+
+    /// Saves that this directory has lost entries, so that it can be replaced.
+    pub(crate) async fn note_incomplete(&self) -> io::Result<()> {
+        self.note(Fact::Incomplete, true).await?;
+        self.note(Fact::Contradicted, true).await
+    }
+
+    /// Saves that the log is used again.
+    pub(crate) async fn forget_contradiction(&self) -> io::Result<()> {
+        self.note(Fact::Incomplete, false).await?;
+        self.note(Fact::Contradicted, false).await
     }
 
     /// Whether this fact is saved.
@@ -344,7 +383,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             refused
         };
         if let Some(committed) = refused {
-            // So that `--recover` replaces the data instead of using it.
+            // So that the next start does not use the data.
             self.note(Fact::Contradicted, true).await?;
             return Err(io::Error::other(Contradiction(committed)));
         }

@@ -169,6 +169,8 @@ pub(crate) enum Fact {
     Contradicted = 4,
     /// A read of `log.redb` has failed, so the next start verifies all of it, however long it is.
     Suspect = 8,
+    /// With `Contradicted`: this directory has lost entries, and has none that the leader lacks.
+    Incomplete = 16,
 }
 
 /// A set of [`Fact`]s, as the sum of their numbers.
@@ -190,7 +192,7 @@ impl Facts {
     }
 }
 
-/// The node that the log belongs to. Written when the log is created, and never again.
+/// The node that the log belongs to. Written when the log is created, and when the node moves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Identity {
     /// Version of the layout of the file. First, so that every version can read it.

@@ -246,6 +246,18 @@ impl Rows {
         write().map_err(open_problem)
     }
 
+    pub(super) fn set_identity(&self, identity: &Identity) -> io::Result<()> {
+        let write = || -> Result<(), redb::Error> {
+            let transaction = self.database.read().begin_write()?;
+            let row = write_row(IDENTITY, identity);
+            transaction
+                .open_table(ROWS)?
+                .insert(IDENTITY, row.as_slice())?;
+            Ok(transaction.commit()?)
+        };
+        write().map_err(io_error)
+    }
+
     /// Where the entries of each group in this file end.
     pub(super) fn journal_index(&self) -> JournalIndex {
         let mut journal_index = JournalIndex::default();

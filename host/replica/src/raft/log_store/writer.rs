@@ -221,6 +221,13 @@ impl LogWriter {
         }
     }
 
+    /// As [`Self::commit_soon`], unless the queue is empty.
+    pub(crate) fn commit_waiting(&self) {
+        if !self.shared.queue.lock().writes.is_empty() {
+            self.commit_soon();
+        }
+    }
+
     /// How long a caller has waited for a commit; `None` if none waits.
     pub(crate) fn waits(&self) -> Option<Duration> {
         self.shared.queue.lock().since.map(|since| since.elapsed())

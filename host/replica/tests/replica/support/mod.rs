@@ -52,6 +52,7 @@ pub fn config(id: NodeId, address: &str, directory: &Path) -> ReplicaConfig {
     ReplicaConfig {
         id,
         address: address.to_owned(),
+        is_advertised: false,
         mode: WriterMode::Thread,
         timing: Timing::default(),
         checkpoint: CheckpointPolicy {

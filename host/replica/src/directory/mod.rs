@@ -1,0 +1,458 @@
+//! Keeps a directory from serving that is a copy, and from being replaced while it may have the only copy of a write.
+//!
+//! A node is held ([`crate::hold`]) if it starts at another address than before, or after its log has contradicted the leader's. It
+//! then asks the other nodes (`probes`), until `verdict` says what becomes of it. This module does that.
+
+mod probes;
+mod verdict;
+
+use std::{collections::BTreeSet, io, time::Duration};
+
+use futures_util::future::join_all;
+use hostd_protocol::{NodeId, text::check_address};
+use tokio::time::sleep;
+
+pub(crate) use self::probes::{report_dispute, testify};
+use self::{
+    probes::Prober,
+    verdict::{Defect, Directory, Evidence, Operator, Verdict, decide},
+};
+use crate::{
+    advice,
+    archiver::Archiver,
+    cluster::Cluster,
+    hold::Doubt,
+    membership::{Complaints, FormError, try_join},
+    messages::{Hello, Inquiry},
+    peers::{Answer, Peers},
+    raft::log_store::{Fact, LogStore},
+    types::{Membership, Node},
+};
+
+/// Pause between two rounds of probes.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// How often a node that has moved with the others dials them, while it knows no leader.
+const INTRODUCTIONS_MAX: u32 = 20;
+
+const AWAITS_MAJORITY: &str = "this node cannot go on with its data, and keeps them until a majority of the voters serves without it. \
+    Start the other members; if they are lost permanently, see `hostd recover-cluster --help`";
+
+/// The flags that matter for a directory.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Flags<'a> {
+    /// The addresses of `--peers` or `--join`.
+    pub named: &'a [String],
+    /// `--recover`.
+    pub recover: bool,
+}
+
+/// Why a directory does not serve.
+#[derive(Debug, thiserror::Error)]
+pub enum Unfit {
+    /// It may be set aside.
+    #[error("this node's data are outdated")]
+    Replaceable,
+    /// It is a copy, or the cluster refuses its move.
+    #[error("{0}")]
+    Refused(String),
+    /// What was found cannot be saved.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+/// Why a node that has just opened its files must be held.
+pub(crate) fn doubt(cluster: &Cluster, log: &LogStore) -> Option<Doubt> {
+    let hold = cluster.hold();
+    if log.knows(Fact::Contradicted) {
+        return Some(Doubt::Contradicted);
+    }
+    // A new or restored directory has served nowhere.
+    let has_entries = log
+        .reader()
+        .first()
+        .is_some_and(|first| first <= log.reader().last_index());
+    let has_served =
+        cluster.has_joined() && (has_entries || cluster.known(|it| it.vote.is_committed()));
+    let record = hold.record();
+    if !has_served {
+        None
+    } else if last_address(cluster) != cluster.config().address
+        || record.moving.is_some()
+        || was_copy(cluster)
+        || hold.is_confirmed()
+    {
+        Some(Doubt::Moved)
+    } else {
+        cluster.config().is_advertised.then_some(Doubt::Twin)
+    }
+}
+
+/// Whether an earlier start has found a copy. That does not count if the operator has gone back to the old address.
+fn was_copy(cluster: &Cluster) -> bool {
+    let now = &cluster.config().address;
+    let found_at = cluster.hold().record().copy_at;
+    found_at.is_some_and(|it| it == *now || last_address(cluster) != *now)
+}
+
+/// The address at which a directory has last served.
+fn last_address(cluster: &Cluster) -> String {
+    let (record, now) = (cluster.hold().record(), &cluster.config().address);
+    let member = cluster.member(cluster.id());
+    let stored = member
+        .filter(|it| it.incarnation == record.incarnation)
+        .map(|it| it.address);
+    // An address that nobody can dial never gets into the membership.
+    if stored.as_ref() == Some(now) || check_address(now).is_err() {
+        return now.clone();
+    }
+    record.address.or(stored).unwrap_or_else(|| now.clone())
+}
+
+/// Waits until a majority serves without the node `id`, whose files cannot be opened. The nodes at `named` are asked.
+pub async fn until_replaceable(
+    peers: &dyn Peers,
+    (id, address): (NodeId, &str),
+    named: &[String],
+    within: Duration,
+) {
+    let own = Directory {
+        id,
+        defect: Some(Defect::Unusable),
+        ..Directory::default()
+    };
+    let mut prober = Prober {
+        peers,
+        own: Hello::of_probe(id, address, 0),
+        within,
+        named,
+        known: BTreeSet::new(),
+    };
+    let mut complaints = Complaints::new();
+    while decide(&own, &prober.round(Inquiry::default()).await.0) != Verdict::Replace {
+        complaints.complain("recovering", AWAITS_MAJORITY);
+        sleep(PAUSE).await;
+    }
+}
+
+/// See [`crate::Replica::examine`].
+pub(crate) struct Examination<'a> {
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) log: &'a LogStore,
+    pub(crate) archiver: &'a Archiver,
+    pub(crate) flags: Flags<'a>,
+}
+
+impl Examination<'_> {
+    pub(crate) async fn run(self, is_outdated: bool) -> Result<(), Unfit> {
+        let (cluster, hold) = (self.cluster, self.cluster.hold());
+        if hold.doubt().is_none() && !is_outdated {
+            return Ok(hold.save(|it| it.had_recover = self.flags.recover)?);
+        }
+        let mut prober = Prober::of(cluster, self.flags.named);
+        prober.known.insert(last_address(cluster));
+        let (mut complaints, mut disputed_from) = (Complaints::new(), None);
+        for rounds in 1.. {
+            if self.finish_move().await? && hold.doubt().is_none() {
+                break;
+            }
+            let mut own = Directory {
+                rounds,
+                ..self.directory(is_outdated)
+            };
+            let answers = self
+                .survey(&mut prober, &mut own, disputed_from.is_some())
+                .await;
+            let (file, id) = (&cluster.config().state_file, own.id);
+            let reason = match decide(&own, &answers) {
+                Verdict::Serve { generation } => {
+                    return self.serve(&own, generation, &answers).await;
+                }
+                Verdict::Replace => return Err(Unfit::Replaceable),
+                Verdict::Copy(evidence) => {
+                    hold.save(|it| it.copy_at = Some(own.address.clone()))?;
+                    hold.use_confirmation()?;
+                    let (evidence, ways) =
+                        (describe(evidence, &own), advice::moved_or_copied(file, id));
+                    return Err(Unfit::Refused(format!(
+                        "this directory seems to be a copy: {evidence}. So this node stops, and has changed nothing. {ways}"
+                    )));
+                }
+                Verdict::Move {
+                    through,
+                    generation,
+                } => self.ask_for_place(&own, through, generation).await?,
+                Verdict::AwaitMajority => Some(AWAITS_MAJORITY.to_owned()),
+                Verdict::AwaitConfirmation => Some(format!(
+                    "this directory was last used at {}, and no majority without it can tell whether it has moved. Start the other members. {}",
+                    own.was.address,
+                    advice::moved_or_copied(file, id)
+                )),
+                Verdict::Disputed => {
+                    let other = answers.iter().find(|it| own.is_contradicted_by(it));
+                    if let Some(other) = other.filter(|_| disputed_from.is_none_or(|it| it == 0)) {
+                        disputed_from = Some(self.first_difference(&prober, other).await);
+                    }
+                    Some(advice::disputed(
+                        &own.address,
+                        *disputed_from.get_or_insert(0),
+                    ))
+                }
+            };
+            if let Some(reason) = reason {
+                hold.explain(&reason);
+                complaints.complain("checking the directory", &reason);
+                sleep(PAUSE).await;
+            }
+        }
+        Ok(())
+    }
+
+    fn directory(&self, is_outdated: bool) -> Directory {
+        let (cluster, config, record) = (
+            self.cluster,
+            self.cluster.config(),
+            self.cluster.hold().record(),
+        );
+        let defect = if is_outdated || self.log.knows(Fact::Incomplete) {
+            Some(Defect::Unusable)
+        } else {
+            self.log
+                .knows(Fact::Contradicted)
+                .then_some(Defect::Contradicted)
+        };
+        let named = self.flags.named.iter().filter(|it| **it != config.address);
+        Directory {
+            id: config.id,
+            boot: cluster.boot(),
+            cluster: cluster.state().cluster_id(),
+            generation: record.generation,
+            address: config.address.clone(),
+            was: Node {
+                address: last_address(cluster),
+                incarnation: record.incarnation,
+                ..Node::default()
+            },
+            moving: record
+                .moving
+                .filter(|it| it.0 == config.address)
+                .map(|it| it.1),
+            members: cluster.members_known(Membership::clone),
+            membership: cluster.membership_index(),
+            last_log: self
+                .log
+                .reader()
+                .last_index()
+                .max(cluster.state().applied_index()),
+            committed: self.log.last_committed(),
+            defect,
+            was_copy: was_copy(cluster),
+            operator: Operator {
+                named: named.cloned().collect(),
+                heals: config.replaces,
+                discards: self.flags.recover
+                    && (defect == Some(Defect::Unusable) || !record.had_recover),
+                confirms_move: cluster.hold().is_confirmed(),
+            },
+            ..Directory::default()
+        }
+    }
+
+    /// Gets one round of answers, and completes what the directory knows.
+    async fn survey(
+        &self,
+        prober: &mut Prober<'_>,
+        own: &mut Directory,
+        is_disputed: bool,
+    ) -> Vec<Answer> {
+        if decide(own, &[]) == Verdict::Replace {
+            return Vec::new();
+        }
+        let has_moved = own.address != own.was.address;
+        let inquiry = Inquiry {
+            index: own.committed.map(|it| it.index),
+            for_twin: own.defect.is_none() && self.cluster.config().is_advertised,
+            has_moved,
+            is_disputed,
+        };
+        loop {
+            prober.known.extend(self.cluster.witness().movers());
+            let (answers, is_resolved) = prober.round(inquiry).await;
+            // Without the names, flags that name the members look like those of a copy.
+            if !is_resolved && decide(own, &answers) == Verdict::Copy(Evidence::OtherPeers) {
+                self.cluster.hold().explain(
+                    "this node has a new address, and cannot resolve the names of its flags",
+                );
+                sleep(PAUSE).await;
+                continue;
+            }
+            if has_moved && matches!(decide(own, &answers), Verdict::Serve { .. }) {
+                let logs = answers
+                    .iter()
+                    .filter(|it| it.cluster == own.cluster)
+                    .map(|it| it.last_log);
+                own.is_behind_archive = self
+                    .archiver
+                    .reaches_beyond(logs.fold(own.last_log, u64::max))
+                    .await;
+            }
+            return answers;
+        }
+    }
+
+    /// Releases the node with its old incarnation.
+    async fn serve(
+        &self,
+        own: &Directory,
+        generation: u32,
+        answers: &[Answer],
+    ) -> Result<(), Unfit> {
+        let (cluster, hold, has_moved) = (
+            self.cluster,
+            self.cluster.hold(),
+            own.address != own.was.address,
+        );
+        self.log.forget_contradiction().await?;
+        hold.save(|record| {
+            (record.generation, record.moving) = (generation, None);
+            (record.copy_at, record.had_recover) = (None, self.flags.recover);
+            if has_moved {
+                record.address = Some(own.address.clone());
+            }
+        })?;
+        hold.use_confirmation()?;
+        cluster.appear_as(own.was.incarnation, self.log.knows(Fact::Joined));
+        hold.set(None);
+        cluster.peers().announce(&cluster.other_nodes());
+        if !has_moved {
+            return Ok(());
+        }
+        tracing::info!(
+            from = own.was.address,
+            generation,
+            "this node goes on at its new address"
+        );
+        // The others learn the address from a connection, once they are not held themselves.
+        let others: Vec<_> = answers
+            .iter()
+            .filter(|it| it.cluster == own.cluster && it.id != own.id)
+            .collect();
+        for _ in 0..INTRODUCTIONS_MAX {
+            if others.is_empty() || cluster.heard_leader().is_some() {
+                break;
+            }
+            join_all(others.iter().map(|it| cluster.identify(&it.node.address))).await;
+            sleep(PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// Asks the cluster to replace this node's old incarnation by a new one, which keeps the log. Returns why it has not yet.
+    async fn ask_for_place(
+        &self,
+        own: &Directory,
+        through: String,
+        generation: u32,
+    ) -> Result<Option<String>, Unfit> {
+        let (cluster, hold) = (self.cluster, self.cluster.hold());
+        let incarnation = own.moving.unwrap_or(own.boot);
+        self.log.forget_contradiction().await?;
+        hold.save(|record| {
+            record.moving = Some((own.address.clone(), incarnation));
+            (record.address, record.generation) = (Some(own.was.address.clone()), generation);
+        })?;
+        if hold.doubt().is_some() {
+            tracing::info!(
+                from = own.was.address,
+                "this node has moved, and asks the others to exclude its old place"
+            );
+            cluster.appear_as(incarnation, false);
+            hold.set(None);
+        }
+        match try_join(cluster, &[through], false).await {
+            Ok(reason) => Ok(reason),
+            Err(error @ FormError::Stopped) => Err(io::Error::other(error).into()),
+            Err(FormError::Refused(reason)) => Err(Unfit::Refused(reason)),
+        }
+    }
+
+    /// Makes the new incarnation the directory's own, if an applied membership names it. Returns whether it did.
+    async fn finish_move(&self) -> io::Result<bool> {
+        let (cluster, hold) = (self.cluster, self.cluster.hold());
+        let applied = cluster.state().applied_membership();
+        let named = applied
+            .membership()
+            .get_node(&cluster.id())
+            .map(|it| it.incarnation);
+        let Some((address, incarnation)) = hold.record().moving.filter(|it| Some(it.1) == named)
+        else {
+            return Ok(false);
+        };
+        let log = self.log.clone();
+        let saved = cluster
+            .config()
+            .mode
+            .beside(move || log.set_incarnation(incarnation))
+            .await;
+        saved.ok_or_else(|| io::Error::other(FormError::Stopped))??;
+        hold.save(|record| {
+            (record.incarnation, record.address, record.moving) =
+                (incarnation, Some(address), None);
+            (record.copy_at, record.had_recover) = (None, self.flags.recover);
+        })?;
+        cluster.appear_as(incarnation, true);
+        hold.use_confirmation()?;
+        Ok(true)
+    }
+
+    /// The index of the first entry in this log that another node does not have, or has purged.
+    async fn first_difference(&self, prober: &Prober<'_>, other: &Answer) -> u64 {
+        let reader = self.log.reader();
+        let (mut first, mut end) = (reader.first().unwrap_or(0), reader.committed_index());
+        while first < end {
+            let index = first.midpoint(end);
+            let inquiry = Inquiry {
+                index: Some(index),
+                ..Inquiry::default()
+            };
+            let found = prober
+                .ask(&other.node.address, inquiry)
+                .await
+                .unwrap_or_default();
+            if found
+                .iter()
+                .any(|it| it.testimony.entry == self.log.fingerprint(index))
+            {
+                first = index + 1;
+            } else {
+                end = index;
+            }
+        }
+        first
+    }
+}
+
+fn describe(evidence: Evidence, own: &Directory) -> String {
+    let Directory { id, was, .. } = own;
+    match evidence {
+        Evidence::Twin => format!(
+            "another process runs as node {id} of its cluster, whose address is {}",
+            was.address
+        ),
+        Evidence::Earlier => "an earlier start has found its cluster running elsewhere".into(),
+        Evidence::OtherPeers => {
+            "its cluster is running, and --peers or --join name none of the members".into()
+        }
+        Evidence::Behind => format!(
+            "node {id} at {} has had log entries that it lacks",
+            was.address
+        ),
+        Evidence::Superseded => {
+            format!("its cluster has removed node {id}, or has another directory for it")
+        }
+        Evidence::Archive => format!(
+            "it was last used at {}, and the archive of --backup-to has later writes",
+            was.address
+        ),
+    }
+}
