@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use hostd_backup::CLONE_FILE;
 use hostd_gateway::{
     Authenticator as _, Caller, Catalogue as _, Gateway, Limits, Listeners, Settings, Submission,
 };
@@ -178,10 +179,14 @@ impl Node {
                 Extras {
                     backup: backup.clone(),
                     progress: progress.clone(),
+                    is_copy: data.file(CLONE_FILE).exists(),
                     ..Extras::default()
                 },
             ))
             .await?;
+            if data.file(CLONE_FILE).exists() {
+                std::fs::remove_file(data.file(CLONE_FILE))?;
+            }
             recover::done(data);
             recover::remember_members(&node.replica, data);
             let upkeep = Upkeep::start(

@@ -75,7 +75,7 @@ pub(crate) fn resume(config: Config, data: &DataDir) -> Result<Config, StartErro
 pub(crate) fn former_member(data: &Path) -> Option<PathBuf> {
     let directories = fs::read_dir(data).ok()?.flatten().map(|entry| entry.path());
     let of_member = |path: &PathBuf| {
-        [MEMBERS_FILE, RECOVERING_FILE]
+        [MEMBERS_FILE, RECOVERING_FILE, hostd_backup::CLONE_FILE]
             .iter()
             .any(|name| path.join(name).exists())
     };

@@ -2,6 +2,7 @@
 //!
 //! `snapshot` has the other kind of backup: a file with one state.
 
+mod clone;
 mod new_node;
 pub(crate) mod options;
 mod restore;
@@ -51,6 +52,8 @@ uploaded_bytes failures snapshot_bytes error coverage. With FROM, one per timeli
     Verify(verify::Verify),
     /// Make the data directory of a new cluster of one node from a moment of an archive
     Restore(restore::Restore),
+    /// Make a separate cluster with the same data, such as staging
+    Clone(clone::CloneCluster),
 }
 
 pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
@@ -59,5 +62,6 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
         Command::Status { from: Some(from) } => status::of_archive(global, &from),
         Command::Verify(verify) => verify::run(global, &verify),
         Command::Restore(restore) => restore::run(global, restore).await,
+        Command::Clone(clone) => clone::run(global, clone).await,
     }
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use hostd_backup::{
-    OUTBOX_PAUSED, Restoration, Survivor, UNFINISHED_RESTORE_FILE, WHAT_RETURNS, announce_restore,
+    CLONE_FILE, OUTBOX_PAUSED, Restoration, Survivor, UNFINISHED_RESTORE_FILE, WHAT_RETURNS, announce_restore,
 };
 use hostd_machine::Engine;
 use hostd_protocol::{DEFAULT_ADDRESS, NodeId, hex};
@@ -26,7 +26,7 @@ const LOCK_FILE: &str = "lock";
 pub(crate) struct NewNode {
     /// Data directory to write to; DIR/node-N must be empty
     #[arg(long, value_name = "DIR")]
-    data: PathBuf,
+    pub(super) data: PathBuf,
     /// Number of the node
     #[arg(long, value_name = "ID", default_value = "1", value_parser = node_id)]
     node: NodeId,
@@ -112,7 +112,9 @@ impl NewNode {
         mut more: Value,
     ) -> io::Result<()> {
         let (data, node) = (self.data.to_string_lossy(), self.node);
-        output::note(&format!("note: {WHAT_RETURNS}"));
+        if !self.data.join(format!("node-{node}")).join(CLONE_FILE).exists() {
+            output::note(&format!("note: {WHAT_RETURNS}"));
+        }
         if global.output == Format::Json {
             more["data"] = json!(data);
             more["node"] = json!(node);

@@ -311,7 +311,7 @@ async fn restore_file(global: &Global, file: &Source, node: &NewNode) -> Result<
     )?)
 }
 
-fn refusal(error: SnapshotError) -> Exit {
+pub(super) fn refusal(error: SnapshotError) -> Exit {
     match error {
         error if error.is_missing() => Exit::Usage(format!(
             "{error}; name a file that `hostctl snapshot save` has written"

@@ -8,10 +8,10 @@ use cluster_tests::{Cluster, Launch, WAIT_TIMEOUT, wait_for};
 use crate::support::http::{call, get};
 use crate::support::story_with;
 
-const SECRET: &str = "not-a-secret-because-it-is-in-a-test";
+pub(crate) const SECRET: &str = "not-a-secret-because-it-is-in-a-test";
 
 /// Starts three nodes, each with a volume of its own. hostctl has its certificate from the secret alone.
-fn start(cluster: &mut Cluster, more: &[&str]) -> Result<()> {
+pub(crate) fn start(cluster: &mut Cluster, more: &[&str]) -> Result<()> {
     let launches = (1..=3).map(|id| cluster.launch(id));
     let launches = launches.collect::<Result<Vec<_>>>()?;
     let peers: Vec<String> = launches.iter().map(Launch::address).collect();
@@ -28,7 +28,7 @@ fn start(cluster: &mut Cluster, more: &[&str]) -> Result<()> {
 }
 
 /// Waits as an orchestrator does.
-fn until_ready(cluster: &Cluster, id: u64) -> Result<()> {
+pub(crate) fn until_ready(cluster: &Cluster, id: u64) -> Result<()> {
     let address = cluster.address(id)?;
     wait_for(&format!("node {id} is ready"), WAIT_TIMEOUT, || {
         get(&address, "/readyz").is_ok_and(|answer| answer.status == 200)
@@ -36,7 +36,7 @@ fn until_ready(cluster: &Cluster, id: u64) -> Result<()> {
     .map(drop)
 }
 
-fn until_unready_for(cluster: &Cluster, id: u64, reason: &str) -> Result<()> {
+pub(crate) fn until_unready_for(cluster: &Cluster, id: u64, reason: &str) -> Result<()> {
     let address = cluster.address(id)?;
     wait_for(&format!("node {id} says {reason:?}"), WAIT_TIMEOUT, || {
         get(&address, "/readyz").is_ok_and(|it| it.status == 503 && it.text().contains(reason))
@@ -44,7 +44,7 @@ fn until_unready_for(cluster: &Cluster, id: u64, reason: &str) -> Result<()> {
     .map(drop)
 }
 
-fn ensure_ticket(cluster: &Cluster, id: u64, expected: u64) -> Result<()> {
+pub(crate) fn ensure_ticket(cluster: &Cluster, id: u64, expected: u64) -> Result<()> {
     let got = cluster.hostctl_at(id)?.call(&["ticket"])?;
     ensure!(
         got == expected.to_string(),

@@ -63,8 +63,8 @@ const MODULES: [(&Step, &str); 11] = [
     (&OLD_DATA, "old_data"),
     (
         &FAILURES,
-        "bad_entry bad_packets blocked_log hostd_upgrades kills lost_members membership no_sync open_reads partitions peers recover \
-         snapshots verify",
+        "bad_entry bad_packets blocked_log copies hostd_upgrades kills lost_members membership no_sync open_reads partitions peers \
+         recover snapshots verify",
     ),
     (
         &NODE,

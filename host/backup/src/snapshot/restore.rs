@@ -28,6 +28,9 @@ const STAGED: &str = "restored";
 /// A file that a node's directory has from the start of a restore until one has succeeded.
 pub const UNFINISHED_RESTORE_FILE: &str = "unfinished-restore";
 
+/// A file in the directory of a clone, until its node has removed the credentials of the cluster that it was made from.
+pub const CLONE_FILE: &str = "clone";
+
 /// How much the state's file grows at once.
 pub(super) const STATE_GROWTH_BYTES: u64 = 1 << 20;
 
@@ -71,6 +74,15 @@ pub(super) fn stage<T, E: From<SnapshotError>>(
     fill: impl FnOnce(FileBackend, LogDisk) -> Result<T, E>,
 ) -> Result<T, E> {
     let io = |error: io::Error| SnapshotError::io("write", directory)(error);
+    stage_files(directory, |staging| {
+        let state = open_database(&staging.join(STATE_FILE), true, STATE_GROWTH_BYTES).map_err(io)?;
+        fill(state, LogDisk::open(staging, true).map_err(io)?)
+    })
+}
+
+/// As [`stage`], for a `fill` that makes the files in a directory itself.
+pub(super) fn stage_files<T, E: From<SnapshotError>>(directory: &Path, fill: impl FnOnce(&Path) -> Result<T, E>) -> Result<T, E> {
+    let io = |error: io::Error| SnapshotError::io("write", directory)(error);
     finish_restore(directory).map_err(io)?;
     if is_occupied(directory) {
         return Err(SnapshotError::Occupied(directory.to_owned()).into());
@@ -79,13 +91,7 @@ pub(super) fn stage<T, E: From<SnapshotError>>(
     let staging = directory.join(STAGING);
     remove(&staging).map_err(io)?;
     hostd_files::create_private(&staging).map_err(io)?;
-    let made = || -> Result<T, E> {
-        let state =
-            open_database(&staging.join(STATE_FILE), true, STATE_GROWTH_BYTES).map_err(io)?;
-        let log = LogDisk::open(&staging, true).map_err(io)?;
-        fill(state, log)
-    };
-    let made = made();
+    let made = fill(&staging);
     let moved = match &made {
         Ok(_) => File::open(&staging)
             .and_then(|made| made.sync_all())

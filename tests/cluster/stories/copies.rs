@@ -1,0 +1,207 @@
+//! Disks that are copied, moved to other addresses, and reverted.
+
+use std::fs;
+
+use anyhow::{Context as _, Result, ensure};
+use cluster_tests::{Cluster, Launch, WAIT_TIMEOUT, wait_for};
+
+use crate::peers::{SECRET, ensure_ticket, start, until_ready, until_unready_for};
+use crate::support::http::get;
+use crate::support::{copy_directory, ensure_says, story_with};
+
+/// The same nodes and volumes at new addresses, which are in their `--peers`. Those of `staying` keep theirs.
+fn readdressed(cluster: &mut Cluster, staying: &[u64]) -> Result<Vec<Launch>> {
+    let mut launches = Vec::new();
+    for id in 1..=3 {
+        let old = cluster.node(id)?.launch.clone();
+        let new = Launch { data: old.data.clone(), flags: old.flags.clone(), ..cluster.launch(id)? };
+        launches.push(if staying.contains(&id) { old } else { new });
+    }
+    let peers: Vec<String> = launches.iter().map(Launch::address).collect();
+    for launch in &mut launches {
+        launch.flags[1] = peers.join(",");
+    }
+    Ok(launches)
+}
+
+fn hostd(cluster: &mut Cluster, id: u64, command: &str) -> Result<()> {
+    let data = cluster.node(id)?.launch.data.clone();
+    let hostd = cluster_tests::Artifacts::find()?.hostd();
+    let output = std::process::Command::new(hostd).args([command, "--data"]).arg(data).output()?;
+    ensure!(output.status.success(), "{output:?}");
+    Ok(())
+}
+
+#[test]
+fn copies_stop_and_change_nothing_also_while_their_member_is_down() {
+    story_with(&["ticket"], 0, |cluster| {
+        start(cluster, &[])?;
+        ensure_ticket(cluster, 1, 1)?;
+        let mut staging = Cluster::empty(&[])?;
+        let copies = readdressed(cluster, &[])?;
+        cluster.stop()?;
+        for id in 1..=3 {
+            let node = cluster.node(id)?;
+            copy_directory(&node.launch.data, &staging.directory().join(id.to_string()))?;
+            node.spawn()?;
+        }
+        (1..=3).try_for_each(|id| until_ready(cluster, id))?;
+        cluster.node(3)?.kill()?;
+        for mut launch in copies {
+            launch.data = staging.directory().join(launch.id.to_string());
+            staging.spawn(launch)?;
+        }
+        for id in 1..=3 {
+            let copy = staging.node(id)?;
+            ensure!(copy.wait_exit(WAIT_TIMEOUT)? == Some(1));
+            ensure_says(&copy.log_since_start(), &["seems to be a copy", "hostd confirm-move", "hostctl backup clone"])?;
+        }
+        cluster.restart(3)?;
+        ensure_ticket(cluster, 3, 2)?;
+
+        // They remember it when production is down.
+        cluster.stop()?;
+        let copy = staging.node(1)?;
+        copy.spawn()?;
+        ensure!(copy.wait_exit(WAIT_TIMEOUT)? == Some(1));
+        Ok(())
+    });
+}
+
+#[test]
+fn nodes_move_alone_or_together_and_without_a_majority_on_confirmation() {
+    story_with(&["ticket"], 0, |cluster| {
+        start(cluster, &[])?;
+        ensure_ticket(cluster, 1, 1)?;
+        let moved = readdressed(cluster, &[1, 2])?.remove(2);
+        cluster.node(3)?.kill()?;
+        cluster.start(moved)?;
+        ensure_ticket(cluster, 3, 2)?;
+
+        let all = readdressed(cluster, &[])?;
+        cluster.stop()?;
+        for launch in all {
+            cluster.spawn(launch)?;
+        }
+        (1..=3).try_for_each(|id| until_ready(cluster, id))?;
+        ensure_ticket(cluster, 1, 3)?;
+        let addresses = cluster.addresses();
+        wait_for("the members have their new addresses", WAIT_TIMEOUT, || {
+            let members = cluster.hostctl().ok(["member", "list"]);
+            members.is_ok_and(|it| addresses.iter().all(|address| it.contains(address)))
+        })?;
+
+        let moved = readdressed(cluster, &[1, 2])?.remove(2);
+        cluster.node(3)?.stop(WAIT_TIMEOUT)?;
+        cluster.node(2)?.stop(WAIT_TIMEOUT)?;
+        cluster.spawn(moved)?;
+        until_unready_for(cluster, 3, "hostd confirm-move")?;
+        hostd(cluster, 3, "confirm-move")?;
+        until_ready(cluster, 3)?;
+        ensure_ticket(cluster, 3, 4)?;
+        for node in cluster.nodes() {
+            ensure!(!node.launch.directory().with_extension("set-aside-1").exists());
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn the_only_node_with_acknowledged_writes_waits_and_lists_them() {
+    story_with(&["ticket"], 0, |cluster| {
+        start(cluster, &[])?;
+        ensure_ticket(cluster, 1, 1)?;
+        let node = cluster.node(2)?;
+        node.stop(WAIT_TIMEOUT)?;
+        let (disk, image) = (node.launch.directory(), node.launch.data.join("image"));
+        copy_directory(&disk, &image)?;
+        cluster.restart(2)?;
+        cluster.node(3)?.stop(WAIT_TIMEOUT)?;
+        (2..=6).try_for_each(|ticket| ensure_ticket(cluster, 1, ticket))?;
+        cluster.node(1)?.stop(WAIT_TIMEOUT)?;
+        cluster.node(2)?.kill()?;
+        fs::remove_dir_all(&disk)?;
+        fs::rename(image, disk)?;
+        cluster.node(2)?.spawn()?;
+        cluster.restart(3)?;
+        ensure_ticket(cluster, 3, 2)?;
+
+        let node = cluster.node(1)?;
+        node.spawn()?;
+        ensure!(node.wait_exit(WAIT_TIMEOUT)? == Some(1));
+        node.spawn()?;
+        until_unready_for(cluster, 1, "log show --from")?;
+        let metrics = get(&cluster.address(3)?, "/metrics")?.text();
+        ensure_says(&metrics, &["hostd_members_disputed 1"])?;
+        let status = cluster.hostctl_at(3)?.ok(["status"])?;
+        ensure_says(&status, &["held", "node 1 may have acknowledged writes"])?;
+        let advice = get(&cluster.address(1)?, "/readyz")?.text();
+        let command = advice.split('`').nth(1).context("a command")?;
+        let listed = cluster.hostctl_at(1)?.ok(command.split(' ').skip(3))?;
+        ensure!(listed.matches("ticket").count() == 5, "{listed}");
+
+        let node = cluster.node(1)?;
+        let aside = node.launch.directory().with_extension("set-aside-1");
+        ensure!(!aside.exists());
+        node.kill()?;
+        node.launch.flags.push("--recover".into());
+        cluster.restart(1)?;
+        ensure_ticket(cluster, 1, 3)?;
+        let metrics = get(&cluster.address(3)?, "/metrics")?.text();
+        ensure!(aside.exists() && metrics.contains("hostd_members_disputed 0"));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_damaged_node_keeps_its_data_until_a_majority_serves_without_it() {
+    story_with(&["ticket"], 0, |cluster| {
+        start(cluster, &[])?;
+        ensure_ticket(cluster, 1, 1)?;
+        cluster.stop()?;
+        let directory = cluster.node(1)?.launch.directory();
+        fs::write(directory.join("state.redb"), [7; 8192])?;
+        cluster.node(1)?.spawn()?;
+        cluster.node(2)?.spawn()?;
+        until_unready_for(cluster, 1, "waiting for a majority without this node")?;
+        ensure!(!directory.with_extension("set-aside-1").exists());
+        cluster.node(3)?.spawn()?;
+        until_ready(cluster, 1)?;
+        ensure_ticket(cluster, 1, 2)
+    });
+}
+
+#[test]
+fn a_clone_has_the_data_and_none_of_the_credentials() {
+    story_with(&["ticket"], 0, |cluster| {
+        let path = |name: &str| cluster.directory().join(name).display().to_string();
+        let (archive, snapshot, volume) = (path("archive"), path("file"), path("volume-2"));
+        start(cluster, &["--backup-to", &archive])?;
+        ensure_says(&cluster.node(1)?.log_since_start(), &["same file system"])?;
+        let hostctl = cluster.hostctl();
+        hostctl.ok(["user", "add", "ada"])?;
+        ensure_ticket(cluster, 2, 1)?;
+        hostctl.ok(["snapshot", "save", &snapshot])?;
+        wait_for("the archive can be restored", WAIT_TIMEOUT, || hostctl.ok(["backup", "verify", &archive]).is_ok())?;
+        cluster.stop()?;
+        for from in [archive, snapshot, volume] {
+            let mut staging = Cluster::empty(&[])?;
+            let data = staging.data().display().to_string();
+            let clone = ["backup", "clone", &from, "--data", &data];
+            hostctl.ok(clone)?;
+            ensure!(hostctl.ok(clone).is_err());
+            let mut launch = staging.launch(1)?;
+            launch.flags = vec!["--cluster-secret".into(), SECRET.into()];
+            ensure!(staging.spawn(launch.clone())?.wait_exit(WAIT_TIMEOUT)? == Some(1));
+            launch.flags.clear();
+            staging.start(launch)?;
+            ensure_ticket(&staging, 1, 2)?;
+            ensure!(!staging.hostctl().ok(["user", "list"])?.contains("ada"));
+            staging.hostctl().ok(["user", "add", "tester"])?;
+            staging.node(1)?.stop(WAIT_TIMEOUT)?;
+            staging.restart(1)?;
+            ensure_says(&staging.hostctl().ok(["user", "list"])?, &["tester"])?;
+        }
+        Ok(())
+    });
+}
