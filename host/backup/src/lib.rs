@@ -33,10 +33,11 @@ pub use self::{
         Remarks, Replays, UNCHANGED, stores_secret, without_secrets,
     },
     snapshot::{
-        restore_directory, BadCommand, CLONE_FILE, Checked, Diagnosis, OUTBOX_PAUSED, Restored, RestoredMoment, SnapshotError,
-        SnapshotFile, SnapshotHeader, Snapshots, StoppedNode, Survivor, Syncing,
+        BadCommand, CLONE_FILE, Checked, Diagnosis, OUTBOX_PAUSED, Restored, RestoredMoment,
+        SnapshotError, SnapshotFile, SnapshotHeader, Snapshots, StoppedNode, Survivor, Syncing,
         UNFINISHED_RESTORE_FILE, WHAT_RETURNS, announce_restore, begin_from_survivor,
-        finish_restore, has_unfinished_restore, restore, restore_moment, write_snapshot,
+        finish_restore, has_unfinished_restore, restore, restore_directory, restore_moment,
+        write_snapshot,
     },
     verify::Verification,
 };

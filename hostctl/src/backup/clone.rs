@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use hostd_archive::Location;
-use hostd_backup::{CLONE_FILE, Restoration, SnapshotFile, Survivor, restore, restore_directory, restore_moment};
+use hostd_backup::{
+    CLONE_FILE, Restoration, SnapshotFile, Survivor, restore, restore_directory, restore_moment,
+};
 use hostd_machine::Engine;
 use hostd_past::source;
 use hostd_pki::{CertificateAuthority, ClusterSecret};
@@ -57,40 +59,69 @@ pub(super) async fn run(global: &Global, clone: CloneCluster) -> Result<(), Exit
     }
     let pki = clone.node.data.join("pki");
     if pki.exists() {
-        return Err(Exit::invalid(format!("{} exists, and a clone gets certificates of its own; choose another --data", pki.display())));
+        return Err(Exit::invalid(format!(
+            "{} exists, and a clone gets certificates of its own; choose another --data",
+            pki.display()
+        )));
     }
     let mut progress = None;
     let local = clone.from.directory();
     let fill: Fill = if let Some(file) = local.filter(|it| it.is_file()) {
         let snapshot = SnapshotFile::open(file).map_err(refusal)?;
         Box::new(move |into, engine, restoration| {
-            let restored = restore(snapshot, into, Arc::new(engine), restoration).map_err(refusal)?;
+            let restored =
+                restore(snapshot, into, Arc::new(engine), restoration).map_err(refusal)?;
             Ok((restored.header.index, restored.is_outbox_paused))
         })
     } else if let Some((directory, node)) = local.map(node_in).transpose()?.flatten() {
         Box::new(move |into, engine, restoration| {
             let engine = Arc::new(engine);
             let found = Survivor::examine(&directory, node, Arc::clone(&engine));
-            let found = found.map_err(|why| Exit::invalid(format!("{why}. Copy a stopped node, or take a snapshot of its file system")))?;
-            Ok((found.last, restore_directory((&directory, node), into, engine, restoration).map_err(refusal)?))
+            let found = found.map_err(|why| {
+                Exit::invalid(format!(
+                    "{why}. Copy a stopped node, or take a snapshot of its file system"
+                ))
+            })?;
+            Ok((
+                found.last,
+                restore_directory((&directory, node), into, engine, restoration)
+                    .map_err(refusal)?,
+            ))
         })
     } else {
-        let source = source::open(&clone.from, &clone.options.key_files(), clone.options.timeline)?;
+        let source = source::open(
+            &clone.from,
+            &clone.options.key_files(),
+            clone.options.timeline,
+        )?;
         progress = Some(source::progress("cloning", &source, &Terminal));
         Box::new(move |into, engine, restoration| {
-            let restored = restore_moment(source.open(Target::Latest)?, Target::Latest, into, &engine, restoration);
+            let restored = restore_moment(
+                source.open(Target::Latest)?,
+                Target::Latest,
+                into,
+                &engine,
+                restoration,
+            );
             let restored = restored.map_err(|error| source::error(&error, None))?;
-            restored.problems.iter().for_each(|problem| output::warn(problem));
+            restored
+                .problems
+                .iter()
+                .for_each(|problem| output::warn(problem));
             Ok((restored.until.previous().index, restored.is_outbox_paused))
         })
     };
     let cloning = clone.node.restore(move |into, engine, restoration| {
         if into.join(LOG_FILE).exists() {
-            return Err(Exit::invalid(format!("{} holds a node's data already; choose another --data", into.display())));
+            return Err(Exit::invalid(format!(
+                "{} holds a node's data already; choose another --data",
+                into.display()
+            )));
         }
         // Before the data, so that no node starts on them without it.
         hostd_files::replace_file(&into.join(CLONE_FILE), "", 0o600)?;
-        fill(into, engine, restoration).inspect_err(|_| drop(std::fs::remove_file(into.join(CLONE_FILE))))
+        fill(into, engine, restoration)
+            .inspect_err(|_| drop(std::fs::remove_file(into.join(CLONE_FILE))))
     });
     let (cluster, (index, is_outbox_paused)) = cloning.await?;
     drop(progress);
@@ -99,7 +130,9 @@ pub(super) async fn run(global: &Global, clone: CloneCluster) -> Result<(), Exit
         None => CertificateAuthority::init(&pki).map(drop),
     };
     made.map_err(Exit::Pki)?;
-    Ok(clone.node.report(global, &cluster, index, is_outbox_paused, json!({}))?)
+    Ok(clone
+        .node
+        .report(global, &cluster, index, is_outbox_paused, json!({}))?)
 }
 
 /// A file that each node's directory has.
@@ -107,10 +140,21 @@ const LOG_FILE: &str = "log.redb";
 
 /// The node whose directory this is, or the only one below it. `None` if there is none.
 fn node_in(directory: &Path) -> Result<Option<(PathBuf, NodeId)>, Exit> {
-    let below = directory.read_dir().into_iter().flatten().flatten().map(|it| it.path());
+    let below = directory
+        .read_dir()
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|it| it.path());
     let all = directory.canonicalize().into_iter().chain(below);
     let mut nodes: Vec<_> = all.filter(|it| it.join(LOG_FILE).exists()).collect();
-    let number = |path: &Path| path.file_name()?.to_str()?.strip_prefix("node-")?.parse().ok();
+    let number = |path: &Path| {
+        path.file_name()?
+            .to_str()?
+            .strip_prefix("node-")?
+            .parse()
+            .ok()
+    };
     if nodes.len() > 1 {
         nodes.retain(|it| number(it).is_some());
     }
@@ -118,8 +162,15 @@ fn node_in(directory: &Path) -> Result<Option<(PathBuf, NodeId)>, Exit> {
         [] => Ok(None),
         [only] => match number(only) {
             Some(node) => Ok(Some((only.clone(), node))),
-            None => Err(Exit::Usage(format!("{} does not say which node it is of; rename it to node-N", only.display()))),
+            None => Err(Exit::Usage(format!(
+                "{} does not say which node it is of; rename it to node-N",
+                only.display()
+            ))),
         },
-        [first, ..] => Err(Exit::Usage(format!("{} has several nodes; name one, such as {}", directory.display(), first.display()))),
+        [first, ..] => Err(Exit::Usage(format!(
+            "{} has several nodes; name one, such as {}",
+            directory.display(),
+            first.display()
+        ))),
     }
 }

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use hostd_backup::{
-    CLONE_FILE, OUTBOX_PAUSED, Restoration, Survivor, UNFINISHED_RESTORE_FILE, WHAT_RETURNS, announce_restore,
+    CLONE_FILE, OUTBOX_PAUSED, Restoration, Survivor, UNFINISHED_RESTORE_FILE, WHAT_RETURNS,
+    announce_restore,
 };
 use hostd_machine::Engine;
 use hostd_protocol::{DEFAULT_ADDRESS, NodeId, hex};
@@ -112,7 +113,12 @@ impl NewNode {
         mut more: Value,
     ) -> io::Result<()> {
         let (data, node) = (self.data.to_string_lossy(), self.node);
-        if !self.data.join(format!("node-{node}")).join(CLONE_FILE).exists() {
+        if !self
+            .data
+            .join(format!("node-{node}"))
+            .join(CLONE_FILE)
+            .exists()
+        {
             output::note(&format!("note: {WHAT_RETURNS}"));
         }
         if global.output == Format::Json {

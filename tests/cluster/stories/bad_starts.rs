@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 use cluster_tests::{Cluster, Launch, WAIT_TIMEOUT};
 
-use crate::support::{Resp, copy_directory, reason, story};
+use crate::support::{Resp, copy_directory, ensure_says, reason, story};
 
 /// Starts a node that must end with this exit code, and returns the reason it gave.
 fn refused(cluster: &mut Cluster, launch: Launch, exit: i32) -> Result<String> {
@@ -18,13 +18,6 @@ fn refused(cluster: &mut Cluster, launch: Launch, exit: i32) -> Result<String> {
     let why = reason(&log).to_owned();
     ensure!(!why.is_empty(), "it gave no reason:\n{log}");
     Ok(why)
-}
-
-fn ensure_says(message: &str, words: &[&str]) -> Result<()> {
-    for word in words {
-        ensure!(message.contains(word), "{word:?} is not in: {message}");
-    }
-    Ok(())
 }
 
 /// Checks that the cluster still serves, and has the same members.

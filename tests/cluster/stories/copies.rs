@@ -14,7 +14,11 @@ fn readdressed(cluster: &mut Cluster, staying: &[u64]) -> Result<Vec<Launch>> {
     let mut launches = Vec::new();
     for id in 1..=3 {
         let old = cluster.node(id)?.launch.clone();
-        let new = Launch { data: old.data.clone(), flags: old.flags.clone(), ..cluster.launch(id)? };
+        let new = Launch {
+            data: old.data.clone(),
+            flags: old.flags.clone(),
+            ..cluster.launch(id)?
+        };
         launches.push(if staying.contains(&id) { old } else { new });
     }
     let peers: Vec<String> = launches.iter().map(Launch::address).collect();
@@ -26,8 +30,10 @@ fn readdressed(cluster: &mut Cluster, staying: &[u64]) -> Result<Vec<Launch>> {
 
 fn hostd(cluster: &mut Cluster, id: u64, command: &str) -> Result<()> {
     let data = cluster.node(id)?.launch.data.clone();
-    let hostd = cluster_tests::Artifacts::find()?.hostd();
-    let output = std::process::Command::new(hostd).args([command, "--data"]).arg(data).output()?;
+    let output = std::process::Command::new(&cluster.artifacts.hostd)
+        .args([command, "--data"])
+        .arg(data)
+        .output()?;
     ensure!(output.status.success(), "{output:?}");
     Ok(())
 }
@@ -54,7 +60,14 @@ fn copies_stop_and_change_nothing_also_while_their_member_is_down() {
         for id in 1..=3 {
             let copy = staging.node(id)?;
             ensure!(copy.wait_exit(WAIT_TIMEOUT)? == Some(1));
-            ensure_says(&copy.log_since_start(), &["seems to be a copy", "hostd confirm-move", "hostctl backup clone"])?;
+            ensure_says(
+                &copy.log_since_start(),
+                &[
+                    "seems to be a copy",
+                    "hostd confirm-move",
+                    "hostctl backup clone",
+                ],
+            )?;
         }
         cluster.restart(3)?;
         ensure_ticket(cluster, 3, 2)?;
@@ -100,7 +113,13 @@ fn nodes_move_alone_or_together_and_without_a_majority_on_confirmation() {
         until_ready(cluster, 3)?;
         ensure_ticket(cluster, 3, 4)?;
         for node in cluster.nodes() {
-            ensure!(!node.launch.directory().with_extension("set-aside-1").exists());
+            ensure!(
+                !node
+                    .launch
+                    .directory()
+                    .with_extension("set-aside-1")
+                    .exists()
+            );
         }
         Ok(())
     });
@@ -182,7 +201,9 @@ fn a_clone_has_the_data_and_none_of_the_credentials() {
         hostctl.ok(["user", "add", "ada"])?;
         ensure_ticket(cluster, 2, 1)?;
         hostctl.ok(["snapshot", "save", &snapshot])?;
-        wait_for("the archive can be restored", WAIT_TIMEOUT, || hostctl.ok(["backup", "verify", &archive]).is_ok())?;
+        wait_for("the archive can be restored", WAIT_TIMEOUT, || {
+            hostctl.ok(["backup", "verify", &archive]).is_ok()
+        })?;
         cluster.stop()?;
         for from in [archive, snapshot, volume] {
             let mut staging = Cluster::empty(&[])?;

@@ -238,6 +238,7 @@ const USES: &str = "
     !backup status none
     !backup verify none
     !backup restore none --data none
+    !backup clone none --data none
     snapshot now
     snapshot list
     snapshot save saved

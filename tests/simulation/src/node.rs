@@ -38,6 +38,9 @@ pub(crate) const JOURNAL: &str = JOURNAL_FILE;
 /// The size of the journal. It is so small that its space is reused often, and that some commits do not fit.
 const JOURNAL_BYTES: u64 = 256 << 10;
 
+/// Ends the reason of a refused start after which hostd with `--peers` or `--recover` sets its directory aside.
+pub(crate) const REPLACEABLE: &str = " (replaceable)";
+
 /// The largest error of a machine's oscillator.
 const DRIFT_PPM: u64 = 500;
 
@@ -46,6 +49,8 @@ const DRIFT_PPM: u64 = 500;
 pub(crate) struct SimNode {
     /// Its number.
     pub(crate) id: u64,
+    /// The number of its computer, which decides its address and its directory. Only a careless operator lets it differ from `id`.
+    pub(crate) computer: u64,
     /// Its disk, which is kept when its process ends.
     pub(crate) disk: Disk,
     /// Its wall clock.
@@ -163,6 +168,7 @@ impl SimNode {
     ) -> Self {
         Self {
             id,
+            computer: id,
             disk,
             clock,
             boot: BootClock::default(),
@@ -189,7 +195,12 @@ impl SimNode {
 
     /// The address on which it listens.
     pub(crate) fn address(&self) -> SocketAddr {
-        node_address(self.id)
+        node_address(self.computer)
+    }
+
+    /// The directory of its files other than the databases.
+    pub(crate) fn directory(&self, fixtures: &Fixtures) -> PathBuf {
+        fixtures.directory.join(format!("node-{}", self.computer))
     }
 
     /// Whether a process runs, paused or not.
@@ -251,6 +262,7 @@ impl SimNode {
             erase_after: self.erase_after,
             id: self.id,
             address: self.address(),
+            directory: self.directory(fixtures),
             formation: self.formation.clone(),
             peers: self.peers.clone(),
             recover: self.recover,
@@ -326,7 +338,7 @@ impl SimNode {
             let unarmed = planted::arm(self.wrong_row);
             let now_ns = running.reads_system_time.then(|| self.clock.now_ns());
             system_time::at(now_ns, || {
-                Trace::running(self.id, &process, || running.host.run(time));
+                Trace::running(self.computer, &process, || running.host.run(time));
             });
             self.wrong_row = planted::arm(unarmed);
         }
@@ -351,7 +363,7 @@ impl SimNode {
         running.process.kill();
         net.unbind(self.address());
         let process = running.process.clone();
-        Trace::running(self.id, &process, || {
+        Trace::running(self.computer, &process, || {
             // The node must be dropped inside its runtime.
             let node = lock(&running.report).node.take();
             running.host.enter(|| drop(node));
@@ -419,6 +431,7 @@ struct Begin {
     erase_after: Option<Duration>,
     id: u64,
     address: SocketAddr,
+    directory: PathBuf,
     formation: Formation,
     peers: Option<hostd::Peers>,
     recover: bool,
@@ -439,7 +452,7 @@ struct Begin {
 impl Begin {
     async fn node(self) -> Result<Node, String> {
         let text = |error: &dyn std::fmt::Display| error.to_string();
-        let directory: PathBuf = self.fixtures.directory.join(format!("node-{}", self.id));
+        let directory = self.directory;
         std::fs::create_dir_all(directory.join("incoming")).map_err(|error| text(&error))?;
         let state = self
             .disk
@@ -525,7 +538,10 @@ impl Begin {
         let plugins = self.fixtures.plugins.clone();
         Node::start_extended_on(config, plugins, ground, service, self.backup)
             .await
-            .map_err(|error| text(&error))
+            .map_err(|error| match error {
+                error if error.calls_for_recovery() => format!("{error}{REPLACEABLE}"),
+                error => text(&error),
+            })
     }
 }
 

@@ -23,8 +23,8 @@ pub use self::{
     format::{Checked, SnapshotFile, SnapshotHeader, Syncing, write as write_snapshot},
     point_in_time::{RestoredMoment, restore_moment},
     restore::{
-        CLONE_FILE, OUTBOX_PAUSED, Restored, UNFINISHED_RESTORE_FILE, WHAT_RETURNS, announce_restore,
-        finish_restore, has_unfinished_restore, restore,
+        CLONE_FILE, OUTBOX_PAUSED, Restored, UNFINISHED_RESTORE_FILE, WHAT_RETURNS,
+        announce_restore, finish_restore, has_unfinished_restore, restore,
     },
     survivor::{Survivor, begin_from_survivor, restore_directory},
     take::Snapshots,

@@ -75,13 +75,17 @@ pub(super) fn stage<T, E: From<SnapshotError>>(
 ) -> Result<T, E> {
     let io = |error: io::Error| SnapshotError::io("write", directory)(error);
     stage_files(directory, |staging| {
-        let state = open_database(&staging.join(STATE_FILE), true, STATE_GROWTH_BYTES).map_err(io)?;
+        let state =
+            open_database(&staging.join(STATE_FILE), true, STATE_GROWTH_BYTES).map_err(io)?;
         fill(state, LogDisk::open(staging, true).map_err(io)?)
     })
 }
 
 /// As [`stage`], for a `fill` that makes the files in a directory itself.
-pub(super) fn stage_files<T, E: From<SnapshotError>>(directory: &Path, fill: impl FnOnce(&Path) -> Result<T, E>) -> Result<T, E> {
+pub(super) fn stage_files<T, E: From<SnapshotError>>(
+    directory: &Path,
+    fill: impl FnOnce(&Path) -> Result<T, E>,
+) -> Result<T, E> {
     let io = |error: io::Error| SnapshotError::io("write", directory)(error);
     finish_restore(directory).map_err(io)?;
     if is_occupied(directory) {

@@ -18,7 +18,10 @@ use hostd_replica::{
 };
 use redb::StorageBackend;
 
-use super::{error::SnapshotError, restore::{STATE_GROWTH_BYTES, stage_files}};
+use super::{
+    error::SnapshotError,
+    restore::{STATE_GROWTH_BYTES, stage_files},
+};
 use crate::{
     entry::{Content, content},
     history::{History, HistoryError},
@@ -177,13 +180,24 @@ pub fn begin_from_survivor(
 }
 
 /// As [`begin_from_survivor`], for the directory of a node with any number. After an error, `into` has no node.
-pub fn restore_directory(source: (&Path, NodeId), into: &Path, engine: Arc<Engine>, restoration: &Restoration) -> Result<bool, SnapshotError> {
+pub fn restore_directory(
+    source: (&Path, NodeId),
+    into: &Path,
+    engine: Arc<Engine>,
+    restoration: &Restoration,
+) -> Result<bool, SnapshotError> {
     stage_files(into, |staging| {
-        begin_from(source, staging, engine, restoration).map_err(|error| SnapshotError::io("restore", source.0)(io::Error::other(error)))
+        begin_from(source, staging, engine, restoration)
+            .map_err(|error| SnapshotError::io("restore", source.0)(io::Error::other(error)))
     })
 }
 
-fn begin_from((directory, node): (&Path, NodeId), into: &Path, engine: Arc<Engine>, restoration: &Restoration) -> Result<bool, HistoryError> {
+fn begin_from(
+    (directory, node): (&Path, NodeId),
+    into: &Path,
+    engine: Arc<Engine>,
+    restoration: &Restoration,
+) -> Result<bool, HistoryError> {
     let state = into.join(STATE_FILE);
     fs::copy(directory.join(STATE_FILE), &state)?;
     let state = open_database(&state, true, STATE_GROWTH_BYTES)?;

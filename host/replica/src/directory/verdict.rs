@@ -101,7 +101,7 @@ pub(super) enum Evidence {
 }
 
 /// May this directory serve?
-#[hostd_planted::site("copy-serves")]
+#[hostd_planted::site("copy-serves", "discard-disputed")]
 pub(super) fn decide(own: &Directory, answers: &[Answer]) -> Verdict {
     if own.defect.is_some() && own.operator.discards {
         return Verdict::Replace;

@@ -87,7 +87,6 @@ pub(crate) async fn refuse(
 
 /// Stops this node if a new leader has other commands under the term and the index of a committed entry. Raft takes the two for
 /// the same. It happens when a node has forgotten its vote, so that a term has had two leaders.
-#[hostd_planted::site("trust-equal-terms")]
 async fn compare_entry(replica: Arc<ReplicaInner>, from: Hello, own: Fingerprint) {
     let request = PeerRequest::Testify(Inquiry {
         index: Some(own.index),
@@ -190,7 +189,6 @@ pub(crate) async fn check_heartbeat(
 }
 
 /// Stops this node, which may have writes that the others lack, and tells them so. Returns the reason.
-#[hostd_planted::site("discard-disputed")]
 fn dispute(replica: &Arc<ReplicaInner>, from: &Hello, reason: &impl Display) -> String {
     replica.cluster.hold().set(Some(Doubt::Contradicted));
     let (replica, from, said) = (Arc::clone(replica), from.clone(), reason.to_string());

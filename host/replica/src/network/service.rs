@@ -360,7 +360,6 @@ impl PeerService {
 }
 
 /// Refuses a node of another cluster, or of another generation of this one.
-#[hostd_planted::site("mix-generations")]
 fn check_cluster(replica: &ReplicaInner, hello: &Hello) -> Result<(), HelloRejection> {
     let view = replica.state.latest();
     let (Some(own), Some((other, generation))) = (view.cluster(), hello.lineage()) else {

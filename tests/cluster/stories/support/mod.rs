@@ -77,6 +77,13 @@ pub(crate) async fn connect(cluster: &Cluster) -> Result<Client> {
     client.connect().await.context("a client does not connect")
 }
 
+pub(crate) fn ensure_says(message: &str, words: &[&str]) -> Result<()> {
+    for word in words {
+        anyhow::ensure!(message.contains(word), "{word:?} is not in: {message}");
+    }
+    Ok(())
+}
+
 /// Copies a directory with everything in it. Links stay links: one leads to the compiled plugins of all tests.
 pub(crate) fn copy_directory(from: &Path, to: &Path) -> Result<()> {
     std::fs::create_dir_all(to)?;

@@ -217,6 +217,23 @@ impl Disk {
         Ok(())
     }
 
+    /// Replaces all files by those that another disk has at this moment, as a snapshot of its file system does.
+    pub(crate) fn copy_from(&self, other: &Self) {
+        let copy = |(name, file): (&String, &File)| {
+            let (seen, safe) = (file.seen.clone(), file.seen.clone());
+            (
+                name.clone(),
+                File {
+                    seen,
+                    safe,
+                    ..File::default()
+                },
+            )
+        };
+        let files = other.lock().files.iter().map(copy).collect();
+        self.lock().files = files;
+    }
+
     /// Removes all files, as if they were moved away.
     pub(crate) fn set_aside(&self) {
         self.lock().files.clear();

@@ -3,6 +3,7 @@
 //! A scene panics if it does not go as planned.
 
 mod bad_entry;
+mod careless;
 mod erasure;
 mod renewed_founder;
 mod scripts;

@@ -8,7 +8,8 @@ use futures_util::future::join_all;
 use hostd_client::{CallError, Client, PluginChange, PolicyChange, Reply};
 
 use super::{
-    CALLERS, NODES, Scene, WAIT_TIMEOUT, bad_entry, erasure, quiet, renewed_founder, template,
+    CALLERS, NODES, Scene, WAIT_TIMEOUT, bad_entry, careless, erasure, quiet, renewed_founder,
+    template,
 };
 use crate::faults::partition::{self, host};
 use crate::fixtures::Fixtures;
@@ -28,6 +29,8 @@ use crate::world::{Violation, World};
 pub(crate) enum Script {
     /// A call panics on every node, and an operator skips it while its client still retries
     BadEntry,
+    /// An operator copies, reverts, wipes and moves the disks of nodes with `--peers`, as the seed decides
+    Careless,
     /// A leader is deposed with an entry that only it has, on an idle cluster with `--erase-after`
     DeposedEntry,
     /// A node without `--peers` loses its disk, and bootstraps a second cluster at its old address
@@ -74,6 +77,10 @@ impl Script {
         match self {
             Self::Erasure => erasure::plan(seed),
             Self::RenewedFounder => renewed_founder::plan(seed),
+            Self::Careless => Plan {
+                has_peers: true,
+                ..quiet(seed)
+            },
             Self::Template => Plan {
                 has_peers: true,
                 has_backup: true,
@@ -89,6 +96,7 @@ impl Script {
             Self::BadEntry => bad_entry::skip_everywhere(scene),
             Self::LoneSkip => bad_entry::skip_on_one(scene),
             Self::PassedEntry => bad_entry::skip_on_two(scene),
+            Self::Careless => careless::play(scene),
             Self::Duplicate => template::duplicate(scene),
             Self::Template => template::restarts(scene),
             Self::Erasure => erasure::play(scene),

@@ -1,0 +1,473 @@
+//! An operator who has not read the manual: copies disks and starts them elsewhere, reverts, wipes and swaps them, and changes
+//! addresses, while computers lose power or are cut off. A supervisor restarts whatever exits, and the operator follows the advice
+//! of production's nodes.
+//!
+//! An acknowledged write must be in the serving cluster, or on a disk whose node says that it waits with it. It is exempt only if
+//! the operator has destroyed every disk that had it when it was acknowledged.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use hostd_client::{CallError, Client, Reply};
+use hostd_replica::CONFIRMED_FILE;
+
+use super::{CALLERS, NODES, Scene};
+use crate::disk::Disk;
+use crate::net::node_address;
+use crate::node::{Death, Exit, JOURNAL, REPLACEABLE, SimNode};
+use crate::operator::Dialing;
+use crate::trace::Counters;
+use crate::world::{Violation, World};
+
+/// Mistakes in one run.
+const STEPS: u64 = 5;
+/// The time in which nodes record what is committed. Writes are promised to be noticed only after it.
+const RECORDED_MS: u64 = 1_500;
+/// The time for elections and moves after a step.
+const STEP_MS: u64 = 4_000;
+/// The time for the cluster to serve at the end.
+const MEND_MS: u64 = 40_000;
+
+/// The files of a node at one moment.
+struct Image {
+    disk: Disk,
+    others: Vec<(std::ffi::OsString, Vec<u8>)>,
+    has: BTreeSet<u64>,
+}
+
+struct Computer {
+    node: SimNode,
+    is_staging: bool,
+    /// When the supervisor starts it again, if it is off.
+    start_ms: u64,
+    /// The writes that its disk had when they were acknowledged, and that the operator has not destroyed since.
+    has: BTreeSet<u64>,
+    /// What it has said last about its directory.
+    says: String,
+    /// An earlier state of its disk.
+    image: Option<Image>,
+}
+
+struct Careless<'a> {
+    world: &'a mut World,
+    /// Those of production come first.
+    computers: Vec<Computer>,
+    next_computer: u64,
+    acknowledged: Vec<u64>,
+    writes: u64,
+    /// How many disks were reverted or wiped. After more than one, the cluster need not serve again.
+    destroyed: u64,
+}
+
+pub(super) fn play(scene: &mut Scene) -> Result<(), Violation> {
+    scene.is_idle.store(true, Ordering::Relaxed);
+    let world = &mut scene.world;
+    world.invariants.end_all();
+    let nodes = std::mem::take(&mut world.nodes).into_values();
+    let mut it = Careless {
+        computers: nodes.map(|node| Computer::new(node, false)).collect(),
+        world,
+        next_computer: 10,
+        acknowledged: Vec::new(),
+        writes: 0,
+        destroyed: 0,
+    };
+    let played = it.run();
+    for computer in &mut it.computers {
+        computer.node.kill(&it.world.net, Death::Process);
+    }
+    played
+}
+
+impl Computer {
+    fn new(node: SimNode, is_staging: bool) -> Self {
+        Self {
+            node,
+            is_staging,
+            start_ms: 0,
+            has: BTreeSet::new(),
+            says: String::new(),
+            image: None,
+        }
+    }
+
+    fn is_disputed(&self) -> bool {
+        self.says.contains("acknowledged writes")
+    }
+}
+
+fn value(write: u64) -> String {
+    format!("careless write {write}.")
+}
+
+impl Careless<'_> {
+    fn run(&mut self) -> Result<(), Violation> {
+        for place in 0..NODES as usize {
+            self.computers[place].image = Some(self.image(place));
+        }
+        for _ in 0..STEPS {
+            self.write()?;
+            self.step()?;
+            self.pass(STEP_MS, |_| false)?;
+        }
+        self.say("the operator stops");
+        self.world.net.heal();
+        self.computers.iter_mut().for_each(|it| it.start_ms = 0);
+        self.pass(MEND_MS, |it| {
+            it.production()
+                .all(|it| it.node.started_in().is_some() || it.is_disputed())
+        })?;
+        self.pass(STEP_MS, |_| false)?;
+        self.judge()
+    }
+
+    fn step(&mut self) -> Result<(), Violation> {
+        let place = self.world.chance.below(NODES) as usize;
+        let [next, last] = [1, 2].map(|by| (place + by) % NODES as usize);
+        let step = self.world.chance.below(10);
+        self.say(&format!("step {step} at node {}", place + 1));
+        match step {
+            0 => self.computers[place].image = Some(self.image(place)),
+            1 => self.revert(place),
+            2 => {
+                self.stop(place, 500);
+                self.wipe(place);
+                self.computers[place].has.clear();
+                self.destroyed += 1;
+            }
+            3 => self.stop(place, 12_000),
+            // An outage, in which one node is behind, one is reverted, and the third comes back last.
+            4 | 5 => {
+                self.stop(next, 60_000);
+                self.pass(STEP_MS, |_| false)?;
+                self.write()?;
+                self.stop(last, 9_000);
+                self.revert(place);
+                self.computers[next].start_ms = 0;
+            }
+            6 => self.start_staging(),
+            7 if self.world.chance.percent(50) => self.readdress(&[place]),
+            7 => self.readdress(&[place, next, last]),
+            8 => {
+                let own = self.computers[place].node.address().ip();
+                for other in [next, last].map(|it| self.computers[it].node.address().ip()) {
+                    self.world.net.change(own, other, |link| link.cut = true);
+                    self.world.net.change(other, own, |link| link.cut = true);
+                }
+                self.pass(STEP_MS, |_| false)?;
+                self.world.net.heal();
+            }
+            // The nodes refuse each other's disks, until the operator swaps them back.
+            _ => {
+                for _ in 0..2 {
+                    self.stop(place, 0);
+                    self.stop(next, 0);
+                    let [one, other] = self.computers.get_disjoint_mut([place, next]).expect("two");
+                    std::mem::swap(&mut one.node.disk, &mut other.node.disk);
+                    self.pass(1_000, |_| false)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn say(&self, text: &str) {
+        self.world.trace.say(text);
+    }
+
+    fn production(&self) -> impl Iterator<Item = &Computer> {
+        self.computers.iter().filter(|it| !it.is_staging)
+    }
+
+    fn stop(&mut self, place: usize, for_ms: u64) {
+        let computer = &mut self.computers[place];
+        computer.node.kill(&self.world.net, Death::Power);
+        computer.start_ms = self.world.now_ms() + for_ms;
+    }
+
+    fn image(&self, place: usize) -> Image {
+        let Computer { node, has, .. } = &self.computers[place];
+        let disk = Disk::new(0, "image", 0, Counters::default());
+        disk.copy_from(&node.disk);
+        let files = node
+            .directory(&self.world.fixtures)
+            .read_dir()
+            .into_iter()
+            .flatten()
+            .flatten();
+        let others = files.filter_map(|it| Some((it.file_name(), fs::read(it.path()).ok()?)));
+        Image {
+            disk,
+            others: others.collect(),
+            has: has.clone(),
+        }
+    }
+
+    fn wipe(&mut self, place: usize) {
+        let computer = &mut self.computers[place];
+        let directory = computer.node.directory(&self.world.fixtures);
+        drop(fs::remove_dir_all(&directory));
+        fs::create_dir_all(directory).expect("a directory");
+        computer.node.disk.set_aside();
+        computer.says.clear();
+    }
+
+    fn put(&mut self, place: usize, image: &Image) {
+        self.wipe(place);
+        let computer = &mut self.computers[place];
+        computer.node.disk.copy_from(&image.disk);
+        computer.has.clone_from(&image.has);
+        for (name, bytes) in &image.others {
+            fs::write(
+                computer.node.directory(&self.world.fixtures).join(name),
+                bytes,
+            )
+            .expect("a file");
+        }
+    }
+
+    fn revert(&mut self, place: usize) {
+        self.stop(place, 500);
+        let image = self.computers[place].image.take().expect("each has one");
+        self.put(place, &image);
+        self.computers[place].image = Some(image);
+        self.destroyed += 1;
+    }
+
+    fn new_computer(&mut self) -> u64 {
+        self.next_computer += 1;
+        self.next_computer
+    }
+
+    /// Starts copies of some disks, with addresses and `--peers` of their own.
+    fn start_staging(&mut self) {
+        let numbers = [(); NODES as usize].map(|()| self.new_computer());
+        let peers = hostd::Peers::new(numbers.map(|it| node_address(it).to_string()).into());
+        let left_out = self.world.chance.below(NODES + 2) as usize;
+        for (place, number) in numbers
+            .into_iter()
+            .enumerate()
+            .filter(|it| it.0 != left_out)
+        {
+            let (image, original) = (self.image(place), &self.computers[place].node);
+            let disk = Disk::new(self.world.seed, &number.to_string(), 2, Counters::default());
+            let (seed, clock) = (self.world.seed + number, self.world.time.wall_clock());
+            let mut node = SimNode::new(
+                original.id,
+                seed,
+                disk,
+                clock,
+                original.formation.clone(),
+                original.checkpoint,
+            );
+            (node.computer, node.peers) = (number, Some(peers.clone()));
+            self.computers.push(Computer::new(node, true));
+            self.put(self.computers.len() - 1, &image);
+        }
+    }
+
+    /// Restarts nodes at new addresses. All get them in `--peers`.
+    fn readdress(&mut self, places: &[usize]) {
+        for &place in places {
+            let pause_ms = self.world.chance.below(2_000);
+            self.stop(place, pause_ms);
+            let image = self.image(place);
+            self.computers[place].node.computer = self.new_computer();
+            self.put(place, &image);
+        }
+        let peers = hostd::Peers::new(self.addresses());
+        for computer in self.computers.iter_mut().filter(|it| !it.is_staging) {
+            computer.node.peers = Some(peers.clone());
+        }
+    }
+
+    fn addresses(&self) -> Vec<String> {
+        self.production()
+            .map(|it| it.node.address().to_string())
+            .collect()
+    }
+
+    /// Lets time pass, with the supervisor's restarts and the operator's answers to advice.
+    fn pass(&mut self, ms: u64, is_done: impl Fn(&Self) -> bool) -> Result<(), Violation> {
+        let end = self.world.now_ms() + ms;
+        while self.world.now_ms() < end && !is_done(self) {
+            self.world.tick()?;
+            for place in 0..self.computers.len() {
+                self.tick(place)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn tick(&mut self, place: usize) -> Result<(), Violation> {
+        let (now_ms, computer) = (self.world.now_ms(), &mut self.computers[place]);
+        if !computer.node.is_on() && now_ms >= computer.start_ms {
+            computer
+                .node
+                .start(&self.world.fixtures, &self.world.net)
+                .expect("a runtime");
+        }
+        let exit = computer.node.tick();
+        let label = format!("node {} ", computer.node.computer);
+        if computer.node.started_in().is_some() {
+            computer.says.clear();
+        } else if now_ms.is_multiple_of(100) {
+            let lines = self.world.trace.last_lines(50).into_iter();
+            let mut own = lines.filter(|it| {
+                it.trim_start()
+                    .split_once(' ')
+                    .is_some_and(|it| it.1.starts_with(&label))
+            });
+            if let Some(line) = own.rfind(|it| it.contains("checking the directory")) {
+                computer.says = line;
+            }
+        }
+        let Some(Exit::Refused(reason) | Exit::Fault(reason)) = exit else {
+            return Ok(());
+        };
+        let is_staging = computer.is_staging;
+        self.say(&format!("{label}ended: {reason}"));
+        if reason.contains("internal error") {
+            return Err(Violation::new(
+                "faults",
+                format!("{label}has a bug: {reason}"),
+            ));
+        }
+        self.stop(place, if is_staging { 5_000 } else { 500 });
+        if reason.ends_with(REPLACEABLE) {
+            self.wipe(place);
+        } else if reason.contains("confirm-move") && !is_staging {
+            self.confirm(place);
+        }
+        Ok(())
+    }
+
+    fn confirm(&self, place: usize) {
+        self.say(&format!(
+            "the operator confirms the move of node {}",
+            place + 1
+        ));
+        let directory = self.computers[place].node.directory(&self.world.fixtures);
+        fs::write(directory.join(CONFIRMED_FILE), "").expect("a file");
+    }
+
+    /// Runs a client of production. `None` if it gets no answer in time.
+    fn ask<T: Send + 'static, F>(
+        &mut self,
+        ask: impl FnOnce(Client) -> F + Send + 'static,
+    ) -> Result<Option<T>, Violation>
+    where
+        F: Future<Output = Result<T, CallError>> + Send,
+    {
+        const WITHIN_MS: u64 = 5_000;
+        let dialing = Dialing {
+            servers: self.addresses(),
+            ..self.world.dialing().clone()
+        };
+        let answer = Arc::new(Mutex::new(None));
+        let told = Arc::clone(&answer);
+        self.world.clients.spawn(async move {
+            let asked = async { ask(dialing.connect(CALLERS + 1).await).await };
+            let got = tokio::time::timeout(Duration::from_millis(WITHIN_MS), asked).await;
+            *told.lock().unwrap() = Some(got.ok().and_then(Result::ok));
+        });
+        self.pass(WITHIN_MS + 10, |_| answer.lock().unwrap().is_some())?;
+        Ok(answer.lock().unwrap().take().flatten())
+    }
+
+    fn write(&mut self) -> Result<(), Violation> {
+        self.writes += 1;
+        let write = self.writes;
+        let set = self.ask(async move |client| {
+            client
+                .call("kv.set", [write.to_string(), value(write)])
+                .await
+        })?;
+        if set.is_none() {
+            let waiting =
+                (0..NODES as usize).filter(|it| self.computers[*it].says.contains("confirm-move"));
+            waiting.for_each(|place| self.confirm(place));
+            return Ok(());
+        }
+        self.say(&format!("write {write} is acknowledged"));
+        self.world.counters.add("careless writes", 1);
+        self.acknowledged.push(write);
+        for computer in &mut self.computers {
+            if computer
+                .node
+                .disk
+                .files_with(value(write).as_bytes())
+                .iter()
+                .any(|it| it == JOURNAL)
+            {
+                if computer.is_staging {
+                    return Err(Violation::new(
+                        "careless",
+                        format!("a copy has got production's write {write}"),
+                    ));
+                }
+                computer.has.insert(write);
+            }
+        }
+        self.pass(RECORDED_MS, |_| false)
+    }
+
+    fn judge(&mut self) -> Result<(), Violation> {
+        let fail = |text: String| Err(Violation::new("careless", text));
+        let mut served = BTreeSet::new();
+        let members = self.ask(async |client| {
+            client
+                .call("kv.get", ["0"])
+                .await
+                .and(client.members().await)
+        })?;
+        if members.is_none() && self.destroyed <= 1 && !self.production().any(Computer::is_disputed)
+        {
+            return fail(
+                "the cluster does not serve, although it has lost one disk at most".into(),
+            );
+        }
+        let staging = self.computers.iter().filter(|it| it.is_staging);
+        let staging: Vec<_> = staging.map(|it| it.node.address().to_string()).collect();
+        if let Some(copy) = members
+            .iter()
+            .flatten()
+            .find(|it| staging.contains(&it.address))
+        {
+            return fail(format!("a copy is production's node {}", copy.id));
+        }
+        for write in self
+            .acknowledged
+            .clone()
+            .into_iter()
+            .filter(|_| members.is_some())
+        {
+            let got =
+                self.ask(async move |client| client.call("kv.get", [write.to_string()]).await)?;
+            served.extend((got != Some(Reply::Nil)).then_some(write));
+        }
+        for write in self.acknowledged.iter().filter(|it| !served.contains(it)) {
+            let holders: Vec<_> = self
+                .production()
+                .filter(|it| it.has.contains(write))
+                .collect();
+            let keeps = |it: &&Computer| members.is_none() || it.is_disputed();
+            if holders.is_empty() {
+                self.world
+                    .counters
+                    .add("writes destroyed by the operator", 1);
+            } else if holders.iter().any(keeps) {
+                self.world.counters.add("writes kept by a waiting node", 1);
+            } else {
+                return fail(format!(
+                    "write {write} is lost, and node {} had it",
+                    holders[0].node.id
+                ));
+            }
+        }
+        Ok(())
+    }
+}
