@@ -10,8 +10,6 @@ use clap::{Args, ValueEnum};
 use hostd_protocol::text::check_address;
 use hostd_protocol::{Consistency, DEFAULT_ADDRESS, NodeId};
 
-use crate::exit::Exit;
-
 /// Options of every command.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Global options")]
@@ -92,16 +90,6 @@ impl Global {
         Self {
             timeout: self.timeout.max(min),
             ..self.clone()
-        }
-    }
-
-    /// Refuses `-o json` for a command that prints something else.
-    pub(crate) fn refuse_json(&self, printed: &str) -> Result<(), Exit> {
-        match self.output {
-            Format::Text => Ok(()),
-            Format::Json => Err(Exit::Usage(format!(
-                "standard output gets {printed}, which is not JSON; leave out -o json"
-            ))),
         }
     }
 }

@@ -136,7 +136,7 @@ impl Destination {
                 |error| Exit::Usage(format!("cannot write {}: {error}", self.0.display()));
             return opened.map(Some).map_err(explain);
         }
-        global.refuse_json(content)?;
+        Exit::refuse_json(global.output, content)?;
         if output::values_are_seen() {
             return Err(Exit::Usage(format!(
                 "a terminal cannot show {content}; redirect standard output, or name a file"

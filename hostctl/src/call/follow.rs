@@ -54,7 +54,7 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exit> {
     let commits = arguments.group.is_some();
     if arguments.exec.is_some() {
-        global.refuse_json("the output of --exec")?;
+        Exit::refuse_json(global.output, "the output of --exec")?;
     } else if commits && output::is_piped() {
         output::warn(
             "records are committed when they enter the pipe, so a reader that fails loses some; --exec waits for each",
@@ -87,7 +87,16 @@ struct Consumer {
 
 impl Consumer {
     async fn next(&mut self) -> Result<Records, CallError> {
-        let records = self.follower.next().await?;
+        let records = self.follower.next().await.map_err(|mut error| {
+            if let CallError::Rejected(rejection) = &mut error
+                && self.commits
+                && rejection.message.contains("has no record")
+            {
+                rejection.message +=
+                    "; to go on elsewhere: hostctl call reposition STREAM GROUP OFFSET";
+            }
+            error
+        })?;
         if self.follower.lacks_id() && !std::mem::replace(&mut self.has_warned, true) {
             output::warn(
                 "if this stream is deleted and filled again, records may be skipped; to prevent that, run `hostctl plugin \

@@ -17,6 +17,8 @@ use std::os::unix::ffi::OsStringExt;
 use hostd_client::{ARGUMENTS_BYTES_MAX, CallError, CallOptions, Client, Reply};
 use hostd_data::DataError;
 use hostd_past::Past;
+use hostd_protocol::RejectionCode;
+use tokio::signal::unix::SignalKind;
 
 use self::typed::Declared;
 use crate::args::{Format, Global, Read};
@@ -91,8 +93,16 @@ pub(crate) struct Call {
 }
 
 pub(crate) async fn run(global: &Global, call: Call) -> Result<(), Exit> {
+    if call.command.trim().contains(char::is_whitespace) {
+        // The node's error would repeat it, with the values.
+        let advice = "the name of a command has no spaces; give the name and each argument as words of their own";
+        return Err(Exit::rejected(
+            RejectionCode::UnknownCommand,
+            advice.to_owned(),
+        ));
+    }
     if call.raw {
-        global.refuse_json("the bare reply with --raw")?;
+        Exit::refuse_json(global.output, "the bare reply with --raw")?;
     }
     let print = |reply: &Reply, declared: Option<Declared>| match (declared, global.output) {
         (Some(declared), Format::Json) => output::json(&declared.json(reply)),
@@ -160,6 +170,7 @@ pub(crate) async fn run(global: &Global, call: Call) -> Result<(), Exit> {
         biased;
         answer = client.call_with(&call.command, arguments, &options) => Ok(answer),
         signal = stop::signalled()? => Err(Some(signal)),
+        () = stop::hung_up()? => Err(Some(SignalKind::hangup())),
         () = unread_and_blocking(&client, &call.command, &options) => Err(None),
     };
     let mut answer = match ended {

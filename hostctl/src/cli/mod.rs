@@ -158,7 +158,7 @@ Examples:
 
 /// Prints a completion script for a shell.
 pub(crate) fn completion(global: &Global, shell: Shell) -> Result<(), Exit> {
-    global.refuse_json("a completion script")?;
+    Exit::refuse_json(global.output, "a completion script")?;
     // Into memory first: `generate` panics when its writer fails, as a closed pipe does.
     let mut script = Vec::new();
     generate(shell, &mut Arguments::command(), "hostctl", &mut script);

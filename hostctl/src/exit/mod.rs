@@ -12,7 +12,7 @@ use hostd_pki::PkiError;
 use hostd_protocol::text::one_line;
 use hostd_protocol::{CallError, Failure, FailureCode, Rejection, RejectionCode};
 
-use crate::output;
+use crate::{args::Format, output};
 
 /// Why a command did not succeed.
 #[derive(Debug)]
@@ -60,6 +60,16 @@ impl Exit {
     /// The cluster has nothing with the name that the user gave.
     pub(crate) fn not_found(message: String) -> Self {
         Self::rejected(RejectionCode::NotFound, message)
+    }
+
+    /// Refuses `-o json` for a command that prints something else.
+    pub(crate) fn refuse_json(format: Format, printed: &str) -> Result<(), Self> {
+        match format {
+            Format::Text => Ok(()),
+            Format::Json => Err(Self::Usage(format!(
+                "standard output gets {printed}, which is not JSON; leave out -o json"
+            ))),
+        }
     }
 
     /// Prints the error and returns the exit code.

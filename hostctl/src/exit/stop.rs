@@ -26,6 +26,18 @@ pub(crate) fn stopped() -> io::Result<impl Future<Output = ()>> {
     })
 }
 
+/// Completes when the terminal is closed. Without one, SIGHUP is left as it is, because `nohup` has it ignored.
+pub(crate) fn hung_up() -> io::Result<impl Future<Output = ()>> {
+    let hangup = output::notes_are_seen().then(|| signal(SignalKind::hangup()));
+    let hangup = hangup.transpose()?;
+    Ok(async move {
+        match hangup {
+            Some(mut hangup) => drop(hangup.recv().await),
+            None => std::future::pending().await,
+        }
+    })
+}
+
 /// Runs a command that prints without end, until a signal ends it or its reader has gone.
 pub(crate) async fn while_read<E: From<io::Error>>(
     printing: impl Future<Output = Result<(), E>>,

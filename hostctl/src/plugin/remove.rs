@@ -1,5 +1,7 @@
 //! `hostctl plugin remove`: removes a plugin, with or without its state, unless that breaks something without consent.
 
+use std::path::Path;
+
 use hostd_client::Client;
 use hostd_protocol::outbox::{OutboxQuery, REQUESTS_MAX};
 use hostd_protocol::{CallError, Consistency, PluginChange, PluginInfo, RejectionCode};
@@ -39,6 +41,16 @@ pub(super) async fn run(global: &Global, client: &Client, remove: Remove) -> Res
     let name = &remove.name;
     let (plugins, _) = client.plugins().await?;
     let is_known = plugins.iter().any(|plugin| plugin.name == *name);
+    let stem = Path::new(name).file_stem().unwrap_or_default();
+    if let Some(meant) = plugins
+        .iter()
+        .find(|it| !is_known && stem.eq_ignore_ascii_case(&it.name))
+    {
+        return Err(Exit::not_found(format!(
+            "no plugin is named '{name}'; did you mean {}?",
+            meant.name
+        )));
+    }
     let report = if is_known {
         check(client, &plugins, name).await?
     } else {

@@ -20,7 +20,7 @@ Examples:
 
 The file ./config/tls/key becomes the object /app/tls/key. DIR may be a mounted Secret of Kubernetes.
 
-Sends only files that have changed. Up to 4 MiB in up to 1000 files take effect together; more are sent in several \
+Sends only files that have changed. Up to 15 MiB in up to 1000 files take effect together; more are sent in several \
 steps. If a file cannot be an object, hostctl says so and stores nothing.
 
 The key file is one of age (`age-keygen -o key.txt`). Names and sizes are not encrypted.
@@ -78,6 +78,16 @@ pub(crate) async fn run(global: &Global, given: Arguments) -> Result<(), Exit> {
         output::warn(&format!(
             "other clients may still store clear text below {prefix}: {why}"
         ));
+    }
+    if let clear @ 1.. = done.clear {
+        output::warn(&format!(
+            "objects in clear text are left below {prefix} ({clear}); store their files too, or add --delete"
+        ));
+    }
+    if done.is_split {
+        output::warn(
+            "more than 15 MiB or 1000 files have changed, which takes several commands; triggers may have run between them",
+        );
     }
     if let empty @ 1.. = done.empty_directories {
         output::warn(&format!(

@@ -35,9 +35,9 @@ impl<'a> Guard<'a> {
         bytes: &[u8],
         tag: &str,
     ) -> Result<()> {
-        let prefixes = path.match_indices('/').map(|(at, _)| &path[..=at]);
+        let mut prefixes = path.match_indices('/').map(|(at, _)| &path[..=at]);
         if tag.starts_with(TAG) && bytes.starts_with(HEADER) {
-            prefixes.last().inspect(|prefix| mark(ctx, prefix));
+            prefixes.next_back().inspect(|prefix| mark(ctx, prefix));
             self.open.clear();
             return Ok(());
         }

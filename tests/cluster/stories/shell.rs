@@ -78,6 +78,9 @@ fn a_dash_is_standard_input_or_output_and_a_pipe_is_written_to() {
             fails hostctl "${as_admin[@]}" "$(cat "$HOSTCTL_PKI/admin-key.pem")" status
             grep 'a private key, which is not shown' error
             fails hostctl pull /app - --once
+            fails hostctl plugin remove orders.wasm
+            fails hostctl call 'note hunter2'
+            fails grep hunter2 <<<"$(cat error)"
 
             hostctl snapshot save - | tee piped | hostctl snapshot check -
             cat piped | hostctl snapshot restore - --data restored

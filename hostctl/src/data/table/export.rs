@@ -86,7 +86,7 @@ pub(super) async fn run(global: &Global, export: Export) -> Result<(), Exit> {
         );
     };
     if destination.is_standard() && format == FileFormat::Csv {
-        global.refuse_json("CSV without --format jsonl")?;
+        Exit::refuse_json(global.output, "CSV without --format jsonl")?;
     }
     if is_for_csv && format != FileFormat::Csv {
         return usage("--bom and --no-apostrophes are only for CSV");

@@ -122,6 +122,9 @@ fn removing_a_whole_tree_needs_a_flag() {
             ensure!(hostctl.call(&["list", "/app"])? == "/app/cert\n/app/key");
         }
         store("--delete-all")?.ok()?;
+        write(&at.source.join("wrong"), &[(".gitkeep", b"")])?;
+        let wrong = hostctl.run(["store", text(&at.source.join("wrong")), "/app", "--delete"])?;
+        ensure!(wrong.stderr.contains("--delete-all"), "{wrong:?}");
         fs::rename(at.other.join("README"), at.other.join("renamed"))?;
         store("--delete")?.ok()?;
         ensure!(hostctl.call(&["list", "/app"])? == "/app/renamed");

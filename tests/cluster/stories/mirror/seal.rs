@@ -89,6 +89,11 @@ fn the_cluster_never_sees_sealed_content_and_only_changes_are_sealed_again() {
                     .contains("/app/ is sealed")
             );
         }
+        let mirror = hostctl.run(["store", text(target), "/elsewhere"])?;
+        ensure!(
+            mirror.stderr.contains("a mirror of sealed objects"),
+            "{mirror:?}"
+        );
         // An object that only looks sealed is refused, and the old file is kept.
         let forged = "age-encryption.org/v1 forged";
         hostctl.call(&["change", "store:sealed:0", "/app/password", forged])?;

@@ -6,6 +6,9 @@ use hostd_protocol::text::one_line;
 /// Directory in which `hostctl pull` keeps its own files, beside the mirrored ones. No object has this name.
 pub(crate) const MIRRORS_OWN: &str = ".hostd";
 
+/// A file in that directory, if the mirror unseals its objects.
+pub(super) const UNSEALED_MARK: &str = "unsealed";
+
 /// Sizes that the plugin allows, in bytes.
 pub(crate) const PATH_BYTES_MAX: usize = 1024;
 const NAME_BYTES_MAX: usize = 255;

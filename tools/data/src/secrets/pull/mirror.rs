@@ -391,6 +391,12 @@ impl Source {
                     );
                     return Ok(Fetched::Refused(why));
                 }
+                Err(_) if !missing.object.tag.starts_with(SEALED) => {
+                    let why = format!(
+                        "{path:?} is not sealed; store it again with `hostctl store --seal`, or remove it"
+                    );
+                    return Ok(Fetched::Refused(why));
+                }
                 Err(error) => {
                     let why = format!("{path:?} cannot be unsealed: {error}");
                     return Ok(Fetched::Refused(why));

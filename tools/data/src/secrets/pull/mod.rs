@@ -29,6 +29,7 @@ pub use self::mirror::Done;
 use self::mirror::Mirror;
 use self::triggers::Triggers;
 use super::REASONS_MAX;
+use super::names::UNSEALED_MARK;
 use super::seal::Key;
 use crate::DataError;
 
@@ -138,6 +139,9 @@ pub async fn run(
     let open = |triggers| Triggers::open(triggers, &options, &index, umask, &supervisor);
     let triggers = options.triggers.as_deref().map(open).transpose()?;
     let from = index.reached(&cluster)?;
+    if options.key.is_some() {
+        files.open_own(UNSEALED_MARK)?;
+    }
     let is_new = index.is_new()?;
     let mut pull = Pull {
         mirror: Mirror::new(

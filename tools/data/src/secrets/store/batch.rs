@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use hostd_client::{CallError, CallOptions, Client};
 
-/// Bytes of changes in one command. Four times as many would be allowed, but other clients wait while the nodes write it.
-const BYTES_MAX: usize = 4 << 20;
+/// Bytes of changes in one command. It is as many as one object may have.
+const BYTES_MAX: usize = 15 << 20;
 
 /// Changes in one command.
 const CHANGES_MAX: usize = 1_000;
@@ -19,6 +19,8 @@ pub(super) struct Batch<'a> {
     arguments: Vec<Vec<u8>>,
     bytes: usize,
     timeout: Duration,
+    /// The number of commands that were sent.
+    pub(super) commands: u64,
 }
 
 impl<'a> Batch<'a> {
@@ -27,6 +29,7 @@ impl<'a> Batch<'a> {
             client,
             arguments: Vec::new(),
             bytes: 0,
+            commands: 0,
             timeout: timeout.max(TIMEOUT_MIN),
         }
     }
@@ -61,6 +64,7 @@ impl<'a> Batch<'a> {
         let arguments = std::mem::take(&mut self.arguments);
         self.bytes = 0;
         self.client.call_with("change", arguments, &options).await?;
+        self.commands += 1;
         Ok(())
     }
 }

@@ -51,7 +51,10 @@ impl Local {
         let mut directories = vec![(directory.to_owned(), String::new())];
         while let Some((directory, behind)) = directories.pop() {
             let mut is_empty = true;
-            for entry in std::fs::read_dir(&directory)? {
+            let named = |error: io::Error| {
+                io::Error::new(error.kind(), format!("{}: {error}", directory.display()))
+            };
+            for entry in std::fs::read_dir(&directory).map_err(named)? {
                 let entry = entry?;
                 is_empty = false;
                 if behind.is_empty() && entry.file_name() == MIRRORS_OWN {
@@ -69,6 +72,13 @@ impl Local {
                 };
                 if let Err(why) = names::check(&name) {
                     local.refuse(&file, why);
+                } else if entry.file_name() == KUBERNETES_DATA
+                    && kubernetes_data(&directory).is_some()
+                {
+                    local.refuse(
+                        &directory,
+                        "it is a volume of Kubernetes; store it with a command of its own",
+                    );
                 } else if entry.file_type()?.is_dir() {
                     directories.push((file, name + "/"));
                 } else if prefix_bytes + name.len() > PATH_BYTES_MAX {

@@ -43,6 +43,12 @@ pub struct Done {
     /// Why the plugin may still take clear text among the objects that were sealed.
     #[serde(skip)]
     pub unguarded: Option<String>,
+    /// Number of objects in clear text that are left among the sealed ones.
+    #[serde(skip)]
+    pub clear: usize,
+    /// Whether objects that were there before have changed in several commands, between which a mirror may run its triggers.
+    #[serde(skip)]
+    pub is_split: bool,
 }
 
 /// Which objects without a file are removed.
@@ -58,6 +64,8 @@ pub enum Delete {
 
 /// A directory whose files can all be objects.
 pub struct Upload<'a> {
+    /// As the user has named it.
+    named: PathBuf,
     directory: PathBuf,
     prefix: &'a str,
     key: Option<Key>,
@@ -75,20 +83,29 @@ impl<'a> Upload<'a> {
         follow_links: bool,
     ) -> Result<Self, DataError> {
         let bytes_max = OBJECT_BYTES_MAX - key.as_ref().map_or(0, |_| SEAL_BYTES_MAX);
+        if key.is_none()
+            && named
+                .join(names::MIRRORS_OWN)
+                .join(names::UNSEALED_MARK)
+                .exists()
+        {
+            return Err(DataError::invalid(format!(
+                "nothing was stored: {} is a mirror of sealed objects, so name their key file with --seal. To store its files in \
+                 clear text, copy them to another directory",
+                named.display()
+            )));
+        }
         let data = kubernetes_data(named);
         let directory = data.clone().unwrap_or_else(|| named.to_owned());
         let local = Local::read(&directory, prefix.len(), bytes_max, follow_links);
         if kubernetes_data(named) != data {
-            return Err(DataError::Failed(format!(
-                "nothing was stored, because Kubernetes has updated {} meanwhile; run the command again",
-                named.display()
-            )));
+            return Err(updated_meanwhile(named));
         }
-        let local =
-            local.map_err(|error| DataError::Usage(format!("{}: {error}", named.display())))?;
+        let local = local.map_err(|error| DataError::Usage(error.to_string()))?;
         refuse(&local.refused)?;
         Ok(Self {
             root: File::open(&directory)?.into(),
+            named: named.to_owned(),
             directory,
             prefix,
             key,
@@ -115,8 +132,8 @@ impl<'a> Upload<'a> {
         let is_sealed = tags.values().any(|tag| tag.starts_with(SEALED));
         if is_sealed && key.is_none() && !local.files.is_empty() {
             return Err(DataError::invalid(format!(
-                "nothing was stored: the objects below {prefix} are sealed, so name their key file with --seal. To store files \
-                 there without encryption, remove the sealed objects first"
+                "nothing was stored: objects below {prefix} are sealed, so name their key file with --seal. To store files \
+                 without encryption, choose a path beside them, or remove them first"
             )));
         }
         let misleading = local.files.keys().filter_map(|name| {
@@ -124,10 +141,29 @@ impl<'a> Upload<'a> {
             Some(format!("{}: {why}", directory.join(name).display()))
         });
         refuse(&misleading.collect::<Vec<_>>())?;
+        let read_file = |name: &str| {
+            read(&self.root, name, self.follow_links).map_err(|error| {
+                if directory != self.named
+                    && kubernetes_data(&self.named).as_ref() != Some(&directory)
+                {
+                    return updated_meanwhile(&self.named);
+                }
+                let file = directory.join(name);
+                io::Error::new(error.kind(), format!("{}: {error}", file.display())).into()
+            })
+        };
+        let tag_of = |name: &str, bytes: &[u8]| match &key {
+            Some(key) => key.tag(&format!("{prefix}{name}"), bytes),
+            None => format!("blake3:{}", blake3::hash(bytes).to_hex()),
+        };
         // Renaming the only file is no sign of a wrong directory.
-        let is_suspect = tags.len() > usize::from(!local.files.is_empty());
+        let is_renamed = |(old, tag): (&String, &String)| {
+            (local.files.keys())
+                .any(|name| read_file(name).is_ok_and(|bytes| tag_of(old, &bytes) == *tag))
+        };
+        let is_suspect = || tags.len() > 1 || !tags.iter().all(is_renamed);
         let has_file = |name: &String| local.files.contains_key(name);
-        if delete == Delete::Some && is_suspect && !tags.keys().any(has_file) {
+        if delete == Delete::Some && !tags.keys().any(has_file) && is_suspect() {
             return Err(DataError::invalid(format!(
                 "nothing was changed: {} has a file for none of the objects below {prefix} ({}), so --delete would remove them \
                  all. Is it the right directory, and is its volume mounted? If you mean that, use --delete-all",
@@ -150,16 +186,9 @@ impl<'a> Upload<'a> {
             batch.add("remove".into(), path, Vec::new()).await?;
         }
         for (name, size) in &local.files {
-            let bytes = read(&self.root, name, self.follow_links).map_err(|error| {
-                let file = directory.join(name);
-                io::Error::new(error.kind(), format!("{}: {error}", file.display()))
-            })?;
+            let bytes = read_file(name)?;
             advance(*size);
-            let path = format!("{prefix}{name}");
-            let tag = match &key {
-                Some(key) => key.tag(&path, &bytes),
-                None => format!("blake3:{}", blake3::hash(&bytes).to_hex()),
-            };
+            let (path, tag) = (format!("{prefix}{name}"), tag_of(name, &bytes));
             if tags.get(name) == Some(&tag) {
                 done.unchanged += 1;
                 continue;
@@ -178,11 +207,21 @@ impl<'a> Upload<'a> {
             batch.add("remove".into(), path, Vec::new()).await?;
         }
         batch.send().await?;
+        done.is_split = batch.commands > 1 && !tags.is_empty();
         if key.is_some() && !local.files.is_empty() {
             done.unguarded = mark_sealed(client, prefix).await?;
+            let left = tags.iter().filter(|(name, _)| !has_file(name));
+            done.clear = left.filter(|(_, tag)| !tag.starts_with(SEALED)).count();
         }
         Ok(done)
     }
+}
+
+fn updated_meanwhile(directory: &Path) -> DataError {
+    DataError::Failed(format!(
+        "Kubernetes has updated {} while it was read; run the command again",
+        directory.display()
+    ))
 }
 
 /// Makes the plugin refuse clear text below a prefix. Returns the reason if it cannot.
