@@ -379,6 +379,10 @@ impl Node {
         );
         let examined = async {
             if was_held {
+                // An admin can list the writes of a node that waits.
+                if service.has_rules() && !extras.is_copy {
+                    service.serve(Serving::Everybody);
+                }
                 replication::examine(config, &replica, None).await?;
                 if may_heal {
                     outdated = replication::outdated(config, &replica).await;

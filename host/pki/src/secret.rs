@@ -178,7 +178,7 @@ fn split(text: &str) -> Vec<String> {
             Some(line)
                 if word.len() < SECRET_CHARS_MIN && is_base64(word) && is_full_line(line) =>
             {
-                *line += word
+                *line += word;
             }
             _ => secrets.push(word.to_owned()),
         }

@@ -71,6 +71,6 @@ pub(crate) fn disputed(address: &str, from: u64) -> String {
 /// What the other members say about such a node.
 pub(crate) fn disputed_member(node: NodeId) -> String {
     format!(
-        "node {node} may have acknowledged writes that this cluster lacks. Keep its data; its log says how to list them"
+        "node {node} may have acknowledged writes that this cluster lacks. Keep its data; its log says what to do"
     )
 }

@@ -294,6 +294,15 @@ pub struct Inquiry {
     pub(crate) is_disputed: bool,
 }
 
+impl Inquiry {
+    pub(crate) fn of_dispute() -> Self {
+        Self {
+            is_disputed: true,
+            ..Self::default()
+        }
+    }
+}
+
 /// The answer to an [`Inquiry`].
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Testimony {

@@ -128,7 +128,9 @@ fn nodes_move_alone_or_together_and_without_a_majority_on_confirmation() {
 #[test]
 fn the_only_node_with_acknowledged_writes_waits_and_lists_them() {
     story_with(&["ticket"], 0, |cluster| {
-        start(cluster, &[])?;
+        let policy = cluster.directory().join("policy");
+        fs::write(&policy, "admin admin\ndefault observe\n")?;
+        start(cluster, &["--policy", &policy.to_string_lossy()])?;
         ensure_ticket(cluster, 1, 1)?;
         let node = cluster.node(2)?;
         node.stop(WAIT_TIMEOUT)?;
@@ -157,7 +159,7 @@ fn the_only_node_with_acknowledged_writes_waits_and_lists_them() {
         let advice = get(&cluster.address(1)?, "/readyz")?.text();
         let command = advice.split('`').nth(1).context("a command")?;
         let listed = cluster.hostctl_at(1)?.ok(command.split(' ').skip(3))?;
-        ensure!(listed.matches("ticket").count() == 5, "{listed}");
+        ensure!(listed.matches("ticket.ticket").count() == 5, "{listed}");
 
         let node = cluster.node(1)?;
         let aside = node.launch.directory().with_extension("set-aside-1");

@@ -27,7 +27,11 @@ impl Service {
         caller: &Caller,
         request: Request,
     ) -> Result<Response, CallError> {
-        let operation = request.operation();
+        let mut operation = request.operation();
+        // Such a node may have writes that no other has, and a client that is refused would ask another.
+        if matches!(request, Request::Past(_)) && self.replica.is_held() {
+            operation.is_served_without_quorum = true;
+        }
         self.until_served(&operation).await?;
         let download = match &request {
             Request::Snapshot(SnapshotRequest::Read { id, .. }) => Some(id.clone()),

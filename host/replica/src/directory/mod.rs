@@ -1,7 +1,8 @@
 //! Keeps a directory from serving that is a copy, and from being replaced while it may have the only copy of a write.
 //!
 //! A node is held ([`crate::hold`]) if it starts at another address than before, or after its log has contradicted the leader's. It
-//! then asks the other nodes (`probes`), until `verdict` says what becomes of it. This module does that.
+//! then asks the other nodes (`probes`), until `verdict` says what becomes of it. This module does that. It must not
+//! know how a directory is replaced.
 
 mod probes;
 mod verdict;
@@ -12,7 +13,7 @@ use futures_util::future::join_all;
 use hostd_protocol::{NodeId, text::check_address};
 use tokio::time::sleep;
 
-pub(crate) use self::probes::{report_dispute, testify};
+pub(crate) use self::probes::{inquire, report_dispute, testify};
 use self::{
     probes::Prober,
     verdict::{Defect, Directory, Evidence, Operator, Verdict, decide},

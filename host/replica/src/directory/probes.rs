@@ -72,11 +72,15 @@ impl<'a> Prober<'a> {
 
 /// Tells the members that this node stops with writes which they may lack.
 pub(crate) async fn report_dispute(cluster: &Cluster) {
-    let inquiry = Inquiry {
-        is_disputed: true,
-        ..Inquiry::default()
-    };
-    Prober::of(cluster, &[]).round(inquiry).await;
+    Prober::of(cluster, &[]).round(Inquiry::of_dispute()).await;
+}
+
+/// Asks the process that has introduced itself, at the address that it has named.
+pub(crate) async fn inquire(cluster: &Cluster, whom: &Hello, inquiry: Inquiry) -> Option<Answer> {
+    let found = Prober::of(cluster, &[])
+        .ask(&whom.identity.address, inquiry)
+        .await;
+    found?.into_iter().find(|it| it.boot == whom.boot)
 }
 
 /// Answers the inquiry of the node `from`.
@@ -91,10 +95,7 @@ pub(crate) async fn testify(
     if has_moved && inquiry.has_moved {
         witness.note_mover(&from.identity.address);
     }
-    if let Some(member) = member
-        .as_ref()
-        .filter(|it| inquiry.is_disputed && it.address == from.identity.address)
-    {
+    if let Some(member) = member.as_ref().filter(|_| inquiry.is_disputed) {
         witness.note_dispute(from.node, Some(member.incarnation));
     }
     let mut knows_twin = false;

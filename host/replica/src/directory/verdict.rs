@@ -455,7 +455,7 @@ mod tests {
     fn data_are_given_up_only_for_a_majority_that_has_their_writes() {
         let with_defect = |defect| {
             with(own("old-3"), |it| {
-                (it.defect, it.operator.heals) = (Some(defect), true)
+                (it.defect, it.operator.heals) = (Some(defect), true);
             })
         };
         let (unusable, contradicted) = (

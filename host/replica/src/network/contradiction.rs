@@ -14,7 +14,6 @@ use std::{
     fmt::Display,
     io,
     sync::{Arc, atomic::Ordering},
-    time::Duration,
 };
 
 use hostd_protocol::NodeId;
@@ -23,13 +22,11 @@ use thiserror::Error;
 use crate::{
     directory,
     hold::Doubt,
-    messages::{Destination, Hello, Inquiry, PeerRequest, PeerResponse},
+    messages::{Hello, Inquiry},
     raft::log_store::{Contradiction, Fact, epoch},
     replica::ReplicaInner,
     types::{Fingerprint, LogId, Vote, log_id, wire::AppendResponse},
 };
-
-const COMPARE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Refuses a message of the leader `from`, which has this vote, if the leader's log contradicts what is committed here.
 /// `entries` are some entries of that log, and `committed` is its commit index. If this node is the one that is wrong,
@@ -79,6 +76,11 @@ pub(crate) async fn refuse(
                 "another node calls itself the leader with an old membership, and its log contradicts the cluster's. Stop \
                  that node, and start it again with --recover"
             );
+            // It may serve with a majority of old copies, and then only this node has the later writes.
+            let (cluster, from) = (Arc::clone(&replica.cluster), from.clone());
+            tokio::spawn(async move {
+                directory::inquire(&cluster, &from, Inquiry::of_dispute()).await
+            });
         }
         return Err("this log contradicts committed entries of the cluster".into());
     }
@@ -88,19 +90,13 @@ pub(crate) async fn refuse(
 /// Stops this node if a new leader has other commands under the term and the index of a committed entry. Raft takes the two for
 /// the same. It happens when a node has forgotten its vote, so that a term has had two leaders.
 async fn compare_entry(replica: Arc<ReplicaInner>, from: Hello, own: Fingerprint) {
-    let request = PeerRequest::Testify(Inquiry {
+    let inquiry = Inquiry {
         index: Some(own.index),
         ..Inquiry::default()
-    });
-    let leader = Destination::Member(from.node, from.identity.clone());
-    if replica.cluster.member(from.node).is_some_and(|it| {
-        it.address == from.identity.address && it.incarnation == from.identity.incarnation
-    }) && let Ok(PeerResponse::Testimony(testimony)) =
-        replica.cluster.ask(leader, request, COMPARE_TIMEOUT).await
-        && testimony
-            .entry
-            .is_some_and(|it| it.term == own.term && it != own)
-    {
+    };
+    let answer = directory::inquire(&replica.cluster, &from, inquiry).await;
+    let entry = answer.and_then(|it| it.testimony.entry);
+    if entry.is_some_and(|it| it.term == own.term && it != own) {
         dispute(&replica, &from, &Contradiction(log_id(own.term, own.index)));
     }
 }

@@ -28,7 +28,7 @@ use crate::{
 const HELD: &str = "it takes no part in the cluster yet; its log says why";
 
 const OTHER_GENERATION: &str = "the members of one of the two have all changed their addresses, so they may be copies. If the \
-    node that has kept its address belongs to them, run `hostd confirm-move` there, and restart it";
+    node that has kept its address belongs to them, stop it, run `hostd confirm-move` there, and start it";
 
 /// The receiving side of a transport.
 #[derive(Clone)]

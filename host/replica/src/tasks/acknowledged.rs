@@ -14,6 +14,11 @@ pub(crate) async fn watch(cluster: Arc<Cluster>, writer: Arc<LogWriter>) {
     let mut before = (None, 0);
     loop {
         tokio::time::sleep(PAUSE).await;
+        let hold = cluster.hold();
+        // A confirmation that has come too late must not confirm a copy of this directory.
+        if hold.doubt().is_none() && !hold.is_moving() {
+            drop(hold.use_confirmation());
+        }
         let committed = cluster.committed_index();
         let mut seen = Vec::new();
         if let Some(progress) = &cluster.raft().data_metrics().borrow_watched().replication {

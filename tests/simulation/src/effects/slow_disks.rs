@@ -60,6 +60,28 @@ fn a_leader_with_a_slow_disk_hands_over_and_no_client_waits_for_it() {
 }
 
 #[test]
+fn a_leader_whose_disk_hangs_says_so_and_does_not_count_as_a_second_leader() {
+    scene(2, |scene| {
+        let hung = scene.leader();
+        scene.slow_disk(hung, 1_000 * STUCK_MS);
+        scene.pass(20_000);
+        let (rows, warnings) = scene.ask(async move |client| {
+            let warnings = client.certificate_warnings(vec![hung]).await;
+            (client.status().await.unwrap(), warnings.unwrap())
+        });
+        let leaders = rows.iter().filter(|row| row.leader).map(|row| row.id);
+        assert_eq!(leaders.collect::<Vec<_>>(), [scene.leader()]);
+        assert_ne!(scene.leader(), hung);
+        assert!(
+            warnings[&hung]
+                .iter()
+                .any(|it| it.certificate == "disk_hung"),
+            "{warnings:?}"
+        );
+    });
+}
+
+#[test]
 fn a_watcher_gets_changes_although_its_followers_disk_hangs() {
     scene(4, |scene| {
         let follower = scene.follower();

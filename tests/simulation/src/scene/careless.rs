@@ -31,6 +31,9 @@ const STEP_MS: u64 = 4_000;
 /// The time for the cluster to serve at the end.
 const MEND_MS: u64 = 40_000;
 
+/// What a node logs whose committed entries a leader with an older membership contradicts.
+const REFUSES_LEADER: &str = "its log contradicts the cluster's";
+
 /// The files of a node at one moment.
 struct Image {
     disk: Disk,
@@ -95,7 +98,7 @@ impl Computer {
     }
 
     fn is_disputed(&self) -> bool {
-        self.says.contains("acknowledged writes")
+        self.says.contains("acknowledged writes") || self.says.contains(REFUSES_LEADER)
     }
 }
 
@@ -321,7 +324,9 @@ impl Careless<'_> {
                     .split_once(' ')
                     .is_some_and(|it| it.1.starts_with(&label))
             });
-            if let Some(line) = own.rfind(|it| it.contains("checking the directory")) {
+            if let Some(line) =
+                own.rfind(|it| it.contains("checking the directory") || it.contains(REFUSES_LEADER))
+            {
                 computer.says = line;
             }
         }

@@ -320,6 +320,6 @@ mod tests {
         tokio::spawn(appends).await.unwrap();
         let mut order = Vec::new();
         arrived.recv_many(&mut order, COUNT).await;
-        assert_eq!(order, Vec::from_iter(0..COUNT));
+        assert_eq!(order, (0..COUNT).collect::<Vec<_>>());
     }
 }
