@@ -108,15 +108,20 @@ impl From<OsString> for Destination {
 
 impl Destination {
     pub(crate) fn is_standard(&self) -> bool {
-        let names = ["-", "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"];
-        names.iter().any(|name| self.0 == Path::new(name))
+        let is_named = ["-", "/dev/stdout"].map(Path::new).contains(&&*self.0);
+        is_named || (self.is_descriptor() && self.0.ends_with("1"))
+    }
+
+    /// Whether it is in `/dev/fd`, which has other names on Linux.
+    fn is_descriptor(&self) -> bool {
+        let real = |path: &Path| path.canonicalize().ok();
+        let parent = self.0.parent().and_then(real);
+        parent.is_some() && parent == real(Path::new("/dev/fd"))
     }
 
     /// Whether it is written to as it is, and not replaced: standard output, a device, a pipe, or an open file of the shell.
     pub(crate) fn is_stream(&self) -> bool {
-        let is_open = ["/dev/stderr", "/dev/fd", "/proc/self/fd"]
-            .iter()
-            .any(|it| self.0.starts_with(it));
+        let is_open = self.is_descriptor() || self.0 == Path::new("/dev/stderr");
         let is_special = self
             .0
             .metadata()

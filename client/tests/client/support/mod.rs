@@ -348,6 +348,7 @@ impl Service for FakeService {
                 Ok(Response::Done)
             }
             Request::Commands => Ok(Response::Commands(vec![self.description()])),
+            Request::Cluster => Ok(Response::Reply(Reply::Text("fake".into()))),
             Request::Members => Ok(Response::Members(self.members())),
             Request::Status { all } => {
                 let mut rows = self.status();
