@@ -290,7 +290,7 @@ fn the_first_rule_needs_an_identity() {
         // Nor does a restart with the flag, though others are served.
         cluster.wait_voters(2)?;
         cluster.node(1)?.stop(WAIT_TIMEOUT)?;
-        let mut launch = cluster.launch(1)?;
+        let mut launch = cluster.node(1)?.launch.clone();
         launch.flags = flags;
         cluster.spawn(launch)?;
         waits(cluster, 1)?;
