@@ -277,7 +277,7 @@ pub enum PeerRequest {
     Profile,
     /// Any node: how far have you erased? Sent from cluster version 15 on.
     Erasure,
-    /// Any node: what do you know about my directory? Sent to those for which [`Hello::can_testify`] holds.
+    /// Any node: what do you know about my directory? Sent to those for which `Hello::can_testify` holds.
     Testify(Inquiry),
 }
 

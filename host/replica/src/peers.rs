@@ -43,7 +43,7 @@ pub trait Peers: Send + Sync {
     ) -> BoxFuture<'static, Result<PeerResponse, Refusal>>;
 
     /// Asks each node at an address who it is, on a connection of its own that changes nothing there. `own` is from
-    /// [`Hello::of_probe`]. Nodes that do not connect `within` the time are missing. `None` if the name cannot be resolved.
+    /// `Hello::of_probe`. Nodes that do not connect `within` the time are missing. `None` if the name cannot be resolved.
     fn probe(
         &self,
         address: &str,
