@@ -444,6 +444,7 @@ async fn only_a_caller_with_a_key_is_told_that_repeating_is_safe() {
     for key in [None, Some("order-7".to_owned())] {
         let options = CallOptions {
             key,
+            timeout: Some(Duration::from_secs(2)),
             ..CallOptions::default()
         };
         let error = client.call_with("hold", ["x"], &options).await.unwrap_err();
