@@ -17,6 +17,7 @@ tests:
       - { series: 'hostd_has_quorum{job="hostd", instance="b"}', values: "1x600" }
       - { series: 'hostd_health{job="hostd", instance="a", state="ok"}', values: "1x600" }
       - { series: 'hostd_health{job="hostd", instance="a", state="quarantined"}', values: "0x600" }
+      - { series: 'hostd_members_disputed{job="hostd", instance="a"}', values: "0x600" }
       - { series: 'hostd_server_proposals_committed_total{job="hostd", instance="a"}', values: "0+100x600" }
       - { series: 'hostd_server_proposals_applied_total{job="hostd", instance="a"}', values: "0+100x600" }
       - { series: 'hostd_server_proposals_applied_total{job="hostd", instance="b"}', values: "0 0 0+100x600" }
@@ -70,6 +71,8 @@ tests:
   - interval: 1m
     input_series:
       - { series: 'hostd_health{job="hostd", instance="a", state="quarantined"}', values: "1x1500" }
+      - { series: 'hostd_members_disputed{job="hostd", instance="a"}', values: "1x1500" }
+      - { series: 'hostd_members_disputed{job="hostd", instance="b"}', values: "1x1500" }
       - { series: 'hostd_health{job="hostd", instance="b", state="no_space"}', values: "1x1500" }
       - { series: 'hostd_server_proposals_committed_total{job="hostd", instance="a"}', values: "62x1500" }
       - { series: 'hostd_server_proposals_applied_total{job="hostd", instance="a"}', values: "62x1500" }
@@ -107,6 +110,7 @@ tests:
         eval_time: 25h
         exp_samples:
           - { labels: '{alertname="HostdQuarantined"}', value: 1 }
+          - { labels: '{alertname="HostdWritesDisputed"}', value: 1 }
           - { labels: '{alertname="HostdNoSpace"}', value: 1 }
           - { labels: '{alertname="HostdLagging"}', value: 1 }
           - { labels: '{alertname="HostdDiskFillsUp"}', value: 2 }
