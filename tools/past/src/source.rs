@@ -25,6 +25,12 @@ pub fn open(
     key_files: &[PathBuf],
     timeline: Option<String>,
 ) -> Result<ArchiveSource, DataError> {
+    if let Some(file) = location.directory().filter(|it| it.is_file()) {
+        return Err(DataError::Usage(format!(
+            "{} is a file, and an archive is a directory or a bucket. For a snapshot, see `hostctl snapshot --help`",
+            file.display()
+        )));
+    }
     let identities = Identities::read(key_files).map_err(DataError::Usage)?;
     let store = location.open(Access::Read);
     Ok(ArchiveSource {
