@@ -7,6 +7,9 @@ const ENDINGS: [&str; 6] = [".env", ".key", ".pem", ".secret", ".txt", ".yaml"];
 
 /// What a secret looks like, and what to do, if it is probably not the intended one. It has no part of the secret.
 pub fn mistaken_secret(secret: &str) -> Option<&'static str> {
+    // Some service managers and env files pass quotes on.
+    let unquoted = |quote| secret.strip_prefix(quote)?.strip_suffix(quote);
+    let secret = unquoted('"').or(unquoted('\'')).unwrap_or(secret);
     if is_variable(secret) {
         Some("a variable that was not expanded; put its value there")
     } else if secret.starts_with('#') {
@@ -31,6 +34,7 @@ fn is_variable(text: &str) -> bool {
         .iter()
         .any(|(first, last)| between(*first, *last).is_some())
         || text.starts_with("${")
+        || text.to_ascii_lowercase().starts_with("$env:")
         || text
             .strip_prefix('$')
             .is_some_and(|it| it.split('/').next().is_some_and(is_name))
@@ -80,6 +84,7 @@ mod tests {
                     "file:///run/secrets/hostd",
                     "hostd-production-cluster-secret.txt",
                     "Cargo.toml",
+                    "\"@/etc/hostd/secrets/cluster-secret\"",
                 ][..],
             ),
             (
@@ -92,6 +97,8 @@ mod tests {
                     "$(HOSTD_SECRET)",
                     "{{.Values.hostd.clusterSecret}}",
                     "%HOSTD_SECRET%",
+                    "$env:HOSTD_SECRET",
+                    "'${HOSTD_SECRET}'",
                     "<put-your-cluster-secret-here>",
                 ],
             ),

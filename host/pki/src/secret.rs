@@ -66,8 +66,13 @@ impl ClusterSecret {
                 .iter()
                 .any(|it| it.chars().count() < SECRET_CHARS_MIN)
         {
+            let comment = if text.lines().any(|line| line.trim_start().starts_with('#')) {
+                ", and a comment is not allowed"
+            } else {
+                ""
+            };
             return Err(format!(
-                "a secret needs at least {SECRET_CHARS_MIN} random characters without a space; make one with `openssl rand -hex 32`"
+                "a secret needs at least {SECRET_CHARS_MIN} random characters without a space{comment}; make one with `openssl rand -hex 32`"
             ));
         }
         if given.starts_with('/') && Path::new(given).is_file() {

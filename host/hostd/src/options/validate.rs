@@ -202,6 +202,11 @@ fn secret(given: String) -> Result<Secret, ConfigError> {
             let file = hostd_files::read(Path::new(path), TEXT_BYTES_MAX)
                 .map_err(|error| bad(format!("{path}: {error}")))?;
             let text = decode(&file).map_err(|error| bad(format!("{path}: {error}")))?;
+            if text.lines().skip(1).any(|line| !line.trim().is_empty()) {
+                tracing::warn!(
+                    "--auth: {path} has several lines, and only the first is the password"
+                );
+            }
             text.lines().next().unwrap_or_default().to_owned()
         }
     };
