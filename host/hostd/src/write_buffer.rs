@@ -4,10 +4,9 @@
 //! synced after every megabyte, a request to the disk too. Between two syncs, redb relies on no order.
 
 use std::collections::BTreeMap;
-use std::io;
 
 use parking_lot::{RwLock, RwLockUpgradableReadGuard};
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 const PAGE_BYTES: usize = 4096;
 
@@ -37,7 +36,7 @@ impl<F: StorageBackend> WriteBuffer<F> {
     }
 
     #[hostd_planted::site("buffer-joins-gaps")]
-    fn flush(&self) -> io::Result<()> {
+    fn flush(&self) -> Result<(), BackendError> {
         // Reads go on meanwhile, also while a write waits for disk space.
         let pages = self.pages.upgradable_read();
         let mut joined = Vec::with_capacity(WRITE_BYTES_MAX);
@@ -58,11 +57,11 @@ impl<F: StorageBackend> WriteBuffer<F> {
 }
 
 impl<F: StorageBackend> StorageBackend for WriteBuffer<F> {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.file.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let range = offset - offset % PAGE_BYTES as u64..offset.saturating_add(out.len() as u64);
         let pages = self.pages.read();
         if pages.range(range.clone()).next().is_none() {
@@ -79,18 +78,18 @@ impl<F: StorageBackend> StorageBackend for WriteBuffer<F> {
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.flush()?;
         self.file.set_len(len)
     }
 
     #[hostd_planted::site("buffer-skips-sync")]
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.flush()?;
         self.file.sync_data()
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         // Only redb's header is not made of whole pages.
         if !offset.is_multiple_of(PAGE_BYTES as u64) || !data.len().is_multiple_of(PAGE_BYTES) {
             self.flush()?;
@@ -114,7 +113,7 @@ impl<F: StorageBackend> StorageBackend for WriteBuffer<F> {
         Ok(())
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         let flushed = self.flush();
         self.file.close().and(flushed)
     }
@@ -136,24 +135,24 @@ mod tests {
     }
 
     impl StorageBackend for Recorded {
-        fn len(&self) -> io::Result<u64> {
+        fn len(&self) -> Result<u64, BackendError> {
             self.memory.len()
         }
 
-        fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
             self.memory.read(offset, out)
         }
 
-        fn set_len(&self, len: u64) -> io::Result<()> {
+        fn set_len(&self, len: u64) -> Result<(), BackendError> {
             self.memory.set_len(len)
         }
 
-        fn sync_data(&self) -> io::Result<()> {
+        fn sync_data(&self) -> Result<(), BackendError> {
             self.calls.lock().push("sync".into());
             Ok(())
         }
 
-        fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
             let (first, count) = (offset as usize / PAGE_BYTES, data.len() / PAGE_BYTES);
             self.calls.lock().push(format!("{count} at {first}"));
             self.memory.write(offset, data)

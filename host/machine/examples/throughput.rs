@@ -104,7 +104,7 @@ fn main() -> ExitCode {
     let component = Plugin::component_bytes(&std::fs::read(file).expect("a readable file"))
         .expect("a component");
     let disk = tempfile::tempfile().expect("a file");
-    let backend = redb::backends::FileBackend::new(disk).expect("a new file");
+    let backend = redb::backends::FileBackend::new(disk);
     let version =
         std::env::var("CLUSTER_VERSION").map_or(u32::MAX, |it| it.parse().expect("a number"));
     let engine = Engine::new().expect("an engine");

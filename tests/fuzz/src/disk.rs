@@ -1,9 +1,9 @@
 //! A disk in memory, which keeps its content when the machine that uses it ends.
 
-use std::io::{Error, ErrorKind, Result};
+use std::io::{Error, ErrorKind};
 use std::sync::{Arc, PoisonError, RwLock};
 
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 /// Bytes that survive a restart. Clones share their bytes, and [`Disk::copy`] makes a separate
 /// disk.
@@ -20,19 +20,19 @@ impl Disk {
 }
 
 impl StorageBackend for Disk {
-    fn len(&self) -> Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.0.read().unwrap_or_else(PoisonError::into_inner).len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let bytes = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let start = usize::try_from(offset).map_err(Error::other)?;
         let stored = bytes.get(start..start + out.len());
-        out.copy_from_slice(stored.ok_or(ErrorKind::UnexpectedEof)?);
+        out.copy_from_slice(stored.ok_or_else(|| Error::from(ErrorKind::UnexpectedEof))?);
         Ok(())
     }
 
-    fn set_len(&self, length: u64) -> Result<()> {
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
         let length = usize::try_from(length).map_err(Error::other)?;
         let mut bytes = self.0.write().unwrap_or_else(PoisonError::into_inner);
         // Unless it is optimised, `resize` writes megabytes one byte at a time.
@@ -42,16 +42,16 @@ impl StorageBackend for Disk {
         Ok(())
     }
 
-    fn sync_data(&self) -> Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut bytes = self.0.write().unwrap_or_else(PoisonError::into_inner);
         let start = usize::try_from(offset).map_err(Error::other)?;
         let stored = bytes.get_mut(start..start + data.len());
         stored
-            .ok_or(ErrorKind::UnexpectedEof)?
+            .ok_or_else(|| Error::from(ErrorKind::UnexpectedEof))?
             .copy_from_slice(data);
         Ok(())
     }

@@ -636,7 +636,7 @@ fn the_state_keeps_format_1_until_cluster_version_13_is_in_force() {
             .clone()
     };
     let format_on_disk = |rig: &Rig| {
-        use redb::ReadableDatabase as _;
+        use redb::{ReadableDatabase as _, ReadableTable as _};
         let mut maintenance = rig.machine.maintenance();
         assert!((0..100).any(|_| !maintenance.step().unwrap()));
         let database = redb::Builder::new()

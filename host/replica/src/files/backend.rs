@@ -13,10 +13,10 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use tokio::time::Instant;
 
-use super::disk_full;
+use super::disk_full::{self, Deferred};
 
 /// How much of a database is written between two syncs. A checkpoint writes many megabytes. If they went to the disk in one
 /// piece, a commit of the log would wait for all of them.
@@ -90,6 +90,9 @@ pub struct FileBackend {
     /// too, drop it. So every later write and sync fails with it.
     failed_sync: OnceLock<String>,
     syncing: Mutex<()>,
+    deferred: Deferred,
+    #[cfg(test)]
+    is_full: Arc<AtomicBool>,
 }
 
 #[derive(Debug)]
@@ -120,6 +123,9 @@ impl FileBackend {
             is_optional: Arc::default(),
             failed_sync: OnceLock::new(),
             syncing: Mutex::new(()),
+            deferred: Deferred::default(),
+            #[cfg(test)]
+            is_full: Arc::default(),
         })
     }
 
@@ -138,6 +144,19 @@ impl FileBackend {
         } else {
             disk_full::write(attempt)
         }
+    }
+
+    fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        #[cfg(test)]
+        if self.is_full.load(Ordering::Relaxed) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        self.file.write_all_at(data, offset)
+    }
+
+    fn finish_writes(&self) -> io::Result<()> {
+        self.deferred
+            .finish(|offset, data| self.write_at(offset, data))
     }
 
     fn check_syncs(&self) -> io::Result<()> {
@@ -196,18 +215,23 @@ pub async fn once_free<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result
 }
 
 impl StorageBackend for FileBackend {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         let length = self.length.lock();
         Ok(length.logical)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        super::reading::read(|| self.file.read_exact_at(out, offset))
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        let read = |out: &mut [u8]| super::reading::read(|| self.file.read_exact_at(out, offset));
+        Ok(self.deferred.read(offset, out, read)?)
     }
 
     /// A file that is larger than redb has asked for does no harm. When redb opens it again, it uses the rest as free
     /// space. Old pages in that space do no harm either, because redb reads only pages that it has written.
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        // A deferred write would make the file longer again.
+        if len < self.len()? {
+            self.finish_writes()?;
+        }
         let mut length = self.length.lock();
         let physical = length.physical;
         let target = match self.growth {
@@ -227,24 +251,34 @@ impl StorageBackend for FileBackend {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
+        self.finish_writes()?;
         self.unsynced.store(0, Ordering::Relaxed);
-        self.sync_with(File::sync_data)
+        Ok(self.sync_with(File::sync_data)?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.change(|| self.file.write_all_at(data, offset))?;
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        if matches!(self.growth, Growth::Written) {
+            return Ok(self.change(|| self.write_at(offset, data))?);
+        }
+        if self.is_optional.load(Ordering::Relaxed) {
+            self.change(|| self.write_at(offset, data))?;
+        } else {
+            self.check_syncs()?;
+            self.deferred
+                .write(offset, data, |offset, data| self.write_at(offset, data))?;
+        }
         let bytes = data.len() as u64;
-        let unsynced = self.unsynced.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        if matches!(self.growth, Growth::Sparse(_)) && unsynced >= UNSYNCED_BYTES_MAX {
-            self.sync_data()?;
+        if self.unsynced.fetch_add(bytes, Ordering::Relaxed) + bytes >= UNSYNCED_BYTES_MAX {
+            self.unsynced.store(0, Ordering::Relaxed);
+            self.sync_with(File::sync_data)?;
         }
         Ok(())
     }
 
     /// Readers of an old state may keep the file open, but nothing writes to it any more.
-    fn close(&self) -> io::Result<()> {
-        self.file.unlock()
+    fn close(&self) -> Result<(), BackendError> {
+        Ok(self.file.unlock()?)
     }
 }
 
@@ -252,7 +286,7 @@ impl StorageBackend for FileBackend {
 mod tests {
     use std::{collections::VecDeque, os::unix::fs::MetadataExt};
 
-    use redb::{Database, ReadableDatabase, TableDefinition};
+    use redb::{Database, ReadableDatabase, ReadableTable as _, TableDefinition};
 
     use super::*;
 
@@ -302,6 +336,53 @@ mod tests {
     }
 
     #[test]
+    fn reads_go_on_while_a_commit_waits_for_space() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("state.redb");
+        let open = |file| {
+            Database::builder()
+                .set_cache_size(1 << 20)
+                .create_with_backend(file)
+                .unwrap()
+        };
+        let rows_with = |database: &Database, byte: u8| {
+            let table = database.begin_read().unwrap().open_table(TABLE).unwrap();
+            let has = |row: &u64| table.get(row).unwrap().unwrap().value()[0] == byte;
+            (0..ROWS).filter(has).count() as u64
+        };
+        let file = open_database(&path, false, 1 << 20).unwrap();
+        let (is_full, database) = (Arc::clone(&file.is_full), open(file));
+        write(&database, ROWS, 1);
+        write(&database, ROWS, 2);
+        is_full.store(true, Ordering::Relaxed);
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| {
+                disk_full::wait_for_space_in_this_thread(Arc::default());
+                write(&database, ROWS, 3);
+            });
+            let (sender, read) = std::sync::mpsc::channel();
+            let database = &database;
+            scope.spawn(move || {
+                let counts = (0..5).map(|_| {
+                    std::thread::sleep(Duration::from_millis(200));
+                    rows_with(database, 2)
+                });
+                sender.send(counts.min())
+            });
+            let (found, has_waited) = (
+                read.recv_timeout(Duration::from_secs(30)),
+                !writer.is_finished(),
+            );
+            is_full.store(false, Ordering::Relaxed);
+            assert_eq!((found, has_waited), (Ok(Some(ROWS)), true));
+        });
+        drop(database);
+        let mut database = open(open_database(&path, false, 1 << 20).unwrap());
+        assert!(database.check_integrity().unwrap());
+        assert_eq!(rows_with(&database, 3), ROWS);
+    }
+
+    #[test]
     fn a_database_takes_the_space_of_its_rows_and_frees_it() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("state.redb");
@@ -323,7 +404,7 @@ mod tests {
         assert!(most < fs::metadata(&path).unwrap().len() * 2 / 3, "{most}");
         held.clear();
         write(&database, ROWS / 20, 0);
-        database.compact().unwrap();
+        database.compact(redb::CompactionMode::Balanced).unwrap();
         let least = used();
         assert!(least < data / 4, "{least} bytes are left of {most}");
         drop(database);

@@ -44,7 +44,7 @@ impl Mark {
         bytes[..8].copy_from_slice(&number.to_le_bytes());
         let checksum = mark_checksum(&bytes[..8]);
         bytes[8..].copy_from_slice(&checksum);
-        self.0.write(0, &bytes)
+        Ok(self.0.write(0, &bytes)?)
     }
 }
 

@@ -10,7 +10,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 use super::backend::lock;
 
@@ -115,14 +115,14 @@ fn pages(
 }
 
 impl StorageBackend for Untouched {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.written.lock().length)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let written = self.written.lock();
         if offset + out.len() as u64 > written.length {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         self.read_file(offset, out)?;
         for (number, within, part) in pages(offset, out.len()) {
@@ -133,16 +133,16 @@ impl StorageBackend for Untouched {
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.written.lock().length = len;
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut written = self.written.lock();
         for (number, within, part) in pages(offset, data.len()) {
             let page = match written.pages.entry(number) {
@@ -159,8 +159,8 @@ impl StorageBackend for Untouched {
     }
 
     /// Only releases the lock: the file stays open while a reader needs it.
-    fn close(&self) -> io::Result<()> {
-        self.file.as_ref().map_or(Ok(()), File::unlock)
+    fn close(&self) -> Result<(), BackendError> {
+        Ok(self.file.as_ref().map_or(Ok(()), File::unlock)?)
     }
 }
 

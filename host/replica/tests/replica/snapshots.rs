@@ -1,7 +1,6 @@
 //! What the answer to a snapshot promises, and what a member does that has not applied its log.
 
 use std::{
-    io,
     sync::{
         Arc, Weak,
         atomic::{AtomicBool, Ordering},
@@ -17,7 +16,7 @@ use hostd_replica::{
     types::{SnapshotMeta, StoredMembership, Vote, log_id},
 };
 use openraft::{EntryPayload, raft::AppendEntriesRequest};
-use redb::{StorageBackend, backends::InMemoryBackend};
+use redb::{BackendError, StorageBackend, backends::InMemoryBackend};
 
 use crate::paused_clock;
 use crate::support::{
@@ -31,26 +30,26 @@ use crate::support::{
 struct Stalling(Box<dyn StorageBackend>, Weak<AtomicBool>);
 
 impl StorageBackend for Stalling {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.0.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.0.read(offset, out)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.0.set_len(len)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         while self.1.upgrade().is_some_and(|it| it.load(Ordering::SeqCst)) {
             std::thread::sleep(Duration::from_millis(1));
         }
         self.0.sync_data()
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.0.write(offset, data)
     }
 }

@@ -5,7 +5,7 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use redb::ReadableDatabase;
+use redb::{ReadableDatabase, ReadableTable as _};
 
 use super::policy::plan_erasure;
 use crate::Fault;

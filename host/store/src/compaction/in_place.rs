@@ -67,7 +67,7 @@ impl Writer {
         }
         tracing::info!("compacting the state's file to free {unused} MiB; reads wait meanwhile");
         self.tree().pages.without_readers(|| {
-            self.database.compact()?;
+            self.database.compact(redb::CompactionMode::Balanced)?;
             // Without a commit of ours, a start after a crash would walk through the file.
             free_replaced(&self.database)?;
             optional(&self.database.begin_read()?, PAGES)

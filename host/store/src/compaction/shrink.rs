@@ -5,7 +5,9 @@
 
 use std::ops::{Bound, Range};
 
-use redb::{ReadableDatabase, ReadableTableMetadata, TableDefinition, WriteTransaction};
+use redb::{
+    ReadableDatabase, ReadableTable as _, ReadableTableMetadata, TableDefinition, WriteTransaction,
+};
 
 use crate::Fault;
 use crate::database::options::StateFile;

@@ -165,7 +165,7 @@ fn compact(database: &mut Database, pages: &Pages, bytes: u64) -> Result<(), Fau
             used >> 20,
             bytes >> 20,
         );
-        database.compact()?;
+        database.compact(redb::CompactionMode::Balanced)?;
     }
     Ok(())
 }

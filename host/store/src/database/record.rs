@@ -2,7 +2,7 @@
 //!
 //! In postcard: the format, the [`Checkpoint`], and from format 2 on a [`Manifest`] and a checksum of all that.
 
-use redb::{ReadTransaction, TableDefinition, WriteTransaction};
+use redb::{ReadTransaction, ReadableTable as _, TableDefinition, WriteTransaction};
 use serde::{Deserialize, Serialize};
 
 use crate::lsm::checksum;

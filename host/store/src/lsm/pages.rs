@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
 use quick_cache::{Weighter, sync::Cache};
-use redb::{ReadOnlyTable, Table, TableDefinition, WriteTransaction};
+use redb::{ReadOnlyTable, ReadableTable as _, Table, TableDefinition, WriteTransaction};
 use serde::{Deserialize, Serialize};
 
 use crate::memory::{CacheMetrics, cache_bytes};

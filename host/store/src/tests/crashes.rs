@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use redb::ReadableDatabase as _;
+use redb::{ReadableDatabase as _, ReadableTable as _};
 
 use super::MERGES_ALTER;
 use super::disk::{BLOCK_BYTES, Disk, Image, Mishap};

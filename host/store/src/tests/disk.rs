@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
-use redb::{Builder, Database, DatabaseError, StorageBackend};
+use redb::{BackendError, Builder, Database, DatabaseError, StorageBackend};
 
 use crate::StateFile;
 
@@ -144,14 +144,14 @@ impl StateFile for Disk {
 struct OpenFile(Disk, usize);
 
 impl StorageBackend for OpenFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok((self.0.files().contents[self.1].0.len() * BLOCK_BYTES) as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let mut files = self.0.files();
         if files.is_off {
-            return Err(io::ErrorKind::NotConnected.into());
+            return Err(io::Error::from(io::ErrorKind::NotConnected).into());
         }
         match files.bad_read.take() {
             Some((0, mishap)) => mishap()?,
@@ -160,20 +160,22 @@ impl StorageBackend for OpenFile {
         files.read_bytes += out.len();
         for (number, part) in (block_at(offset)..).zip(out.chunks_mut(BLOCK_BYTES)) {
             let block = files.contents[self.1].0.get(number);
-            let block = block.ok_or(io::ErrorKind::UnexpectedEof)?.as_deref();
+            let block = block
+                .ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?
+                .as_deref();
             part.copy_from_slice(&block.unwrap_or(&[0; BLOCK_BYTES])[..part.len()]);
         }
         Ok(())
     }
 
-    fn set_len(&self, length: u64) -> io::Result<()> {
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
         self.0.files().contents[self.1]
             .0
             .resize(block_at(length), None);
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let mut files = self.0.files();
         files.note_cut();
         files.syncs += 1;
@@ -182,12 +184,12 @@ impl StorageBackend for OpenFile {
         Ok(())
     }
 
-    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), BackendError> {
         let files = &mut *self.0.files();
         files.check_space()?;
         for (number, part) in (block_at(offset)..).zip(bytes.chunks(BLOCK_BYTES)) {
             let block = files.contents[self.1].0.get_mut(number);
-            let block = block.ok_or(io::ErrorKind::UnexpectedEof)?;
+            let block = block.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?;
             let mut new = *block.as_deref().unwrap_or(&[0; BLOCK_BYTES]);
             new[..part.len()].copy_from_slice(part);
             files.overwritten.push((number, block.replace(new.into())));

@@ -9,7 +9,7 @@ use std::ops::{Bound, RangeInclusive};
 use std::sync::{Arc, OnceLock, Weak};
 
 use redb::{
-    AccessGuard, ReadOnlyTable, ReadTransaction, ReadableTableMetadata, TableDefinition,
+    OwnedAccessGuard, ReadOnlyTable, ReadTransaction, ReadableTableMetadata, TableDefinition,
     WriteTransaction,
 };
 
@@ -33,8 +33,8 @@ const BYTES_FOR_EACH: usize = 4 << 10;
 
 type Rows<'a> = redb::Table<'a, &'static [u8], &'static [u8]>;
 type ReadOnlyRows = ReadOnlyTable<&'static [u8], &'static [u8]>;
-pub(super) type LegacyRow = AccessGuard<'static, &'static [u8]>;
-pub(super) type LegacyRange = redb::Range<'static, &'static [u8], &'static [u8]>;
+pub(super) type LegacyRow = OwnedAccessGuard<&'static [u8]>;
+pub(super) type LegacyRange = redb::OwnedRange<&'static [u8], &'static [u8]>;
 
 /// The table in a read transaction, which later commits do not disturb.
 #[derive(Clone)]
@@ -57,7 +57,7 @@ impl Legacy {
             .map_or(Bound::Unbounded, Bound::Excluded);
         Ok(self
             .rows
-            .range::<&[u8]>((Bound::Included(&*keys.start), end))?)
+            .range_owned((Bound::Included(&*keys.start), end))?)
     }
 
     /// Keys before the plugins' first row are not looked up: the search could end on the page of a component, which has
@@ -66,7 +66,7 @@ impl Legacy {
         if key.first() == Some(&(Table::Data as u8)) && key < self.first_data()? {
             return Ok(None);
         }
-        Ok(self.rows.get(key)?)
+        Ok(self.rows.get_owned(key)?)
     }
 
     fn first_data(&self) -> Result<&[u8], Fault> {
@@ -74,12 +74,7 @@ impl Legacy {
             return Ok(first);
         }
         let (start, end) = Table::Data.bounds();
-        let first = match self
-            .rows
-            .range::<&[u8]>(&*start..&*end)?
-            .next()
-            .transpose()?
-        {
+        let first = match self.rows.range_owned(&*start..&*end)?.next().transpose()? {
             None => end,
             Some((key, row)) if Row::decode(key.value(), row.value()).is_ok() => key.value().into(),
             // A damaged key must not hide other rows.
@@ -215,7 +210,7 @@ impl Tree {
             return Ok(bytes);
         };
         let mut table = transaction.open_table(ROWS)?;
-        table.retain_in::<&[u8], _>(..&*rest, |_, _| false)?;
+        table.retain_in(..&*rest, |_, _| false)?;
         if partitions.len() % 32 == 1 {
             let rows_left = table.len()?;
             tracing::info!(rows_left, "converting the state to format 2");
@@ -268,7 +263,7 @@ fn stored_rows(
     changes: &[(Key, Change)],
 ) -> Result<Option<Vec<(LegacyRow, LegacyRow)>>, Fault> {
     let (mut stored, mut bytes) = (Vec::new(), 0);
-    for row in before.range::<&[u8]>(range(changes))? {
+    for row in before.range_owned(range(changes))? {
         let (key, value) = row?;
         bytes += key.value().len() + value.value().len();
         stored.push((key, value));
@@ -291,7 +286,7 @@ fn write_range(
     changes: &[(Key, Change)],
     digest: &mut StateDigest,
 ) -> Result<(), Fault> {
-    rows.retain_in::<&[u8], _>(range(changes), |_, _| false)?;
+    rows.retain_in(range(changes), |_, _| false)?;
     let mut gap = rows.lower_bound_mut(Bound::Included(*range(changes).start()))?;
     let mut stored = stored.into_iter().peekable();
     for (key, change) in changes {

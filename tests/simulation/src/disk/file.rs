@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 use super::{Change, Disk, File, apply, contains};
 use crate::process::Process;
@@ -48,21 +48,21 @@ impl DiskFile {
 }
 
 impl StorageBackend for DiskFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         let inner = &mut *self.disk.lock();
         Ok(self
             .among(&mut inner.files)
             .map_or(0, |file| file.seen.len() as u64))
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let inner = &mut *self.disk.lock();
         let Some(file) = self.among(&mut inner.files) else {
-            return Err(io::ErrorKind::NotFound.into());
+            return Err(io::Error::from(io::ErrorKind::NotFound).into());
         };
         let offset = offset as usize;
         let Some(bytes) = file.seen.get(offset..offset + out.len()) else {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         };
         out.copy_from_slice(bytes);
         if !out.is_empty() && inner.chance.ppm(inner.faults.flip_ppm) {
@@ -74,7 +74,7 @@ impl StorageBackend for DiskFile {
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         {
             let inner = &mut *self.disk.lock();
             let present = self
@@ -83,20 +83,20 @@ impl StorageBackend for DiskFile {
             let capacity = inner.faults.capacity_bytes;
             if capacity > 0 && len > present && inner.used_bytes() + (len - present) > capacity {
                 inner.counters.add("disk full", 1);
-                return Err(io::ErrorKind::StorageFull.into());
+                return Err(io::Error::from(io::ErrorKind::StorageFull).into());
             }
         }
-        self.change(Change::Resize(len as usize))
+        Ok(self.change(Change::Resize(len as usize))?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let inner = &mut *self.disk.lock();
         if inner.chance.ppm(inner.faults.sync_error_ppm) {
             inner.counters.add("syncs failed", 1);
-            return Err(io::Error::from_raw_os_error(libc::EIO));
+            return Err(io::Error::from_raw_os_error(libc::EIO).into());
         }
         let Some(file) = self.among(&mut inner.files) else {
-            return Err(io::ErrorKind::NotFound.into());
+            return Err(io::Error::from(io::ErrorKind::NotFound).into());
         };
         let cut_ppm = inner.faults.power_cut_ppm;
         if cut_ppm > 0 && !self.process.is_dead() && inner.chance.ppm(cut_ppm) {
@@ -111,7 +111,7 @@ impl StorageBackend for DiskFile {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         {
             let inner = &mut *self.disk.lock();
             if let Some((bytes, is_written)) = &mut inner.forbidden {
@@ -119,12 +119,12 @@ impl StorageBackend for DiskFile {
             }
             if inner.chance.ppm(inner.faults.write_error_ppm) {
                 inner.counters.add("writes failed", 1);
-                return Err(io::Error::from_raw_os_error(libc::EIO));
+                return Err(io::Error::from_raw_os_error(libc::EIO).into());
             }
         }
-        self.change(Change::Write {
+        Ok(self.change(Change::Write {
             offset: offset as usize,
             bytes: data.to_vec(),
-        })
+        })?)
     }
 }

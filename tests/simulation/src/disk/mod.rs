@@ -114,8 +114,7 @@ fn apply(bytes: &mut Vec<u8>, change: &Change) {
 }
 
 fn contains(all: &[u8], bytes: &[u8]) -> bool {
-    all.windows(bytes.len())
-        .any(|it| it[0] == bytes[0] && it == bytes)
+    memchr::memmem::find(all, bytes).is_some()
 }
 
 /// Unless it is fully optimised, `Vec::resize` writes megabytes one byte at a time.

@@ -89,7 +89,7 @@ impl LocalWriter {
             Some(file) => file,
             None => Database::builder()
                 .set_cache_size(CACHE_BYTES)
-                .create_with_backend(FileBackend::new(tempfile::tempfile()?)?)?,
+                .create_with_backend(FileBackend::new(tempfile::tempfile()?))?,
         };
         let mut transaction = file.begin_write()?;
         transaction.set_durability(Durability::None)?;

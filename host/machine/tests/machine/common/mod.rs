@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use hostd_machine::{Applied, Budget, Engine, Fault, FlushJob, Input, Machine, Plugin, Position};
 use hostd_protocol::entry::CheckpointDigest;
 use hostd_protocol::{Batch, Command, Entry, Limits, Once, Outcome, RejectionCode, Reply};
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 /// Components are built and the engine is made once for all tests of a process.
 pub fn engine() -> Arc<Engine> {
@@ -127,34 +127,36 @@ impl Disk {
 }
 
 impl StorageBackend for Disk {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.bytes.lock().unwrap().len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         if self.broken.load(Ordering::Relaxed) {
-            return Err(io::Error::other("the disk is broken"));
+            return Err(io::Error::other("the disk is broken").into());
         }
         let bytes = self.bytes.lock().unwrap();
         let start = offset as usize;
         let end = start
             .checked_add(out.len())
             .filter(|end| *end <= bytes.len());
-        out.copy_from_slice(&bytes[start..end.ok_or(io::ErrorKind::UnexpectedEof)?]);
+        out.copy_from_slice(
+            &bytes[start..end.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?],
+        );
         Ok(())
     }
 
-    fn set_len(&self, length: u64) -> io::Result<()> {
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
         self.change(Change::Length(length as usize));
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.change(Change::Sync);
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.change(Change::Write(offset as usize, data.to_vec()));
         Ok(())
     }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use openraft::EntryPayload;
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
-use redb::{ReadableDatabase, StorageBackend, TableDefinition};
+use redb::{BackendError, ReadableDatabase, ReadableTable as _, StorageBackend, TableDefinition};
 
 use super::{
     Change, Fact, LogDatabase, OpenLogError,
@@ -149,20 +149,20 @@ impl Computer {
 }
 
 impl StorageBackend for Opened {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.0.lock().files[self.1].seen.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let files = self.0.lock();
         let bytes = files.files[self.1]
             .seen
             .get(offset as usize..offset as usize + out.len());
-        out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
+        out.copy_from_slice(bytes.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?);
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut files = self.0.lock();
         files.effect()?;
         let file = &mut files.files[self.1];
@@ -171,12 +171,12 @@ impl StorageBackend for Opened {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let mut files = self.0.lock();
         files.effect()?;
         if self.1 == JOURNAL && std::mem::take(&mut files.sync_fails) {
             files.files[JOURNAL].unsynced.clear();
-            return Err(io::Error::other("the disk has failed"));
+            return Err(io::Error::other("the disk has failed").into());
         }
         let file = &mut files.files[self.1];
         for (offset, bytes) in std::mem::take(&mut file.unsynced) {
@@ -187,7 +187,7 @@ impl StorageBackend for Opened {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut files = self.0.lock();
         files.effect()?;
         let file = &mut files.files[self.1];

@@ -79,7 +79,7 @@ pub(super) struct Rows {
 impl Rows {
     /// Opens the file, and verifies it unless it is long and has its terms.
     pub(super) fn open(backend: Box<dyn StorageBackend>, file: &str) -> Result<Self, Problem> {
-        let file_bytes = backend.len().map_err(Problem::Io)?;
+        let file_bytes = backend.len().map_err(|error| Problem::Io(error.into()))?;
         let is_repaired = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&is_repaired);
         let tracked = Tracked::new(backend);
@@ -122,7 +122,10 @@ impl Rows {
     /// Gives back the space of a file that was long. redb needs the file alone for that, so only a start does it.
     pub(super) fn shrink(&mut self) -> Result<(), Problem> {
         if !self.is_long() && self.file_bytes > LONG_BYTES + OVERHEAD_MAX * self.bytes() {
-            self.database.get_mut().compact().map_err(open_problem)?;
+            self.database
+                .get_mut()
+                .compact(redb::CompactionMode::Balanced)
+                .map_err(open_problem)?;
         }
         Ok(())
     }
@@ -277,7 +280,7 @@ impl Rows {
         let transaction = self.database.read().begin_read().map_err(io_error)?;
         let table = transaction.open_table(ROWS).map_err(io_error)?;
         let rows = table
-            .range((group, indexes.start)..(group, indexes.end.max(indexes.start)))
+            .range_owned((group, indexes.start)..(group, indexes.end.max(indexes.start)))
             .map_err(io_error)?;
         let terms = self.terms();
         Ok(rows.map(move |row| {
@@ -400,7 +403,7 @@ impl Rows {
             let mut table = transaction.open_table(ROWS).map_err(io_error)?;
             for (group, through) in purged {
                 let rows = table
-                    .extract_from_if((*group, 0)..=(*group, *through), |_, _| true)
+                    .extract_if((*group, 0)..=(*group, *through), |_, _| true)
                     .map_err(io_error)?;
                 for row in rows.take(left) {
                     swept_bytes += row.map_err(io_error)?.1.value().len() as u64;

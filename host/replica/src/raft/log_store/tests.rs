@@ -21,7 +21,7 @@ use openraft::{
     storage::{IOFlushed, RaftLogReader, RaftLogStorage},
     type_config::TypeConfigExt,
 };
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 use super::{
     Change, LogDatabase, LogStore, OpenLogError,
@@ -368,11 +368,11 @@ impl Platters {
 }
 
 impl StorageBackend for Platter {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.bytes.lock().unwrap().len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let bad_read = self.bad_read.lock().unwrap().take();
         match bad_read {
             Some((0, mishap)) => mishap()?,
@@ -384,30 +384,30 @@ impl StorageBackend for Platter {
             .fetch_add(out.len() as u64, Ordering::SeqCst);
         let end = offset as usize + out.len();
         let source = bytes.get(offset as usize..end);
-        out.copy_from_slice(source.ok_or(io::ErrorKind::UnexpectedEof)?);
+        out.copy_from_slice(source.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?);
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.bytes.lock().unwrap().resize(len as usize, 0);
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.syncs.fetch_add(1, Ordering::SeqCst);
         if self.broken.load(Ordering::SeqCst) {
-            return Err(io::Error::other("the disk is gone"));
+            return Err(io::Error::other("the disk is gone").into());
         }
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut bytes = self.bytes.lock().unwrap();
         bytes[offset as usize..offset as usize + data.len()].copy_from_slice(data);
         Ok(())
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.closed.store(true, Ordering::SeqCst);
         Ok(())
     }
@@ -724,24 +724,24 @@ async fn a_log_without_its_committed_entries_is_damaged() {
 struct Counted(Box<dyn StorageBackend>, Arc<AtomicU64>);
 
 impl StorageBackend for Counted {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.0.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.1.fetch_add(out.len() as u64, Ordering::Relaxed);
         self.0.read(offset, out)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.0.set_len(len)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.0.sync_data()
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.0.write(offset, data)
     }
 }

@@ -110,11 +110,9 @@ impl Index {
     pub(super) fn open(files: &Files, prefix: &str, unsealed: bool) -> Result<Self, DataError> {
         let directory = files.directory();
         let file = directory.join(MIRRORS_OWN).join(FILE);
-        let opened = FileBackend::new(files.open_own(FILE)?).and_then(|backend| {
-            Database::builder()
-                .set_cache_size(CACHE_BYTES)
-                .create_with_backend(backend)
-        });
+        let opened = Database::builder()
+            .set_cache_size(CACHE_BYTES)
+            .create_with_backend(FileBackend::new(files.open_own(FILE)?));
         let database = opened.map_err(|error| match Error::from(error) {
             Error::DatabaseAlreadyOpen => DataError::Failed(format!(
                 "another `hostctl pull` writes to {}",
@@ -264,7 +262,7 @@ impl Index {
         let read = self.database.begin_read()?;
         let behind = (Bound::Excluded(after), Bound::Unbounded);
         let (mut missing, mut looked_at) = (Vec::new(), 0);
-        for item in read.open_table(OBJECTS)?.range::<&str>(behind)? {
+        for item in read.open_table(OBJECTS)?.range(behind)? {
             let (name, row) = item?;
             looked_at += 1;
             missing.extend(self.compare(files, &read, name.value(), row.value())?);
@@ -281,7 +279,7 @@ impl Index {
         let objects = read.open_table(OBJECTS)?;
         let behind = (Bound::Excluded(after), Bound::Unbounded);
         let mut surplus = Vec::new();
-        for item in read.open_table(OWN)?.range::<&str>(behind)? {
+        for item in read.open_table(OWN)?.range(behind)? {
             let (name, _) = item?;
             if objects.get(name.value())?.is_none() {
                 surplus.push(surplus_of(&read, name.value())?);

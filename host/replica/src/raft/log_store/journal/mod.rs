@@ -160,7 +160,11 @@ impl Journal {
             return Ok(false);
         }
         let length = end.next_multiple_of(space::part(self.ring_bytes));
-        match self.file.set_len(length.min(self.ring_bytes)) {
+        match self
+            .file
+            .set_len(length.min(self.ring_bytes))
+            .map_err(io::Error::from)
+        {
             // There may still be space for the part that is needed now.
             Err(error) if error.kind() == io::ErrorKind::StorageFull => self.file.set_len(end)?,
             grown => grown?,
@@ -183,7 +187,7 @@ impl Journal {
     /// After a failed sync, Linux keeps the pages in memory but counts them as written. The next start would find the
     /// frame, and its sync would leave it out. So the frame is written again.
     fn sync(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let synced = self.file.sync_data();
+        let synced = self.file.sync_data().map_err(io::Error::from);
         synced.inspect_err(|_| drop(self.file.write(offset, bytes)))
     }
 
@@ -302,7 +306,7 @@ impl Journal {
         }
         match &last.0 {
             Some((offset, bytes)) => self.sync(*offset, bytes),
-            None => self.file.sync_data(),
+            None => Ok(self.file.sync_data()?),
         }
     }
 }
