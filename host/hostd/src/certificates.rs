@@ -96,11 +96,11 @@ pub(crate) fn warner(
     measures: Arc<Measures>,
 ) -> CertificateWarner {
     let (pki, id) = (config.pki.clone(), config.node_id);
-    let mistaken = config.mistaken_secret().map(|error| {
-        let problem =
-            format!("{error}. To change a cluster secret, see docs/reference/security.md");
+    let warning = |error| {
+        let problem = format!("{error}. docs/reference/security.md says how to change it");
         CertificateWarning::other(CertificateWarning::SECRET, problem)
-    });
+    };
+    let mistaken: Vec<_> = config.mistaken_secrets().into_iter().map(warning).collect();
     Arc::new(move || {
         let mut all = warnings(&pki, id, &current, SystemTime::now());
         all.extend(mistaken.clone());

@@ -145,8 +145,8 @@ impl ExtendedConfig {
         self.recover || self.peers.is_some()
     }
 
-    /// What is wrong with a secret that others can probably guess. No new cluster starts with it.
-    pub(crate) fn mistaken_secret(&self) -> Option<ConfigError> {
+    /// What is wrong with each secret that others can probably guess. No new cluster starts with one.
+    pub(crate) fn mistaken_secrets(&self) -> Vec<ConfigError> {
         let cluster = self
             .cluster_secret
             .as_ref()
@@ -155,13 +155,15 @@ impl ExtendedConfig {
             .auth
             .as_ref()
             .and_then(|it| hostd_pki::mistaken_secret(it.expose()));
-        let (flag, form) = cluster
-            .map(|it| ("--cluster-secret", it))
-            .or(password.map(|it| ("--auth", it)))?;
-        let detail = format!(
-            "others can guess this secret, because it looks like {form}. `openssl rand -hex 32` makes a good one"
-        );
-        Some(ConfigError::flag(flag, detail))
+        let error = |(flag, form): (_, Option<&str>)| {
+            let detail = format!(
+                "others can guess this secret, because it looks like {}. `openssl rand -hex 32` makes a good one",
+                form?
+            );
+            Some(ConfigError::flag(flag, detail))
+        };
+        let all = [("--cluster-secret", cluster), ("--auth", password)];
+        all.into_iter().filter_map(error).collect()
     }
 
     /// Whether the start verifies all of the state. To recover, a node must find the damage that has stopped it.

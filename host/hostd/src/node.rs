@@ -132,7 +132,7 @@ impl Node {
         let hangup = Hangup::listen();
         let has_state = crate::data_dir::has_state(&config.data, config.node_id);
         config.check_addresses(has_state)?;
-        if let Some(error) = config.mistaken_secret() {
+        for error in config.mistaken_secrets() {
             if config.restore.is_some() {
                 return Err(error.into());
             }
@@ -215,11 +215,10 @@ impl Node {
         let (started, data) = match started {
             Err(error) if config.heals() && StartError::calls_for_recovery(&error) => {
                 let is_damaged = matches!(error, StartError::State { .. } | StartError::Log { .. });
-                if is_damaged && !config.recover && !recover::was_only_voter(&data, config.node_id)
-                {
-                    progress
-                        .wait("waiting for a majority without this node, whose data are damaged");
-                    replication::until_replaceable(&config, &credentials, &doors.quic).await?;
+                if is_damaged && !recover::was_only_voter(&data, config.node_id) {
+                    let network = (&credentials, &doors.quic);
+                    replication::until_replaceable(&config, data.path(), network, &progress)
+                        .await?;
                 }
                 let (base, data) = recover::set_aside(config.base, data, &error)?;
                 config.base = base;
@@ -328,7 +327,7 @@ impl Node {
         if may_heal && !was_held {
             outdated = replication::outdated(config, &replica).await;
         }
-        if let Some(outdated) = outdated.take_if(|it| is_decided(config, it)) {
+        if let Some(outdated) = outdated.take_if(|it| is_decided(it)) {
             replica.shutdown().await;
             return Err(outdated);
         }
@@ -389,7 +388,7 @@ impl Node {
                 }
             }
             match outdated {
-                Some(outdated) if is_decided(config, &outdated) => Err(outdated),
+                Some(outdated) if is_decided(&outdated) => Err(outdated),
                 outdated => replication::examine(config, &replica, outdated).await,
             }
         };
@@ -674,9 +673,9 @@ impl Node {
     }
 }
 
-/// Whether an operator has chosen to give an outdated directory up: with `--recover`, or by restoring the cluster.
-fn is_decided(config: &ExtendedConfig, outdated: &StartError) -> bool {
-    config.recover || matches!(outdated, StartError::Superseded { .. })
+/// Whether an operator has chosen to give an outdated directory up, by restoring the cluster.
+fn is_decided(outdated: &StartError) -> bool {
+    matches!(outdated, StartError::Superseded { .. })
 }
 
 /// Waits until the cluster can rely on this node.

@@ -32,7 +32,7 @@ pub(crate) async fn form(
             tokio::time::sleep(PAUSE).await;
         }
         // A node that has lost its data may still join a cluster that has such a secret. /readyz shows the obstacle to anybody.
-        let mistaken = config.mistaken_secret();
+        let mistaken = config.mistaken_secrets().pop();
         obstacle
             .send_replace(mistaken.map(|_| {
                 "no new cluster starts with these flags; this node's log says why".into()

@@ -32,6 +32,24 @@ use crate::start_error::StartError;
 /// How long another member may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Where the data of a node are.
+#[derive(Debug, Args)]
+pub(crate) struct NodePlace {
+    /// This node's number; needed if DIR has the data of several nodes
+    #[arg(short, long, value_name = "N", env = "HOSTD_NODE_ID")]
+    node_id: Option<NodeId>,
+
+    /// Data directory; node N lives in DIR/node-N
+    #[arg(
+        short,
+        long,
+        value_name = "DIR",
+        env = "HOSTD_DATA",
+        default_value = "data"
+    )]
+    pub(crate) data: PathBuf,
+}
+
 /// The options.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -49,19 +67,8 @@ is renamed, never deleted.
 
 If the cluster's continuous backup has writes that this node lacks, the command refuses, and says how to restore them.")]
 pub struct RecoverClusterOptions {
-    /// This node's number; needed if DIR has the data of several nodes
-    #[arg(short, long, value_name = "N", env = "HOSTD_NODE_ID")]
-    node_id: Option<NodeId>,
-
-    /// Data directory; node N lives in DIR/node-N
-    #[arg(
-        short,
-        long,
-        value_name = "DIR",
-        env = "HOSTD_DATA",
-        default_value = "data"
-    )]
-    data: PathBuf,
+    #[command(flatten)]
+    place: NodePlace,
 
     /// The cluster's archive, to compare the log with [default: where the node last backed up to]
     #[arg(
@@ -114,14 +121,14 @@ pub enum RecoverClusterError {
 /// # Errors
 /// Another member answers, the operator does not confirm, or the node's files cannot be used.
 pub async fn run(options: RecoverClusterOptions) -> Result<(), RecoverClusterError> {
-    let (node, data) = open_node(&options.data, options.node_id)?;
+    let (node, data) = open_node(&options.place)?;
     let path = data.path().to_owned();
     let unusable = |source| RecoverClusterError::Files {
         path: path.clone(),
         source,
     };
     let engine = Engine::new().map_err(StartError::from)?;
-    let engine = Arc::new(engine.keep_compiled(compiled(&options.data)));
+    let engine = Arc::new(engine.keep_compiled(compiled(&options.place.data)));
     let survivor = Survivor::examine(&path, node, Arc::clone(&engine)).map_err(unusable)?;
     let others = survivor.members.iter().filter(|(id, ..)| *id != node);
     let others: Vec<_> = others.map(|(id, address, _)| (*id, address)).collect();
@@ -154,7 +161,8 @@ pub async fn run(options: RecoverClusterOptions) -> Result<(), RecoverClusterErr
     say(&format!(
         "\n{} has the first node of the new cluster {}.\nThe old directory is {}. You can delete it once everything \
          works.\n\nNow start node {node} as before. Start each other node with --recover --join {}\n\
-         Nodes with --peers need no other flags.\n",
+         Nodes with --peers need no other flags. Start the others only when node {node} is ready, and one at a time: two that \
+         meet with their old data go on as the old cluster.\n",
         path.display(),
         restoration.cluster,
         aside.display(),
@@ -167,17 +175,15 @@ pub async fn run(options: RecoverClusterOptions) -> Result<(), RecoverClusterErr
 }
 
 /// Locks the directory of a stopped node: the given one, or the only one.
-pub(crate) fn open_node(
-    data: &Path,
-    node: Option<NodeId>,
-) -> Result<(NodeId, DataDir), RecoverClusterError> {
-    let node = find_node(data, node)?;
-    Ok((node, DataDir::open(data, node)?))
+pub(crate) fn open_node(place: &NodePlace) -> Result<(NodeId, DataDir), RecoverClusterError> {
+    let node = find_node(place)?;
+    Ok((node, DataDir::open(&place.data, node)?))
 }
 
 /// The given node, or the only one, if it has data.
-pub(crate) fn find_node(data: &Path, node: Option<NodeId>) -> Result<NodeId, RecoverClusterError> {
-    let node = node.map_or_else(|| only_node(data), Ok)?;
+pub(crate) fn find_node(place: &NodePlace) -> Result<NodeId, RecoverClusterError> {
+    let data = &place.data;
+    let node = place.node_id.map_or_else(|| only_node(data), Ok)?;
     if !of_node(data, node).join(LOG_FILE).exists() {
         return Err(RecoverClusterError::Usage(format!(
             "{} has no data of node {node}; choose another directory with --data, or another node with --node-id",
@@ -285,9 +291,13 @@ async fn compare_with_archive(
          an empty directory and --join.\n\n",
         newest.index,
         date(newest.date),
-        of_node(&options.data, node).display(),
-        options.data.join(format!("old-node-{node}")).display(),
-        options.data.display(),
+        of_node(&options.place.data, node).display(),
+        options
+            .place
+            .data
+            .join(format!("old-node-{node}"))
+            .display(),
+        options.place.data.display(),
     ))?;
     Err(RecoverClusterError::Refused(
         "the archive has acknowledged writes that this node lacks. Get them with `hostctl backup restore`, or give them up \

@@ -12,11 +12,11 @@ use clap::Args;
 use hostd_archive::Location;
 use hostd_backup::{BadCommand, Diagnosis, HistoryError, StoppedNode, Survivor};
 use hostd_machine::Engine;
-use hostd_protocol::{NodeId, Revision};
+use hostd_protocol::Revision;
 
 use crate::data_dir::{DataDir, compiled};
 use crate::recover_cluster::RecoverClusterError::{self, Refused, Usage};
-use crate::recover_cluster::{confirm, list, open_node, say};
+use crate::recover_cluster::{NodePlace, confirm, list, open_node, say};
 use crate::start_error::StartError;
 
 /// Later commands that are listed without `--all`.
@@ -33,19 +33,8 @@ Use this only if all nodes stop at the same entry. If the other nodes work, star
 
 The old directory is renamed, never deleted. Instead of a skip, --snapshot saves the state before the command for a new cluster.")]
 pub struct RecoverEntryOptions {
-    /// This node's number; needed if DIR has the data of several nodes
-    #[arg(short, long, value_name = "N", env = "HOSTD_NODE_ID")]
-    node_id: Option<NodeId>,
-
-    /// Data directory; node N lives in DIR/node-N
-    #[arg(
-        short,
-        long,
-        value_name = "DIR",
-        env = "HOSTD_DATA",
-        default_value = "data"
-    )]
-    data: PathBuf,
+    #[command(flatten)]
+    place: NodePlace,
 
     /// Have the command with this revision rejected, such as 812-3. It must fail on this node
     #[arg(long, value_name = "REVISION", conflicts_with = "snapshot")]
@@ -77,13 +66,13 @@ pub struct RecoverEntryOptions {
 /// # Errors
 /// The node runs, its files cannot be used, another command fails than the one to skip, or the operator does not confirm.
 pub async fn run(options: RecoverEntryOptions) -> Result<(), RecoverClusterError> {
-    let (id, data) = open_node(&options.data, options.node_id)?;
+    let (id, data) = open_node(&options.place)?;
     let engine = Engine::new().map_err(StartError::from)?;
     let directory = data.path().to_owned();
     let node = StoppedNode {
         directory: &directory,
         id,
-        engine: Arc::new(engine.keep_compiled(compiled(&options.data))),
+        engine: Arc::new(engine.keep_compiled(compiled(&options.place.data))),
     };
     let log = Survivor::examine(&directory, id, Arc::clone(&node.engine));
     let recovery = Recovery {
@@ -121,7 +110,7 @@ impl Recovery<'_> {
     }
 
     fn command_line(&self) -> String {
-        let (data, id) = (self.options.data.display(), self.node.id);
+        let (data, id) = (self.options.place.data.display(), self.node.id);
         format!("hostd recover-entry --data '{data}' --node-id {id}")
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ use crate::memory::Budget;
 use crate::peers;
 use crate::readiness::Readiness;
 use crate::start_error::StartError;
+use crate::starting::Progress;
 
 /// Election timeouts that a call waits for a leader and a majority. An election takes less.
 const UNAVAILABLE_AFTER: u32 = 3;
@@ -112,11 +114,12 @@ pub(crate) async fn examine(
     }
 }
 
-/// Waits until a majority serves without this node, which has `--peers` and cannot open its files.
+/// Waits until this node, which cannot open the files in `directory`, may replace them.
 pub(crate) async fn until_replaceable(
     config: &ExtendedConfig,
-    credentials: &CurrentCredentials,
-    endpoint: &quinn::Endpoint,
+    directory: &Path,
+    (credentials, endpoint): (&CurrentCredentials, &quinn::Endpoint),
+    progress: &Progress,
 ) -> Result<(), StartError> {
     let (own, peers) = (
         config.address(endpoint.local_addr()?),
@@ -124,14 +127,20 @@ pub(crate) async fn until_replaceable(
     );
     let mut named = config.formation.members().to_vec();
     named.retain(|it| *it != own);
-    hostd_replica::until_replaceable(
-        &peers,
-        (config.node_id, &own),
-        &named,
+    let flags = Flags {
+        named: &named,
+        recover: config.recover,
+    };
+    let (node, within) = (
+        (config.node_id, &*own, directory),
         2 * config.election_timeout,
-    )
-    .await;
-    Ok(())
+    );
+    progress.wait("waiting for a majority without this node, whose data are damaged");
+    let on_dispute = || {
+        progress.wait("waiting with damaged data that may have writes which the others lack; the log says what to do")
+    };
+    let found = hostd_replica::until_replaceable(&peers, node, flags, within, &on_dispute).await;
+    found.map_err(|error| StartError::Formation(error.to_string()))
 }
 
 /// How often a node looks for its own cluster again before it decides that a new one has replaced it.
@@ -184,7 +193,9 @@ pub(crate) async fn form(
                 let is_new =
                     !replica.is_initialized() && !matches!(formation, Formation::Join { .. });
                 if let Some(error) = config
-                    .mistaken_secret()
+                    .mistaken_secrets()
+                    .into_iter()
+                    .next()
                     .filter(|_| is_new && !config.recover)
                 {
                     return Err(error.into());

@@ -16,6 +16,10 @@ pub const UNCONFIRMED: &str = "The file's checksums are right, so this may be a 
      other members work, move this node's directory away, and start it with --recover and --join. If they stop too, run \
      `hostd recover-entry`";
 
+/// The file is damaged that says where a directory has served.
+pub(crate) const DAMAGED_RECORD: &str = "The file is damaged. If the other members work, move this node's directory away, and start it \
+     with --recover. If this is the only node, remove the file";
+
 /// The command line that examines the log of the node with this file.
 pub(crate) fn recover_entry(state_file: &Path, node: NodeId) -> String {
     let data = state_file.ancestors().nth(2).unwrap_or(Path::new("."));
@@ -64,13 +68,51 @@ pub(crate) fn disputed(address: &str, from: u64) -> String {
     format!(
         "this node may have acknowledged writes that the other members lack, because some node was started from an old copy of its \
          disk. It waits, and keeps its data. To list the writes: `hostctl -s {address} log show --from {from}`. To give them up, start it \
-         once with --recover. To keep them and give up the others' newer writes, stop all nodes, and run `hostd recover-cluster` here"
+         once with --recover, or move its directory away if it has that option. To keep them and give up the others' newer writes, stop \
+         all nodes, move the others' directories away, and run `hostd recover-cluster` here"
     )
 }
 
-/// What the other members say about such a node.
+/// What a node says that refuses another as a leader, because their logs differ from the index `from` on.
+pub(crate) fn logs_differ(other: NodeId, [own, address]: [&str; 2], from: u64) -> String {
+    format!(
+        "the logs of this node and node {other} contradict each other, because some node was started from an old copy of its disk. Each \
+         may have acknowledged writes that the other lacks: `hostctl -s {own} log show --from {from}` lists them, and so does `-s {address}`. \
+         Start all members. If no majority agrees, stop them, run `hostd recover-cluster` on the node whose writes you keep, and move \
+         the others' directories away"
+    )
+}
+
+/// What the other members say about a node that waits.
 pub(crate) fn disputed_member(node: NodeId) -> String {
     format!(
         "node {node} may have acknowledged writes that this cluster lacks. Keep its data; its log says what to do"
+    )
+}
+
+/// The same, if the member's address answers as another cluster.
+pub(crate) fn foreign_member(node: NodeId) -> String {
+    format!(
+        "node {node} may have acknowledged writes that this cluster lacks, because it belongs to another cluster now. If that was \
+         restored or recovered to replace this one, stop this cluster's nodes, and start them with --recover. Otherwise start node \
+         {node} with --recover"
+    )
+}
+
+/// What a node says whose files are damaged, and whose log differs from the cluster's from an index on.
+pub(crate) fn damaged_and_disputed(from: u64) -> String {
+    format!(
+        "this node's data are damaged, and from entry {from} on they may have acknowledged writes that the other members lack. It waits, \
+         and keeps its data. If the cluster has a backup, `hostctl log show --archive ARCHIVE --from {from}` may list the writes. To give \
+         them up, stop this node, move its directory away, and start it with --recover"
+    )
+}
+
+/// Why a node stops that cannot use its data, and whose member has another address.
+pub(crate) fn elsewhere(node: NodeId) -> String {
+    format!(
+        "this directory is damaged or outdated, and seems to be a copy: its cluster has node {node} at another address. So this node stops, and has \
+         changed nothing. If this node is to take that place, see that the other one never starts again, and start this one with --recover. For \
+         staging, use `hostctl backup clone` with an archive, or with a copy of a stopped node"
     )
 }

@@ -24,14 +24,14 @@ use crate::{
     config::ReplicaConfig,
     hold::Hold,
     measure::Measures,
-    messages::{Destination, Hello, NodeInfo, PeerRequest, PeerResponse, Refusal},
+    messages::{Destination, Hello, HelloRejection, NodeInfo, PeerRequest, PeerResponse, Refusal},
     observe,
     peers::Peers,
     raft::{Raft, backlog::Backlog},
     refusal::{no_leader, no_quorum, removed},
     state::State,
     types::{LogId, Membership, Node, Nodes, Standing, StoredMembership, TypeConfig, Vote},
-    witness::Witness,
+    witness::{Dispute, Witness},
 };
 
 /// Time limit for asking a node for its identity or status.
@@ -260,8 +260,21 @@ impl Cluster {
         within: Duration,
     ) -> Vec<(NodeId, Option<PeerResponse>)> {
         let responses = members.into_iter().map(|(id, node)| {
-            let response = self.ask(Destination::Member(id, node), request.clone(), within);
-            async move { (id, response.await.ok()) }
+            let response = self.ask(
+                Destination::Member(id, node.clone()),
+                request.clone(),
+                within,
+            );
+            async move {
+                let response = response.await;
+                if response
+                    .as_ref()
+                    .is_err_and(|it| HelloRejection::is_other_cluster(&it.failure))
+                {
+                    self.witness.note_dispute(id, &node, Dispute::OtherCluster);
+                }
+                (id, response.ok())
+            }
         });
         join_all(responses).await
     }

@@ -6,12 +6,17 @@
 use std::{
     io,
     path::{Path, PathBuf},
-    sync::atomic::{AtomicU64, Ordering},
+    sync::{
+        OnceLock,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+
+use crate::advice;
 
 /// The file of a [`Record`]. Most directories never get one.
 const RECORD_FILE: &str = "placement.json";
@@ -39,10 +44,12 @@ pub(crate) struct Record {
     /// The address at which it has last served, if the membership may have another.
     pub(crate) address: Option<String>,
     /// How often all members have moved at once. Nodes of different generations refuse each other, because those of the
-    /// later one may be copies.
+    /// later one may be copies, unless the flags of each name the other.
     pub(crate) generation: u32,
     /// The address and the incarnation with which it has asked to take its own place.
     pub(crate) moving: Option<(String, u64)>,
+    /// The new address at which it has started, and not served yet. A confirmation holds only there.
+    pub(crate) arrived_at: Option<String>,
     /// The address at which it was found to be a copy. It stays one when its original is down.
     pub(crate) copy_at: Option<String>,
     /// It has last served with `--recover`. So that flag is no answer to what has happened since.
@@ -56,6 +63,8 @@ pub(crate) struct Hold {
     incarnation: AtomicU64,
     doubt: watch::Sender<Option<Doubt>>,
     reason: Mutex<Option<String>>,
+    /// The addresses of `--peers` or `--join`.
+    named: OnceLock<Vec<String>>,
 }
 
 impl Hold {
@@ -65,7 +74,8 @@ impl Hold {
         let named =
             |why: &dyn std::fmt::Display| io::Error::other(format!("{}: {why}", file.display()));
         let found: Record = match std::fs::read(&file) {
-            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| named(&error))?,
+            Ok(bytes) => serde_json::from_slice(&bytes)
+                .map_err(|error| named(&format!("{error}. {}", advice::DAMAGED_RECORD)))?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => Record::default(),
             Err(error) => return Err(named(&error)),
         };
@@ -85,6 +95,7 @@ impl Hold {
             record: Mutex::new(record),
             doubt: watch::Sender::new(Some(Doubt::Twin)),
             reason: Mutex::default(),
+            named: OnceLock::new(),
         })
     }
 
@@ -103,6 +114,15 @@ impl Hold {
             *record = changed;
         }
         Ok(())
+    }
+
+    pub(crate) fn set_named(&self, addresses: &[String]) {
+        self.named.get_or_init(|| addresses.to_vec());
+    }
+
+    /// The addresses that the operator has given as those of members.
+    pub(crate) fn named(&self) -> &[String] {
+        self.named.get().map_or(&[], Vec::as_slice)
     }
 
     pub(crate) fn generation(&self) -> u32 {

@@ -9,7 +9,7 @@ use std::{
     io,
     ops::Deref,
     path::Path,
-    sync::{Arc, atomic::Ordering},
+    sync::atomic::Ordering,
     time::Duration,
 };
 
@@ -147,8 +147,7 @@ pub fn read_log<E: From<OpenLogError> + From<io::Error>>(
     node: NodeId,
     tail_bytes: usize,
 ) -> Result<LogReader, E> {
-    let database = Arc::new(LogDatabase::open_read_only(disk, node)?);
-    Ok(LogReader::open(&database, GROUP, tail_bytes)?)
+    Ok(LogReader::of_stopped(disk, node, tail_bytes)?)
 }
 
 /// The last `--backup-to` of the node in a directory, if it has recorded one.
@@ -170,6 +169,13 @@ pub struct Restoration {
 }
 
 impl Restoration {
+    /// The same for a cluster that runs beside its original, and never replaces it.
+    #[must_use]
+    pub fn for_clone(self) -> Self {
+        let cluster = format!("{}{}", crate::types::CLONE_PREFIX, self.cluster);
+        Self { cluster, ..self }
+    }
+
     /// The membership of the new cluster, encoded: its only node, as of the entry at `begin`.
     pub fn membership(&self, begin: Position) -> Vec<u8> {
         let node = Node {

@@ -30,6 +30,7 @@
 //! clock                                         the cluster's time
 //! peers   refusal                               requests to other nodes, and errors for callers
 //! config   messages   observe                   settings, messages between nodes, trace events
+//! term_history                                  where each term of a log begins
 //! advice files measure meter pace types watch   use nothing of this crate
 //! ```
 //!
@@ -74,6 +75,7 @@ mod state;
 mod status;
 mod surveys;
 mod tasks;
+mod term_history;
 pub mod types;
 mod verification;
 mod watch;

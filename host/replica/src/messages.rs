@@ -30,8 +30,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     files::partial::Prefix,
+    term_history::TermHistory,
     types::{
-        Fingerprint, LogId, Node, Nodes,
+        LogId, Node, Nodes,
         wire::{
             self, AppendRequest, AppendResponse, TransferError, TransferRequest, VoteRequest,
             VoteResponse,
@@ -135,6 +136,16 @@ pub enum Opening {
     /// A snapshot that continues where an earlier stream broke. Answered by [`SnapshotReport`]s. Each chunk is
     /// a zstd frame. Sent from cluster version 13 on.
     ResumableSnapshot,
+    /// Followed by the opening for entries or a snapshot. Sent to those for which
+    /// `Hello::can_testify` holds.
+    Leader(LeaderLog),
+}
+
+/// A leader's vote and log.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LeaderLog {
+    pub(crate) vote: wire::Vote,
+    pub(crate) history: TermHistory,
 }
 
 /// A request.
@@ -168,6 +179,15 @@ pub enum ControlRequest {
     PreVote(VoteRequest),
     /// Leadership passes to another node.
     Transfer(TransferRequest),
+    /// In place of `Vote` and `PreVote`, to those for which `Hello::can_testify` holds.
+    Candidate {
+        /// The request.
+        request: VoteRequest,
+        /// Whether it only asks if a vote would be given.
+        is_pre_vote: bool,
+        /// The candidate's log.
+        history: TermHistory,
+    },
 }
 
 /// The response to a [`ControlRequest`].
@@ -284,8 +304,6 @@ pub enum PeerRequest {
 /// What a node asks and tells about its directory.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Inquiry {
-    /// The index of an entry to compare.
-    pub(crate) index: Option<u64>,
     /// Look whether another process answers at the member's address.
     pub(crate) for_twin: bool,
     /// It is held because it has a new address.
@@ -304,16 +322,14 @@ impl Inquiry {
 }
 
 /// The answer to an [`Inquiry`].
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Testimony {
     /// The answering node is held because it has a new address.
     pub(crate) has_moved: bool,
     /// The number of voters in its cluster.
     pub(crate) voters: usize,
-    /// Its commit index.
-    pub(crate) committed: u64,
-    /// Its entry at the index, if it has one.
-    pub(crate) entry: Option<Fingerprint>,
+    /// Its log.
+    pub(crate) history: TermHistory,
     /// An incarnation of the asking member, and an index that this has had on disk.
     pub(crate) acknowledged: Option<(u64, u64)>,
     /// Another process runs as the asking member.

@@ -236,6 +236,7 @@ impl Replica {
         let state = State::new(views, progress, &apply, &clock, replay_source);
         let peers = Arc::<T>::clone(&transport);
         let cluster = Cluster::new(config, (boot, hold), raft.clone(), peers, &state, joined);
+        tasks::saved_terms::load(&cluster, &log);
         let writes = WritePath::new(&cluster, proposer.clone(), &low_disk, &apply_groups);
         let reads = ReadPath::new(&cluster, &writes, &lease, &apply_groups);
         let status = Status::new(&cluster, &low_disk);
@@ -383,6 +384,7 @@ fn start_tasks(
         running.spawn(tasks::slow_commands::watch(cluster(), measures()));
     }
     running.spawn(tasks::acknowledged::watch(cluster(), writer()));
+    running.spawn(tasks::saved_terms::keep(cluster(), parts.log.clone()));
     let (_, is_empty) = parts.log.beginning();
     running.spawn(membership::stop_if_duplicate(cluster(), faults(), is_empty));
 }

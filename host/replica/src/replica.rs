@@ -680,7 +680,11 @@ impl Replica {
     /// The other members that wait with acknowledged writes which this cluster may lack.
     pub fn disputed_members(&self) -> Vec<NodeId> {
         let cluster = &self.inner.cluster;
-        cluster.witness().disputed(&cluster.other_nodes())
+        cluster
+            .witness()
+            .disputed(&cluster.other_nodes())
+            .into_keys()
+            .collect()
     }
 
     /// What to say while this node's disk does not finish a write.

@@ -21,6 +21,7 @@ use crate::{
     advice,
     cluster::{Cluster, REQUEST_TIMEOUT, remaining},
     messages::{Destination, Issuers, PeerRequest, PeerResponse},
+    witness::Dispute,
 };
 
 /// Pause between two rounds of questions.
@@ -94,11 +95,13 @@ impl Surveys {
                 .map(|it| warn(CertificateWarning::DISK_HUNG, it)),
         );
         let disputed = cluster.witness().disputed(&cluster.other_nodes());
-        all.extend(
-            disputed
-                .into_iter()
-                .map(|id| warn(CertificateWarning::DISPUTED, advice::disputed_member(id))),
-        );
+        all.extend(disputed.into_iter().map(|(id, why)| {
+            let problem = match why {
+                Dispute::OtherLog => advice::disputed_member(id),
+                Dispute::OtherCluster => advice::foreign_member(id),
+            };
+            warn(CertificateWarning::DISPUTED, problem)
+        }));
         all
     }
 

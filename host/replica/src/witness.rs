@@ -7,21 +7,30 @@ use std::collections::{BTreeMap, BTreeSet};
 use hostd_protocol::NodeId;
 use parking_lot::Mutex;
 
-use crate::types::Nodes;
+use crate::types::{Node, Nodes};
 
 /// Addresses of moved nodes that are kept.
 const MOVERS_MAX: usize = 64;
+
+/// Why a member may have writes that the cluster lacks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Dispute {
+    /// Its log contradicts the cluster's.
+    OtherLog,
+    /// It belongs to another cluster.
+    OtherCluster,
+}
 
 #[derive(Default)]
 pub(crate) struct Witness {
     /// By number: an incarnation, and the index of a committed entry that it has had on disk.
     acknowledged: Mutex<BTreeMap<NodeId, (u64, u64)>>,
-    /// The incarnations of the members that wait with writes which the cluster may lack.
-    disputed: Mutex<BTreeMap<NodeId, u64>>,
+    /// The incarnations of the members that have writes which the cluster may lack.
+    disputed: Mutex<BTreeMap<NodeId, (u64, Dispute)>>,
     /// The addresses of moved nodes that have probed this one, which may not know them otherwise.
     movers: Mutex<BTreeSet<String>>,
-    /// The process and the term of the last leader whose log was compared with this node's.
-    compared: Mutex<(u64, u64)>,
+    /// The process and the term of the last leader whose log has agreed with this node's.
+    leader: Mutex<(u64, u64)>,
 }
 
 impl Witness {
@@ -38,20 +47,23 @@ impl Witness {
         self.acknowledged.lock().get(&id).copied()
     }
 
-    /// With `None`, the member takes part again.
-    pub(crate) fn note_dispute(&self, id: NodeId, incarnation: Option<u64>) {
-        let mut all = self.disputed.lock();
-        all.remove(&id);
-        all.extend(incarnation.map(|it| (id, it)));
+    pub(crate) fn note_dispute(&self, id: NodeId, member: &Node, why: Dispute) {
+        self.disputed.lock().insert(id, (member.incarnation, why));
+    }
+
+    /// The member takes part again.
+    pub(crate) fn end_dispute(&self, id: NodeId) {
+        self.disputed.lock().remove(&id);
     }
 
     /// The disputed ones of these members. A directory that was replaced does not count.
-    pub(crate) fn disputed(&self, members: &Nodes) -> Vec<NodeId> {
+    pub(crate) fn disputed(&self, members: &Nodes) -> BTreeMap<NodeId, Dispute> {
         let all = self.disputed.lock();
-        let disputed = members
-            .iter()
-            .filter(|(id, node)| all.get(id) == Some(&node.incarnation));
-        disputed.map(|(id, _)| *id).collect()
+        let dispute = |(id, node): (&NodeId, &Node)| {
+            let found = all.get(id).filter(|it| it.0 == node.incarnation)?;
+            Some((*id, found.1))
+        };
+        members.iter().filter_map(dispute).collect()
     }
 
     pub(crate) fn note_mover(&self, address: &str) {
@@ -65,8 +77,11 @@ impl Witness {
         self.movers.lock().clone()
     }
 
-    /// Whether this is the first message of a leader's process in a term.
-    pub(crate) fn is_new_leader(&self, boot: u64, term: u64) -> bool {
-        std::mem::replace(&mut *self.compared.lock(), (boot, term)) != (boot, term)
+    pub(crate) fn note_leader(&self, boot: u64, term: u64) {
+        *self.leader.lock() = (boot, term);
+    }
+
+    pub(crate) fn knows_leader(&self, boot: u64, term: u64) -> bool {
+        *self.leader.lock() == (boot, term)
     }
 }

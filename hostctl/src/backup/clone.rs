@@ -50,7 +50,8 @@ pub(crate) struct CloneCluster {
 /// Writes a node's files. Returns the index of the last entry, and whether the outbox is paused.
 type Fill = Box<dyn FnOnce(&Path, Engine, &Restoration) -> Result<(u64, bool), Exit> + Send>;
 
-pub(super) async fn run(global: &Global, clone: CloneCluster) -> Result<(), Exit> {
+pub(super) async fn run(global: &Global, mut clone: CloneCluster) -> Result<(), Exit> {
+    clone.node.is_clone = true;
     let wrong = |why: &str| Exit::Usage(format!("--cluster-secret: {why}"));
     let secret = clone.cluster_secret.as_deref().map(ClusterSecret::read);
     let secret = secret.transpose().map_err(|why| wrong(&why))?;

@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use hostd_backup::{
-    CLONE_FILE, OUTBOX_PAUSED, Restoration, Survivor, UNFINISHED_RESTORE_FILE, WHAT_RETURNS,
-    announce_restore,
+    OUTBOX_PAUSED, Restoration, Survivor, UNFINISHED_RESTORE_FILE, WHAT_RETURNS, announce_restore,
 };
 use hostd_machine::Engine;
 use hostd_protocol::{DEFAULT_ADDRESS, NodeId, hex};
@@ -34,6 +33,8 @@ pub(crate) struct NewNode {
     /// host:port at which others reach the node; hostd updates it when it starts
     #[arg(long, value_name = "ADDR", default_value = DEFAULT_ADDRESS, value_parser = member_address)]
     advertise: String,
+    #[arg(skip)]
+    pub(super) is_clone: bool,
 }
 
 impl NewNode {
@@ -44,12 +45,15 @@ impl NewNode {
         fill: impl FnOnce(&Path, Engine, &Restoration) -> Result<T, Exit> + Send + 'static,
     ) -> Result<(String, T), Exit> {
         let random = || getrandom::u64().map_err(io::Error::other);
-        let restoration = Restoration {
+        let mut restoration = Restoration {
             node: self.node,
             address: self.advertise.clone(),
             cluster: hex(&random()?.to_le_bytes()),
             incarnation: random()?,
         };
+        if self.is_clone {
+            restoration = restoration.for_clone();
+        }
         let engine = Engine::new().map_err(|fault| Exit::Failed(fault.to_string()))?;
         let engine = engine.with_user_cache();
         let stopped = stop::stopped()?;
@@ -113,12 +117,7 @@ impl NewNode {
         mut more: Value,
     ) -> io::Result<()> {
         let (data, node) = (self.data.to_string_lossy(), self.node);
-        if !self
-            .data
-            .join(format!("node-{node}"))
-            .join(CLONE_FILE)
-            .exists()
-        {
+        if !self.is_clone {
             output::note(&format!("note: {WHAT_RETURNS}"));
         }
         if global.output == Format::Json {
@@ -130,13 +129,18 @@ impl NewNode {
             return output::json(&more);
         }
         let data = shlex::try_quote(&data).map_err(io::Error::other)?;
-        let next = match std::env::var_os("HOSTD_PEERS") {
-            Some(_) => "start all nodes as before".to_owned(),
-            None => format!("start it with: hostd -n {node} -d {data}"),
-        };
-        output::line(&format!(
-            "restored as cluster {cluster} at entry {index}; {next}"
-        ))?;
+        output::line(&if self.is_clone {
+            format!(
+                "cloned as cluster {cluster} at entry {index}, with certificates of its own and no logins\n\
+                 start it at a free address, and without production's --backup-to: hostd -n {node} -d {data} -a HOST:PORT"
+            )
+        } else {
+            let next = match std::env::var_os("HOSTD_PEERS") {
+                Some(_) => "start all nodes as before".to_owned(),
+                None => format!("start it with: hostd -n {node} -d {data}"),
+            };
+            format!("restored as cluster {cluster} at entry {index}; {next}")
+        })?;
         if is_outbox_paused {
             output::line(OUTBOX_PAUSED)?;
         }

@@ -28,10 +28,11 @@ fn readdressed(cluster: &mut Cluster, staying: &[u64]) -> Result<Vec<Launch>> {
     Ok(launches)
 }
 
-fn hostd(cluster: &mut Cluster, id: u64, command: &str) -> Result<()> {
+fn hostd(cluster: &mut Cluster, id: u64, command: &[&str]) -> Result<()> {
     let data = cluster.node(id)?.launch.data.clone();
     let output = std::process::Command::new(&cluster.artifacts.hostd)
-        .args([command, "--data"])
+        .args(command)
+        .arg("--data")
         .arg(data)
         .output()?;
     ensure!(output.status.success(), "{output:?}");
@@ -109,18 +110,125 @@ fn nodes_move_alone_or_together_and_without_a_majority_on_confirmation() {
         cluster.node(2)?.stop(WAIT_TIMEOUT)?;
         cluster.spawn(moved)?;
         until_unready_for(cluster, 3, "hostd confirm-move")?;
-        hostd(cluster, 3, "confirm-move")?;
+        hostd(cluster, 3, &["confirm-move"])?;
         until_ready(cluster, 3)?;
         ensure_ticket(cluster, 3, 4)?;
         for node in cluster.nodes() {
-            ensure!(
-                !node
-                    .launch
-                    .directory()
-                    .with_extension("set-aside-1")
-                    .exists()
-            );
+            ensure!(!is_set_aside(&node.launch));
         }
+        Ok(())
+    });
+}
+
+/// Afterwards node 1 is down, and only it has the tickets 2 to 6.
+fn revert_beside_node_1(cluster: &mut Cluster) -> Result<()> {
+    ensure_ticket(cluster, 1, 1)?;
+    let node = cluster.node(2)?;
+    node.stop(WAIT_TIMEOUT)?;
+    let (disk, image) = (node.launch.directory(), node.launch.data.join("image"));
+    copy_directory(&disk, &image)?;
+    cluster.restart(2)?;
+    cluster.node(3)?.stop(WAIT_TIMEOUT)?;
+    (2..=6).try_for_each(|ticket| ensure_ticket(cluster, 1, ticket))?;
+    cluster.node(1)?.stop(WAIT_TIMEOUT)?;
+    cluster.node(2)?.kill()?;
+    fs::remove_dir_all(&disk)?;
+    fs::rename(image, disk)?;
+    cluster.node(2)?.spawn()?;
+    cluster.restart(3)?;
+    ensure_ticket(cluster, 3, 2)
+}
+
+fn is_set_aside(launch: &Launch) -> bool {
+    launch.directory().with_extension("set-aside-1").exists()
+}
+
+#[test]
+fn a_damaged_node_keeps_writes_that_the_others_lack() {
+    story_with(&["ticket"], 0, |cluster| {
+        start(cluster, &[])?;
+        revert_beside_node_1(cluster)?;
+        let node = cluster.node(1)?;
+        fs::write(node.launch.directory().join("state.redb"), [7; 8192])?;
+        node.launch.flags.push("--recover".into());
+        node.spawn()?;
+        until_unready_for(cluster, 1, "may have writes which the others lack")?;
+        wait_for("the others report it", WAIT_TIMEOUT, || {
+            let status = cluster.hostctl().ok(["status"]);
+            status.is_ok_and(|it| it.contains("node 1 may have acknowledged writes"))
+        })?;
+        ensure!(!is_set_aside(&cluster.node(1)?.launch));
+        Ok(())
+    });
+}
+
+#[test]
+fn the_old_cluster_reports_a_member_that_was_recovered_into_a_new_one() {
+    story_with(&["ticket"], 0, |cluster| {
+        start(cluster, &[])?;
+        cluster.stop()?;
+        hostd(cluster, 1, &["recover-cluster", "--yes"])?;
+        cluster.node(2)?.spawn()?;
+        cluster.restart(3)?;
+        cluster.restart(1)?;
+        let hostctl = cluster.hostctl_at(3)?;
+        wait_for("the status names the split", WAIT_TIMEOUT, || {
+            let status = hostctl.ok(["status"]);
+            status.is_ok_and(|it| it.contains("belongs to another cluster now"))
+        })?;
+        Ok(())
+    });
+}
+
+#[test]
+fn an_old_or_damaged_disk_does_not_replace_its_member_at_another_address() {
+    story_with(&["ticket"], 0, |cluster| {
+        start(cluster, &[])?;
+        ensure_ticket(cluster, 1, 1)?;
+        let mut moved = readdressed(cluster, &[1, 2])?.remove(2);
+        moved.data = cluster.directory().join("moved");
+        let node = cluster.node(3)?;
+        node.stop(WAIT_TIMEOUT)?;
+        let old = node.launch.clone();
+        copy_directory(&old.data, &moved.data)?;
+        cluster.start(moved)?;
+        ensure_ticket(cluster, 3, 2)?;
+        cluster.node(3)?.kill()?;
+        for is_damaged in [false, true] {
+            if is_damaged {
+                fs::write(old.directory().join("state.redb"), [7; 8192])?;
+            }
+            let node = cluster.spawn(old.clone())?;
+            ensure!(node.wait_exit(WAIT_TIMEOUT)? == Some(1));
+            ensure_says(&node.log_since_start(), &["has node 3 at another address"])?;
+        }
+        ensure!(!is_set_aside(&old));
+        Ok(())
+    });
+}
+
+#[test]
+fn a_clone_with_the_secret_and_the_address_of_a_member_does_not_replace_its_original() {
+    story_with(&["ticket"], 0, |cluster| {
+        start(cluster, &[])?;
+        ensure_ticket(cluster, 1, 1)?;
+        cluster.stop()?;
+        let mut clone = cluster.node(3)?.launch.clone();
+        let from = std::mem::replace(&mut clone.data, cluster.directory().join("clone"));
+        let [from, data] = [&from, &clone.data].map(|it| it.display().to_string());
+        let flags = ["--data", &data, "--node", "3", "--cluster-secret", SECRET];
+        cluster
+            .hostctl()
+            .ok(["backup", "clone", &from].into_iter().chain(flags))?;
+        cluster.start(clone)?;
+        let node = cluster.node(1)?;
+        node.spawn()?;
+        wait_for("it has looked at the clone", WAIT_TIMEOUT, || {
+            node.log_since_start().contains("memory budget")
+        })?;
+        cluster.restart(2)?;
+        ensure_ticket(cluster, 1, 2)?;
+        ensure!(!is_set_aside(&cluster.node(1)?.launch));
         Ok(())
     });
 }
@@ -131,22 +239,7 @@ fn the_only_node_with_acknowledged_writes_waits_and_lists_them() {
         let policy = cluster.directory().join("policy");
         fs::write(&policy, "admin admin\ndefault observe\n")?;
         start(cluster, &["--policy", &policy.to_string_lossy()])?;
-        ensure_ticket(cluster, 1, 1)?;
-        let node = cluster.node(2)?;
-        node.stop(WAIT_TIMEOUT)?;
-        let (disk, image) = (node.launch.directory(), node.launch.data.join("image"));
-        copy_directory(&disk, &image)?;
-        cluster.restart(2)?;
-        cluster.node(3)?.stop(WAIT_TIMEOUT)?;
-        (2..=6).try_for_each(|ticket| ensure_ticket(cluster, 1, ticket))?;
-        cluster.node(1)?.stop(WAIT_TIMEOUT)?;
-        cluster.node(2)?.kill()?;
-        fs::remove_dir_all(&disk)?;
-        fs::rename(image, disk)?;
-        cluster.node(2)?.spawn()?;
-        cluster.restart(3)?;
-        ensure_ticket(cluster, 3, 2)?;
-
+        revert_beside_node_1(cluster)?;
         let node = cluster.node(1)?;
         node.spawn()?;
         ensure!(node.wait_exit(WAIT_TIMEOUT)? == Some(1));

@@ -4,19 +4,20 @@
 //! then asks the other nodes (`probes`), until `verdict` says what becomes of it. This module does that. It must not
 //! know how a directory is replaced.
 
+mod damaged;
 mod probes;
 mod verdict;
 
-use std::{collections::BTreeSet, io, time::Duration};
+use std::{io, time::Duration};
 
-use futures_util::future::join_all;
-use hostd_protocol::{NodeId, text::check_address};
+use hostd_protocol::text::check_address;
 use tokio::time::sleep;
 
-pub(crate) use self::probes::{inquire, report_dispute, testify};
+pub use self::damaged::until_replaceable;
+pub(crate) use self::probes::{report_dispute, report_dispute_to, testify};
 use self::{
     probes::Prober,
-    verdict::{Defect, Directory, Evidence, Operator, Verdict, decide},
+    verdict::{Defect, Directory, Evidence, Operator, SILENT_ROUNDS_MIN, Verdict, decide},
 };
 use crate::{
     advice,
@@ -24,8 +25,8 @@ use crate::{
     cluster::Cluster,
     hold::Doubt,
     membership::{Complaints, FormError, try_join},
-    messages::{Hello, Inquiry},
-    peers::{Answer, Peers},
+    messages::Inquiry,
+    peers::Answer,
     raft::log_store::{Fact, LogStore},
     types::{Membership, Node},
 };
@@ -33,8 +34,8 @@ use crate::{
 /// Pause between two rounds of probes.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// How often a node that has moved with the others dials them, while it knows no leader.
-const INTRODUCTIONS_MAX: u32 = 20;
+/// The same, once the node knows which writes the others lack.
+const LONG_PAUSE: Duration = Duration::from_secs(2);
 
 const AWAITS_MAJORITY: &str = "this node cannot go on with its data, and keeps them until a majority of the voters serves without it. \
     Start the other members; if they are lost permanently, see `hostd recover-cluster --help`";
@@ -110,32 +111,6 @@ fn last_address(cluster: &Cluster) -> String {
     record.address.or(stored).unwrap_or_else(|| now.clone())
 }
 
-/// Waits until a majority serves without the node `id`, whose files cannot be opened. The nodes at `named` are asked.
-pub async fn until_replaceable(
-    peers: &dyn Peers,
-    (id, address): (NodeId, &str),
-    named: &[String],
-    within: Duration,
-) {
-    let own = Directory {
-        id,
-        defect: Some(Defect::Unusable),
-        ..Directory::default()
-    };
-    let mut prober = Prober {
-        peers,
-        own: Hello::of_probe(id, address, 0),
-        within,
-        named,
-        known: BTreeSet::new(),
-    };
-    let mut complaints = Complaints::new();
-    while decide(&own, &prober.round(Inquiry::default()).await.0) != Verdict::Replace {
-        complaints.complain("recovering", AWAITS_MAJORITY);
-        sleep(PAUSE).await;
-    }
-}
-
 /// See [`crate::Replica::examine`].
 pub(crate) struct Examination<'a> {
     pub(crate) cluster: &'a Cluster,
@@ -147,12 +122,15 @@ pub(crate) struct Examination<'a> {
 impl Examination<'_> {
     pub(crate) async fn run(self, is_outdated: bool) -> Result<(), Unfit> {
         let (cluster, hold) = (self.cluster, self.cluster.hold());
+        hold.set_named(self.flags.named);
         if hold.doubt().is_none() && !is_outdated {
             return Ok(hold.save(|it| it.had_recover = self.flags.recover)?);
         }
+        self.note_arrival()?;
         let mut prober = Prober::of(cluster, self.flags.named);
         prober.known.insert(last_address(cluster));
         let (mut complaints, mut disputed_from) = (Complaints::new(), None);
+        let mut warned = String::new();
         for rounds in 1.. {
             if self.finish_move().await? && hold.doubt().is_none() {
                 break;
@@ -165,11 +143,14 @@ impl Examination<'_> {
                 .survey(&mut prober, &mut own, disputed_from.is_some())
                 .await;
             let (file, id) = (&cluster.config().state_file, own.id);
-            let reason = match decide(&own, &answers) {
-                Verdict::Serve { generation } => {
-                    return self.serve(&own, generation, &answers).await;
-                }
+            let verdict = decide(&own, &answers);
+            // Nodes that have all moved go on after some rounds.
+            let needs_operator = verdict == Verdict::Disputed
+                || (verdict == Verdict::AwaitConfirmation && rounds > SILENT_ROUNDS_MIN);
+            let reason = match verdict {
+                Verdict::Serve { generation } => return self.serve(&own, generation).await,
                 Verdict::Replace => return Err(Unfit::Replaceable),
+                Verdict::Elsewhere => return Err(Unfit::Refused(advice::elsewhere(id))),
                 Verdict::Copy(evidence) => {
                     hold.save(|it| it.copy_at = Some(own.address.clone()))?;
                     hold.use_confirmation()?;
@@ -190,23 +171,49 @@ impl Examination<'_> {
                     advice::moved_or_copied(file, id)
                 )),
                 Verdict::Disputed => {
-                    let other = answers.iter().find(|it| own.is_contradicted_by(it));
-                    if let Some(other) = other.filter(|_| disputed_from.is_none_or(|it| it == 0)) {
-                        disputed_from = Some(self.first_difference(&prober, other).await);
-                    }
-                    Some(advice::disputed(
-                        &own.address,
-                        *disputed_from.get_or_insert(0),
-                    ))
+                    self.note_dispute().await?;
+                    let found = answers.iter().filter_map(|it| own.contradiction(it)).min();
+                    let from = found.or(disputed_from).unwrap_or(0);
+                    disputed_from = Some(from);
+                    Some(advice::disputed(&own.address, from))
                 }
             };
             if let Some(reason) = reason {
+                if needs_operator && warned != reason {
+                    tracing::warn!("{reason}");
+                    warned.clone_from(&reason);
+                }
                 hold.explain(&reason);
                 complaints.complain("checking the directory", &reason);
-                sleep(PAUSE).await;
+                let waits_for_operator = disputed_from.is_some_and(|it| it > 0);
+                sleep(if waits_for_operator {
+                    LONG_PAUSE
+                } else {
+                    PAUSE
+                })
+                .await;
             }
         }
         Ok(())
+    }
+
+    /// Holds the node, also at its next start. Only a `--recover` that is added from now on gives its writes up.
+    async fn note_dispute(&self) -> io::Result<()> {
+        let hold = self.cluster.hold();
+        hold.set(Some(Doubt::Contradicted));
+        hold.save(|it| it.had_recover = self.flags.recover)?;
+        self.log.note(Fact::Contradicted, true).await?;
+        self.log.note(Fact::Incomplete, false).await
+    }
+
+    /// Drops a confirmation that was given for another address, and has been copied with the directory.
+    fn note_arrival(&self) -> io::Result<()> {
+        let (hold, now) = (self.cluster.hold(), &self.cluster.config().address);
+        if last_address(self.cluster) == *now || hold.record().arrived_at.as_ref() == Some(now) {
+            return Ok(());
+        }
+        hold.use_confirmation()?;
+        hold.save(|it| it.arrived_at = Some(now.clone()))
     }
 
     fn directory(&self, is_outdated: bool) -> Directory {
@@ -245,14 +252,15 @@ impl Examination<'_> {
                 .reader()
                 .last_index()
                 .max(cluster.state().applied_index()),
-            committed: self.log.last_committed(),
+            committed: self.log.reader().committed_index(),
+            history: self.log.history(),
             defect,
             was_copy: was_copy(cluster),
             operator: Operator {
                 named: named.cloned().collect(),
                 heals: config.replaces,
-                discards: self.flags.recover
-                    && (defect == Some(Defect::Unusable) || !record.had_recover),
+                recovers: self.flags.recover,
+                discards: self.flags.recover && !record.had_recover,
                 confirms_move: cluster.hold().is_confirmed(),
             },
             ..Directory::default()
@@ -266,12 +274,11 @@ impl Examination<'_> {
         own: &mut Directory,
         is_disputed: bool,
     ) -> Vec<Answer> {
-        if decide(own, &[]) == Verdict::Replace {
+        if own.defect == Some(Defect::Contradicted) && own.operator.discards {
             return Vec::new();
         }
         let has_moved = own.address != own.was.address;
         let inquiry = Inquiry {
-            index: own.committed.map(|it| it.index),
             for_twin: own.defect.is_none() && self.cluster.config().is_advertised,
             has_moved,
             is_disputed,
@@ -302,12 +309,7 @@ impl Examination<'_> {
     }
 
     /// Releases the node with its old incarnation.
-    async fn serve(
-        &self,
-        own: &Directory,
-        generation: u32,
-        answers: &[Answer],
-    ) -> Result<(), Unfit> {
+    async fn serve(&self, own: &Directory, generation: u32) -> Result<(), Unfit> {
         let (cluster, hold, has_moved) = (
             self.cluster,
             self.cluster.hold(),
@@ -316,7 +318,8 @@ impl Examination<'_> {
         self.log.forget_contradiction().await?;
         hold.save(|record| {
             (record.generation, record.moving) = (generation, None);
-            (record.copy_at, record.had_recover) = (None, self.flags.recover);
+            (record.arrived_at, record.copy_at) = (None, None);
+            record.had_recover = self.flags.recover;
             if has_moved {
                 record.address = Some(own.address.clone());
             }
@@ -325,25 +328,12 @@ impl Examination<'_> {
         cluster.appear_as(own.was.incarnation, self.log.knows(Fact::Joined));
         hold.set(None);
         cluster.peers().announce(&cluster.other_nodes());
-        if !has_moved {
-            return Ok(());
-        }
-        tracing::info!(
-            from = own.was.address,
-            generation,
-            "this node goes on at its new address"
-        );
-        // The others learn the address from a connection, once they are not held themselves.
-        let others: Vec<_> = answers
-            .iter()
-            .filter(|it| it.cluster == own.cluster && it.id != own.id)
-            .collect();
-        for _ in 0..INTRODUCTIONS_MAX {
-            if others.is_empty() || cluster.heard_leader().is_some() {
-                break;
-            }
-            join_all(others.iter().map(|it| cluster.identify(&it.node.address))).await;
-            sleep(PAUSE).await;
+        if has_moved {
+            tracing::info!(
+                from = own.was.address,
+                generation,
+                "this node goes on at its new address"
+            );
         }
         Ok(())
     }
@@ -399,37 +389,12 @@ impl Examination<'_> {
         hold.save(|record| {
             (record.incarnation, record.address, record.moving) =
                 (incarnation, Some(address), None);
-            (record.copy_at, record.had_recover) = (None, self.flags.recover);
+            (record.arrived_at, record.copy_at) = (None, None);
+            record.had_recover = self.flags.recover;
         })?;
         cluster.appear_as(incarnation, true);
         hold.use_confirmation()?;
         Ok(true)
-    }
-
-    /// The index of the first entry in this log that another node does not have, or has purged.
-    async fn first_difference(&self, prober: &Prober<'_>, other: &Answer) -> u64 {
-        let reader = self.log.reader();
-        let (mut first, mut end) = (reader.first().unwrap_or(0), reader.committed_index());
-        while first < end {
-            let index = first.midpoint(end);
-            let inquiry = Inquiry {
-                index: Some(index),
-                ..Inquiry::default()
-            };
-            let found = prober
-                .ask(&other.node.address, inquiry)
-                .await
-                .unwrap_or_default();
-            if found
-                .iter()
-                .any(|it| it.testimony.entry == self.log.fingerprint(index))
-            {
-                first = index + 1;
-            } else {
-                end = index;
-            }
-        }
-        first
     }
 }
 

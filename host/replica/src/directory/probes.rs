@@ -10,6 +10,7 @@ use crate::{
     messages::{Hello, Inquiry, Testimony},
     peers::{Answer, Peers},
     raft::log_store::LogStore,
+    witness::Dispute,
 };
 
 /// Asks the nodes at some addresses, round after round.
@@ -63,7 +64,7 @@ impl<'a> Prober<'a> {
         (answers, is_resolved)
     }
 
-    pub(super) async fn ask(&self, address: &str, inquiry: Inquiry) -> Option<Vec<Answer>> {
+    async fn ask(&self, address: &str, inquiry: Inquiry) -> Option<Vec<Answer>> {
         self.peers
             .probe(address, &self.own, inquiry, self.within)
             .await
@@ -75,12 +76,12 @@ pub(crate) async fn report_dispute(cluster: &Cluster) {
     Prober::of(cluster, &[]).round(Inquiry::of_dispute()).await;
 }
 
-/// Asks the process that has introduced itself, at the address that it has named.
-pub(crate) async fn inquire(cluster: &Cluster, whom: &Hello, inquiry: Inquiry) -> Option<Answer> {
-    let found = Prober::of(cluster, &[])
-        .ask(&whom.identity.address, inquiry)
+/// Tells one process that this node has writes which it may lack.
+pub(crate) async fn report_dispute_to(cluster: &Cluster, whom: &Hello) {
+    let prober = Prober::of(cluster, &[]);
+    prober
+        .ask(&whom.identity.address, Inquiry::of_dispute())
         .await;
-    found?.into_iter().find(|it| it.boot == whom.boot)
 }
 
 /// Answers the inquiry of the node `from`.
@@ -96,7 +97,7 @@ pub(crate) async fn testify(
         witness.note_mover(&from.identity.address);
     }
     if let Some(member) = member.as_ref().filter(|_| inquiry.is_disputed) {
-        witness.note_dispute(from.node, Some(member.incarnation));
+        witness.note_dispute(from.node, member, Dispute::OtherLog);
     }
     let mut knows_twin = false;
     // The member's name may lead to another machine here than it does there.
@@ -113,8 +114,7 @@ pub(crate) async fn testify(
     Testimony {
         has_moved,
         voters: cluster.members_known(|members| members.voter_ids().count()),
-        committed: log.reader().committed_index(),
-        entry: inquiry.index.and_then(|index| log.fingerprint(index)),
+        history: log.history(),
         acknowledged: witness.acknowledged(from.node),
         knows_twin,
     }

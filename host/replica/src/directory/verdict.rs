@@ -2,15 +2,17 @@
 //!
 //! It does no I/O, and must not know how the answers were got or what is done then.
 
+use hostd_machine::Position;
 use hostd_protocol::NodeId;
 
 use crate::{
     peers::Answer,
-    types::{Fingerprint, Membership, Node, Standing},
+    term_history::TermHistory,
+    types::{Membership, Node, Standing},
 };
 
 /// Rounds of probes in which no member has answered, before all are taken to have moved. One round can be lost.
-const SILENT_ROUNDS_MIN: u32 = 3;
+pub(super) const SILENT_ROUNDS_MIN: u32 = 3;
 
 /// A directory, as its node has found it.
 #[derive(Clone, Debug, Default)]
@@ -31,8 +33,9 @@ pub(super) struct Directory {
     pub(super) members: Membership,
     pub(super) membership: Option<u64>,
     pub(super) last_log: u64,
-    /// Its newest committed entry.
-    pub(super) committed: Option<Fingerprint>,
+    /// Index of its newest committed entry.
+    pub(super) committed: u64,
+    pub(super) history: TermHistory,
     pub(super) defect: Option<Defect>,
     /// An earlier start has found it to be a copy.
     pub(super) was_copy: bool,
@@ -50,7 +53,9 @@ pub(super) struct Operator {
     pub(super) named: Vec<String>,
     /// The node replaces a directory that it cannot use.
     pub(super) heals: bool,
-    /// `--recover` was given for the present defect.
+    /// `--recover` is given.
+    pub(super) recovers: bool,
+    /// It was added since the node has last served or waited, so it answers a dispute.
     pub(super) discards: bool,
     /// `hostd confirm-move` was run.
     pub(super) confirms_move: bool,
@@ -75,6 +80,8 @@ pub(super) enum Verdict {
     Replace,
     /// It stops.
     Copy(Evidence),
+    /// It is unusable, and stops because its member is at another address.
+    Elsewhere,
     /// It has moved or is a copy, and no majority without it can decide that.
     AwaitConfirmation,
     /// It needs a majority that serves without it.
@@ -103,8 +110,16 @@ pub(super) enum Evidence {
 /// May this directory serve?
 #[hostd_planted::site("copy-serves", "discard-disputed")]
 pub(super) fn decide(own: &Directory, answers: &[Answer]) -> Verdict {
-    if own.defect.is_some() && own.operator.discards {
+    if own.defect == Some(Defect::Contradicted) && own.operator.discards {
         return Verdict::Replace;
+    }
+    if own.defect == Some(Defect::Unusable) && own.operator.recovers {
+        let is_disputed = answers.iter().any(|it| own.contradiction(it).is_some());
+        return if is_disputed {
+            Verdict::Disputed
+        } else {
+            Verdict::Replace
+        };
     }
     let related = answers.iter().filter(|it| own.is_related(it));
     let (twins, others): (Vec<_>, Vec<_>) = related.partition(|it| it.id == own.id);
@@ -127,6 +142,9 @@ pub(super) fn decide(own: &Directory, answers: &[Answer]) -> Verdict {
         .and_then(|defect| own.with_defect(defect, &others, leader))
     {
         return verdict;
+    }
+    if leader.is_some_and(|it| own.contradiction(it).is_some()) {
+        return Verdict::Disputed;
     }
     let move_to = |it: &Answer| Verdict::Move {
         through: it.node.address.clone(),
@@ -174,15 +192,16 @@ impl Directory {
             && (is_old_twin || self.cluster.is_none() || answer.cluster == self.cluster)
     }
 
-    /// Whether a node has committed another entry than this directory's newest, or leads without it.
-    pub(super) fn is_contradicted_by(&self, other: &Answer) -> bool {
-        self.committed
-            .is_some_and(|own| match other.testimony.entry {
-                Some(entry) => {
-                    entry != own && (other.leads || other.testimony.committed >= own.index)
-                }
-                None => other.leads && other.last_log < own.index,
-            })
+    /// The index of the first entry that a node of this cluster contradicts, or leads without.
+    pub(super) fn contradiction(&self, other: &Answer) -> Option<u64> {
+        let found = self
+            .history
+            .contradiction(&other.testimony.history, other.leads);
+        let lacks = other.leads && other.last_log < self.committed;
+        let first = found.or(lacks.then_some(other.last_log + 1));
+        // Unreadable files do not say of which cluster they are. One that was restored from them has far higher indexes.
+        let is_restored = other.last_log > self.last_log + Position::SKIPPED_BY_RESTORE / 2;
+        first.filter(|_| self.is_related(other) && !is_restored)
     }
 
     /// `None` if the defect has gone: the other nodes were wrong, and have been corrected.
@@ -192,9 +211,10 @@ impl Directory {
         others: &[&Answer],
         leader: Option<&Answer>,
     ) -> Option<Verdict> {
-        let agrees = |it: &Answer| self.committed.is_some() && it.testimony.entry == self.committed;
+        let agrees = |it: &Answer| self.history.is_included_in(&it.testimony.history);
         Some(match (defect, leader) {
-            _ if others.iter().any(|it| self.is_contradicted_by(it)) => Verdict::Disputed,
+            _ if others.iter().any(|it| self.contradiction(it).is_some()) => Verdict::Disputed,
+            (Defect::Unusable, Some(leader)) if self.is_elsewhere(leader) => Verdict::Elsewhere,
             (Defect::Unusable, Some(_)) => Verdict::Replace,
             (Defect::Unusable, None) => Verdict::AwaitMajority,
             (Defect::Contradicted, Some(leader)) if self.operator.heals && agrees(leader) => {
@@ -203,6 +223,14 @@ impl Directory {
             (Defect::Contradicted, _) if others.iter().any(|it| agrees(it)) => return None,
             (Defect::Contradicted, _) => Verdict::Disputed,
         })
+    }
+
+    /// Whether the leader has this member at another address, and not with this directory. An empty directory would take its place
+    /// as soon as it is down.
+    fn is_elsewhere(&self, leader: &Answer) -> bool {
+        let is_other =
+            |node: &Node| node.address != self.address && node.incarnation != self.was.incarnation;
+        leader.members.get(&self.id).is_some_and(is_other)
     }
 
     /// What shows that a directory at a new address has not simply moved.
@@ -292,11 +320,8 @@ mod tests {
     use super::*;
     use crate::{messages::Testimony, types::Nodes};
 
-    const ENTRY: Fingerprint = Fingerprint {
-        index: 50,
-        term: 2,
-        commands: Some([1; 32]),
-    };
+    const OWN_LOG: &str = "1- 1a 2- 2b |";
+    const LONGER_LOG: &str = "1- 1a 2- 2b 3- 3c |";
 
     fn node(id: NodeId) -> Node {
         Node {
@@ -321,7 +346,8 @@ mod tests {
             members: members().into(),
             membership: Some(5),
             last_log: 50,
-            committed: Some(ENTRY),
+            committed: 4,
+            history: TermHistory::of(OWN_LOG),
             rounds: SILENT_ROUNDS_MIN,
             ..Directory::default()
         }
@@ -341,8 +367,7 @@ mod tests {
             last_log: 60,
             testimony: Testimony {
                 voters: 3,
-                committed: 60,
-                entry: Some(ENTRY),
+                history: TermHistory::of(LONGER_LOG),
                 ..Testimony::default()
             },
             ..Answer::default()
@@ -390,8 +415,8 @@ mod tests {
             assert_eq!(decide(&moved, answers), Verdict::AwaitConfirmation);
             assert_eq!(decide(&confirmed(moved.clone()), answers), SERVE);
         }
-        let stranger = with(member(3), |it| it.cluster = Some("other".into()));
-        assert_eq!(decide(&moved, &[member(1), member(2), stranger]), fenced);
+        let foreign = with(member(3), |it| it.cluster = Some("other".into()));
+        assert_eq!(decide(&moved, &[member(1), member(2), foreign]), fenced);
     }
 
     #[test]
@@ -452,6 +477,27 @@ mod tests {
     }
 
     #[test]
+    fn an_unusable_directory_does_not_replace_its_member_at_another_address() {
+        let answers = [member(1), member(2)];
+        let unreadable = |address: &str| Directory {
+            id: 3,
+            address: address.into(),
+            was: Node {
+                address: address.into(),
+                ..Node::default()
+            },
+            defect: Some(Defect::Unusable),
+            ..Directory::default()
+        };
+        assert_eq!(decide(&unreadable("old-3"), &answers), Verdict::Replace);
+        assert_eq!(decide(&unreadable("new"), &answers), Verdict::Elsewhere);
+        let left_behind = with(own("old-3"), |it| it.defect = Some(Defect::Unusable));
+        let after_move =
+            answers.map(|answer| with(answer, |it| drop(it.members.insert(3, node(4)))));
+        assert_eq!(decide(&left_behind, &after_move), Verdict::Elsewhere);
+    }
+
+    #[test]
     fn data_are_given_up_only_for_a_majority_that_has_their_writes() {
         let with_defect = |defect| {
             with(own("old-3"), |it| {
@@ -462,23 +508,36 @@ mod tests {
             with_defect(Defect::Unusable),
             with_defect(Defect::Contradicted),
         );
-        let having = |entry| [1, 2].map(|id| with(member(id), |it| it.testimony.entry = entry));
-        let other = Some(Fingerprint {
-            commands: Some([2; 32]),
-            ..ENTRY
-        });
+        let having = |log: &TermHistory| {
+            [1, 2].map(|id| with(member(id), |it| it.testimony.history = log.clone()))
+        };
+        let (same, unknown) = (TermHistory::of(LONGER_LOG), TermHistory::default());
+        // The two logs end alike, since Raft has taken the entries of a term's two leaders for the same.
+        let other = TermHistory::of("1- 1x 2- 2b 3- 3c |");
         for own in [&unusable, &contradicted] {
-            assert_eq!(decide(own, &having(Some(ENTRY))), Verdict::Replace);
-            assert_eq!(decide(own, &having(other)), Verdict::Disputed);
-            assert_eq!(
-                decide(&with(own.clone(), |it| it.operator.discards = true), &[]),
-                Verdict::Replace
-            );
+            assert_eq!(decide(own, &having(&same)), Verdict::Replace);
+            assert_eq!(decide(own, &having(&other)), Verdict::Disputed);
         }
+        assert_eq!(decide(&own("new"), &having(&other)), Verdict::Disputed);
+        // --recover gives writes up only if the node has said before that they are disputed.
+        let recovering = |own: &Directory| {
+            with(own.clone(), |it| {
+                (it.operator.recovers, it.operator.discards) = (true, true);
+            })
+        };
+        assert_eq!(decide(&recovering(&unusable), &[]), Verdict::Replace);
+        assert_eq!(
+            decide(&recovering(&unusable), &having(&other)),
+            Verdict::Disputed
+        );
+        assert_eq!(
+            decide(&recovering(&contradicted), &having(&other)),
+            Verdict::Replace
+        );
         assert_eq!(decide(&unusable, &[member(1)]), Verdict::AwaitMajority);
-        // The others have purged that entry.
-        assert_eq!(decide(&unusable, &having(None)), Verdict::Replace);
-        assert_eq!(decide(&contradicted, &having(None)), Verdict::Disputed);
+        // The others run a release that keeps no history.
+        assert_eq!(decide(&unusable, &having(&unknown)), Verdict::Replace);
+        assert_eq!(decide(&contradicted, &having(&unknown)), Verdict::Disputed);
         assert_eq!(decide(&contradicted, &[]), Verdict::Disputed);
         assert_eq!(decide(&contradicted, &[idle(1)]), SERVE);
     }

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use futures_util::future::join_all;
 use hostd_protocol::NodeId;
 use openraft::ChangeMembers;
 use tokio::time::Instant;
@@ -45,7 +46,8 @@ async fn keep_once(cluster: &Cluster, changes: &MemberChanges) -> bool {
     let moved = cluster
         .member(own)
         .is_some_and(|known| known.address != cluster.config().address);
-    if moved {
+    if moved && cluster.hold().doubt().is_none() {
+        introduce(cluster).await;
         announce(cluster, changes).await;
     }
     if !cluster.is_leader() {
@@ -88,6 +90,17 @@ fn is_demoted(cluster: &Cluster) -> bool {
     own.is_some_and(|own| own.standing == Standing::Learner)
         && !is_voter(cluster, cluster.id())
         && !under_way(cluster)
+}
+
+/// Dials the nodes that may have moved too, while there is no leader. They learn this node's address from the connection.
+async fn introduce(cluster: &Cluster) {
+    if cluster.heard_leader().is_some() {
+        return;
+    }
+    let mut addresses = cluster.witness().movers();
+    addresses.extend(cluster.hold().named().iter().cloned());
+    addresses.remove(&cluster.config().address);
+    join_all(addresses.iter().map(|address| cluster.identify(address))).await;
 }
 
 /// Tells the leader this node's new address.

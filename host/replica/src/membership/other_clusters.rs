@@ -9,7 +9,12 @@ use futures_util::future::join_all;
 use hostd_machine::Position;
 use tokio::time::{Instant, sleep};
 
-use crate::{cluster::Cluster, faults::Faults, messages::HelloRejection};
+use crate::{
+    cluster::{Cluster, REQUEST_TIMEOUT},
+    faults::Faults,
+    messages::{Hello, HelloRejection, Inquiry},
+    types::is_clone,
+};
 
 /// Exists in the directory of a node that has stopped as a duplicate. It has addresses of the older cluster, one on each line.
 pub const DUPLICATE_FILE: &str = "duplicate";
@@ -74,7 +79,7 @@ pub(crate) async fn stop_if_duplicate(cluster: Arc<Cluster>, faults: Arc<Faults>
 }
 
 /// Addresses where nodes of a restored cluster answer, unless a node of this one answers. With `only_later`, that cluster must
-/// be restored from this one, or from a state that is about as new.
+/// be restored from this one, or from a state that is about as new, and must not be a clone.
 pub(crate) async fn superseded_by(
     cluster: &Cluster,
     mut addresses: Vec<String>,
@@ -102,9 +107,23 @@ pub(crate) async fn superseded_by(
         if answer.as_ref().is_err_and(HelloRejection::is_other_cluster)
             && let Ok(other) = cluster.identify_foreign(&address).await
             && other.membership > Some(own + Position::SKIPPED_BY_RESTORE / 2)
+            && !(only_later && has_clone(cluster, &address).await)
         {
             restored.push(address);
         }
     }
     restored
+}
+
+async fn has_clone(cluster: &Cluster, address: &str) -> bool {
+    let own = Hello::of_probe(cluster.id(), &cluster.config().address, cluster.boot());
+    let found = cluster
+        .peers()
+        .probe(address, &own, Inquiry::default(), REQUEST_TIMEOUT)
+        .await;
+    // Without an answer, it may be one.
+    found.is_some_and(|all| {
+        all.iter()
+            .all(|it| it.cluster.as_deref().is_none_or(is_clone))
+    })
 }

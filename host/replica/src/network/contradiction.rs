@@ -20,12 +20,14 @@ use hostd_protocol::NodeId;
 use thiserror::Error;
 
 use crate::{
-    directory,
+    advice, directory,
     hold::Doubt,
-    messages::{Hello, Inquiry},
+    messages::{Hello, LeaderLog},
     raft::log_store::{Contradiction, Fact, epoch},
     replica::ReplicaInner,
-    types::{Fingerprint, LogId, Vote, log_id, wire::AppendResponse},
+    term_history::TermHistory,
+    types::{LogId, Vote, wire::AppendResponse},
+    witness::Dispute,
 };
 
 /// Refuses a message of the leader `from`, which has this vote, if the leader's log contradicts what is committed here.
@@ -53,19 +55,84 @@ pub(crate) async fn refuse(
     if contradicted.is_none() && !replica.log.outvotes(vote) {
         let found = replica.log.contradicted_by(entries);
         contradicted = found.map_err(|error| error.to_string())?;
-        if replica
-            .cluster
-            .witness()
-            .is_new_leader(from.boot, vote.leader_id.term)
-            && from.can_testify()
-            && let Some(own) = replica.log.last_committed()
-        {
-            tokio::spawn(compare_entry(Arc::clone(replica), from.clone(), own));
-        }
     }
     let Some(committed) = contradicted else {
         return check_only_voter(replica, from).await;
     };
+    Err(refuse_or_stop(replica, from, &Contradiction(committed)))
+}
+
+/// Compares the log of the leader `from` with this one, before any of its entries or its snapshot reach Raft. Unlike [`refuse`],
+/// it finds a difference in purged entries, and between two leaders of one term.
+pub(crate) fn check_leader(
+    replica: &Arc<ReplicaInner>,
+    from: &Hello,
+    leader: &LeaderLog,
+) -> Result<(), String> {
+    let vote = Vote::from(leader.vote);
+    if replica.log.outvotes(&vote) {
+        return Ok(());
+    }
+    let (cluster, own, term) = (&replica.cluster, replica.log.history(), vote.leader_id.term);
+    // A later stream of a known leader may have overtaken this one.
+    let foreign = own
+        .foreign_entries(term, &leader.history)
+        .filter(|_| !cluster.witness().knows_leader(from.boot, term));
+    let Some(index) = own.contradiction(&leader.history, true).or(foreign) else {
+        cluster.witness().note_leader(from.boot, term);
+        replica.log.prepend_history(&leader.history);
+        return Ok(());
+    };
+    let has_other_leader = cluster.indecision().is_none() && {
+        let leadership = cluster.leadership().borrow().clone();
+        leadership.term == term && leadership.leader.is_some_and(|it| it.0 != from.node)
+    };
+    if has_other_leader {
+        return Err(refuse_member(replica, from, index));
+    }
+    Err(refuse_or_stop(replica, from, &Differs(index)))
+}
+
+/// Refuses a candidate whose log contradicts this one. So the majority that agrees goes on, and the other node stops when it
+/// meets their leader.
+pub(crate) fn check_candidate_history(
+    replica: &ReplicaInner,
+    from: &Hello,
+    history: &TermHistory,
+) -> Result<(), String> {
+    let found = replica.log.history().contradiction(history, false);
+    found.map_or(Ok(()), |index| Err(refuse_member(replica, from, index)))
+}
+
+/// The error of a node whose log has other entries than the leader's, from this index on.
+#[derive(Clone, Copy, Debug, Error)]
+#[error(
+    "the leader's log contradicts this node's from entry {0} on, because some node was started from an old copy of its disk. \
+     This node may have acknowledged writes that the others lack. At its next start it waits, and says how to see them, keep them, \
+     or give them up with --recover"
+)]
+struct Differs(u64);
+
+/// Reports a member whose log differs from an index on, while this node goes on. Returns the reason to refuse it.
+fn refuse_member(replica: &ReplicaInner, from: &Hello, index: u64) -> String {
+    if let Some(member) = replica.cluster.member(from.node) {
+        replica
+            .cluster
+            .witness()
+            .note_dispute(from.node, &member, Dispute::OtherLog);
+    }
+    if replica.refused_boot.swap(from.boot, Ordering::Relaxed) != from.boot {
+        let own = &replica.cluster.config().address;
+        let addresses = [own.as_str(), &from.identity.address];
+        tracing::error!("{}", advice::logs_differ(from.node, addresses, index));
+    }
+    CONTRADICTS.into()
+}
+
+const CONTRADICTS: &str = "this log contradicts committed entries of the cluster";
+
+/// Refuses a leader that contradicts this log. Unless its membership is older, this node stops. Returns the reason.
+fn refuse_or_stop(replica: &Arc<ReplicaInner>, from: &Hello, reason: &impl Display) -> String {
     let membership = replica.state.applied_membership();
     if from.member_as_of < membership.log_id().as_ref().map(LogId::index) {
         // The other node repeats this many times a second, so it is logged once for each start of that node.
@@ -78,27 +145,11 @@ pub(crate) async fn refuse(
             );
             // It may serve with a majority of old copies, and then only this node has the later writes.
             let (cluster, from) = (Arc::clone(&replica.cluster), from.clone());
-            tokio::spawn(async move {
-                directory::inquire(&cluster, &from, Inquiry::of_dispute()).await
-            });
+            tokio::spawn(async move { directory::report_dispute_to(&cluster, &from).await });
         }
-        return Err("this log contradicts committed entries of the cluster".into());
+        return CONTRADICTS.into();
     }
-    Err(dispute(replica, from, &Contradiction(committed)))
-}
-
-/// Stops this node if a new leader has other commands under the term and the index of a committed entry. Raft takes the two for
-/// the same. It happens when a node has forgotten its vote, so that a term has had two leaders.
-async fn compare_entry(replica: Arc<ReplicaInner>, from: Hello, own: Fingerprint) {
-    let inquiry = Inquiry {
-        index: Some(own.index),
-        ..Inquiry::default()
-    };
-    let answer = directory::inquire(&replica.cluster, &from, inquiry).await;
-    let entry = answer.and_then(|it| it.testimony.entry);
-    if entry.is_some_and(|it| it.term == own.term && it != own) {
-        dispute(&replica, &from, &Contradiction(log_id(own.term, own.index)));
-    }
+    dispute(replica, from, reason)
 }
 
 /// The error of a node that lacks a committed membership, and is the only voter of an earlier one.

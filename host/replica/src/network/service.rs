@@ -15,20 +15,25 @@ use crate::{
     hold::Doubt,
     membership::number_in_use,
     messages::{
-        ControlRequest, ControlResponse, Hello, HelloRejection, PROTOCOL_VERSION, PeerRequest,
-        PeerResponse, Refusal, SAME_NUMBER, SnapshotHead,
+        ControlRequest, ControlResponse, Hello, HelloRejection, LeaderLog, PROTOCOL_VERSION,
+        PeerRequest, PeerResponse, Refusal, SAME_NUMBER, SnapshotHead,
     },
     observe,
     pace::WriterMode,
     raft::{Raft, lease::Lease, promise::Promise},
     replica::ReplicaInner,
-    types::{LogId, Nodes, TypeConfig, wire::AppendResponse},
+    term_history::TermHistory,
+    types::{
+        LogId, Nodes, TypeConfig,
+        wire::{AppendResponse, VoteRequest},
+    },
 };
 
 const HELD: &str = "it takes no part in the cluster yet; its log says why";
 
 const OTHER_GENERATION: &str = "the members of one of the two have all changed their addresses, so they may be copies. If the \
-    node that has kept its address belongs to them, stop it, run `hostd confirm-move` there, and start it";
+    node that has kept its address belongs to them, give all nodes the present addresses in --peers. Or stop that node, run \
+    `hostd confirm-move` there, and start it";
 
 /// The receiving side of a transport.
 #[derive(Clone)]
@@ -172,7 +177,7 @@ impl PeerService {
     /// Called when a node that may have been unreachable was heard: replication to it continues at once.
     pub async fn came_back(&self, node: NodeId) {
         if let Ok(replica) = self.replica() {
-            replica.cluster.witness().note_dispute(node, None);
+            replica.cluster.witness().end_dispute(node);
         }
         // Raft may have stopped.
         drop(self.0.raft.trigger().reset_backoff([node]).await);
@@ -246,9 +251,6 @@ impl PeerService {
         if !matches!(request, ControlRequest::Heartbeat(_)) {
             contradiction::check_only_voter(&self.replica_for(from)?, from).await?;
         }
-        if let ControlRequest::Vote(vote) | ControlRequest::PreVote(vote) = &request {
-            contradiction::check_candidate(&*self.replica()?, vote.last_log_id())?;
-        }
         match request {
             ControlRequest::Heartbeat(request) => {
                 let request = AppendEntriesRequest::from(request);
@@ -258,29 +260,15 @@ impl PeerService {
                 let answer = contradiction::check_heartbeat(&replica, from, acknowledged, answer);
                 answer.await.map(ControlResponse::Heartbeat)
             }
-            ControlRequest::Vote(request) => {
-                // The leader itself has asked for a transfer, so it does not rely on the promise any more.
-                if !request.leadership_transfer {
-                    self.0.promise.ended().await;
-                }
-                // Raft's metrics could still show the vote before a new leader's.
-                let own = raft.with_raft_state(|state| *state.vote_ref()).await;
-                let request = request.for_voter(own.map_err(|error| error.to_string())?);
-                let term = request.vote.leader_id.term;
-                let answer = raft.vote(request).await;
-                let answer = answer.map_err(|error| error.to_string())?;
-                if answer.vote_granted {
-                    // Done before the candidate gets the vote and may lead.
-                    self.0.lease.end_before(term);
-                }
-                Ok(ControlResponse::Vote(answer.into()))
-            }
-            ControlRequest::PreVote(request) => {
-                self.0.promise.ended().await;
-                let answer = raft.pre_vote(request.into()).await;
-                answer
-                    .map(|answer| ControlResponse::Vote(answer.into()))
-                    .map_err(|error| error.to_string())
+            ControlRequest::Vote(request) => self.vote(request, false).await,
+            ControlRequest::PreVote(request) => self.vote(request, true).await,
+            ControlRequest::Candidate {
+                request,
+                is_pre_vote,
+                history,
+            } => {
+                contradiction::check_candidate_history(&*self.replica()?, from, &history)?;
+                self.vote(request, is_pre_vote).await
             }
             ControlRequest::Transfer(_) if !self.replica()?.cluster.may_lead() => {
                 Err("this node must not lead: it is not a member, or its state is wrong".into())
@@ -291,6 +279,46 @@ impl PeerService {
                 .map(|answer| ControlResponse::Transfer(answer.map_err(Into::into)))
                 .map_err(|error| error.to_string()),
         }
+    }
+
+    async fn vote(
+        &self,
+        request: VoteRequest,
+        is_pre_vote: bool,
+    ) -> Result<ControlResponse, String> {
+        let raft = &self.0.raft;
+        contradiction::check_candidate(&*self.replica()?, request.last_log_id())?;
+        // The leader itself has asked for a transfer, so it does not rely on the promise any more.
+        if is_pre_vote || !request.leadership_transfer {
+            self.0.promise.ended().await;
+        }
+        if is_pre_vote {
+            let answer = raft.pre_vote(request.into()).await;
+            let answer = answer.map_err(|error| error.to_string())?;
+            return Ok(ControlResponse::Vote(answer.into()));
+        }
+        // Raft's metrics could still show the vote before a new leader's.
+        let own = raft.with_raft_state(|state| *state.vote_ref()).await;
+        let request = request.for_voter(own.map_err(|error| error.to_string())?);
+        let term = request.vote.leader_id.term;
+        let answer = raft.vote(request).await;
+        let answer = answer.map_err(|error| error.to_string())?;
+        if answer.vote_granted {
+            // Done before the candidate gets the vote and may lead.
+            self.0.lease.end_before(term);
+        }
+        Ok(ControlResponse::Vote(answer.into()))
+    }
+
+    /// The history of this node's log, if the other node can compare it with its own.
+    pub(super) fn history_for(&self, other: &Hello) -> Option<TermHistory> {
+        let replica = self.0.replica.upgrade().filter(|_| other.can_testify())?;
+        Some(replica.log.history())
+    }
+
+    /// Checks the log of the leader `from`, which opens a stream for entries or a snapshot.
+    pub(super) fn admit_leader(&self, from: &Hello, leader: &LeaderLog) -> Result<(), String> {
+        contradiction::check_leader(&self.replica_for(from)?, from, leader)
     }
 
     /// Answers all other requests between replicas.
@@ -369,10 +397,16 @@ fn check_cluster(replica: &ReplicaInner, hello: &Hello) -> Result<(), HelloRejec
     if other != own {
         return Err(HelloRejection::other_cluster(other, own));
     }
-    if generation != cluster.hold().generation() && cluster.has_joined() {
+    let hold = cluster.hold();
+    if generation == hold.generation() || !cluster.has_joined() {
+        return Ok(());
+    }
+    // The other node checks its flags too. Those of an original do not name its copies.
+    if !hold.named().contains(&hello.identity.address) {
         return Err(HelloRejection::permanent(OTHER_GENERATION));
     }
-    Ok(())
+    hold.save(|it| it.generation = it.generation.max(generation))
+        .map_err(|error| HelloRejection::temporary(error.to_string()))
 }
 
 /// What Raft is told of the commit in a leader's request.

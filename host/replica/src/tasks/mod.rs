@@ -11,6 +11,7 @@ pub(crate) mod disk_pressure;
 pub(crate) mod divergence;
 pub(crate) mod purge;
 pub(crate) mod round_trips;
+pub(crate) mod saved_terms;
 pub(crate) mod slow_commands;
 pub(crate) mod slow_disk;
 pub(crate) mod timekeeper;

@@ -23,6 +23,16 @@ pub use self::membership::{Membership, Node, Nodes, Standing};
 /// The only Raft group so far.
 pub(crate) const GROUP: u64 = 0;
 
+/// A clone's identity has this before the usual 16 hexadecimal digits. All releases accept such an identity.
+pub(crate) const CLONE_PREFIX: &str = "c10e";
+
+/// Whether the cluster with this identity was made by `hostctl backup clone`. It never replaces its original.
+pub(crate) fn is_clone(cluster: &str) -> bool {
+    cluster
+        .strip_prefix(CLONE_PREFIX)
+        .is_some_and(|it| it.len() == 16)
+}
+
 /// Raft's types in hostd.
 ///
 /// Leader ids are of the standard kind: at most one leader in a term, so a term and an index
@@ -218,30 +228,6 @@ impl<T: Send + 'static> Responder<TypeConfig, T> for Callback<T> {
     fn on_complete(mut self, result: T) {
         if let Some(function) = self.0.take() {
             function(Some(result));
-        }
-    }
-}
-
-/// Tells an entry from those of other logs. Term and index do not, once a node has forgotten its vote with an old copy of its disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Fingerprint {
-    pub(crate) index: u64,
-    pub(crate) term: u64,
-    /// BLAKE3 of its commands, if it has any.
-    pub(crate) commands: Option<[u8; 32]>,
-}
-
-impl Fingerprint {
-    pub(crate) fn of(entry: &LogEntry) -> Self {
-        let (term, index) = term_and_index(&entry.log_id);
-        let commands = match &entry.payload {
-            openraft::EntryPayload::Normal(payload) => Some(blake3::hash(payload.bytes()).into()),
-            _ => None,
-        };
-        Self {
-            index,
-            term,
-            commands,
         }
     }
 }

@@ -1,8 +1,8 @@
 //! An operator who has not read the manual: copies disks and starts them elsewhere, reverts, wipes and swaps them, and changes
-//! addresses, while computers lose power or are cut off. A supervisor restarts whatever exits, and the operator follows the advice
+//! addresses, while computers crash, pause or are cut off, and network and disks are slow. A supervisor restarts whatever exits, and the operator follows the advice
 //! of production's nodes.
 //!
-//! An acknowledged write must be in the serving cluster, or on a disk whose node says that it waits with it. It is exempt only if
+//! An acknowledged write must be in the serving cluster, or on the disk of a node that the others report as disputed. It is exempt only if
 //! the operator has destroyed every disk that had it when it was acknowledged.
 
 use std::collections::BTreeSet;
@@ -11,28 +11,34 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use hostd::Formation;
 use hostd_client::{CallError, Client, Reply};
+use hostd_protocol::CertificateWarning;
 use hostd_replica::CONFIRMED_FILE;
 
 use super::{CALLERS, NODES, Scene};
+use crate::chance::Chance;
 use crate::disk::Disk;
+use crate::faults::{Fault, network, partition};
 use crate::net::node_address;
-use crate::node::{Death, Exit, JOURNAL, REPLACEABLE, SimNode};
+use crate::node::{Death, Exit, JOURNAL, Pause, REPLACEABLE, SimNode};
 use crate::operator::Dialing;
 use crate::trace::Counters;
 use crate::world::{Violation, World};
 
 /// Mistakes in one run.
-const STEPS: u64 = 5;
+const STEPS: u64 = 6;
 /// The time in which nodes record what is committed. Writes are promised to be noticed only after it.
 const RECORDED_MS: u64 = 1_500;
 /// The time for elections and moves after a step.
 const STEP_MS: u64 = 4_000;
 /// The time for the cluster to serve at the end.
 const MEND_MS: u64 = 40_000;
+/// The time after which the operator reads the nodes' logs then.
+const PATIENCE_MS: u64 = 10_000;
 
-/// What a node logs whose committed entries a leader with an older membership contradicts.
-const REFUSES_LEADER: &str = "its log contradicts the cluster's";
+/// The end of an error whose only advice is `--recover`.
+const ADVISES_RECOVER: &str = "Start it again with --recover";
 
 /// The files of a node at one moment.
 struct Image {
@@ -70,8 +76,14 @@ pub(super) fn play(scene: &mut Scene) -> Result<(), Violation> {
     let world = &mut scene.world;
     world.invariants.end_all();
     let nodes = std::mem::take(&mut world.nodes).into_values();
+    // From their next start on, the nodes purge entries that an absent member lacks.
+    let erase_after = world.chance.percent(30).then_some(Duration::from_secs(10));
+    let computer = |mut node: SimNode| {
+        node.erase_after = erase_after;
+        Computer::new(node, false)
+    };
     let mut it = Careless {
-        computers: nodes.map(|node| Computer::new(node, false)).collect(),
+        computers: nodes.map(computer).collect(),
         world,
         next_computer: 10,
         acknowledged: Vec::new(),
@@ -97,8 +109,16 @@ impl Computer {
         }
     }
 
+    fn set_peers(&mut self, addresses: &[String]) {
+        self.node.peers = Some(hostd::Peers::new(addresses.to_vec()));
+        self.node.formation = Formation::Expect {
+            members: addresses.to_vec(),
+            expect: addresses.len(),
+        };
+    }
+
     fn is_disputed(&self) -> bool {
-        self.says.contains("acknowledged writes") || self.says.contains(REFUSES_LEADER)
+        self.says.contains("acknowledged writes")
     }
 }
 
@@ -113,24 +133,57 @@ impl Careless<'_> {
         }
         for _ in 0..STEPS {
             self.write()?;
+            self.fault();
             self.step()?;
             self.pass(STEP_MS, |_| false)?;
+            for computer in &mut self.computers {
+                computer.node.pause(None);
+                computer.node.disk.change_faults(|it| it.sync_ms_max = 0);
+            }
         }
         self.say("the operator stops");
         self.world.net.heal();
         self.computers.iter_mut().for_each(|it| it.start_ms = 0);
-        self.pass(MEND_MS, |it| {
+        let is_settled = |it: &Self| {
             it.production()
                 .all(|it| it.node.started_in().is_some() || it.is_disputed())
-        })?;
+        };
+        for _ in 0..MEND_MS / PATIENCE_MS {
+            self.pass(PATIENCE_MS, is_settled)?;
+            self.confirm_waiting();
+        }
         self.pass(STEP_MS, |_| false)?;
         self.judge()
+    }
+
+    /// Begins one of the simulator's usual faults, or none. It ends with the step.
+    fn fault(&mut self) {
+        const NETWORK: [&dyn Fault; 4] = [
+            &network::Loss,
+            &network::Delay,
+            &network::Reorder,
+            &network::Duplicate,
+        ];
+        let mut chance = Chance::new(self.world.seed, &format!("fault {}", self.writes));
+        let place = chance.below(NODES) as usize;
+        let own = self.computers[place].node.address().ip();
+        let all = self.production().map(|it| it.node.address().ip()).collect();
+        let node = &mut self.computers[place].node;
+        match chance.below(12) as usize {
+            kind @ 0..4 => NETWORK[kind].begin(self.world, &mut chance, STEP_MS),
+            4 => partition::cut_for(self.world, vec![own], all, chance.within(500..=2 * STEP_MS)),
+            5 => node.doom(chance.within(1..=400) as u32),
+            6 => node.pause(Some(Pause::Process)),
+            7 => node.disk.change_faults(|it| it.sync_ms_max = 200),
+            8 => node.clock.shift_ms(chance.below(20_000) as i64 - 10_000),
+            _ => {}
+        }
     }
 
     fn step(&mut self) -> Result<(), Violation> {
         let place = self.world.chance.below(NODES) as usize;
         let [next, last] = [1, 2].map(|by| (place + by) % NODES as usize);
-        let step = self.world.chance.below(10);
+        let step = self.world.chance.below(13);
         self.say(&format!("step {step} at node {}", place + 1));
         match step {
             0 => self.computers[place].image = Some(self.image(place)),
@@ -141,28 +194,23 @@ impl Careless<'_> {
                 self.computers[place].has.clear();
                 self.destroyed += 1;
             }
-            3 => self.stop(place, 12_000),
-            // An outage, in which one node is behind, one is reverted, and the third comes back last.
-            4 | 5 => {
-                self.stop(next, 60_000);
-                self.pass(STEP_MS, |_| false)?;
-                self.write()?;
-                self.stop(last, 9_000);
-                self.revert(place);
-                self.computers[next].start_ms = 0;
+            3..=5 => {
+                let for_ms = self.world.chance.within(5_000..=40_000);
+                self.stop(place, for_ms);
             }
-            6 => self.start_staging(),
-            7 if self.world.chance.percent(50) => self.readdress(&[place]),
-            7 => self.readdress(&[place, next, last]),
-            8 => {
-                let own = self.computers[place].node.address().ip();
-                for other in [next, last].map(|it| self.computers[it].node.address().ip()) {
-                    self.world.net.change(own, other, |link| link.cut = true);
-                    self.world.net.change(other, own, |link| link.cut = true);
+            // The computers come back one by one, and some from a snapshot.
+            6..=8 => {
+                for place in 0..NODES as usize {
+                    if self.world.chance.percent(25) {
+                        self.revert(place);
+                    }
+                    let for_ms = [500, 1_500, 9_000, 25_000][self.world.chance.below(4) as usize];
+                    self.stop(place, for_ms);
                 }
-                self.pass(STEP_MS, |_| false)?;
-                self.world.net.heal();
             }
+            9 => self.start_staging(),
+            10 => self.readdress(&[place]),
+            11 => self.readdress(&[place, next, last]),
             // The nodes refuse each other's disks, until the operator swaps them back.
             _ => {
                 for _ in 0..2 {
@@ -248,7 +296,7 @@ impl Careless<'_> {
     /// Starts copies of some disks, with addresses and `--peers` of their own.
     fn start_staging(&mut self) {
         let numbers = [(); NODES as usize].map(|()| self.new_computer());
-        let peers = hostd::Peers::new(numbers.map(|it| node_address(it).to_string()).into());
+        let addresses = numbers.map(|it| node_address(it).to_string());
         let left_out = self.world.chance.below(NODES + 2) as usize;
         for (place, number) in numbers
             .into_iter()
@@ -266,8 +314,10 @@ impl Careless<'_> {
                 original.formation.clone(),
                 original.checkpoint,
             );
-            (node.computer, node.peers) = (number, Some(peers.clone()));
-            self.computers.push(Computer::new(node, true));
+            node.computer = number;
+            let mut copy = Computer::new(node, true);
+            copy.set_peers(&addresses);
+            self.computers.push(copy);
             self.put(self.computers.len() - 1, &image);
         }
     }
@@ -281,9 +331,9 @@ impl Careless<'_> {
             self.computers[place].node.computer = self.new_computer();
             self.put(place, &image);
         }
-        let peers = hostd::Peers::new(self.addresses());
+        let addresses = self.addresses();
         for computer in self.computers.iter_mut().filter(|it| !it.is_staging) {
-            computer.node.peers = Some(peers.clone());
+            computer.set_peers(&addresses);
         }
     }
 
@@ -324,14 +374,14 @@ impl Careless<'_> {
                     .split_once(' ')
                     .is_some_and(|it| it.1.starts_with(&label))
             });
-            if let Some(line) =
-                own.rfind(|it| it.contains("checking the directory") || it.contains(REFUSES_LEADER))
-            {
+            if let Some(line) = own.rfind(|it| it.contains("checking the directory")) {
                 computer.says = line;
             }
         }
-        let Some(Exit::Refused(reason) | Exit::Fault(reason)) = exit else {
-            return Ok(());
+        let reason = match exit {
+            Some(Exit::Refused(reason) | Exit::Fault(reason)) => reason,
+            Some(Exit::Died | Exit::Stopped) => "it was killed".to_owned(),
+            None => return Ok(()),
         };
         let is_staging = computer.is_staging;
         self.say(&format!("{label}ended: {reason}"));
@@ -344,10 +394,20 @@ impl Careless<'_> {
         self.stop(place, if is_staging { 5_000 } else { 500 });
         if reason.ends_with(REPLACEABLE) {
             self.wipe(place);
+        } else if reason.ends_with(ADVISES_RECOVER) && !is_staging {
+            // The operator never removes the flag again.
+            self.computers[place].node.recover = true;
         } else if reason.contains("confirm-move") && !is_staging {
             self.confirm(place);
         }
         Ok(())
+    }
+
+    fn confirm_waiting(&self) {
+        let waits = |place: &usize| self.computers[*place].says.contains("confirm-move");
+        (0..NODES as usize)
+            .filter(waits)
+            .for_each(|place| self.confirm(place));
     }
 
     fn confirm(&self, place: usize) {
@@ -368,10 +428,14 @@ impl Careless<'_> {
         F: Future<Output = Result<T, CallError>> + Send,
     {
         const WITHIN_MS: u64 = 5_000;
+        let serving = self.production().filter(|it| !it.is_disputed());
         let dialing = Dialing {
-            servers: self.addresses(),
+            servers: serving.map(|it| it.node.address().to_string()).collect(),
             ..self.world.dialing().clone()
         };
+        if dialing.servers.is_empty() {
+            return Ok(None);
+        }
         let answer = Arc::new(Mutex::new(None));
         let told = Arc::clone(&answer);
         self.world.clients.spawn(async move {
@@ -392,9 +456,7 @@ impl Careless<'_> {
                 .await
         })?;
         if set.is_none() {
-            let waiting =
-                (0..NODES as usize).filter(|it| self.computers[*it].says.contains("confirm-move"));
-            waiting.for_each(|place| self.confirm(place));
+            self.confirm_waiting();
             return Ok(());
         }
         self.say(&format!("write {write} is acknowledged"));
@@ -418,6 +480,15 @@ impl Careless<'_> {
             }
         }
         self.pass(RECORDED_MS, |_| false)
+    }
+
+    /// What the nodes that do not wait report about the others.
+    fn disputes(&mut self) -> Result<String, Violation> {
+        let found =
+            self.ask(async |client| client.certificate_warnings((1..=NODES).collect()).await)?;
+        let warnings = found.into_iter().flatten().flat_map(|it| it.1);
+        let disputes = warnings.filter(|it| it.certificate == CertificateWarning::DISPUTED);
+        Ok(disputes.map(|it| it.problem).collect())
     }
 
     fn judge(&mut self) -> Result<(), Violation> {
@@ -454,12 +525,16 @@ impl Careless<'_> {
                 self.ask(async move |client| client.call("kv.get", [write.to_string()]).await)?;
             served.extend((got != Some(Reply::Nil)).then_some(write));
         }
+        let disputes = self.disputes()?;
         for write in self.acknowledged.iter().filter(|it| !served.contains(it)) {
             let holders: Vec<_> = self
                 .production()
                 .filter(|it| it.has.contains(write))
                 .collect();
-            let keeps = |it: &&Computer| members.is_none() || it.is_disputed();
+            let keeps = |it: &&Computer| {
+                let is_reported = disputes.contains(&format!("node {} may", it.node.id));
+                members.is_none() || is_reported
+            };
             if holders.is_empty() {
                 self.world
                     .counters

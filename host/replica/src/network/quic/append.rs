@@ -21,12 +21,13 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::{
     error::{PeerError, network, rpc_error},
-    link::{BulkStream, Link, open, priority},
+    link::{BulkStream, Link, priority},
 };
 use crate::{
     messages::{Opening, RequestFrame, ResponseFrame},
+    term_history::TermHistory,
     types::{
-        GROUP, LogId, TypeConfig,
+        GROUP, LogId, TypeConfig, Vote,
         wire::{AppendRequest, AppendResponse},
     },
 };
@@ -58,11 +59,17 @@ pub(super) struct AppendStream {
 }
 
 impl AppendStream {
-    pub(super) async fn open(link: Arc<Link>) -> Result<Self, PeerError> {
-        let frames = open(&link.connection, priority::APPEND, &Opening::Append).await?;
+    pub(super) async fn open(
+        link: Arc<Link>,
+        vote: Vote,
+        history: Option<TermHistory>,
+    ) -> Result<Self, PeerError> {
+        let frames = link
+            .open_bulk(priority::APPEND, &Opening::Append, vote.into(), history)
+            .await?;
         Ok(Self {
             link,
-            frames: BulkStream(frames),
+            frames,
             next: 0,
         })
     }

@@ -8,8 +8,13 @@ use quinn::Connection;
 use tokio::{sync::OnceCell, time::Instant};
 
 use super::{error::PeerError, requests::RequestStream};
-use crate::messages::{
-    ControlResponse, Hello, Opening, PeerRequest, PeerResponse, RESPONSE_BYTES_MAX, Refusal,
+use crate::{
+    messages::{
+        ControlResponse, Hello, LeaderLog, Opening, PeerRequest, PeerResponse, RESPONSE_BYTES_MAX,
+        Refusal,
+    },
+    term_history::TermHistory,
+    types::wire,
 };
 
 /// A peer that was asked and from which nothing arrives for this long, and for three round trips, counts as gone.
@@ -90,6 +95,32 @@ impl Link {
         self.forward[usize::from(is_bulk)]
             .get_or_try_init(open)
             .await
+    }
+
+    /// Opens a stream for entries or a snapshot. With the `history` of this node's log, the peer first compares that with its own.
+    pub(super) async fn open_bulk(
+        &self,
+        priority: i32,
+        opening: &Opening,
+        vote: wire::Vote,
+        history: Option<TermHistory>,
+    ) -> Result<BulkStream, PeerError> {
+        let Some(history) = history else {
+            return open(&self.connection, priority, opening)
+                .await
+                .map(BulkStream);
+        };
+        let mut stream = BulkStream(
+            open(
+                &self.connection,
+                priority,
+                &Opening::Leader(LeaderLog { vote, history }),
+            )
+            .await?,
+        );
+        let written = stream.0.write(opening).await;
+        written.map_err(|ended| PeerError::Unreachable(ended.into()))?;
+        Ok(stream)
     }
 
     /// The longest time that the link alone can delay an answer.

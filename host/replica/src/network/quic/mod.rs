@@ -58,6 +58,7 @@ use crate::{
     messages::{Hello, Inquiry},
     peers::Answer,
     raft::state_machine::SnapshotData,
+    term_history::TermHistory,
     types::{GROUP, Node, Nodes, Snapshot, TypeConfig, Vote, uncommitted},
 };
 
@@ -277,7 +278,7 @@ impl QuicNetwork {
 
     async fn control(
         &self,
-        request: ControlRequest,
+        request: impl FnOnce(&Link) -> ControlRequest,
         option: &RPCOption,
     ) -> Result<ControlResponse, RaftError> {
         // Votes cannot be late, so they get all the time that Raft waits.
@@ -289,16 +290,50 @@ impl QuicNetwork {
             .map_err(rpc_error)?;
         let left = deadline.saturating_duration_since(tokio::time::Instant::now());
         link.close_if_silent();
-        link.control.call(request, left).await.map_err(rpc_error)
+        link.control
+            .call(request(&link), left)
+            .await
+            .map_err(rpc_error)
     }
 
-    /// Opens the stream for entries, unless it is open.
-    async fn append_stream(&mut self) -> Result<(), PeerError> {
+    async fn ask_for_vote(
+        &self,
+        request: VoteRequest<TypeConfig>,
+        is_pre_vote: bool,
+        option: &RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RaftError> {
+        let request = request.into();
+        let message = |link: &Link| match self.history_for(link) {
+            Some(history) => ControlRequest::Candidate {
+                request,
+                is_pre_vote,
+                history,
+            },
+            None if is_pre_vote => ControlRequest::PreVote(request),
+            None => ControlRequest::Vote(request),
+        };
+        match self.control(message, option).await? {
+            ControlResponse::Vote(response) => Ok(response.into()),
+            _ => Err(Self::mismatched()),
+        }
+    }
+
+    fn history_for(&self, link: &Link) -> Option<TermHistory> {
+        self.pool
+            .service
+            .borrow()
+            .as_ref()?
+            .history_for(&link.hello)
+    }
+
+    /// Opens the stream for entries, unless it is open. Raft uses a client for one vote only.
+    async fn append_stream(&mut self, vote: Vote) -> Result<(), PeerError> {
         if self.append.as_ref().is_some_and(AppendStream::is_open) {
             return Ok(());
         }
         let link = self.link().await?;
-        self.append = Some(AppendStream::open(link).await?);
+        let history = self.history_for(&link);
+        self.append = Some(AppendStream::open(link, vote, history).await?);
         Ok(())
     }
 
@@ -327,7 +362,7 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
     ) -> Result<AppendResult<TypeConfig>, RaftError> {
         let (prev, last) = (request.prev_log_id, request.last_log_id());
         match self
-            .control(ControlRequest::Heartbeat(request.into()), &option)
+            .control(|_| ControlRequest::Heartbeat(request.into()), &option)
             .await?
         {
             ControlResponse::Heartbeat(response) => {
@@ -353,7 +388,7 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
                 return Ok(nothing);
             };
             let idle = append::idle_timeout(&option);
-            let opened = tokio::time::timeout(idle, self.append_stream()).await;
+            let opened = tokio::time::timeout(idle, self.append_stream(first.vote)).await;
             match opened {
                 Ok(Ok(())) => {}
                 Ok(Err(lost)) => return Err(rpc_error(lost)),
@@ -370,13 +405,7 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RaftError> {
-        match self
-            .control(ControlRequest::Vote(request.into()), &option)
-            .await?
-        {
-            ControlResponse::Vote(response) => Ok(response.into()),
-            _ => Err(Self::mismatched()),
-        }
+        self.ask_for_vote(request, false, &option).await
     }
 
     async fn pre_vote(
@@ -384,13 +413,7 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RaftError> {
-        match self
-            .control(ControlRequest::PreVote(request.into()), &option)
-            .await?
-        {
-            ControlResponse::Vote(response) => Ok(response.into()),
-            _ => Err(Self::mismatched()),
-        }
+        self.ask_for_vote(request, true, &option).await
     }
 
     async fn transfer_leader(
@@ -399,7 +422,7 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RaftError> {
         match self
-            .control(ControlRequest::Transfer(request.into()), &option)
+            .control(|_| ControlRequest::Transfer(request.into()), &option)
             .await?
         {
             ControlResponse::Transfer(response) => Ok(response.map_err(Into::into)),

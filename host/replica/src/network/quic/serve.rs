@@ -19,6 +19,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{link::priority, pool::Pool, snapshot};
 use crate::{
+    messages::LeaderLog,
     network::{
         ControlRequest, Hello, HelloRejection, Opening, PeerRequest, PeerService, RequestFrame,
         ResponseFrame,
@@ -120,12 +121,12 @@ async fn stream_of(
     (from, connection): (Arc<Hello>, Connection),
     mut stream: FrameStream,
 ) {
-    let opening: Opening = match stream.read().await {
-        Ok(opening) => opening,
-        Err(ended) => return log_end("new", Err(ended.into())),
+    let (opening, leader) = match read_opening(&service, &from, &mut stream).await {
+        Ok(found) => found,
+        Err(reason) => return log_end("new", Err(reason)),
     };
     match opening {
-        Opening::Control(_) => {
+        Opening::Control(_) | Opening::Leader(_) => {
             Close::Malformed.close(&connection, "a second greeting");
         }
         Opening::Append => {
@@ -167,7 +168,26 @@ async fn stream_of(
                 ended = snapshot::receive(&service, &from, stream, resumes) => log_end("snapshot", ended),
                 never = hear_leader(&service, &from, &connection) => match never {},
             }
+            // The snapshot has replaced this node's log, whose earlier terms it now takes from the leader's.
+            if let Some(leader) = leader {
+                drop(service.admit_leader(&from, &leader));
+            }
         }
+    }
+}
+
+/// Reads what a stream is for, and checks the log of a leader that opens it.
+async fn read_opening(
+    service: &PeerService,
+    from: &Hello,
+    stream: &mut FrameStream,
+) -> Result<(Opening, Option<LeaderLog>), String> {
+    match stream.read().await? {
+        Opening::Leader(leader) => {
+            service.admit_leader(from, &leader)?;
+            Ok((stream.read().await?, Some(leader)))
+        }
+        opening => Ok((opening, None)),
     }
 }
 

@@ -6,7 +6,10 @@ use std::{
 };
 
 use super::{database::LogDatabase, error::OpenLogError, record::Record, sizes::Sizes, tail::Tail};
-use crate::types::{LogId, Vote};
+use crate::{
+    term_history::TermHistory,
+    types::{LogId, Vote},
+};
 
 /// The log as Raft sees it. Queued writes are included, although they are not on disk yet.
 pub(super) struct Group {
@@ -26,6 +29,7 @@ pub(super) struct State {
     pub(super) first: u64,
     pub(super) tail: Tail,
     pub(super) sizes: Sizes,
+    pub(super) history: TermHistory,
     /// Number of the last write that was queued.
     pub(super) writes: u64,
     /// Bytes of all entries since the log was opened, to know how much was
@@ -50,6 +54,10 @@ impl Group {
         let mut last = meta.purged;
         let first = meta.purged.as_ref().map_or(0, |purged| purged.index() + 1);
         let mut sizes = Sizes::default();
+        let mut history = TermHistory::default();
+        if let Some(purged) = meta.purged {
+            history.skip_to(purged);
+        }
         database.verify_group(id, |entry| {
             let index = entry.log_id.index();
             if last == meta.purged && index > first {
@@ -57,6 +65,7 @@ impl Group {
             }
             sizes.add(index..index + 1, Record::new(&entry).len() as u64);
             last = Some(entry.log_id);
+            history.push(&entry);
             tail.push(entry, 0);
             tail.evict(0);
         })?;
@@ -84,6 +93,7 @@ impl Group {
                 first,
                 tail,
                 sizes,
+                history,
                 writes: 0,
                 appended_bytes: 0,
             }),

@@ -51,7 +51,8 @@ use self::{
 };
 use crate::{
     observe,
-    types::{Fingerprint, LogEntry, LogId, TypeConfig, Vote},
+    term_history::TermHistory,
+    types::{LogEntry, LogId, TypeConfig, Vote},
 };
 
 /// The log of one Raft group.
@@ -192,26 +193,16 @@ impl LogStore {
         self.group.database.set_incarnation(incarnation)
     }
 
-    /// The fingerprint of an entry, if the log has it.
-    pub(crate) fn fingerprint(&self, index: u64) -> Option<Fingerprint> {
-        let reader = self.reader();
-        if reader.first()? > index || reader.last_index() < index {
-            return None;
-        }
-        Some(Fingerprint::of(
-            reader.read(index..index + 1, 1).ok()?.first()?,
-        ))
+    /// See [`LogReader::history`].
+    pub(crate) fn history(&self) -> TermHistory {
+        self.reader().history()
     }
 
-    /// The fingerprint of the newest committed entry with commands. Others can be equal in logs that differ before them.
-    pub(crate) fn last_committed(&self) -> Option<Fingerprint> {
-        const LOOKS_MAX: usize = 16;
-        let committed = self.reader().committed_index();
-        let newest = (0..=committed).rev().take(LOOKS_MAX);
-        let mut found = newest.map_while(|index| self.fingerprint(index));
-        found
-            .find(|it| it.commands.is_some())
-            .or_else(|| self.fingerprint(committed))
+    /// See [`TermHistory::prepend`].
+    pub(crate) fn prepend_history(&self, earlier: &TermHistory) {
+        if let Ok(mut state) = self.group.write() {
+            state.history.prepend(earlier);
+        }
     }
 
     /// Saves that this directory has lost entries, so that it can be replaced.
@@ -344,6 +335,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                     state.first = record.index;
                 }
                 state.last = Some(entry.log_id);
+                state.history.push(&entry);
                 state.tail.push(entry, number);
                 Change::Put {
                     group: self.group.id,
@@ -373,6 +365,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 .filter(|committed| committed.index() >= kept);
             if refused.is_none() {
                 state.tail.truncate(kept);
+                state.history.truncate(kept);
                 state.last = last;
                 let change = Change::Truncate {
                     group: self.group.id,
@@ -399,6 +392,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         state.tail.purge(upto.index());
         state.sizes.purge(upto.index());
+        state.history.skip_to(upto);
         if state
             .last
             .as_ref()

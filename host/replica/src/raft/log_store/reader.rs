@@ -10,10 +10,15 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::{Stream, stream};
+use hostd_protocol::NodeId;
 use openraft::{EntryPayload, storage::RaftLogReader};
 
 use super::{database::LogDatabase, error::OpenLogError, group::Group, record::entry_bytes};
-use crate::types::{LogEntry, LogId, Payload, TypeConfig, Vote};
+use crate::{
+    files::LogDisk,
+    term_history::TermHistory,
+    types::{GROUP, LogEntry, LogId, Payload, TypeConfig, Vote},
+};
 
 /// Bytes of entries that one read for replication or apply returns at most, unless one entry
 /// alone is larger.
@@ -38,6 +43,24 @@ impl LogReader {
         tail_bytes: usize,
     ) -> Result<Self, OpenLogError> {
         Group::open(database, id, tail_bytes).map(Self::new)
+    }
+
+    /// The same for the files of a stopped node, which are not changed.
+    pub(crate) fn of_stopped(
+        disk: LogDisk,
+        node: NodeId,
+        tail_bytes: usize,
+    ) -> Result<Self, OpenLogError> {
+        let database = Arc::new(LogDatabase::open_read_only(disk, node)?);
+        Self::open(&database, GROUP, tail_bytes)
+    }
+
+    /// The terms of this log, also those of purged entries.
+    pub(crate) fn history(&self) -> TermHistory {
+        let state = self.group.read();
+        state
+            .map(|it| it.history.clone().committed_to(it.committed))
+            .unwrap_or_default()
     }
 
     /// Index of the last entry that is known to be committed; 0 when there is none.

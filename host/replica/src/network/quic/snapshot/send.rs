@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 use super::{
     super::{
         error::PeerError,
-        link::{BulkStream, Link, open, priority},
+        link::{Link, priority},
     },
     window::Window,
 };
@@ -133,7 +133,10 @@ impl Transfer {
         } else {
             Opening::Snapshot
         };
-        let mut stream = BulkStream(open(&link.connection, priority::SNAPSHOT, &opening).await?);
+        let history = service.history_for(&link.hello);
+        let mut stream = link
+            .open_bulk(priority::SNAPSHOT, &opening, self.head.vote, history)
+            .await?;
         let stream = &mut stream.0;
         step(self.step_max, stream.write(&self.head)).await??;
         if self.resumes {
