@@ -308,8 +308,10 @@ pub struct Inquiry {
     pub(crate) for_twin: bool,
     /// It is held because it has a new address.
     pub(crate) has_moved: bool,
-    /// It waits with writes that the cluster may lack.
+    /// It has writes that the cluster may lack.
     pub(crate) is_disputed: bool,
+    /// It is not held for them, because it takes the other node for the one that is wrong.
+    pub(crate) goes_on: bool,
 }
 
 impl Inquiry {

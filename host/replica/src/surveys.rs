@@ -97,7 +97,7 @@ impl Surveys {
         let disputed = cluster.witness().disputed(&cluster.other_nodes());
         all.extend(disputed.into_iter().map(|(id, why)| {
             let problem = match why {
-                Dispute::OtherLog => advice::disputed_member(id),
+                Dispute::Held | Dispute::OtherLog(_) => advice::disputed_member(id),
                 Dispute::OtherCluster => advice::foreign_member(id),
             };
             warn(CertificateWarning::DISPUTED, problem)

@@ -13,10 +13,12 @@ use crate::types::{Node, Nodes};
 const MOVERS_MAX: usize = 64;
 
 /// Why a member may have writes that the cluster lacks.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dispute {
-    /// Its log contradicts the cluster's.
-    OtherLog,
+    /// Its log contradicts the cluster's, and it is held.
+    Held,
+    /// Its log contradicts this node's, and its process with this boot number still dials the members.
+    OtherLog(u64),
     /// It belongs to another cluster.
     OtherCluster,
 }
@@ -51,9 +53,12 @@ impl Witness {
         self.disputed.lock().insert(id, (member.incarnation, why));
     }
 
-    /// The member takes part again.
-    pub(crate) fn end_dispute(&self, id: NodeId) {
-        self.disputed.lock().remove(&id);
+    /// A process of the member has dialled this node, so it is not held.
+    pub(crate) fn end_dispute(&self, id: NodeId, boot: u64) {
+        let stays = |it: Dispute| it == Dispute::OtherLog(boot);
+        self.disputed
+            .lock()
+            .retain(|known, it| *known != id || stays(it.1));
     }
 
     /// The disputed ones of these members. A directory that was replaced does not count.

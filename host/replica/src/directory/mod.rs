@@ -282,6 +282,7 @@ impl Examination<'_> {
             for_twin: own.defect.is_none() && self.cluster.config().is_advertised,
             has_moved,
             is_disputed,
+            goes_on: false,
         };
         loop {
             prober.known.extend(self.cluster.witness().movers());

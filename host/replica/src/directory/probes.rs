@@ -78,10 +78,18 @@ pub(crate) async fn report_dispute(cluster: &Cluster) {
 
 /// Tells one process that this node has writes which it may lack.
 pub(crate) async fn report_dispute_to(cluster: &Cluster, whom: &Hello) {
+    const ATTEMPTS_MAX: u32 = 10;
     let prober = Prober::of(cluster, &[]);
-    prober
-        .ask(&whom.identity.address, Inquiry::of_dispute())
-        .await;
+    let inquiry = Inquiry {
+        goes_on: true,
+        ..Inquiry::of_dispute()
+    };
+    for _ in 0..ATTEMPTS_MAX {
+        let found = prober.ask(&whom.identity.address, inquiry).await;
+        if found.iter().flatten().any(|it| it.membership.is_some()) {
+            return;
+        }
+    }
 }
 
 /// Answers the inquiry of the node `from`.
@@ -97,7 +105,12 @@ pub(crate) async fn testify(
         witness.note_mover(&from.identity.address);
     }
     if let Some(member) = member.as_ref().filter(|_| inquiry.is_disputed) {
-        witness.note_dispute(from.node, member, Dispute::OtherLog);
+        let why = if inquiry.goes_on {
+            Dispute::OtherLog(from.boot)
+        } else {
+            Dispute::Held
+        };
+        witness.note_dispute(from.node, member, why);
     }
     let mut knows_twin = false;
     // The member's name may lead to another machine here than it does there.

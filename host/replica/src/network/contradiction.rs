@@ -93,17 +93,6 @@ pub(crate) fn check_leader(
     Err(refuse_or_stop(replica, from, &Differs(index)))
 }
 
-/// Refuses a candidate whose log contradicts this one. So the majority that agrees goes on, and the other node stops when it
-/// meets their leader.
-pub(crate) fn check_candidate_history(
-    replica: &ReplicaInner,
-    from: &Hello,
-    history: &TermHistory,
-) -> Result<(), String> {
-    let found = replica.log.history().contradiction(history, false);
-    found.map_or(Ok(()), |index| Err(refuse_member(replica, from, index)))
-}
-
 /// The error of a node whose log has other entries than the leader's, from this index on.
 #[derive(Clone, Copy, Debug, Error)]
 #[error(
@@ -119,7 +108,7 @@ fn refuse_member(replica: &ReplicaInner, from: &Hello, index: u64) -> String {
         replica
             .cluster
             .witness()
-            .note_dispute(from.node, &member, Dispute::OtherLog);
+            .note_dispute(from.node, &member, Dispute::OtherLog(from.boot));
     }
     if replica.refused_boot.swap(from.boot, Ordering::Relaxed) != from.boot {
         let own = &replica.cluster.config().address;
@@ -194,8 +183,16 @@ pub(crate) async fn check_only_voter(
 
 /// Refuses a candidate whose log, which ends with `last`, has a skipped command that this log lacks. So a skip takes effect only
 /// once an operator has made it on a majority, and one that is made on a single node by mistake cannot replace the others' entries.
+///
+/// Also refuses one whose `history` contradicts this log. So the majority that agrees goes on, and the other node stops when it meets
+/// their leader.
 #[hostd_planted::site("vote-across-skip")]
-pub(crate) fn check_candidate(replica: &ReplicaInner, last: Option<LogId>) -> Result<(), String> {
+pub(crate) fn check_candidate(
+    replica: &ReplicaInner,
+    from: &Hello,
+    last: Option<LogId>,
+    history: Option<&TermHistory>,
+) -> Result<(), String> {
     let own = replica
         .log
         .up_to(u64::MAX)
@@ -206,7 +203,8 @@ pub(crate) fn check_candidate(replica: &ReplicaInner, last: Option<LogId>) -> Re
                 .into(),
         );
     }
-    Ok(())
+    let found = history.and_then(|it| replica.log.history().contradiction(it, false));
+    found.map_or(Ok(()), |index| Err(refuse_member(replica, from, index)))
 }
 
 /// The error of a node whose log ends before an entry that it has acknowledged.

@@ -174,11 +174,15 @@ impl PeerService {
         replica.map_or_else(Nodes::new, |it| it.cluster.other_nodes())
     }
 
+    /// Called when a member has connected.
+    pub(super) fn end_dispute(&self, from: &Hello) {
+        if let Ok(replica) = self.replica() {
+            replica.cluster.witness().end_dispute(from.node, from.boot);
+        }
+    }
+
     /// Called when a node that may have been unreachable was heard: replication to it continues at once.
     pub async fn came_back(&self, node: NodeId) {
-        if let Ok(replica) = self.replica() {
-            replica.cluster.witness().end_dispute(node);
-        }
         // Raft may have stopped.
         drop(self.0.raft.trigger().reset_backoff([node]).await);
     }
@@ -260,16 +264,13 @@ impl PeerService {
                 let answer = contradiction::check_heartbeat(&replica, from, acknowledged, answer);
                 answer.await.map(ControlResponse::Heartbeat)
             }
-            ControlRequest::Vote(request) => self.vote(request, false).await,
-            ControlRequest::PreVote(request) => self.vote(request, true).await,
+            ControlRequest::Vote(request) => self.vote(from, request, false, None).await,
+            ControlRequest::PreVote(request) => self.vote(from, request, true, None).await,
             ControlRequest::Candidate {
                 request,
                 is_pre_vote,
                 history,
-            } => {
-                contradiction::check_candidate_history(&*self.replica()?, from, &history)?;
-                self.vote(request, is_pre_vote).await
-            }
+            } => self.vote(from, request, is_pre_vote, Some(&history)).await,
             ControlRequest::Transfer(_) if !self.replica()?.cluster.may_lead() => {
                 Err("this node must not lead: it is not a member, or its state is wrong".into())
             }
@@ -283,11 +284,13 @@ impl PeerService {
 
     async fn vote(
         &self,
+        from: &Hello,
         request: VoteRequest,
         is_pre_vote: bool,
+        history: Option<&TermHistory>,
     ) -> Result<ControlResponse, String> {
         let raft = &self.0.raft;
-        contradiction::check_candidate(&*self.replica()?, request.last_log_id())?;
+        contradiction::check_candidate(&*self.replica()?, from, request.last_log_id(), history)?;
         // The leader itself has asked for a transfer, so it does not rely on the promise any more.
         if is_pre_vote || !request.leadership_transfer {
             self.0.promise.ended().await;

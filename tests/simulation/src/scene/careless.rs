@@ -419,18 +419,24 @@ impl Careless<'_> {
         fs::write(directory.join(CONFIRMED_FILE), "").expect("a file");
     }
 
-    /// Runs a client of production. `None` if it gets no answer in time.
+    /// The addresses of production's nodes that do not say that they wait.
+    fn serving(&self) -> Vec<String> {
+        let serving = self.production().filter(|it| !it.is_disputed());
+        serving.map(|it| it.node.address().to_string()).collect()
+    }
+
+    /// Runs a client of these nodes. `None` if it gets no answer in time.
     fn ask<T: Send + 'static, F>(
         &mut self,
+        servers: Vec<String>,
         ask: impl FnOnce(Client) -> F + Send + 'static,
     ) -> Result<Option<T>, Violation>
     where
         F: Future<Output = Result<T, CallError>> + Send,
     {
         const WITHIN_MS: u64 = 5_000;
-        let serving = self.production().filter(|it| !it.is_disputed());
         let dialing = Dialing {
-            servers: serving.map(|it| it.node.address().to_string()).collect(),
+            servers,
             ..self.world.dialing().clone()
         };
         if dialing.servers.is_empty() {
@@ -450,7 +456,7 @@ impl Careless<'_> {
     fn write(&mut self) -> Result<(), Violation> {
         self.writes += 1;
         let write = self.writes;
-        let set = self.ask(async move |client| {
+        let set = self.ask(self.serving(), async move |client| {
             client
                 .call("kv.set", [write.to_string(), value(write)])
                 .await
@@ -482,19 +488,24 @@ impl Careless<'_> {
         self.pass(RECORDED_MS, |_| false)
     }
 
-    /// What the nodes that do not wait report about the others.
+    /// What the nodes report about each other.
     fn disputes(&mut self) -> Result<String, Violation> {
-        let found =
-            self.ask(async |client| client.certificate_warnings((1..=NODES).collect()).await)?;
-        let warnings = found.into_iter().flatten().flat_map(|it| it.1);
-        let disputes = warnings.filter(|it| it.certificate == CertificateWarning::DISPUTED);
-        Ok(disputes.map(|it| it.problem).collect())
+        let mut problems = String::new();
+        for address in self.serving() {
+            let found = self.ask(vec![address], async |client| {
+                client.certificate_warnings((1..=NODES).collect()).await
+            })?;
+            let warnings = found.into_iter().flatten().flat_map(|it| it.1);
+            let disputes = warnings.filter(|it| it.certificate == CertificateWarning::DISPUTED);
+            problems.extend(disputes.map(|it| it.problem));
+        }
+        Ok(problems)
     }
 
     fn judge(&mut self) -> Result<(), Violation> {
         let fail = |text: String| Err(Violation::new("careless", text));
         let mut served = BTreeSet::new();
-        let members = self.ask(async |client| {
+        let members = self.ask(self.serving(), async |client| {
             client
                 .call("kv.get", ["0"])
                 .await
@@ -521,11 +532,17 @@ impl Careless<'_> {
             .into_iter()
             .filter(|_| members.is_some())
         {
-            let got =
-                self.ask(async move |client| client.call("kv.get", [write.to_string()]).await)?;
+            let got = self.ask(self.serving(), async move |client| {
+                client.call("kv.get", [write.to_string()]).await
+            })?;
             served.extend((got != Some(Reply::Nil)).then_some(write));
         }
-        let disputes = self.disputes()?;
+        let is_complete = members.is_none() || served.len() == self.acknowledged.len();
+        let disputes = if is_complete {
+            String::new()
+        } else {
+            self.disputes()?
+        };
         for write in self.acknowledged.iter().filter(|it| !served.contains(it)) {
             let holders: Vec<_> = self
                 .production()

@@ -101,6 +101,7 @@ impl Pool {
         let peer = self.peer(Target::Member(hello.node));
         peer.heard_of(hello.boot, &hello.identity.address);
         if let Ok(service) = self.service() {
+            service.end_dispute(hello);
             service.came_back(hello.node).await;
         }
     }
