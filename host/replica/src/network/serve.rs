@@ -2,12 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use hostd_protocol::{EnrollRequest, Failure, FailureCode, NodeId, Outcome, Reply};
+use hostd_protocol::{EnrollRequest, Failure, FailureCode, Outcome, Reply};
 use tokio::time::Instant;
 
 use crate::{
     cluster::misunderstood,
-    messages::{NodeInfo, Outcomes, PeerRequest, PeerResponse, RESPONSE_BYTES_MAX, Refusal},
+    messages::{Hello, NodeInfo, Outcomes, PeerRequest, PeerResponse, RESPONSE_BYTES_MAX, Refusal},
     refusal::stopped,
     replica::{Replica, ReplicaInner},
 };
@@ -19,13 +19,19 @@ const OUTCOMES_BYTES_MAX: usize = RESPONSE_BYTES_MAX - (16 << 20);
 const ASKED_MAX: Duration = Duration::from_mins(10);
 
 impl ReplicaInner {
-    /// Answers another replica. `from` is the number in its certificate.
+    /// Answers another replica. `sender` is how it introduced itself.
     pub(super) async fn serve(
         self: &Arc<Self>,
-        from: NodeId,
+        sender: &Hello,
         request: PeerRequest,
     ) -> Result<PeerResponse, Refusal> {
         let (cluster, surveys, writes) = (&self.cluster, &self.surveys, &self.writes);
+        let from = sender.node;
+        let is_member = || {
+            cluster
+                .member(from)
+                .is_some_and(|it| it.incarnation == sender.identity.incarnation)
+        };
         Ok(match request {
             PeerRequest::Identify => PeerResponse::Identity(self.info()),
             PeerRequest::Status => PeerResponse::Status(Box::new(self.status.own_status())),
@@ -59,8 +65,9 @@ impl ReplicaInner {
                 self.changes.take_in(joiner).await?;
                 PeerResponse::Done
             }
-            // A removed node does not learn of changed access rules, so requests of its clients cannot be trusted.
-            _ if cluster.member(from).is_none() => {
+            // A removed node does not learn of changed access rules, so requests of its clients cannot be trusted. A directory
+            // that is not the member's does not get this log, so a read index would mean nothing there.
+            _ if !is_member() => {
                 return Err(Refusal::untouched(Failure::new(
                     FailureCode::NoLeader,
                     format!(

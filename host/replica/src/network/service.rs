@@ -340,7 +340,7 @@ impl PeerService {
             let testimony = directory::testify(&replica.cluster, &replica.log, from, inquiry);
             return Ok(PeerResponse::Testimony(testimony.await));
         }
-        replica.serve(from.node, request).await
+        replica.serve(from, request).await
     }
 
     /// Begins to receive a snapshot. `from` is how the sending node introduced itself.
