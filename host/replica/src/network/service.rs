@@ -24,7 +24,7 @@ use crate::{
     replica::ReplicaInner,
     term_history::TermHistory,
     types::{
-        LogId, Nodes, TypeConfig,
+        LogId, Node, Nodes, TypeConfig,
         wire::{AppendResponse, VoteRequest},
     },
 };
@@ -145,6 +145,19 @@ impl PeerService {
             .and_then(|replica| replica.cluster.member(hello.node));
         !hello.is_probe()
             && member.is_none_or(|member| member.incarnation == hello.identity.incarnation)
+    }
+
+    /// Whether this is another member, at an address that the membership does not have.
+    pub(super) fn has_moved(&self, hello: &Hello) -> bool {
+        let others = self.other_members();
+        let Node {
+            address,
+            incarnation,
+            ..
+        } = &hello.identity;
+        others
+            .get(&hello.node)
+            .is_some_and(|it| it.incarnation == *incarnation && it.address != *address)
     }
 
     /// Whether this node must dial no member.

@@ -413,6 +413,11 @@ impl Peer {
             tracing::debug!(peer = ?self.target, %address, reason, "another node answers at a peer's address");
             return Err(lost(REFUSED_HERE, rejection));
         }
+        // The member may never dial this node, if its log names another directory for this number.
+        if matches!(self.target, Target::Address(_)) && service.has_moved(&hello) {
+            let member = pool.peer(Target::Member(hello.node));
+            member.heard_of(hello.boot, &hello.identity.address);
+        }
         closing.keep();
         tracing::debug!(peer = ?self.target, %address, "connected");
         Ok(Arc::new(Link::new(connection, hello, control)))
