@@ -137,7 +137,7 @@ pub(crate) async fn until_replaceable(
     );
     progress.wait("waiting for a majority without this node, whose data are damaged");
     let on_dispute = || {
-        progress.wait("waiting with damaged data that may have writes which the others lack; the log says what to do")
+        progress.wait("waiting with damaged data that may have writes which the others lack; the log says what to do");
     };
     let found = hostd_replica::until_replaceable(&peers, node, flags, within, &on_dispute).await;
     found.map_err(|error| StartError::Formation(error.to_string()))
