@@ -94,8 +94,8 @@ pub(crate) fn disputed_member(node: NodeId) -> String {
 pub(crate) fn foreign_member(node: NodeId) -> String {
     format!(
         "node {node} may have acknowledged writes that this cluster lacks, because it belongs to another cluster now. If that was \
-         restored or recovered to replace this one, stop this cluster's nodes, and start them with --recover. Otherwise start node \
-         {node} with --recover"
+         restored or recovered to replace this one, stop all nodes of this cluster, and start them one at a time with --recover. \
+         Otherwise start node {node} with --recover"
     )
 }
 

@@ -34,7 +34,7 @@ use crate::{
 /// Pause between two rounds of probes.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// The same, once the node knows which writes the others lack.
+/// Pause between two rounds of probes while a disputed node waits for an operator.
 const LONG_PAUSE: Duration = Duration::from_secs(2);
 
 const AWAITS_MAJORITY: &str = "this node cannot go on with its data, and keeps them until a majority of the voters serves without it. \
