@@ -10,10 +10,10 @@ use hostd_protocol::codec::FRAME_BYTES_MAX;
 use hostd_protocol::migration::{MigrationChange, MigrationRequest, UpgradeOptions};
 use hostd_protocol::operation::{EXACT_RULES, Feature};
 use hostd_protocol::{
-    ARGUMENTS_MAX, Access, Activated, Call, CallError, CertificateWarning, ClockComparison,
-    Consistency, DryRun, Limits, LogPage, Member, MemberChange, NodeId, NodeStatus, Once,
-    PluginChange, PluginDescription, PluginInfo, Policy, PolicyChange, Reply, Request, Response,
-    TokenChange, TokenInfo, TokenRequest, UPLOAD_CHUNK_BYTES, Verified, hex,
+    ARGUMENTS_MAX, Access, Activated, Call, CallError, ClockComparison, ClusterStatus, Consistency,
+    Limits, LogPage, Member, MemberChange, NodeStatus, Once, PluginChange, PluginDescription,
+    PluginInfo, Policy, PolicyChange, Reply, Request, Response, TokenChange, TokenInfo,
+    TokenRequest, UPLOAD_CHUNK_BYTES, Verified, hex,
 };
 use hostd_quic::Ended;
 use parking_lot::Mutex;
@@ -193,6 +193,16 @@ impl Client {
         }
     }
 
+    /// As [`Client::status`], with the clocks that are wrong and all that needs an operator.
+    pub async fn cluster_status(&self) -> Result<ClusterStatus, CallError> {
+        match self.ask(Request::ClusterStatus).await {
+            Ok(Response::ClusterStatus(status)) => Ok(*status.0),
+            Ok(_) => Err(failure::unexpected()),
+            Err(error) if error.code() == "unsupported" => self.status_of_older_node().await,
+            Err(error) => Err(error),
+        }
+    }
+
     /// The status of the node that answers, which may have been removed from the cluster.
     pub async fn node_status(&self) -> Result<NodeStatus, CallError> {
         match self.ask(Request::Status { all: false }).await? {
@@ -206,19 +216,6 @@ impl Client {
     pub async fn clocks(&self) -> Result<ClockComparison, CallError> {
         match self.ask(Request::Clocks).await? {
             Response::Clocks(compared) => Ok(compared),
-            _ => Err(failure::unexpected()),
-        }
-    }
-
-    /// The certificates of these members that need an operator, because they expire soon or could not be renewed. Only nodes
-    /// with cluster version 10 or later can answer; [`Client::status`] shows the version.
-    pub async fn certificate_warnings(
-        &self,
-        nodes: Vec<NodeId>,
-    ) -> Result<BTreeMap<NodeId, Vec<CertificateWarning>>, CallError> {
-        let request = Request::Certificates { nodes };
-        match self.ask(request).await? {
-            Response::Certificates(warnings) => Ok(warnings),
             _ => Err(failure::unexpected()),
         }
     }
@@ -329,19 +326,6 @@ impl Client {
         };
         match self.ask(request).await? {
             Response::Log(page) => Ok(page),
-            _ => Err(failure::unexpected()),
-        }
-    }
-
-    /// Repeats the last logged calls of a plugin on a new version of it, on one node and without any effect. Waits
-    /// for the compilation as [`Client::activate`] does.
-    pub async fn dry_run(&self, component: Vec<u8>, last: u32) -> Result<DryRun, CallError> {
-        check_component_size(&component)?;
-        match self
-            .ask_compiling(Request::DryRun { component, last }, |_| {})
-            .await?
-        {
-            Response::DryRun(run) => Ok(*run),
             _ => Err(failure::unexpected()),
         }
     }

@@ -56,6 +56,7 @@ pub mod bulk;
 mod catalogue;
 mod client;
 mod cluster;
+mod compat;
 mod deploy;
 mod failure;
 pub mod feed;
@@ -93,6 +94,10 @@ pub use builder::Builder;
 pub use client::{ARGUMENTS_BYTES_MAX, CallOptions, Client};
 pub use follow::{Follower, Origin, Records};
 pub use hostd_pki::Credentials;
+pub use hostd_protocol::compat::Trial;
+pub use hostd_protocol::dry_run::{
+    BreachGroup, Breaches, CallGroup, DryRunReport, Omission, TriedInvariant,
+};
 pub use hostd_protocol::migration::{MigrationDryRun, MigrationReport, UpgradeOptions};
 pub use hostd_protocol::outbox::{
     Endpoint, EndpointOptions, EndpointStatus, OutboxPage, OutboxQuery, Pause, Rate, RequestId,
@@ -103,7 +108,6 @@ pub use hostd_protocol::timers::{
     Backoff, Job, ListedTimer, PendingSchedule, PendingTimer, PendingTimerPage, TimerPage,
     TimerQuery, TimerStatus,
 };
-pub use hostd_protocol::trial::{CallGroup, Trial, TriedInvariant};
 pub use hostd_protocol::zones::ZoneData;
 pub use hostd_protocol::{
     Access, Activated, CallError, Consistency, Failure, FailureCode, Limits, Member, MemberChange,
@@ -114,6 +118,7 @@ pub use hostd_protocol::{Candidate, TablePage, TableQuery, UpgradeCheck};
 pub use hostd_protocol::{
     Change, ChangeEvent, Changed, PresentKey, Start, Subject, Watch, WatchItem,
 };
+pub use hostd_protocol::{ClusterStatus, MemberStatus, Warning, WarningKind};
 pub use hostd_protocol::{FailedTimer, FailedTimerPage, TimerAction, TimerChange};
 pub use hostd_schema::{Finding, Report, Schema, Severity};
 pub use live::Live;

@@ -1,10 +1,10 @@
 //! Migrations of plugins: their reports, and their cancellation. In a cluster before version 13, every method here fails
 //! with [`FailureCode::Unsupported`](hostd_protocol::FailureCode::Unsupported).
 
+use hostd_protocol::dry_run::DryRunReport;
 use hostd_protocol::migration::{
-    MigrationChange, MigrationDryRun, MigrationReport, MigrationRequest, UpgradeOptions,
+    MigrationChange, MigrationReport, MigrationRequest, UpgradeOptions,
 };
-use hostd_protocol::trial::Trial;
 use hostd_protocol::{CallError, Reply, Response};
 
 use crate::client::{Client, check_component_size, migration_request};
@@ -45,36 +45,14 @@ impl Client {
         }
     }
 
-    /// [`Client::dry_run`] with options, and with the report of the migration.
-    pub async fn dry_run_with(
+    /// Tries a new version of a plugin on one node, without any effect: migrates the state, checks the invariants, and
+    /// repeats the `last` logged calls. Waits for the compilation as [`Client::activate`] does. It needs cluster version 14.
+    pub async fn dry_run_report(
         &self,
         component: Vec<u8>,
         last: u32,
         options: UpgradeOptions,
-    ) -> Result<MigrationDryRun, CallError> {
-        if options.skip_invariants {
-            return Ok(self.trial(component, last, options).await?.run);
-        }
-        check_component_size(&component)?;
-        let request = migration_request(MigrationRequest::DryRun {
-            component,
-            last,
-            options,
-        });
-        match self.ask_compiling(request, |_| {}).await? {
-            Response::MigrationDryRun(run) => Ok(*run),
-            _ => Err(failure::unexpected()),
-        }
-    }
-
-    /// [`Client::dry_run_with`] that also reports the new version's invariants, and the commands that were never replayed.
-    /// It needs cluster version 14.
-    pub async fn trial(
-        &self,
-        component: Vec<u8>,
-        last: u32,
-        options: UpgradeOptions,
-    ) -> Result<Trial, CallError> {
+    ) -> Result<DryRunReport, CallError> {
         check_component_size(&component)?;
         let request = migration_request(MigrationRequest::Trial {
             component,
@@ -83,7 +61,8 @@ impl Client {
             skip_invariants: options.skip_invariants,
         });
         match self.ask_compiling(request, |_| {}).await? {
-            Response::Trial(trial) => Ok(*trial),
+            Response::DryRunReport(report) => Ok(*report.0),
+            Response::Trial(older) => Ok((*older).into()),
             _ => Err(failure::unexpected()),
         }
     }

@@ -3,13 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use hostd_protocol::timers::{
-    Backoff, JobCancellation, ListedTimer, PendingTimerPage, TimerPage, TimerQuery, TimerStatus,
-    is_named,
-};
-use hostd_protocol::{
-    CallError, FailedTimerPage, FailureCode, Reply, Request, Response, TimerChange,
-};
+use hostd_protocol::timers::{Backoff, JobCancellation, TimerPage, TimerQuery};
+use hostd_protocol::{CallError, FailureCode, Reply, Request, Response, TimerChange};
 use serde_bytes::ByteBuf;
 
 use crate::client::Client;
@@ -21,44 +16,6 @@ impl Client {
         let request = Request::FailedTimerCounts;
         match self.ask(request).await? {
             Response::FailedTimerCounts(counts) => Ok(counts),
-            _ => Err(failure::unexpected()),
-        }
-    }
-
-    /// At most `count` failed timers, of one plugin or of all. `from` is [`FailedTimerPage::next`] of the page before. A page
-    /// has 1 000 timers at most.
-    pub async fn failed_timers(
-        &self,
-        plugin: Option<&str>,
-        from: Option<ByteBuf>,
-        count: u32,
-    ) -> Result<FailedTimerPage, CallError> {
-        let request = Request::FailedTimers {
-            plugin: plugin.map(str::to_owned),
-            from: from.unwrap_or_default(),
-            count,
-        };
-        match self.ask(request).await? {
-            Response::FailedTimers(page) => Ok(page),
-            _ => Err(failure::unexpected()),
-        }
-    }
-
-    /// At most `count` timers, jobs and schedules in the order in which they are due, of one plugin or of all. `from` is
-    /// [`PendingTimerPage::next`] of the page before. It needs cluster version 13.
-    pub async fn pending_timers(
-        &self,
-        plugin: Option<&str>,
-        from: Option<ByteBuf>,
-        count: u32,
-    ) -> Result<PendingTimerPage, CallError> {
-        let request = Request::PendingTimers {
-            plugin: plugin.map(str::to_owned),
-            from: from.unwrap_or_default(),
-            count,
-        };
-        match self.ask(request).await? {
-            Response::PendingTimers(page) => Ok(page),
             _ => Err(failure::unexpected()),
         }
     }
@@ -75,38 +32,6 @@ impl Client {
         }
     }
 
-    async fn timers_without_jobs(&self, query: &TimerQuery) -> Result<TimerPage, CallError> {
-        let (plugin, from) = (query.plugin.as_deref(), Some(query.from.clone()));
-        let listed = |name, id, status| ListedTimer {
-            name,
-            id,
-            status,
-            job: None,
-            backoff_until: None,
-        };
-        let (mut timers, next): (Vec<_>, _) = if query.failed {
-            let page = self.failed_timers(plugin, from, query.count).await?;
-            let timers = page.timers.into_iter();
-            let timers = timers.map(|it| listed(it.name(), it.id.clone(), TimerStatus::Failed(it)));
-            (timers.collect(), page.next)
-        } else {
-            let page = self.pending_timers(plugin, from, query.count).await?;
-            let timers = page.timers.into_iter();
-            let timers =
-                timers.map(|it| listed(it.name.clone(), ByteBuf::new(), TimerStatus::Pending(it)));
-            (timers.collect(), page.next)
-        };
-        if !query.names.is_empty() {
-            timers.retain(|it| {
-                query
-                    .names
-                    .iter()
-                    .any(|name| is_named(name, &it.name, &it.id))
-            });
-        }
-        Ok(TimerPage { timers, next })
-    }
-
     /// The steps that are delayed because they keep failing, as the node that answers knows them. It needs no leader, but
     /// cluster version 14.
     pub async fn backoffs(&self) -> Result<Vec<Backoff>, CallError> {
@@ -121,7 +46,7 @@ impl Client {
         self.ask_for_count(Request::ChangeTimers(change)).await
     }
 
-    /// Ends pending or failed jobs by their [ids](ListedTimer::id), and returns their number. It needs cluster version 14.
+    /// Ends pending or failed jobs by their [ids](crate::ListedTimer::id), and returns their number. It needs cluster version 14.
     pub async fn cancel_jobs(&self, plugin: &str, ids: Vec<ByteBuf>) -> Result<u64, CallError> {
         let plugin = plugin.to_owned();
         self.ask_for_count(Request::CancelJobs(JobCancellation { plugin, ids }))

@@ -15,6 +15,7 @@ mod backup;
 mod call;
 mod cli;
 mod cluster;
+mod compat;
 mod confirm;
 mod connect;
 mod data;

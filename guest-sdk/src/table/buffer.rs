@@ -63,10 +63,12 @@ impl Buffer {
         buffer
     }
 
-    /// The result of an import. `call` must call that one import, and return its result untouched: the vector does not
-    /// own its memory.
+    /// The result of an import.
+    ///
+    /// # Safety
+    /// `call` must call that one import, and return its result untouched: the vector does not own its memory.
     #[inline]
-    fn receive(call: impl FnOnce() -> Option<Vec<u8>>) -> Option<Self> {
+    unsafe fn receive(call: impl FnOnce() -> Option<Vec<u8>>) -> Option<Self> {
         let mut buffer = Self::new();
         RECEIVER.set(Some(NonNull::from(&mut *buffer)));
         let result = call();
@@ -118,7 +120,8 @@ impl DerefMut for Buffer {
 macro_rules! imports {
     ($($name:ident($($argument:ident: $type:ty),*);)*) => {$(
         pub(super) fn $name($($argument: $type),*) -> Option<Buffer> {
-            Buffer::receive(|| tables::$name($($argument),*).into())
+            // SAFETY: the closure calls one import, and at most wraps its result in `Some`.
+            unsafe { Buffer::receive(|| tables::$name($($argument),*).into()) }
         }
     )*};
 }

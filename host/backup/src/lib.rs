@@ -28,9 +28,8 @@ pub use self::{
         ArchiveError, ArchiveProgress, ArchiveReader, ArchiveSource, Depth, Recovery, Verified,
     },
     history::{
-        ArchivedPast, ArchivedTrial, Blame, BlameQuery, BreachGroup, Breaches, Cause, Compared,
-        Covered, History, HistoryError, NodePast, Omission, OwnershipBlame, OwnershipQuery,
-        Remarks, Replays, UNCHANGED, stores_secret, without_secrets,
+        ArchivedPast, ArchivedTrial, Blame, BlameQuery, Cause, Covered, History, HistoryError,
+        NodePast, OwnershipBlame, OwnershipQuery, Replays, stores_secret, without_secrets,
     },
     snapshot::{
         BadCommand, CLONE_FILE, Checked, Diagnosis, OUTBOX_PAUSED, Restored, RestoredMoment,

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use hostd_protocol::{CallError, EnrollRequest, Enrolled, Failure, FailureCode};
+use hostd_protocol::{CallError, Claims, EnrollRequest, Enrolled, Failure, FailureCode};
 
 use crate::admission::network;
 
@@ -17,9 +17,8 @@ pub struct Caller {
     pub from: SocketAddr,
     /// Its credential, if that can be revoked while the connection is open.
     pub credential: Option<Credential>,
-    /// Of an end user: the claims of its token that the operator lists, as a JSON object with sorted names, perhaps after
-    /// [the id of its login](hostd_protocol::logins::join_claims). Of a webhook: the style of its signature.
-    pub claims: Option<Arc<str>>,
+    /// What is verified about an end user or a webhook.
+    pub claims: Option<Arc<Claims>>,
 }
 
 /// Who shares one fair part of the node's resources.

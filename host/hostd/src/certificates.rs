@@ -10,8 +10,8 @@ use std::time::{Duration, SystemTime};
 use hostd_pki::{
     CA_KEY_FILE, CertificateKind, CurrentCredentials, RENEW_BEFORE_DAYS, check_clock, provision,
 };
-use hostd_protocol::{CertificateWarning, NodeId};
-use hostd_replica::{CertificateWarner, Measures, Replica};
+use hostd_protocol::{NodeId, Warning, WarningKind};
+use hostd_replica::{Replica, Warner};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
@@ -88,36 +88,28 @@ fn expiry(name: &str, end: SystemTime, now: SystemTime) -> String {
     format!("{name} {verb} on {}", day(end))
 }
 
-/// Answers which of this node's certificates need an operator, what is wrong with its issuers, and which command is slow.
+/// Answers which of this node's certificates and secrets need an operator, and what is wrong with its issuers.
 pub(crate) fn warner(
     config: &ExtendedConfig,
     current: CurrentCredentials,
     end_users: EndUsers,
-    measures: Arc<Measures>,
-) -> CertificateWarner {
+) -> Warner {
     let (pki, id) = (config.pki.clone(), config.node_id);
     let warning = |error| {
-        let problem = format!("{error}. docs/reference/security.md says how to change it");
-        CertificateWarning::other(CertificateWarning::SECRET, problem)
+        let message = format!("{error}. docs/reference/security.md says how to change it");
+        Warning::new(WarningKind::Secret, message)
     };
     let mistaken: Vec<_> = config.mistaken_secrets().into_iter().map(warning).collect();
     Arc::new(move || {
         let mut all = warnings(&pki, id, &current, SystemTime::now());
         all.extend(mistaken.clone());
         all.extend(end_users.warnings(id));
-        let now = || humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
-        all.extend(measures.slow_command().map(|slow| slow.warning(id, now())));
         all
     })
 }
 
 /// The certificates that expire soon, and this node's own as soon as it could not be renewed.
-fn warnings(
-    pki: &Pki,
-    id: NodeId,
-    current: &CurrentCredentials,
-    now: SystemTime,
-) -> Vec<CertificateWarning> {
+fn warnings(pki: &Pki, id: NodeId, current: &CurrentCredentials, now: SystemTime) -> Vec<Warning> {
     let not_renewed = current.not_renewed();
     let warning = |(kind, end): (CertificateKind, SystemTime)| {
         let left = end.duration_since(now).unwrap_or_default();
@@ -136,11 +128,14 @@ fn warnings(
         };
         needs_operator.then(|| {
             let advice = advice(pki, id, kind, not_renewed.as_deref().unwrap_or_default());
-            CertificateWarning {
-                certificate: kind.as_str().to_owned(),
-                expires: humantime::format_rfc3339_seconds(end).to_string(),
-                problem: format!("{}: {advice}", expiry(&name, end, now)),
-            }
+            let about = match kind {
+                CertificateKind::Node => WarningKind::NodeCertificate,
+                CertificateKind::Authority => WarningKind::AuthorityCertificate,
+                CertificateKind::Client => WarningKind::ClientCertificate,
+            };
+            let mut warning = Warning::new(about, format!("{}: {advice}", expiry(&name, end, now)));
+            warning.expires = Some(humantime::format_rfc3339_seconds(end).to_string());
+            warning
         })
     };
     current.get().expiries().filter_map(warning).collect()
@@ -309,7 +304,7 @@ mod tests {
             let now = SystemTime::now() + DAY * days;
             let found = warnings(&pki, 2, &current, now).into_iter();
             found
-                .map(|warning| (warning.certificate, warning.problem))
+                .map(|warning| (warning.kind, warning.message))
                 .collect::<Vec<_>>()
         };
         assert!(after(0).is_empty());
@@ -321,7 +316,7 @@ mod tests {
         let [(certificate, problem)] = &found[..] else {
             panic!("{found:?}");
         };
-        assert_eq!(certificate, "node");
+        assert_eq!(*certificate, WarningKind::NodeCertificate);
         assert!(
             problem.starts_with("the certificate of node 2 expires on 2"),
             "{problem}"
@@ -336,7 +331,7 @@ mod tests {
         let [(certificate, problem)] = &found[..] else {
             panic!("{found:?}");
         };
-        assert_eq!(certificate, "authority");
+        assert_eq!(*certificate, WarningKind::AuthorityCertificate);
         assert!(problem.ends_with("with `hostctl pki rotate`"), "{problem}");
     }
 }

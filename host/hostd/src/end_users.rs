@@ -3,7 +3,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use hostd_gateway::{Caller, Credential};
 use hostd_jwt::{DOCUMENT_BYTES_MAX, Fetch, KeyStatus, Provider, TokenError, Verifier, is_token};
@@ -14,7 +13,7 @@ use hostd_protocol::cluster_version::{VERSION_END_USERS, VERSION_PROVIDERS};
 use hostd_protocol::logins::issuer_and_user;
 use hostd_protocol::outbox::Endpoint;
 use hostd_protocol::principal::split_subject;
-use hostd_protocol::{CertificateWarning, Failure, FailureCode, NodeId};
+use hostd_protocol::{Claims, Failure, FailureCode, NodeId, Warning, WarningKind};
 use hostd_replica::{Issuers, Replica};
 use parking_lot::RwLock;
 
@@ -136,7 +135,7 @@ impl EndUsers {
             identity: format!("{JWT_PREFIX}{}", user.subject).into(),
             from,
             credential: Some(Credential::Token(user.expires)),
-            claims: user.claims,
+            claims: user.claims.map(|json| Claims::new(&*json).into()),
         })
     }
 
@@ -148,18 +147,12 @@ impl EndUsers {
     }
 
     /// Warnings about missing keys, other members' issuers, and rules that miss their issuer.
-    pub(crate) fn warnings(&self, node: NodeId) -> Vec<CertificateWarning> {
+    pub(crate) fn warnings(&self, node: NodeId) -> Vec<Warning> {
         let Some(inner) = &self.0 else {
             return Vec::new();
         };
         let mut all = Vec::new();
-        let mut warn = |kind: &str, problem: String| {
-            all.push(CertificateWarning {
-                certificate: kind.to_owned(),
-                expires: humantime::format_rfc3339_seconds(SystemTime::now()).to_string(),
-                problem,
-            });
-        };
+        let mut warn = |kind, message| all.push(Warning::new(kind, message));
         for status in self.key_status().iter().filter(|it| it.keys == 0) {
             let problem = format!(
                 "node {node} has no keys of the issuer {}, and refuses its users until it can load them: {}",
@@ -169,27 +162,27 @@ impl EndUsers {
                     .as_deref()
                     .unwrap_or("it waits for an answer")
             );
-            warn(CertificateWarning::JWT_KEYS, problem);
+            warn(WarningKind::JwtKeys, problem);
         }
         if let Some(found) = &*inner.differences.read() {
             for line in &found.conflicts {
-                warn(CertificateWarning::JWT_CONFLICT, line.clone());
+                warn(WarningKind::JwtConflict, line.clone());
             }
             for line in &found.missing {
-                warn(CertificateWarning::JWT_ISSUER, line.clone());
+                warn(WarningKind::JwtIssuer, line.clone());
             }
         }
         let view = inner.views.latest();
         let identities = view.policy().rules.keys();
         let is_plugin = |name: &str| view.catalogue().is_issuer(name);
         for name in inner.issuers.keys().flatten().filter(|it| is_plugin(it)) {
-            warn(CertificateWarning::JWT_CONFLICT, collision(name).message);
+            warn(WarningKind::JwtConflict, collision(name).message);
         }
         let lines = identities
             .filter(|it| !issuer_and_user(it).is_some_and(|(name, _)| is_plugin(name)))
             .filter_map(|it| issuers::rule_warning(&inner.issuers, it));
         for line in lines.take(RULE_WARNINGS_MAX) {
-            warn(CertificateWarning::JWT_ISSUER, line);
+            warn(WarningKind::JwtIssuer, line);
         }
         all
     }

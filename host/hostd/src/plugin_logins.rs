@@ -10,8 +10,8 @@ use futures_util::future::BoxFuture;
 use hostd_gateway::{Caller, Credential};
 use hostd_machine::policy::{Action, allows};
 use hostd_machine::{Fault, LoginGenerations, View, Views, login_has_ended, login_shard};
-use hostd_protocol::logins::{id_in, issuer_and_user};
-use hostd_protocol::{CallError, Failure, FailureCode};
+use hostd_protocol::logins::issuer_and_user;
+use hostd_protocol::{CallError, Claims, Failure, FailureCode};
 use hostd_replica::Replica;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -146,7 +146,7 @@ impl PluginLogins {
 
     /// See [`hostd_gateway::Authenticator::logged_out`].
     pub(crate) fn logged_out(&self, caller: &Caller) -> Option<BoxFuture<'static, Failure>> {
-        let id = id_in(caller.claims.as_deref())?;
+        let id = Claims::login_of(caller.claims.as_deref())?;
         let (shards, _) = self.0.shards.get_or_init(|| {
             let channels =
                 (0..size_of::<LoginGenerations>() / size_of::<u64>()).map(|_| watch::channel(0));
@@ -201,7 +201,7 @@ pub(crate) fn check(view: &View, caller: &Caller) -> Result<(), Failure> {
     else {
         return Ok(());
     };
-    if id_in(claims).is_none() {
+    if Claims::login_of(claims).is_none() {
         return if view.catalogue().is_issuer(issuer) {
             Err(collision(issuer))
         } else {

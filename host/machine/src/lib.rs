@@ -28,6 +28,7 @@
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
 mod access;
+mod compat;
 mod data;
 mod deploy;
 mod erasure;

@@ -4,6 +4,41 @@
 //! generator, the format of the state, the cost of a component, texts that sessions keep. Nodes with different versions in
 //! force would diverge. Each constant is the first version with a behaviour, and code compares the version in force with it.
 
+use serde::{Deserialize, Serialize};
+
+/// What must be equal on every replica for the same code to compute the same result and the
+/// same fuel. A node that does not support the cluster's identity refuses to apply.
+///
+/// A cluster has that of the hostd that bootstrapped it, until every member supports a newer one and
+/// [`Command::Engine`](crate::Command::Engine) is logged.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EngineIdentity {
+    /// wasmtime's version. It is `any` from cluster version 15 on, whose results do not depend on it.
+    pub wasmtime: String,
+    /// The target triple. From cluster version 15 on, x86-64 and arm64 share the name `64-bit Linux`.
+    pub target: String,
+    /// The cluster version, under its released name. It fixes the fuel of host calls, the random generator and the format
+    /// of the state, and rises whenever any part of the identity changes.
+    pub rules: u32,
+}
+
+impl std::fmt::Display for EngineIdentity {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self {
+            wasmtime,
+            target,
+            rules,
+        } = self;
+        if wasmtime == ANY_WASMTIME {
+            return write!(formatter, "cluster version {rules} on {target}");
+        }
+        write!(
+            formatter,
+            "wasmtime {wasmtime} on {target} with cluster version {rules}"
+        )
+    }
+}
+
 /// A new cluster starts with this version. After a rolling upgrade, a cluster moves to it once all members support it.
 pub const VERSION_LATEST: u32 = SUPPORTED[SUPPORTED.len() - 1].1;
 
@@ -23,7 +58,7 @@ pub const SUPPORTED: &[(&str, u32)] = &[
 ];
 
 /// What an identity has in place of wasmtime's version, from [`VERSION_OWN_METER`] on. Older programs print it.
-pub(crate) const ANY_WASMTIME: &str = "any";
+const ANY_WASMTIME: &str = "any";
 
 /// Dates can be corrected, and all members can ask the leader for the cluster's time.
 pub const VERSION_DATES: u32 = 9;
@@ -165,3 +200,9 @@ pub const VERSION_SECRET_BYTES: u32 = 15;
 
 /// A removed plugin keeps its whole schema, against which the next version is checked. A node's start does not install it again.
 pub const VERSION_LASTING_REMOVAL: u32 = 16;
+
+/// Members send each other their status in the [tagged encoding](crate::tagged).
+pub const VERSION_TAGGED_STATUS: u32 = 16;
+
+/// The claims, the login and the verified passwords of a [caller](crate::Principal) are fields, and no parts of its name.
+pub const VERSION_TYPED_CALLERS: u32 = 16;

@@ -20,6 +20,9 @@ pub enum DecodeError {
     /// The bytes are not an encoding of the expected type.
     #[error("malformed message: {0}")]
     Malformed(#[from] postcard::Error),
+    /// The bytes are not a [tagged](crate::tagged) encoding of the expected type.
+    #[error("malformed report: {0}")]
+    MalformedReport(String),
     /// The message decoded but bytes are left over.
     #[error("malformed message: {0} bytes too many")]
     Trailing(usize),

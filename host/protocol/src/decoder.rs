@@ -6,6 +6,7 @@ use postcard::de_flavors::Slice;
 use serde::Deserialize;
 use serde_bytes::ByteBuf;
 
+use crate::caller::{Form, Principal};
 use crate::codec::{self, DecodeError};
 use crate::encoded::BATCH;
 use crate::entry::{Batch, Command, Entry};
@@ -28,6 +29,7 @@ pub struct EntryDecoder {
 /// The allocations of a call.
 #[derive(Debug, Default)]
 struct Buffers {
+    /// The text of the caller.
     principal: String,
     plugin: Option<String>,
     command: String,
@@ -80,7 +82,10 @@ impl Buffers {
                 arguments,
                 ..
             } => Some(Self {
-                principal,
+                principal: match principal.0 {
+                    Form::Text(text) => text,
+                    Form::Typed(_) => String::new(),
+                },
                 plugin,
                 command,
                 arguments,
@@ -100,7 +105,11 @@ impl Buffers {
     /// Decodes the fields of a call. Returns it, and the bytes after it.
     fn decode(mut self, fields: &[u8]) -> postcard::Result<(Command, &[u8])> {
         let mut input = Input::from_bytes(fields);
-        set_text(&mut self.principal, next(&mut input)?)?;
+        let caller = next(&mut input)?;
+        let principal = match set_text(&mut self.principal, caller) {
+            Ok(()) => Principal(Form::Text(self.principal)),
+            Err(_) => Principal::decode(caller.to_vec())?,
+        };
         match next(&mut input)? {
             Some(name) => set_text(self.plugin.get_or_insert_default(), name)?,
             None => self.plugin = None,
@@ -116,7 +125,7 @@ impl Buffers {
             }
         }
         let call = Command::Call {
-            principal: self.principal,
+            principal,
             plugin: self.plugin,
             command: self.command,
             arguments: self.arguments,
@@ -146,7 +155,8 @@ mod tests {
 
     fn call(plugin: Option<&str>, arguments: &[&str]) -> Command {
         Command::Call {
-            principal: "é".repeat(arguments.len()),
+            principal: Principal::from(&*"é".repeat(arguments.len()))
+                .with_passwords(plugin.filter(|it| *it == "bank").unwrap_or(""), 16),
             plugin: plugin.map(String::from),
             command: plugin.unwrap_or("set").to_uppercase(),
             arguments: arguments.iter().map(|it| ByteBuf::from(*it)).collect(),

@@ -3,6 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::caller::Principal;
+use crate::cluster_version::EngineIdentity;
 use crate::deployment::{Deployment, Step};
 use crate::migration::{MigrationChange, MigrationVerdict};
 use crate::outbox::{Delivery, OutboxChange};
@@ -70,9 +72,8 @@ pub enum Command {
     },
     /// Calls a write command of a plugin.
     Call {
-        /// Who asked: the common name of the client's certificate, the name of a user, or an end user
-        /// [with its claims](crate::principal).
-        principal: String,
+        /// Who asked.
+        principal: Principal,
         /// The plugin's name, perhaps with a [database](crate::database); `None` if the caller gave only the command's name.
         plugin: Option<String>,
         /// The command's name, in any case.
@@ -368,38 +369,5 @@ impl Once {
     /// Whether this is the id of an attempt. Only nodes make these.
     pub fn is_attempt(&self) -> bool {
         matches!(self, Self::SessionAttempt { .. } | Self::KeyAttempt(_))
-    }
-}
-
-/// What must be equal on every replica for the same code to compute the same result and the
-/// same fuel. A node that does not support the cluster's identity refuses to apply.
-///
-/// A cluster has that of the hostd that bootstrapped it, until every member supports a newer one and
-/// [`Command::Engine`] is logged.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EngineIdentity {
-    /// wasmtime's version. It is `any` from cluster version 15 on, whose results do not depend on it.
-    pub wasmtime: String,
-    /// The target triple. From cluster version 15 on, x86-64 and arm64 share the name `64-bit Linux`.
-    pub target: String,
-    /// The cluster version, under its released name. It fixes the fuel of host calls, the random generator and the format
-    /// of the state, and rises whenever any part of the identity changes.
-    pub rules: u32,
-}
-
-impl std::fmt::Display for EngineIdentity {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self {
-            wasmtime,
-            target,
-            rules,
-        } = self;
-        if wasmtime == crate::cluster_version::ANY_WASMTIME {
-            return write!(formatter, "cluster version {rules} on {target}");
-        }
-        write!(
-            formatter,
-            "wasmtime {wasmtime} on {target} with cluster version {rules}"
-        )
     }
 }

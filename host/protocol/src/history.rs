@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 pub use self::tree::{Inner, Tree, trees};
-use crate::{Outcome, TimeNs};
+use crate::{Outcome, TimeNs, tagged};
 
 /// A piece of the log.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -49,7 +49,7 @@ pub struct LogLine {
 pub enum Logged {
     /// A call of a plugin's command.
     Call {
-        /// Who called, perhaps [with claims](crate::principal::split).
+        /// Who called, perhaps [with claims](crate::compat::principal::split).
         principal: String,
         /// The plugin; `None` if no installed plugin has this command.
         plugin: Option<String>,
@@ -71,7 +71,7 @@ pub enum Logged {
 }
 
 /// The result of a dry run: how a new version handles the last calls of its plugin.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct DryRun {
     /// The plugin.
     pub plugin: String,
@@ -116,6 +116,9 @@ pub struct Difference {
 /// What the two versions wrote to one key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteDifference {
+    /// What was compared.
+    #[serde(default, with = "tagged::only")]
+    pub compared: Compared,
     /// The key, or a timer's id. For a row of a table it is `TABLE/KEY`, and the values are JSON without secret fields.
     pub key: ByteBuf,
     /// Whether it is a timer's.
@@ -124,6 +127,22 @@ pub struct WriteDifference {
     pub present: Written,
     /// What the other one wrote.
     pub candidate: Written,
+}
+
+/// What a [`WriteDifference`] is about.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Compared {
+    /// A key or a timer of the plugin whose command was called.
+    #[default]
+    Own,
+    /// One of this plugin, which a nested call has reached.
+    OfCallee(String),
+    /// The nested call with this number, from 1. It has no key, and the values describe it.
+    Call(usize),
+    /// The same for a request to an endpoint.
+    Request(usize),
+    /// The same for an event.
+    Event(usize),
 }
 
 /// What was written to a key.
@@ -139,5 +158,8 @@ pub enum Written {
         start: ByteBuf,
         /// The value's length, in bytes.
         bytes: u64,
+        /// Whether the version has left the value as it was.
+        #[serde(default, with = "tagged::only")]
+        is_unchanged: bool,
     },
 }

@@ -3,6 +3,7 @@
 mod backup;
 mod operations;
 mod past;
+mod status;
 mod strict;
 
 use base64::Engine as _;
@@ -15,6 +16,7 @@ pub use self::operations::{
     of_request, of_setting, of_timer,
 };
 pub use self::past::{of_history, of_logged_command, of_reach, of_row_change};
+pub use self::status::of_status;
 pub use self::strict::{JsonError, parse};
 use crate::{
     Access, Argument, ArgumentKind, ArgumentType, Change, ChangeEvent, CommandDescription,

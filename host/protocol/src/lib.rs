@@ -10,15 +10,17 @@
 pub mod backoff;
 pub mod backup;
 mod call;
+mod caller;
 pub mod cause;
 pub mod cluster_version;
 pub mod codec;
-
+pub mod compat;
 pub mod database;
 mod decoder;
 pub mod deploy;
 mod deployment;
 pub mod description;
+pub mod dry_run;
 mod encoded;
 pub mod enroll;
 pub mod entry;
@@ -53,25 +55,28 @@ pub mod site;
 pub mod slow_command;
 pub mod snapshot;
 pub mod status;
+pub mod tagged;
 pub mod text;
 pub mod timers;
-pub mod trial;
 pub mod verify;
 pub mod watch;
 pub mod zones;
 
 pub use call::{ARGUMENTS_MAX, Call, Consistency, arguments_max};
+pub use caller::Principal;
+pub use cluster_version::EngineIdentity;
+pub use compat::{CertificateWarning, StatusRow};
 pub use decoder::EntryDecoder;
 pub use description::{
     Access, Argument, ArgumentKind, ArgumentType, CommandDescription, PluginDescription,
 };
 pub use encoded::EncodedCommands;
 pub use enroll::{EnrollRequest, Enrolled, TokenChange, TokenInfo, TokenRequest};
-pub use entry::{
-    Batch, Command, EngineIdentity, Entry, ONCE_KEY_BYTES_MAX, Once, SeenKey, Skipped,
-};
+pub use entry::{Batch, Command, Entry, ONCE_KEY_BYTES_MAX, Once, SeenKey, Skipped};
 pub use error::{CallError, Failure, FailureCode};
-pub use history::{Difference, DryRun, LogLine, LogPage, Logged, WriteDifference, Written};
+pub use history::{
+    Compared, Difference, DryRun, LogLine, LogPage, Logged, WriteDifference, Written,
+};
 pub use limits::{LimitInfo, Limits};
 pub use live::{LiveRequest, LiveUpdate};
 pub use outcome::{Outcome, Rejection, RejectionCode};
@@ -83,6 +88,7 @@ pub use policy::{
     EVERYBODY, Grant, Policy, PolicyChange, ROOT, RULES_FILE_BYTES_MAX, Rule, RuleError,
     RulesFileError, check_identity, check_new_identity, read_rules,
 };
+pub use principal::Claims;
 pub use reply::{REPLY_DEPTH_MAX, Reply};
 pub use request::{FullScan, MemberChange, Request, Response};
 pub use revision::{NoRevision, Revision};
@@ -90,8 +96,8 @@ pub use schema::{Candidate, TablePage, TableQuery, UpgradeCheck};
 pub use show::{hex, show, show_apart, show_bytes};
 pub use snapshot::{NO_SUCH_SNAPSHOT, SNAPSHOT_PIECE_BYTES_MAX, SnapshotInfo, SnapshotRequest};
 pub use status::{
-    CertificateWarning, ClockComparison, ClockInfo, Health, Member, NodeStatus, PluginStatus,
-    RaftInfo, Role, StatusRow,
+    ClockComparison, ClockInfo, ClusterStatus, Health, Member, MemberStatus, NodeStatus,
+    PluginStatus, RaftInfo, Role, Warning, WarningKind,
 };
 pub use timers::{FailedTimer, FailedTimerPage, TimerAction, TimerChange};
 pub use verify::{DifferenceKind, KeyDifference, Verdict, Verified, VerifiedNode};
@@ -107,8 +113,11 @@ pub type TimeNs = u64;
 /// ALPN protocol of client connections.
 pub const ALPN_CLIENT: &[u8] = b"hostd/1";
 
-/// The same for a client that knows [`Response::Blocks`]. Clients and nodes offer both, and prefer this one.
+/// The same for a client that knows [`Response::Blocks`].
 pub const ALPN_CLIENT_2: &[u8] = b"hostd/2";
+
+/// The same for a client that also knows [`Response::Tagged`]. Clients and nodes offer all three, and prefer this one.
+pub const ALPN_CLIENT_3: &[u8] = b"hostd/3";
 
 /// ALPN protocol of connections between nodes.
 pub const ALPN_PEER: &[u8] = b"hostd-peer/1";

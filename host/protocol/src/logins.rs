@@ -1,4 +1,4 @@
-//! The logins that plugins make: their tokens, and how a call names the login of its caller.
+//! The logins that plugins make: their tokens and their users.
 //!
 //! Only the client has a token. The state and the log have the login's id, which is a digest of the token.
 
@@ -13,9 +13,6 @@ pub const TOKEN_PREFIX: &str = "hostd_login_";
 /// Hexadecimal digits of a login's id.
 pub const ID_DIGITS: usize = 40;
 
-/// Stands before the id in the claims of a caller. The claims of a JWT begin with `{`, so none can name a login.
-const ID_PREFIX: &str = "login:";
-
 /// All logins of one user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserLogins {
@@ -28,25 +25,6 @@ pub struct UserLogins {
 /// Whether a secret is meant as the token of a login.
 pub fn is_token(secret: &str) -> bool {
     secret.starts_with(TOKEN_PREFIX)
-}
-
-/// The claims of a caller that has the login `id`. `object` is a JSON object, or empty.
-pub fn join_claims(id: &str, object: &str) -> String {
-    [ID_PREFIX, id, object].concat()
-}
-
-/// The id of the login in a caller's claims, if they name one, and their JSON object.
-pub fn split_claims(claims: &str) -> (Option<&str>, &str) {
-    let rest = claims.strip_prefix(ID_PREFIX);
-    match rest.and_then(|rest| rest.split_at_checked(ID_DIGITS)) {
-        Some((id, object)) => (Some(id), object),
-        None => (None, claims),
-    }
-}
-
-/// The id of the login of a caller with these claims.
-pub fn id_in(claims: Option<&str>) -> Option<&str> {
-    split_claims(claims?).0
 }
 
 /// The issuer's name and its name for the user, if an identity is that of a named issuer's user.
@@ -90,14 +68,6 @@ fn hide_in(mut bytes: &mut [u8]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_the_node_can_name_a_login_in_claims() {
-        let id = "a".repeat(ID_DIGITS);
-        assert_eq!(split_claims(&join_claims(&id, "{}")), (Some(&*id), "{}"));
-        assert_eq!(id_in(Some(&format!(r#"{{"login":"{id}"}}"#))), None);
-        assert_eq!(id_in(Some("login:short")), None);
-    }
 
     #[test]
     fn tokens_are_hidden_wherever_a_reply_has_them() {

@@ -129,7 +129,7 @@ pub enum MigrationRequest {
         /// What the upgrade may do to stored data.
         options: UpgradeOptions,
     },
-    /// A dry run that is answered by [`Response::Trial`](crate::Response::Trial), from cluster version 14 on.
+    /// A dry run that is answered by [`Response::DryRunReport`](crate::Response::DryRunReport), from cluster version 14 on.
     Trial {
         /// The component.
         #[serde(with = "serde_bytes")]

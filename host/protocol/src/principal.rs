@@ -1,7 +1,31 @@
-//! Who asks for a [call in the log](crate::Command::Call): an identity, and for an end user also the claims of its token.
-//!
-//! Both are one text, so a call with claims is encoded, forwarded and replayed like any other. Claims are logged from
-//! cluster version 12 on. From version 15 on, the text can begin with the [places of passwords](with_passwords).
+//! The identities of end users and of webhooks, and what a node has verified about them.
+
+use serde::{Deserialize, Serialize};
+
+/// What a node has verified about an end user or a webhook, besides its identity.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Claims {
+    /// A JSON object with sorted names, or empty. It has the claims of a token that the operator lists, those that a plugin
+    /// gave to a login, or the style of a webhook's signature.
+    pub json: String,
+    /// The id of the [login](crate::logins) with which the user has authenticated.
+    pub login: Option<String>,
+}
+
+impl Claims {
+    /// Claims without a login.
+    pub fn new(json: impl Into<String>) -> Self {
+        Self {
+            json: json.into(),
+            login: None,
+        }
+    }
+
+    /// The id of the login, if a caller has claims and these name one.
+    pub fn login_of(claims: Option<&Self>) -> Option<&str> {
+        claims?.login.as_deref()
+    }
+}
 
 /// What the identity of an end user begins with. The subject of its token follows.
 pub const JWT_PREFIX: &str = "jwt:";
@@ -38,89 +62,7 @@ pub fn split_subject(subject: &str) -> (Option<&str>, &str) {
     }
 }
 
-/// Stands before the claims. JSON cannot contain it.
-const SEPARATOR: char = '\0';
-
-/// Stands before the places of passwords. [`SEPARATOR`] follows them.
-const PASSWORDS: &str = "\0passwords ";
-
-/// The principal of a call in which a node has replaced the passwords at these places. No client chooses its principal, so
-/// none can pass its own text off as a hash or a verdict.
-pub fn with_passwords(principal: &str, places: &str) -> String {
-    format!(
-        "{PASSWORDS}{places}{SEPARATOR}{}",
-        split_passwords(principal).1
-    )
-}
-
-/// The places of passwords, which are empty for most calls, and the rest of a principal.
-pub fn split_passwords(principal: &str) -> (&str, &str) {
-    let marked = principal.strip_prefix(PASSWORDS);
-    marked
-        .and_then(|it| it.split_once(SEPARATOR))
-        .unwrap_or(("", principal))
-}
-
-fn can_have_claims(identity: &str) -> bool {
+/// Whether an identity is that of an end user or of a webhook.
+pub(crate) fn can_have_claims(identity: &str) -> bool {
     identity.starts_with(JWT_PREFIX) || identity.starts_with(WEBHOOK_PREFIX)
-}
-
-/// The principal of a client. `claims` is a JSON object, which only end users and webhooks have.
-pub fn join(identity: &str, claims: Option<&str>) -> String {
-    if identity.starts_with(PASSWORDS) {
-        return format!("{PASSWORDS}{SEPARATOR}{identity}");
-    }
-    if !can_have_claims(identity) || (claims.is_none() && !identity.contains(SEPARATOR)) {
-        return identity.to_owned();
-    }
-    // Also without claims, so that no part of a subject is taken for them.
-    [identity, claims.unwrap_or_default()].join(SEPARATOR.encode_utf8(&mut [0]))
-}
-
-/// The identity and the claims that were [joined](join).
-pub fn split(principal: &str) -> (&str, Option<&str>) {
-    let principal = split_passwords(principal).1;
-    if can_have_claims(principal)
-        && let Some((identity, claims)) = principal.rsplit_once(SEPARATOR)
-    {
-        return (identity, Some(claims).filter(|claims| !claims.is_empty()));
-    }
-    (principal, None)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn identity_and_claims_come_back_as_they_were() {
-        for identity in [
-            "jwt:auth0|5f",
-            "jwt:",
-            "webhook:a\0{}",
-            "jwt:eve\0{\"admin\":true}",
-        ] {
-            for claims in [None, Some(r#"{"email":"a\u0000@example.com"}"#)] {
-                assert_eq!(split(&join(identity, claims)), (identity, claims));
-            }
-        }
-    }
-
-    #[test]
-    fn no_identity_passes_for_the_places_of_passwords() {
-        let forged = with_passwords("admin", "[0]");
-        assert_eq!(split_passwords(&forged), ("[0]", "admin"));
-        let joined = join(&forged, None);
-        assert_eq!(split_passwords(&joined), ("", &*forged));
-        assert_eq!(split(&with_passwords(&joined, "[1]")), (&*forged, None));
-    }
-
-    #[test]
-    fn the_principal_of_other_clients_is_their_identity() {
-        for identity in ["alice", "", "plugin:shop", "alice\0{}"] {
-            assert_eq!(join(identity, Some("{}")), identity);
-            assert_eq!(split(identity), (identity, None));
-        }
-        assert_eq!(join("jwt:alice", None), "jwt:alice");
-    }
 }

@@ -11,6 +11,8 @@ use serde_bytes::ByteBuf;
 
 use crate::backup::MemberBackup;
 pub use crate::call::{ARGUMENTS_MAX, Call, Consistency};
+use crate::codec::DecodeError;
+use crate::dry_run::DryRunReport;
 use crate::live::{LiveRequest, LiveUpdate};
 use crate::migration::{MigrationDryRun, MigrationReport, MigrationRequest};
 use crate::outbox::{EndpointOptions, EndpointStatus, OutboxChange, OutboxPage, OutboxQuery};
@@ -21,14 +23,15 @@ use crate::rows::feed::{FeedPage, FeedQuery};
 use crate::rows::read::{ReadRequest, ReadResponse};
 use crate::rows::sizes::TableSize;
 use crate::rows::write::{WriteRequest, WriteResponse};
+use crate::tagged::{self, Tagged};
 use crate::timers::{
     Backoff, FailedTimerPage, PendingTimerPage, TimerChange, TimerPage, TimerQuery,
 };
 use crate::{
-    Candidate, CertificateWarning, ClockComparison, ClockInfo, DryRun, Limits, LogPage, Member,
-    NodeId, NodeStatus, PluginChange, PluginDescription, PluginInfo, Policy, PolicyChange,
-    RaftInfo, Reply, SnapshotInfo, SnapshotRequest, TablePage, TableQuery, TokenInfo, TokenRequest,
-    UpgradeCheck, Verified, Watch, WatchItem,
+    Candidate, CertificateWarning, ClockComparison, ClockInfo, ClusterStatus, DryRun, Limits,
+    LogPage, Member, NodeId, NodeStatus, PluginChange, PluginDescription, PluginInfo, Policy,
+    PolicyChange, RaftInfo, Reply, SnapshotInfo, SnapshotRequest, TablePage, TableQuery, TokenInfo,
+    TokenRequest, UpgradeCheck, Verified, Watch, WatchItem,
 };
 
 /// A client's request.
@@ -270,6 +273,9 @@ pub enum Request {
     EndLogins(crate::logins::UserLogins),
     /// How far deleted data are erased. Answered by [`Response::Erasure`]. Nodes with cluster version 15 or later know it.
     Erasure,
+    /// The status of all members with their warnings. Answered by [`Response::ClusterStatus`]. Nodes with
+    /// [`ALPN_CLIENT_3`](crate::ALPN_CLIENT_3) know it.
+    ClusterStatus,
 }
 
 /// Work that reads the whole state.
@@ -435,12 +441,47 @@ pub enum Response {
         /// Whether this was the last step. Before it, no invariant is known to hold.
         is_done: bool,
     },
-    /// The result of a dry run, with what it has covered.
-    Trial(Box<crate::trial::Trial>),
+    /// What older clients get in place of [`Response::DryRunReport`].
+    Trial(Box<crate::compat::Trial>),
     /// The rows that are kept beside tables.
     KeptRows(Vec<crate::rows::bulk::Kept>),
     /// What a deploy would do.
     Plan(Box<crate::deploy::Plan>),
     /// How far deleted data are erased; `None` if erasure is off.
     Erasure(Option<crate::erasure::Erasure>),
+    /// Another response in the [tagged encoding](tagged). Only on connections with [`ALPN_CLIENT_3`](crate::ALPN_CLIENT_3).
+    Tagged(ByteBuf),
+    /// The status of all members.
+    ClusterStatus(Tagged<ClusterStatus>),
+    /// The result of a dry run, with what it has covered.
+    DryRunReport(Tagged<DryRunReport>),
+}
+
+impl Response {
+    /// Gives an administrative reply the tagged encoding. Replies of calls, and rows and other data, stay as they are.
+    #[must_use]
+    pub fn into_tagged(self) -> Self {
+        match self {
+            Self::Reply(_)
+            | Self::Read { .. }
+            | Self::Session(_)
+            | Self::Done
+            | Self::Rows(_)
+            | Self::ReadRows(_)
+            | Self::WriteRows(_)
+            | Self::Feed(_)
+            | Self::SnapshotPiece(_)
+            | Self::ClusterStatus(_)
+            | Self::DryRunReport(_) => self,
+            report => Self::Tagged(tagged::encode(&report).into()),
+        }
+    }
+
+    /// Undoes [`Response::into_tagged`].
+    pub fn untagged(self) -> Result<Self, DecodeError> {
+        match self {
+            Self::Tagged(bytes) => tagged::decode(&bytes),
+            other => Ok(other),
+        }
+    }
 }

@@ -2,10 +2,13 @@
 
 use std::fmt;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
+
+use crate::NodeId;
 
 /// Code of a plugin for which the state machine has been waiting.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct SlowCommand {
     /// The plugin's name.
     pub plugin: String,
@@ -15,6 +18,13 @@ pub struct SlowCommand {
     pub seconds: f64,
     /// The number of these runs.
     pub runs: u64,
+}
+
+impl SlowCommand {
+    /// The line for the status of a node.
+    pub(crate) fn on_node(&self, node: NodeId) -> String {
+        format!("on node {node}, {self}")
+    }
 }
 
 impl fmt::Display for SlowCommand {

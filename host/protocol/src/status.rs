@@ -21,7 +21,7 @@ pub struct Member {
 }
 
 /// A node's role in Raft.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
     /// Leads the current term.
@@ -33,11 +33,12 @@ pub enum Role {
     /// Follows without a vote.
     Learner,
     /// It has stopped, did not answer, or was removed from the cluster.
+    #[default]
     Unknown,
 }
 
 /// Whether a node can do its work.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Health {
     /// It works normally.
@@ -50,11 +51,158 @@ pub enum Health {
     /// Its state differs from the majority's; it has stopped serving.
     Quarantined,
     /// It did not answer.
+    #[default]
     Unreachable,
 }
 
-/// One row of `hostctl status`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The status of all members, as `hostctl status` shows it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ClusterStatus {
+    /// Sorted by node.
+    pub members: Vec<MemberStatus>,
+    /// By how many milliseconds the dates that the cluster shows are ahead of the majority's clocks, if that is more than
+    /// a second. They are corrected automatically.
+    pub dates_ahead_ms: Option<i64>,
+}
+
+/// The status of one member. Its fields are also those of the JSON in `hostctl status` and `GET /v1/status`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct MemberStatus {
+    /// Its role, progress and plugins.
+    #[serde(flatten)]
+    pub node: NodeStatus,
+    /// By how many milliseconds its wall clock is ahead of the majority's, if that is more than a second.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub clock_ahead_ms: Option<i64>,
+    /// The command that holds up its writes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slow_command: Option<SlowCommand>,
+    /// What needs an operator.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Warning>,
+}
+
+/// Something about a member that needs an operator.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Warning {
+    /// What it is about.
+    pub kind: WarningKind,
+    /// What is wrong and what to do about it, in one line.
+    pub message: String,
+    /// The date on which the certificate expires, RFC 3339.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires: Option<String>,
+}
+
+/// What a [`Warning`] is about.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum WarningKind {
+    /// The node's certificate expires soon, or could not be renewed.
+    NodeCertificate,
+    /// The CA's certificate expires soon.
+    AuthorityCertificate,
+    /// The certificate that RESP and HTTP clients see expires soon.
+    ClientCertificate,
+    /// The node has no keys for the tokens of an issuer.
+    JwtKeys,
+    /// Two members have two names for one issuer, or two issuers for one name.
+    JwtConflict,
+    /// A member lacks an issuer, or a rule misses one.
+    JwtIssuer,
+    /// A secret looks like a path, a variable or a comment.
+    Secret,
+    /// The node takes no part in its cluster until it knows that its directory may serve.
+    Held,
+    /// Another member has writes that the cluster may lack.
+    Disputed,
+    /// The node's disk does not finish a write.
+    DiskHung,
+    /// A kind that only a newer hostd knows.
+    #[default]
+    #[serde(other)]
+    Other,
+}
+
+impl Warning {
+    /// A warning without a date.
+    pub fn new(kind: WarningKind, message: String) -> Self {
+        Self {
+            kind,
+            message,
+            expires: None,
+        }
+    }
+}
+
+impl From<NodeStatus> for MemberStatus {
+    fn from(node: NodeStatus) -> Self {
+        Self {
+            node,
+            ..Self::default()
+        }
+    }
+}
+
+impl MemberStatus {
+    /// The health that is shown in place of `ok` or `lagging`, if a warning or a slow command says more.
+    pub fn degraded(&self) -> Option<&'static str> {
+        let has = |kind| self.warnings.iter().any(|it| it.kind == kind);
+        match self.node.health {
+            Health::Ok | Health::Lagging if has(WarningKind::Held) => Some("held"),
+            Health::Ok | Health::Lagging if has(WarningKind::DiskHung) => Some("disk_hung"),
+            Health::Ok if has(WarningKind::JwtConflict) => Some("jwt_conflict"),
+            Health::Ok if has(WarningKind::JwtKeys) => Some("no_keys"),
+            Health::Ok if self.slow_command.is_some() => Some("slow_command"),
+            _ => None,
+        }
+    }
+
+    /// A line for each warning, and one for the slow command.
+    pub fn problems(&self) -> impl Iterator<Item = String> {
+        let slow = self
+            .slow_command
+            .as_ref()
+            .map(|it| it.on_node(self.node.id));
+        self.warnings
+            .iter()
+            .map(|it| it.message.clone())
+            .chain(slow)
+    }
+}
+
+impl ClusterStatus {
+    /// The members, with the clocks that are wrong.
+    pub fn new(mut members: Vec<MemberStatus>, clocks: &ClockComparison) -> Self {
+        for member in &mut members {
+            member.clock_ahead_ms = clocks
+                .ahead_ns
+                .get(&member.node.id)
+                .copied()
+                .and_then(wrong_ms);
+        }
+        Self {
+            members,
+            dates_ahead_ms: wrong_ms(clocks.dates_ahead_ns),
+        }
+    }
+}
+
+/// A difference of clocks in milliseconds, if it is large enough for an operator to correct it.
+pub(crate) fn wrong_ms(ahead_ns: i64) -> Option<i64> {
+    ClockComparison::is_wrong(ahead_ns).then_some(ahead_ns / 1_000_000)
+}
+
+/// A node's role, progress and plugins. Programs can name all of its fields, so new ones belong in [`MemberStatus`]. The
+/// default is that of a node that does not answer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStatus {
     /// The node's number.
     pub id: NodeId,
@@ -157,181 +305,36 @@ pub struct ClockComparison {
     pub dates_ahead_ns: i64,
 }
 
-/// A certificate on which a node depends and which needs an operator: it expires soon, or the node could not renew it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CertificateWarning {
-    /// `node`, `authority` or `client`, as in metrics, or one of this type's constants.
-    pub certificate: String,
-    /// The date on which it expires, RFC 3339. For issuers and slow commands, the time of the answer.
-    pub expires: String,
-    /// What is wrong and what to do about it, in one line.
-    pub problem: String,
-}
-
-impl CertificateWarning {
-    /// In place of a certificate: the node has no keys for the tokens of an issuer.
-    pub const JWT_KEYS: &'static str = "jwt_keys";
-    /// In place of a certificate: two members have two names for one issuer, or two issuers for one name.
-    pub const JWT_CONFLICT: &'static str = "jwt_conflict";
-    /// In place of a certificate: a member lacks an issuer, or a rule misses one. The health stays `ok`.
-    pub const JWT_ISSUER: &'static str = "jwt_issuer";
-    /// In place of a certificate: a [`SlowCommand`] holds up the node's writes.
-    pub const SLOW_COMMAND: &'static str = "slow_command";
-    /// In place of a certificate: a secret looks like a path, a variable or a comment. The health stays `ok`.
-    pub const SECRET: &'static str = "secret";
-    /// In place of a certificate: the node takes no part in its cluster until it knows that its directory may serve.
-    pub const HELD: &'static str = "held";
-    /// In place of a certificate: another member has writes that the cluster may lack. The health stays `ok`.
-    pub const DISPUTED: &'static str = "disputed";
-    /// In place of a certificate: the node's disk does not finish a write.
-    pub const DISK_HUNG: &'static str = "disk_hung";
-
-    /// A warning of a kind that is no certificate, and so does not expire.
-    pub fn other(kind: &str, problem: String) -> Self {
-        Self {
-            certificate: kind.to_owned(),
-            expires: String::new(),
-            problem,
-        }
-    }
-}
-
-impl SlowCommand {
-    /// The line for the status of a node, at the date `now`. The released status has no field for it, and older programs show
-    /// such a line too.
-    pub fn warning(&self, node: NodeId, now: String) -> CertificateWarning {
-        CertificateWarning {
-            certificate: CertificateWarning::SLOW_COMMAND.to_owned(),
-            expires: now,
-            problem: format!("on node {node}, {self}"),
-        }
-    }
-
-    /// Reads what [`SlowCommand::warning`] has written.
-    pub fn of(warning: &CertificateWarning) -> Option<Self> {
-        if warning.certificate != CertificateWarning::SLOW_COMMAND {
-            return None;
-        }
-        // From the end, because a plugin chooses the names of its jobs.
-        let (names, took) = warning
-            .problem
-            .rsplit_once(" has held up all writes for ")?;
-        let (command, plugin) = names.split_once('`')?.1.rsplit_once("` of the plugin ")?;
-        let (seconds, runs) = match took.strip_suffix(" runs") {
-            Some(took) => took.split_once(" s in ")?,
-            None => (took.strip_suffix(" s")?, "1"),
-        };
-        Some(Self {
-            plugin: plugin.to_owned(),
-            command: command.to_owned(),
-            seconds: seconds.parse().ok()?,
-            runs: runs.parse().ok()?,
-        })
-    }
-}
-
-/// A node's status in JSON. It mentions clocks and certificates only if something is wrong with them.
-#[derive(Clone, Copy, Debug, Serialize)]
-pub struct StatusRow<'a> {
-    /// The status.
-    #[serde(flatten)]
-    pub status: &'a NodeStatus,
-    /// By how many milliseconds its wall clock is ahead of the majority's.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub clock_ahead_ms: Option<i64>,
-    /// By how many milliseconds the dates that the cluster shows are ahead.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub dates_ahead_ms: Option<i64>,
-    /// Certificates that need an operator.
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    pub certificates: &'a [CertificateWarning],
-}
-
-impl StatusRow<'_> {
-    /// The health that is shown in place of `ok` or `lagging` if a warning says more. It is no [`Health`], because older programs
-    /// could not decode it.
-    pub fn degraded(&self) -> Option<&'static str> {
-        let has = |kind: &str| self.certificates.iter().any(|it| it.certificate == kind);
-        match self.status.health {
-            Health::Ok | Health::Lagging if has(CertificateWarning::HELD) => Some("held"),
-            Health::Ok | Health::Lagging if has(CertificateWarning::DISK_HUNG) => Some("disk_hung"),
-            Health::Ok if has(CertificateWarning::JWT_CONFLICT) => Some("jwt_conflict"),
-            Health::Ok if has(CertificateWarning::JWT_KEYS) => Some("no_keys"),
-            Health::Ok if has(CertificateWarning::SLOW_COMMAND) => Some("slow_command"),
-            _ => None,
-        }
-    }
-
-    /// The JSON, with the [degraded](Self::degraded) health and the slow command, if there are any.
-    pub fn shown(&self) -> impl Serialize {
-        // A `Value` sorts its members, so ordinary rows do not become one.
-        #[derive(Serialize)]
-        #[serde(untagged)]
-        enum Shown<Row> {
-            Ordinary(Row),
-            Degraded(serde_json::Value),
-        }
-        let slow = self.certificates.iter().find_map(SlowCommand::of);
-        if self.degraded().is_none() && slow.is_none() {
-            return Shown::Ordinary(self);
-        }
-        let mut certificates = self.certificates.to_vec();
-        certificates.retain(|it| SlowCommand::of(it).is_none());
-        let mut row = serde_json::json!(StatusRow {
-            certificates: &certificates,
-            ..*self
-        });
-        if let Some(health) = self.degraded() {
-            row["health"] = health.into();
-        }
-        if let Some(slow) = slow {
-            row["slow_command"] = serde_json::json!(slow);
-        }
-        Shown::Degraded(row)
-    }
-}
-
 impl ClockComparison {
     /// Whether a clock is wrong by more than a second, so that an operator should correct it.
     pub fn is_wrong(ahead_ns: i64) -> bool {
         const WRONG_NS: u64 = 1_000_000_000;
         ahead_ns.unsigned_abs() > WRONG_NS
     }
-
-    /// Adds the wrong clocks, and the certificates that need an operator, to the status of the nodes.
-    pub fn rows<'a>(
-        &self,
-        rows: &'a [NodeStatus],
-        certificates: &'a BTreeMap<NodeId, Vec<CertificateWarning>>,
-    ) -> Vec<StatusRow<'a>> {
-        const NS_PER_MS: i64 = 1_000_000;
-        let ms = |ahead: i64| Self::is_wrong(ahead).then_some(ahead / NS_PER_MS);
-        rows.iter()
-            .map(|status| StatusRow {
-                status,
-                clock_ahead_ms: self.ahead_ns.get(&status.id).copied().and_then(ms),
-                dates_ahead_ms: ms(self.dates_ahead_ns),
-                certificates: certificates.get(&status.id).map_or(&[], Vec::as_slice),
-            })
-            .collect()
-    }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+    use crate::tagged;
 
     #[test]
-    fn a_warning_is_read_back_whatever_the_name_of_a_job() {
-        let odd = "job:a` of the plugin b has held up all writes for 1 s";
-        for (command, runs) in [("grind", 1), ("timer:*", 40), (odd, 2)] {
-            let slow = SlowCommand {
-                plugin: "app".into(),
-                command: command.into(),
-                seconds: 2.5,
-                runs,
-            };
-            assert_eq!(SlowCommand::of(&slow.warning(3, String::new())), Some(slow));
-        }
+    fn the_status_of_a_newer_node_is_read_without_what_is_new() {
+        let mut member = MemberStatus::from(NodeStatus {
+            id: 3,
+            term: u64::MAX,
+            ..NodeStatus::default()
+        });
+        let mut newer = json!({ "members": [member], "new": { "deep": [1] } });
+        newer["members"][0]["new"] = json!(1.5);
+        newer["members"][0]["warnings"] = json!([{ "kind": "new", "message": "look", "new": 1 }]);
+
+        member
+            .warnings
+            .push(Warning::new(WarningKind::Other, "look".into()));
+        let status: ClusterStatus = tagged::decode(&tagged::encode(&newer)).unwrap();
+        assert_eq!(status.members, [member]);
     }
 }

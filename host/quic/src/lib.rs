@@ -26,6 +26,6 @@ pub use reader::{FrameReader, Next};
 pub use stream::FrameStream;
 pub use transport::{
     IDLE_TIMEOUT, Profile, SERVER_NAME, bind, bind_abstract, certificate, client_config, connect,
-    credit_peer, server_config, transfer_time,
+    credit_peer, protocol, server_config, transfer_time,
 };
 pub use writer::FrameWriter;

@@ -187,6 +187,15 @@ pub async fn connect(
         .map_err(|error| Ended::new(&error))
 }
 
+/// The ALPN protocol that the handshake has chosen.
+pub fn protocol(connection: &Connection) -> Option<Vec<u8>> {
+    let handshake = connection.handshake_data()?;
+    handshake
+        .downcast::<quinn::crypto::rustls::HandshakeData>()
+        .ok()?
+        .protocol
+}
+
 /// The other side's certificate, which the handshake has verified.
 pub fn certificate(connection: &Connection) -> Option<CertificateDer<'static>> {
     let chain = connection.peer_identity()?;

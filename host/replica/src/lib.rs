@@ -47,6 +47,7 @@ mod archiver;
 mod archiving;
 mod clock;
 mod cluster;
+mod compat;
 mod config;
 mod directory;
 mod erasure;
@@ -108,7 +109,7 @@ pub use raft::{
     state_machine::{ReceivedSnapshot, SnapshotData},
 };
 pub use replica::{Enroller, Replica};
-pub use surveys::CertificateWarner;
+pub use status::Warner;
 pub use watch::{Watching, is_far_ahead};
 pub use writes::Reader;
 

@@ -22,9 +22,10 @@ use hostd_machine::{RowsAnswer, RowsQuestion};
 use hostd_protocol::profile::NodeProfile;
 use hostd_protocol::{
     CertificateWarning, ClockComparison, Command, EngineIdentity, EnrollRequest, Enrolled, Failure,
-    FailureCode, MemberChange, NodeId, NodeStatus, Outcome, TimeNs,
+    FailureCode, MemberChange, MemberStatus, NodeId, NodeStatus, Outcome, TimeNs,
     outbox::{RequestId, Selection},
     plugin_logs::{Line, LogsQuery},
+    tagged::Tagged,
 };
 use serde::{Deserialize, Serialize};
 
@@ -41,8 +42,8 @@ use crate::{
 };
 
 /// Version of everything in this module. Nodes of different versions cannot communicate, so a rolling upgrade needs the
-/// same version. To keep it, add new variants at the end of the enums here, and add no field to any struct that is
-/// sent, including [`hostd_protocol::NodeStatus`].
+/// same version. To keep it, add new variants at the end of the enums here, and add fields only to what
+/// is [`Tagged`].
 pub const PROTOCOL_VERSION: u32 = 3;
 
 /// How a node introduces itself. Sent once on each connection, in both directions.
@@ -299,6 +300,8 @@ pub enum PeerRequest {
     Erasure,
     /// Any node: what do you know about my directory? Sent to those for which `Hello::can_testify` holds.
     Testify(Inquiry),
+    /// Any node: report your status with your warnings. Sent from cluster version 16 on.
+    Report,
 }
 
 /// What a node asks and tells about its directory.
@@ -567,6 +570,8 @@ pub enum PeerResponse {
     Erasure(Box<ErasureReport>),
     /// To `Testify`.
     Testimony(Testimony),
+    /// To `Report`.
+    Report(Tagged<MemberStatus>),
 }
 
 /// The results of commands, in their order.

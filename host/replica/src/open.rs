@@ -239,7 +239,7 @@ impl Replica {
         tasks::saved_terms::load(&cluster, &log);
         let writes = WritePath::new(&cluster, proposer.clone(), &low_disk, &apply_groups);
         let reads = ReadPath::new(&cluster, &writes, &lease, &apply_groups);
-        let status = Status::new(&cluster, &low_disk);
+        let status = Status::new(&cluster, &low_disk, &measures);
         let checkpoints =
             Checkpoints::new(&cluster, &reads, &low_disk, proposer.clone(), log.clone());
         let outbox = OutboxLink::new(&cluster);

@@ -15,8 +15,9 @@ use std::{
 use futures_util::future::BoxFuture;
 use hostd_machine::{ChangedKeys, OutboxVersion, Plugin, QueryTime, Views};
 use hostd_protocol::{
-    CertificateWarning, ClockComparison, ClockInfo, Command, EnrollRequest, Enrolled, Failure,
-    Health, Member, MemberChange, NodeId, NodeStatus, Outcome, RaftInfo, TimeNs, Watch,
+    CertificateWarning, ClockComparison, ClockInfo, ClusterStatus, Command, EnrollRequest,
+    Enrolled, Failure, Health, Member, MemberChange, NodeId, NodeStatus, Outcome, RaftInfo, TimeNs,
+    Watch,
     backup::{BackupStatus, MemberBackup},
     erasure::Erasure,
     plugin_logs::{Logs, LogsQuery},
@@ -47,7 +48,8 @@ use crate::{
     reads::ReadPath,
     state::State,
     status::Status,
-    surveys::{CertificateWarner, Surveys},
+    status::Warner,
+    surveys::Surveys,
     tasks::{checkpointer::Checkpoints, purge::LogRetention, timekeeper::Timekeeper},
     types::StoredMembership,
     verification::StoredRows,
@@ -465,6 +467,30 @@ impl Replica {
         })
     }
 
+    /// The status of every member, with its warnings.
+    #[inline(never)]
+    pub fn cluster_status(&self) -> BoxFuture<'_, ClusterStatus> {
+        Box::pin(async { ClusterStatus::new(self.inner.status.reports().await, &self.clocks()) })
+    }
+
+    /// What older clients get of the warnings of these members. Those without any are missing, and so are those that do not
+    /// answer.
+    pub async fn certificate_warnings(
+        &self,
+        nodes: &[NodeId],
+    ) -> BTreeMap<NodeId, Vec<CertificateWarning>> {
+        let mut all = crate::compat::ask_certificates(&self.inner.cluster, nodes).await;
+        let own = self.inner.status.own_report();
+        all.insert(own.node.id, crate::compat::certificates(&own));
+        all.retain(|id, warnings| nodes.contains(id) && !warnings.is_empty());
+        all
+    }
+
+    /// Asks this function for the warnings of this node's program, from now on. A second call has no effect.
+    pub fn answer_warnings(&self, warner: Warner) {
+        self.inner.status.answer_warnings(warner);
+    }
+
     /// Whether this node can do its own part. Whether a leader has a majority is reported by [`Replica::indecision`].
     pub fn health(&self) -> Health {
         self.inner.status.health()
@@ -516,15 +542,6 @@ impl Replica {
         self.inner.compiler.compiled_plugin(digest).await
     }
 
-    /// The certificates of these members that need an operator. Members without such certificates are missing, and so are those
-    /// that do not answer.
-    pub fn certificate_warnings(
-        &self,
-        nodes: &[NodeId],
-    ) -> BoxFuture<'_, BTreeMap<NodeId, Vec<CertificateWarning>>> {
-        self.inner.surveys.certificate_warnings(nodes)
-    }
-
     /// The counters of each member. They must run cluster version 13.
     pub async fn profiles(&self) -> Profiles {
         self.inner.surveys.profiles().await
@@ -538,11 +555,6 @@ impl Replica {
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Enrolled, Failure>> {
         Box::pin(self.inner.surveys.enroll_elsewhere(request, deadline))
-    }
-
-    /// Asks this function about this node's certificates, from now on. A second call has no effect.
-    pub fn answer_certificate_warnings(&self, warner: CertificateWarner) {
-        self.inner.surveys.answer_certificate_warnings(warner);
     }
 
     /// Uses these functions of the outbox's sender, from now on. A second call has no effect.

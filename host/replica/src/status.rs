@@ -2,17 +2,28 @@
 //!
 //! This module must not know what is done about bad health.
 
-use std::{os::unix::fs::MetadataExt, sync::Arc, time::Duration};
+use std::{
+    os::unix::fs::MetadataExt,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
-use hostd_protocol::{Health, NodeId, NodeStatus, PluginStatus, RaftInfo, Role, hex};
+use hostd_protocol::cluster_version::VERSION_TAGGED_STATUS;
+use hostd_protocol::{
+    Health, MemberStatus, NodeStatus, PluginStatus, RaftInfo, Role, Warning, WarningKind, hex,
+};
 use openraft::{ServerState, async_runtime::WatchReceiver};
 
 use crate::{
+    advice,
     cluster::{Cluster, REQUEST_TIMEOUT},
+    compat,
     files::JOURNAL_FILE,
+    measure::Measures,
     messages::{PeerRequest, PeerResponse},
     state::State,
-    types::{Node, term_and_index},
+    types::term_and_index,
+    witness::Dispute,
     writes::LowDisk,
 };
 
@@ -22,19 +33,30 @@ const BLOCK_BYTES: u64 = 512;
 /// A node that has so many committed entries to apply is behind.
 const LAGGING_ENTRIES: u64 = 1_000;
 
+/// Tells what needs an operator in the node's program, such as a certificate that expires.
+pub type Warner = Arc<dyn Fn() -> Vec<Warning> + Send + Sync>;
+
 /// Reports health and progress.
 pub(crate) struct Status {
     cluster: Arc<Cluster>,
     state: Arc<State>,
     low_disk: Arc<LowDisk>,
+    measures: Arc<Measures>,
+    warner: OnceLock<Warner>,
 }
 
 impl Status {
-    pub(crate) fn new(cluster: &Arc<Cluster>, low_disk: &Arc<LowDisk>) -> Arc<Self> {
+    pub(crate) fn new(
+        cluster: &Arc<Cluster>,
+        low_disk: &Arc<LowDisk>,
+        measures: &Arc<Measures>,
+    ) -> Arc<Self> {
         Arc::new(Self {
             cluster: Arc::clone(cluster),
             state: Arc::clone(cluster.state()),
             low_disk: Arc::clone(low_disk),
+            measures: Arc::clone(measures),
+            warner: OnceLock::new(),
         })
     }
 
@@ -106,24 +128,78 @@ impl Status {
         }
     }
 
+    /// Asks this function for the warnings that only the node's program knows, from now on.
+    pub(crate) fn answer_warnings(&self, warner: Warner) {
+        let _ = self.warner.set(warner);
+    }
+
+    /// This node's row, with all that needs an operator.
+    pub(crate) fn own_report(&self) -> MemberStatus {
+        let cluster = &self.cluster;
+        let mut own = MemberStatus::from(self.own_status());
+        own.slow_command = self.measures.slow_command();
+        own.warnings = self.warner.get().map_or_else(Vec::new, |warner| warner());
+        let mut warn = |kind, message| own.warnings.push(Warning::new(kind, message));
+        if let Some(reason) = cluster.hold().reason() {
+            warn(
+                WarningKind::Held,
+                format!("node {}: {reason}", cluster.id()),
+            );
+        }
+        if let Some(message) = cluster.hung_disk() {
+            warn(WarningKind::DiskHung, message);
+        }
+        for (id, why) in cluster.witness().disputed(&cluster.other_nodes()) {
+            let message = match why {
+                Dispute::Held | Dispute::OtherLog(_) => advice::disputed_member(id),
+                Dispute::OtherCluster => advice::foreign_member(id),
+            };
+            warn(WarningKind::Disputed, message);
+        }
+        own
+    }
+
     /// A row for every member, asked at the same time, sorted by number. A member that does not
     /// answer is listed as unreachable.
     pub(crate) async fn statuses(&self) -> Vec<NodeStatus> {
-        let (cluster, others) = (&self.cluster, self.cluster.other_nodes());
-        let asked = cluster.ask_each(others.clone(), PeerRequest::Status, REQUEST_TIMEOUT);
+        let all = self.ask_all(PeerRequest::Status).await;
+        all.into_iter().map(|member| member.node).collect()
+    }
+
+    /// The same with their warnings.
+    pub(crate) async fn reports(&self) -> Vec<MemberStatus> {
+        if self.state.latest().cluster_version() >= VERSION_TAGGED_STATUS {
+            return self.ask_all(PeerRequest::Report).await;
+        }
+        let all = self.ask_all(PeerRequest::Status).await;
+        compat::with_warnings(&self.cluster, all).await
+    }
+
+    async fn ask_all(&self, request: PeerRequest) -> Vec<MemberStatus> {
+        let others = self.cluster.other_nodes();
+        let asked = self
+            .cluster
+            .ask_each(others.clone(), request, REQUEST_TIMEOUT);
         let row = |(id, response)| match response {
-            Some(PeerResponse::Status(status)) => *status,
-            _ => unreachable_status(id, &others[&id]),
+            Some(PeerResponse::Report(report)) => *report.0,
+            Some(PeerResponse::Status(status)) => (*status).into(),
+            _ => MemberStatus::from(NodeStatus {
+                id,
+                address: others[&id].address.clone(),
+                ..NodeStatus::default()
+            }),
         };
         let mut all: Vec<_> = asked.await.into_iter().map(row).collect();
-        all.push(self.own_status());
-        all.sort_by_key(|status| status.id);
+        all.push(self.own_report());
+        all.sort_by_key(|member| member.node.id);
         // A leader may not have noticed its successor yet.
-        let newest = all.iter().filter(|it| it.leader).map(|it| it.term).max();
-        for deposed in all
+        let mut leaders: Vec<_> = all
             .iter_mut()
-            .filter(|it| it.leader && Some(it.term) < newest)
-        {
+            .map(|it| &mut it.node)
+            .filter(|it| it.leader)
+            .collect();
+        let newest = leaders.iter().map(|it| it.term).max();
+        for deposed in leaders.iter_mut().filter(|it| Some(it.term) < newest) {
             (deposed.leader, deposed.role) = (false, Role::Candidate);
         }
         all
@@ -174,27 +250,5 @@ impl Status {
             ServerState::Follower => Role::Follower,
             ServerState::Learner => Role::Learner,
         }
-    }
-}
-
-fn unreachable_status(id: NodeId, node: &Node) -> NodeStatus {
-    NodeStatus {
-        id,
-        address: node.address.clone(),
-        version: String::new(),
-        role: Role::Unknown,
-        leader: false,
-        term: 0,
-        first_log: 0,
-        last_log: 0,
-        applied: 0,
-        checkpoint: 0,
-        digest: String::new(),
-        engine: None,
-        honours: Vec::new(),
-        data_bytes: 0,
-        health: Health::Unreachable,
-        reachable: false,
-        plugins: Vec::new(),
     }
 }

@@ -1,5 +1,5 @@
-//! Questions that a node asks the other members on behalf of its own program: which certificates need an operator, whose tokens
-//! they accept, what their plugins have used, and who can enrol a new node.
+//! Questions that a node asks the other members on behalf of its own program: whose tokens they accept, what
+//! their plugins have used, and who can enrol a new node.
 //!
 //! This module must not know what is in a certificate or a token, what follows from an answer, or who may read it.
 
@@ -9,19 +9,16 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::BoxFuture;
-use hostd_protocol::cluster_version::{VERSION_CERTIFICATES, VERSION_PROVIDERS};
+use hostd_protocol::cluster_version::VERSION_PROVIDERS;
 use hostd_protocol::{
-    CertificateWarning, EnrollRequest, Enrolled, Failure, FailureCode, NodeId,
+    EnrollRequest, Enrolled, Failure, FailureCode, NodeId,
     profile::{NodeProfile, Profiles},
 };
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    advice,
     cluster::{Cluster, REQUEST_TIMEOUT, remaining},
     messages::{Destination, Issuers, PeerRequest, PeerResponse},
-    witness::Dispute,
 };
 
 /// Pause between two rounds of questions.
@@ -29,15 +26,11 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// The pause before the first report, for which logins wait.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 
-/// Tells which of this node's certificates need an operator.
-pub type CertificateWarner = Arc<dyn Fn() -> Vec<CertificateWarning> + Send + Sync>;
-
 /// Asks the other members, and has this node's own answers.
 pub(crate) struct Surveys {
     cluster: Arc<Cluster>,
     /// Random number of this process.
     boot: u64,
-    certificate_warner: OnceLock<CertificateWarner>,
     issuers: OnceLock<Issuers>,
 }
 
@@ -46,63 +39,8 @@ impl Surveys {
         Arc::new(Self {
             cluster: Arc::clone(cluster),
             boot,
-            certificate_warner: OnceLock::new(),
             issuers: OnceLock::new(),
         })
-    }
-
-    /// The certificates of these members that need an operator.
-    #[inline(never)]
-    pub(crate) fn certificate_warnings(
-        &self,
-        nodes: &[NodeId],
-    ) -> BoxFuture<'_, BTreeMap<NodeId, Vec<CertificateWarning>>> {
-        let (own, mut members) = (self.cluster.id(), self.cluster.nodes());
-        members.retain(|id, _| *id != own && nodes.contains(id));
-        let is_asked = nodes.contains(&own);
-        // Members of an older hostd do not know the question.
-        if self.cluster.state().latest().cluster_version() < VERSION_CERTIFICATES {
-            members.clear();
-        }
-        Box::pin(async move {
-            let (request, mut all) = (PeerRequest::Certificates, BTreeMap::new());
-            let asked = self.cluster.ask_each(members, request, REQUEST_TIMEOUT);
-            for (id, response) in asked.await {
-                if let Some(PeerResponse::Certificates(warnings)) = response {
-                    all.insert(id, warnings);
-                }
-            }
-            if is_asked {
-                all.insert(own, self.own_certificate_warnings());
-            }
-            all.retain(|_, warnings| !warnings.is_empty());
-            all
-        })
-    }
-
-    pub(crate) fn own_certificate_warnings(&self) -> Vec<CertificateWarning> {
-        let warner = self.certificate_warner.get();
-        let mut all = warner.map_or_else(Vec::new, |warner| warner());
-        let (cluster, warn) = (&self.cluster, CertificateWarning::other);
-        let held = cluster
-            .hold()
-            .reason()
-            .map(|it| format!("node {}: {it}", cluster.id()));
-        all.extend(held.map(|it| warn(CertificateWarning::HELD, it)));
-        all.extend(
-            cluster
-                .hung_disk()
-                .map(|it| warn(CertificateWarning::DISK_HUNG, it)),
-        );
-        let disputed = cluster.witness().disputed(&cluster.other_nodes());
-        all.extend(disputed.into_iter().map(|(id, why)| {
-            let problem = match why {
-                Dispute::Held | Dispute::OtherLog(_) => advice::disputed_member(id),
-                Dispute::OtherCluster => advice::foreign_member(id),
-            };
-            warn(CertificateWarning::DISPUTED, problem)
-        }));
-        all
     }
 
     async fn ask_issuers(&self, others: &mut BTreeMap<NodeId, Issuers>) {
@@ -179,11 +117,6 @@ impl Surveys {
                 unreached.join("; ")
             ),
         ))
-    }
-
-    /// Asks this function about this node's certificates, from now on.
-    pub(crate) fn answer_certificate_warnings(&self, warner: CertificateWarner) {
-        let _ = self.certificate_warner.set(warner);
     }
 
     /// Tells other members these issuers, from now on. A second call has no effect.

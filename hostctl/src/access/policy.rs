@@ -143,10 +143,11 @@ async fn issuer_warnings(
         return Ok(BTreeSet::new());
     }
     // The leader has applied the rules already.
-    let rows = client.status().await?;
-    let leaders = rows.iter().filter(|row| row.leader).map(|row| row.id);
-    let all = client.certificate_warnings(leaders.collect()).await?;
-    let lines = all.into_values().flatten().map(|warning| warning.problem);
+    let members = client.cluster_status().await?.members.into_iter();
+    let warnings = members
+        .filter(|it| it.node.leader)
+        .flat_map(|it| it.warnings);
+    let lines = warnings.map(|warning| warning.message);
     Ok(lines
         .filter(|line| quoted.iter().any(|it| line.contains(it)))
         .collect())

@@ -1,17 +1,17 @@
 //! `hostctl status`: one row for each member of the cluster, and what is wrong with it.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use hostd_client::Client;
 use hostd_protocol::cluster_version::{
-    VERSION_BACKUP, VERSION_CERTIFICATES, VERSION_DATES, VERSION_ERASURE, VERSION_FAILED_TIMERS,
-    VERSION_OUTBOX,
+    VERSION_BACKUP, VERSION_ERASURE, VERSION_FAILED_TIMERS, VERSION_OUTBOX,
 };
+use hostd_protocol::json::of_status;
 use hostd_protocol::operation::JOBS;
 use hostd_protocol::{
-    CertificateWarning, ClockComparison, EngineIdentity, Failure, FailureCode, Health, NodeId,
-    NodeStatus, Role, StatusRow, show_apart,
+    ClusterStatus, EngineIdentity, Failure, FailureCode, Health, MemberStatus, NodeStatus, Role,
+    show_apart,
 };
 use tokio::time::timeout;
 
@@ -81,8 +81,8 @@ Exit codes: 0 the cluster has a leader; 7 it has none, so it takes no writes.
 
 The JSON is an array, one object per member: id address version role leader term first_log \
 last_log applied checkpoint digest data_bytes health reachable plugins. A removed node is reachable and has the \
-role unknown. Only if something is wrong, there are also clock_ahead_ms, dates_ahead_ms, and certificates with \
-certificate expires problem.
+role unknown. Only if something is wrong, there are also clock_ahead_ms, dates_ahead_ms, and warnings with \
+kind message expires. Those about certificates and issuers are also in certificates, with certificate expires problem.
 A slow command adds slow_command with plugin command seconds runs. With --erase-after, each member has the cluster's erasure with \
 bound_ms erased_before holds.")]
 pub(crate) struct Status {
@@ -92,20 +92,12 @@ pub(crate) struct Status {
 }
 
 pub(crate) async fn run(global: &Global, client: &Client, status: Status) -> Result<(), Exit> {
-    let rows = client.status().await?;
+    let cluster = client.cluster_status().await?;
+    let rows: Vec<_> = cluster.members.iter().map(|it| it.node.clone()).collect();
     // Nodes of an older hostd do not know the other requests. The status is also useful if these fail.
     let engines = rows.iter().filter_map(|row| row.engine.as_ref());
     let cluster_version = engines.map(|engine| engine.rules).max().unwrap_or(0);
-    let (mut clocks, mut certificates) = (ClockComparison::default(), BTreeMap::new());
     let mut warnings = Vec::new();
-    if cluster_version >= VERSION_DATES {
-        clocks = client.clocks().await.unwrap_or_default();
-    }
-    if cluster_version >= VERSION_CERTIFICATES {
-        let reachable = rows.iter().filter(|row| row.reachable).map(|row| row.id);
-        let asked = client.certificate_warnings(reachable.collect()).await;
-        certificates = asked.unwrap_or_default();
-    }
     if cluster_version >= VERSION_FAILED_TIMERS {
         let failed = client.failed_timer_counts().await.unwrap_or_default();
         warnings.extend(timer::warnings(&failed));
@@ -115,8 +107,7 @@ pub(crate) async fn run(global: &Global, client: &Client, status: Status) -> Res
         warnings.extend(backoffs.iter().map(timer::backoff_warning));
     }
     // These requests need the newest state, so they would wait for a slow command.
-    let mut warned = certificates.values().flatten();
-    let is_held_up = warned.any(|it| it.certificate == CertificateWarning::SLOW_COMMAND);
+    let is_held_up = cluster.members.iter().any(|it| it.slow_command.is_some());
     if global.output == Format::Text && !is_held_up && rows.iter().any(|row| row.leader) {
         if cluster_version >= VERSION_OUTBOX
             && let Ok(Ok(endpoints)) = timeout(WARNINGS_TIMEOUT, client.endpoints()).await
@@ -136,36 +127,34 @@ pub(crate) async fn run(global: &Global, client: &Client, status: Status) -> Res
     warnings.extend(erased.iter().flat_map(erasure::lines));
     match global.output {
         Format::Json => {
-            let rows = clocks.rows(&rows, &certificates);
-            let shown: Vec<_> = rows.iter().map(StatusRow::shown).collect();
+            let now = humantime::format_rfc3339_seconds(SystemTime::now());
+            let shown = of_status(&cluster, &now.to_string());
             match &erased {
                 Some(erased) => output::json(&erasure::added_to(&shown, erased))?,
                 None => output::json(&shown)?,
             }
         }
-        Format::Text => text(&rows, &clocks, &certificates, warnings, status.wide)?,
+        Format::Text => text(&cluster, &rows, warnings, status.wide)?,
     }
     conclude(&rows)
 }
 
 fn text(
+    cluster: &ClusterStatus,
     rows: &[NodeStatus],
-    clocks: &ClockComparison,
-    certificates: &BTreeMap<NodeId, Vec<CertificateWarning>>,
     warnings: Vec<String>,
     wide: bool,
 ) -> std::io::Result<()> {
     let mut page = Page::default();
-    let shown = clocks.rows(rows, certificates);
-    let table = Table::new(&COLUMNS, shown.iter().map(row).collect());
+    let table = Table::new(&COLUMNS, cluster.members.iter().map(row).collect());
     if wide {
         page.whole_table(&table);
     } else {
         page.table(&table.by_importance(&BY_IMPORTANCE));
     }
-    let notes = wrong_clocks(clocks)
+    let notes = wrong_clocks(cluster)
         .into_iter()
-        .chain(problems(certificates))
+        .chain(problems(cluster))
         .chain(warnings)
         .chain(removed(rows))
         .chain(mixed_versions(rows))
@@ -176,12 +165,12 @@ fn text(
     page.print()
 }
 
-/// A line for each certificate that needs an operator. All nodes name the same CA.
-fn problems(certificates: &BTreeMap<NodeId, Vec<CertificateWarning>>) -> Vec<String> {
+/// A line for each thing that needs an operator. All nodes name the same CA.
+fn problems(cluster: &ClusterStatus) -> Vec<String> {
     let mut lines = Vec::new();
-    for warning in certificates.values().flatten() {
-        if !lines.contains(&warning.problem) {
-            lines.push(warning.problem.clone());
+    for line in cluster.members.iter().flat_map(MemberStatus::problems) {
+        if !lines.contains(&line) {
+            lines.push(line);
         }
     }
     lines
@@ -233,25 +222,18 @@ fn conclude(rows: &[NodeStatus]) -> Result<(), Exit> {
 }
 
 /// A line for each clock that is wrong, and one if the cluster's dates are.
-fn wrong_clocks(clocks: &ClockComparison) -> Vec<String> {
-    let wrong = clocks
-        .ahead_ns
-        .iter()
-        .filter(|(_, ahead)| ClockComparison::is_wrong(**ahead));
-    let named = |(node, ahead): (&u64, &i64)| {
-        format!(
-            "the clock of node {node} is {}: set it right, best with NTP",
-            show_apart(*ahead)
-        )
-    };
-    let mut lines: Vec<String> = wrong.map(named).collect();
-    if ClockComparison::is_wrong(clocks.dates_ahead_ns) {
-        lines.push(format!(
-            "the cluster's dates are {}. They are corrected within two minutes; deadlines are not affected",
-            show_apart(clocks.dates_ahead_ns)
-        ));
-    }
-    lines
+fn wrong_clocks(cluster: &ClusterStatus) -> Vec<String> {
+    let apart = |ms: i64| show_apart(ms.saturating_mul(1_000_000));
+    let clocks = cluster.members.iter().filter_map(|member| {
+        let (node, apart) = (member.node.id, apart(member.clock_ahead_ms?));
+        Some(format!(
+            "the clock of node {node} is {apart}: set it right, best with NTP"
+        ))
+    });
+    let dates = cluster.dates_ahead_ms.map(apart).map(|apart| {
+        format!("the cluster's dates are {apart}. They are corrected within two minutes; deadlines are not affected")
+    });
+    clocks.chain(dates).collect()
 }
 
 /// Which nodes run which version, if they differ. A narrow terminal has no room for that column.
@@ -311,8 +293,8 @@ fn nodes(rows: &[&NodeStatus]) -> String {
     }
 }
 
-fn row(shown: &StatusRow<'_>) -> Vec<String> {
-    let node = shown.status;
+fn row(shown: &MemberStatus) -> Vec<String> {
+    let node = &shown.node;
     if !node.reachable {
         let mut row = vec![node.id.to_string(), node.address.clone()];
         row.extend(std::iter::repeat_n("-".to_owned(), COLUMNS.len() - 3));
@@ -351,8 +333,8 @@ fn role(role: Role) -> &'static str {
     }
 }
 
-fn health(shown: &StatusRow<'_>) -> &'static str {
-    let node = shown.status;
+fn health(shown: &MemberStatus) -> &'static str {
+    let node = &shown.node;
     match node.health {
         _ if is_removed(node) => "removed",
         Health::Ok => shown.degraded().unwrap_or("ok"),

@@ -1,9 +1,9 @@
 //! What a replay has covered, as text and JSON: its period, its commands, what it has left out, and the invariants of a dry run.
 
-use hostd_backup::{Covered, Omission};
+use hostd_backup::Covered;
 use hostd_protocol::backup::Point;
+use hostd_protocol::dry_run::{CallGroup, DryRunReport, Omission, TriedInvariant};
 use hostd_protocol::invariants::Verdict;
-use hostd_protocol::trial::{CallGroup, Trial, TriedInvariant};
 use serde_json::{Value, json};
 
 use crate::output::{self, Page, Table};
@@ -42,8 +42,8 @@ pub(super) fn add_groups(page: &mut Page, groups: &[CallGroup]) {
     page.line("");
 }
 
-pub(super) fn add_never_replayed(page: &mut Page, trial: &Trial) {
-    let mut names = trial.never_replayed.clone();
+pub(super) fn add_never_replayed(page: &mut Page, report: &DryRunReport) {
+    let mut names = report.never_replayed.clone();
     names.push("reads (they are not logged)".into());
     page.wrapped("never replayed: ", &names.join(", "));
 }
@@ -53,6 +53,7 @@ pub(super) fn add_omissions(page: &mut Page, omissions: &[Omission]) {
         what,
         calls,
         reason,
+        ..
     } in omissions
     {
         let calls = match calls {
@@ -72,8 +73,8 @@ pub(super) fn omission_json(it: &Omission) -> Value {
     json!({"what": it.what, "calls": (it.calls > 0).then_some(it.calls), "reason": it.reason})
 }
 
-pub(super) fn add_invariants(page: &mut Page, trial: &Trial) {
-    for tried in &trial.invariants {
+pub(super) fn add_invariants(page: &mut Page, report: &DryRunReport) {
+    for tried in &report.invariants {
         let checked = &tried.checked;
         if tried.was_broken {
             page.line(&format!("already before the upgrade, {checked}"));
@@ -96,7 +97,7 @@ pub(super) fn verdict(tried: &TriedInvariant) -> Verdict {
     replayed.fold(tried.checked.verdict(), Verdict::max)
 }
 
-pub(super) fn add_json(object: &mut Value, trial: &Trial) {
+pub(super) fn add_json(object: &mut Value, report: &DryRunReport) {
     let group = |it: &CallGroup| {
         let first = it.first.map(|it| it.to_string());
         json!({"name": it.name, "calls": it.calls, "differing": it.differing, "first": first})
@@ -111,7 +112,7 @@ pub(super) fn add_json(object: &mut Value, trial: &Trial) {
         }
         object
     };
-    object["groups"] = trial.groups.iter().map(group).collect();
-    object["never_replayed"] = json!(trial.never_replayed);
-    object["invariants"] = trial.invariants.iter().map(invariant).collect();
+    object["groups"] = report.groups.iter().map(group).collect();
+    object["never_replayed"] = json!(report.never_replayed);
+    object["invariants"] = report.invariants.iter().map(invariant).collect();
 }

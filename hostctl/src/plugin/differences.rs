@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::mem::discriminant;
 
-use hostd_backup::{Compared, UNCHANGED};
 use hostd_protocol::json::{of_outcome, of_reply};
 use hostd_protocol::text::excerpts;
-use hostd_protocol::{Difference, Outcome, WriteDifference, Written, show_bytes};
+use hostd_protocol::{Compared, Difference, Outcome, WriteDifference, Written, show_bytes};
 use serde_json::{Value, json};
 
 use crate::output::Page;
@@ -14,6 +13,9 @@ use crate::past::log::call_words;
 
 /// Bytes that are shown of a reply or a value.
 const SHOWN_BYTES: usize = 60;
+
+/// Begins a value that the version has left as it was.
+const UNCHANGED: &str = "unchanged: ";
 
 pub(super) fn add_difference(page: &mut Page, difference: &Difference, tables: &[String]) {
     let line = &difference.line;
@@ -44,11 +46,10 @@ pub(super) fn add_difference(page: &mut Page, difference: &Difference, tables: &
             _ => "key",
         };
         // Keys are shown whole, because the versions may have written keys that differ only at the end.
-        let (subject, absent) = match Compared::from_key(&write.key) {
-            Compared::Own(key) => (format!("{what} {}", show_bytes(key)), None),
-            Compared::OfCallee(plugin, key) => {
-                (format!("{what} {} of {plugin}", show_bytes(key)), None)
-            }
+        let key = &write.key;
+        let (subject, absent) = match &write.compared {
+            Compared::Own => (format!("{what} {}", show_bytes(key)), None),
+            Compared::OfCallee(plugin) => (format!("{what} {} of {plugin}", show_bytes(key)), None),
             Compared::Call(number) => (format!("nested call {number}"), Some("not called")),
             Compared::Request(number) => (format!("request {number}"), Some("not made")),
             Compared::Event(number) => (format!("event {number}"), Some("not published")),
@@ -95,10 +96,11 @@ fn described(side: &Written) -> Option<String> {
 /// A value, which is empty if there is none, and whether the version has left it as it was.
 fn value_of(written: &Written) -> (&[u8], bool) {
     match written {
-        Written::Value { start, .. } => {
-            let unchanged = start.strip_prefix(UNCHANGED.as_bytes());
-            (unchanged.unwrap_or(start), unchanged.is_some())
-        }
+        Written::Value {
+            start,
+            is_unchanged,
+            ..
+        } => (start, *is_unchanged),
         Written::Nothing | Written::Removed => (&[], false),
     }
 }
@@ -122,11 +124,11 @@ fn changed_fields(write: &WriteDifference) -> Option<Vec<(String, [Value; 2])>> 
 
 /// Whether the key is `TABLE/KEY`, perhaps after a database.
 fn is_row(write: &WriteDifference, tables: &[String]) -> bool {
-    if let Compared::OfCallee(_, key) = Compared::from_key(&write.key) {
+    if let Compared::OfCallee(_) = write.compared {
         // The tables of other plugins are not known here.
         let mut values = [&write.present, &write.candidate].into_iter().map(value_of);
         return !write.timer
-            && key.contains(&b'/')
+            && write.key.contains(&b'/')
             && values.any(|value| value.0.starts_with(b"{\""));
     }
     let key = String::from_utf8_lossy(&write.key);
@@ -164,10 +166,7 @@ fn value_words(write: &WriteDifference, is_row: bool) -> [String; 2] {
     let values = [&write.present, &write.candidate].map(|it| value_of(it).0);
     // Older nodes send the bytes of timers and jobs.
     let is_text = |it: &&[u8]| str::from_utf8(it).is_ok_and(|it| !it.contains(char::is_control));
-    let key = match Compared::from_key(&write.key) {
-        Compared::OfCallee(_, key) => key,
-        _ => &write.key,
-    };
+    let key = &write.key;
     let is_described = write.timer || key.starts_with(b"job:") || key.starts_with(b"login:");
     if is_row || (is_described && values.iter().all(is_text)) {
         values.map(as_text)
@@ -183,7 +182,7 @@ fn written(written: &Written, mut value: String) -> String {
     match written {
         Written::Nothing => "not written".into(),
         Written::Removed => "removed".into(),
-        Written::Value { start, bytes } if start.len() as u64 == *bytes => value,
+        Written::Value { start, bytes, .. } if start.len() as u64 == *bytes => value,
         Written::Value { bytes, .. } => format!("{value} ({bytes} bytes)"),
     }
 }
@@ -193,11 +192,11 @@ pub(super) fn difference_json(difference: &Difference, tables: &[String]) -> Val
     let (mut writes, mut calls, mut requests) = (Vec::new(), Vec::new(), Vec::new());
     let mut events = Vec::new();
     for write in &difference.writes {
-        let (list, number) = match Compared::from_key(&write.key) {
+        let (list, number) = match write.compared {
             Compared::Call(number) => (&mut calls, number),
             Compared::Request(number) => (&mut requests, number),
             Compared::Event(number) => (&mut events, number),
-            Compared::Own(_) | Compared::OfCallee(..) => {
+            Compared::Own | Compared::OfCallee(..) => {
                 writes.push(write_json(write, tables));
                 continue;
             }
@@ -250,9 +249,8 @@ fn write_json(write: &WriteDifference, tables: &[String]) -> Value {
         let field = |(name, [present, candidate]): (String, [Value; 2])| json!({ "name": name, "present": present, "candidate": candidate });
         object["fields"] = fields.into_iter().map(field).collect();
     }
-    if let Compared::OfCallee(plugin, key) = Compared::from_key(&write.key) {
-        object["plugin"] = plugin.into();
-        object["key"] = json!(show_bytes(key));
+    if let Compared::OfCallee(plugin) = &write.compared {
+        object["plugin"] = plugin.as_str().into();
     }
     object
 }
@@ -267,8 +265,10 @@ mod tests {
         let [present, candidate] = values.map(|value| Written::Value {
             start: value.as_bytes().to_vec().into(),
             bytes: value.len() as u64,
+            is_unchanged: false,
         });
         WriteDifference {
+            compared: Compared::Own,
             key: key.as_bytes().to_vec().into(),
             timer: false,
             present,

@@ -3,12 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use hostd_backup::{Covered, Omission, Remarks};
+use hostd_backup::Covered;
 use hostd_client::Client;
 use hostd_protocol::backup::Target;
+use hostd_protocol::dry_run::{DryRunReport, Omission};
 use hostd_protocol::invariants::Verdict;
-use hostd_protocol::migration::MigrationDryRun;
-use hostd_protocol::trial::Trial;
 use hostd_protocol::{Candidate, DryRun};
 use serde_json::{Value, json};
 
@@ -19,7 +18,7 @@ use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output::progress::Progress;
 use crate::output::{self, Page};
-use crate::{connect, past};
+use crate::{compat, connect, past};
 
 /// The node migrates all rows before it answers.
 const REPLAY_TIMEOUT_MIN: Duration = Duration::from_hours(1);
@@ -33,11 +32,11 @@ const EARLIER_CALLS: &str = "earlier calls";
 /// What a dry run has found. Older nodes report only some parts.
 struct Findings<'a> {
     checked: Option<&'a Compatibility>,
-    run: &'a MigrationDryRun,
-    trial: Option<&'a Trial>,
+    report: &'a DryRunReport,
+    /// Whether the report has groups, invariants and the commands that were never replayed.
+    has_coverage: bool,
     /// `None` if a node has replayed its log.
     covered: Option<&'a Covered>,
-    remarks: Remarks,
     /// Whether the node is older than [`VERSION_FULL_COMPARISON`].
     is_old: bool,
     /// Whether the new version has ownership checks, which such a node ignores.
@@ -47,15 +46,10 @@ struct Findings<'a> {
 impl Findings<'_> {
     /// What was not compared, also if the node cannot say so.
     fn omissions(&self, run: &DryRun) -> Vec<Omission> {
-        let mut all = self.remarks.omissions.clone();
+        let mut all = self.report.omissions.clone();
         let mut add = |what: &str, calls, reason: &str| {
             if all.iter().all(|it| it.what != what) {
-                let (what, reason) = (what.into(), reason.into());
-                all.push(Omission {
-                    what,
-                    calls,
-                    reason,
-                });
+                all.push(Omission::new(what, calls, reason));
             }
         };
         if self.is_old && !run.same_layout && run.calls > 0 {
@@ -68,10 +62,10 @@ impl Findings<'_> {
         if self.covered.is_some_and(|it| it.has_holes) {
             add("calls", 0, "the archive lacks a part of the period");
         }
-        if self.remarks.before_upgrade > 0 {
+        if self.report.before_upgrade > 0 {
             add(
                 EARLIER_CALLS,
-                self.remarks.before_upgrade,
+                self.report.before_upgrade,
                 "they came before the last upgrade; --since replays them",
             );
         }
@@ -104,22 +98,16 @@ pub(super) async fn run(
         let _progress = Progress::start(
             "a node tries the upgrade, and repeats the last calls on both versions",
         );
-        match client.trial(component.clone(), last, options).await {
-            Err(error) if error.code() == "unsupported" => {}
-            trial => return Ok(trial.map(|it| (it.run.clone(), Some(it)))?),
+        match client
+            .dry_run_report(component.clone(), last, options)
+            .await
+        {
+            Err(error) if error.code() == "unsupported" => Ok((
+                compat::dry_run(client, &component, last, options).await?,
+                false,
+            )),
+            report => Ok((report?, true)),
         }
-        output::note(
-            "this cluster is too old to check invariants, or to name the commands that were never replayed",
-        );
-        let options = options.skipping_invariants(false);
-        let run = match client.dry_run_with(component.clone(), last, options).await {
-            Err(error) if error.code() == "unsupported" => MigrationDryRun {
-                report: None,
-                calls: Ok(client.dry_run(component.clone(), last).await?),
-            },
-            run => run?,
-        };
-        Ok((run, None))
     };
     let ask = async |client: &Client| {
         let supported = client.node_status().await?.honours;
@@ -129,15 +117,13 @@ pub(super) async fn run(
         let found: Result<_, Exit> = replay(client).await;
         Ok((found?, is_old))
     };
-    let ((run, mut trial), is_old) =
+    let ((report, has_coverage), is_old) =
         connect::with(&global.with_timeout(REPLAY_TIMEOUT_MIN), ask).await?;
-    let remarks = trial.as_mut().map(Remarks::take_from).unwrap_or_default();
     let findings = Findings {
         checked: checked.as_ref(),
-        run: &run,
-        trial: trial.as_ref(),
+        report: &report,
+        has_coverage,
         covered: None,
-        remarks,
         is_old,
         has_ignored_checks: is_old && may_have_checks(&component),
     };
@@ -160,19 +146,17 @@ pub(super) async fn since(
     consent: Consent,
 ) -> Result<(), Exit> {
     let (component, options) = (read(file)?, consent.options_with_tables());
-    let mut found = past::with(global, source, async |past| {
+    let found = past::with(global, source, async |past| {
         Ok(past.dry_run(component, since, options).await?)
     })
     .await?;
-    let remarks = Remarks::take_from(&mut found.trial);
     let checked = Compatibility(found.check);
     print_changes(global.output, &checked, consent)?;
     let findings = Findings {
         checked: Some(&checked),
-        run: &found.trial.run,
-        trial: Some(&found.trial),
+        report: &found.report,
+        has_coverage: true,
         covered: Some(&found.covered),
-        remarks,
         is_old: false,
         has_ignored_checks: false,
     };
@@ -194,21 +178,28 @@ fn print_changes(format: Format, checked: &Compatibility, consent: Consent) -> R
 
 /// Prints the findings, and decides the exit code.
 fn conclude(format: Format, findings: &Findings<'_>, consent: Consent) -> Result<(), Exit> {
-    let Findings { checked, run, .. } = *findings;
+    let Findings {
+        checked,
+        report: found,
+        ..
+    } = *findings;
     let print_json = |mut object: Value| {
-        if let Some(migration) = &run.report {
+        if let Some(migration) = &found.migration {
             object["migration_report"] = report::to_json(migration);
         }
         output::json(&object)
     };
-    match (&run.report, checked, format) {
+    match (&found.migration, checked, format) {
         (Some(migration), _, Format::Text) => report::page(migration).print()?,
-        (Some(_), Some(checked), Format::Json) if run.calls.is_err() => {
+        (Some(_), Some(checked), Format::Json) if found.refusal.is_some() => {
             print_json(checked.refused_json())?;
         }
         _ => {}
     }
-    let run = (run.calls.as_ref()).map_err(|it| Exit::Call(it.clone().into()))?;
+    if let Some(refusal) = &found.refusal {
+        return Err(Exit::Call(refusal.clone().into()));
+    }
+    let run = &found.calls;
     let tables = checked.map_or(&[][..], |checked| &checked.0.tables);
     match format {
         Format::Json => print_json(object(run, findings, tables))?,
@@ -229,13 +220,13 @@ fn verdict(run: &DryRun, findings: &Findings<'_>) -> Result<(), Exit> {
     let mut add =
         |kind: fn(String) -> Exit, text: Option<String>| problems.extend(text.map(|it| (kind, it)));
     let invariants = |verdict, was_broken| {
-        let all = findings.trial.iter().flat_map(|it| &it.invariants);
+        let all = findings.report.invariants.iter();
         let found =
             all.filter(|it| (coverage::verdict(it), it.was_broken) == (verdict, was_broken));
         let names: Vec<_> = found.map(|it| &*it.checked.name).collect();
         (!names.is_empty()).then(|| names.join(", "))
     };
-    let breaches = findings.remarks.ownership.as_ref();
+    let breaches = findings.report.ownership.as_ref();
     let [broken, unchecked] = breaches
         .map(|it| ownership::failures(it, plugin))
         .unwrap_or_default();
@@ -311,9 +302,7 @@ fn page(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Page {
     page.line(&format!(
         "{plugin} {present} runs; {candidate} {takes_over}"
     ));
-    if let Some(trial) = findings.trial {
-        coverage::add_invariants(&mut page, trial);
-    }
+    coverage::add_invariants(&mut page, findings.report);
     let (last, period) = match (findings.covered, checkpoint) {
         (Some(covered), _) => ("", coverage::covered_words(covered)),
         (None, 0) => ("the last ", "since the log began".to_owned()),
@@ -350,14 +339,14 @@ fn page(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Page {
         );
         page.line(&format!("and {} more{hint}", run.differing - shown));
     }
-    if let Some(trial) = findings.trial {
+    if findings.has_coverage {
         if run.differing > 0 || findings.covered.is_some() {
-            coverage::add_groups(&mut page, &trial.groups);
+            coverage::add_groups(&mut page, &findings.report.groups);
         }
-        if let Some(breaches) = &findings.remarks.ownership {
+        if let Some(breaches) = &findings.report.ownership {
             ownership::add_summary(&mut page, breaches, true);
         }
-        coverage::add_never_replayed(&mut page, trial);
+        coverage::add_never_replayed(&mut page, findings.report);
     }
     page.line(&format!(
         "fuel: {} with {present}, {} with {candidate}{}",
@@ -407,10 +396,10 @@ fn object(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Value {
         "not_compared": findings.omissions(run).iter().map(coverage::omission_json).collect::<Value>(),
         "findings": findings.checked.map(Compatibility::to_json),
     });
-    if let Some(trial) = findings.trial {
-        coverage::add_json(&mut object, trial);
+    if findings.has_coverage {
+        coverage::add_json(&mut object, findings.report);
     }
-    if let Some(breaches) = &findings.remarks.ownership {
+    if let Some(breaches) = &findings.report.ownership {
         object["ownership"] = ownership::summary_json(breaches);
         object["ownership"]["shared"] = breaches.shared.into();
     }

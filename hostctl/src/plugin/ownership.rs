@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Seek as _, Write as _};
 
-use hostd_backup::{BreachGroup, Breaches, OwnershipBlame, OwnershipQuery};
+use hostd_backup::{OwnershipBlame, OwnershipQuery};
 use hostd_machine::{Breach, BreachKind};
+use hostd_protocol::dry_run::{BreachGroup, Breaches};
 use hostd_protocol::{LogLine, text};
 use serde_json::{Value, json};
 

@@ -2,7 +2,7 @@
 
 use hostd_machine::policy::JWT_PREFIX;
 use hostd_protocol::principal::{split_subject, subject_at};
-use hostd_protocol::{Command, PolicyChange};
+use hostd_protocol::{Claims, Command, PolicyChange};
 
 use super::Host;
 
@@ -48,6 +48,6 @@ impl Host {
     pub fn call_as_end_user(&mut self, subject: &str, claims: &[(&str, &str)]) {
         self.call_as(&format!("{JWT_PREFIX}{subject}"));
         let claims: serde_json::Value = claims.iter().copied().collect();
-        self.claims = Some(claims.to_string());
+        self.claims = Some(Claims::new(claims.to_string()));
     }
 }

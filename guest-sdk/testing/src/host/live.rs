@@ -34,7 +34,7 @@ impl Host {
         let arguments: Vec<_> = arguments.iter().copied().map(ByteBuf::from).collect();
         let query = Query {
             principal: &self.caller,
-            claims: self.claims.as_deref(),
+            claims: self.claims.as_ref(),
             plugin: self.has_command(command).then_some(&*self.plugin),
             command,
             arguments: &arguments,

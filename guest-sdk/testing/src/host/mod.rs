@@ -23,8 +23,8 @@ use hostd_machine::{
 };
 use hostd_protocol::invariants::Checked;
 use hostd_protocol::{
-    Access, Batch, Command, Entry, FailedTimer, Limits, Once, Outcome, Rejection, RejectionCode,
-    TimeNs, TimerAction, TimerChange, principal,
+    Access, Batch, Claims, Command, Entry, FailedTimer, Limits, Once, Outcome, Principal,
+    Rejection, RejectionCode, TimeNs, TimerAction, TimerChange,
 };
 use hostd_schema::Schema;
 use parking_lot::Mutex;
@@ -66,7 +66,7 @@ pub struct Host {
     has_checkpoints: bool,
     caller: String,
     /// Of an end user, as a JSON object.
-    claims: Option<String>,
+    claims: Option<Claims>,
     /// Each token that a reply has had, and its login.
     logins: Vec<(String, hostd_machine::Login)>,
     /// The name of the plugin under test.
@@ -193,8 +193,12 @@ impl Host {
     }
 
     /// The caller with its claims, as the log has it.
-    fn principal(&self) -> String {
-        principal::join(&self.caller, self.claims.as_deref())
+    fn principal(&self) -> Principal {
+        Principal::new(
+            &self.caller,
+            self.claims.as_ref(),
+            self.view().cluster_version(),
+        )
     }
 
     /// Runs a call. `principal` and `once` count only for a write.
@@ -202,7 +206,7 @@ impl Host {
         &mut self,
         command: &str,
         arguments: Vec<ByteBuf>,
-        principal: String,
+        principal: Principal,
         once: Option<Once>,
     ) -> (Outcome, u64) {
         let plugin = self.has_command(command).then(|| self.plugin.clone());
@@ -215,7 +219,7 @@ impl Host {
         if access == Access::Read {
             let query = Query {
                 principal: &self.caller,
-                claims: self.claims.as_deref(),
+                claims: self.claims.as_ref(),
                 plugin: plugin.as_deref(),
                 command,
                 arguments: &arguments,

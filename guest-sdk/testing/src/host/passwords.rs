@@ -1,7 +1,7 @@
 //! Replaces passwords as a node does, but with hashes that cost nothing, and without delays after wrong ones.
 
 use hostd_machine::HashCost;
-use hostd_protocol::{Rejection, principal};
+use hostd_protocol::{Principal, Rejection};
 use hostd_schema::FoundPassword;
 use serde_bytes::ByteBuf;
 
@@ -12,9 +12,9 @@ impl Host {
     pub(super) fn seal(
         &self,
         (plugin, command): (Option<&str>, &str),
-        principal: String,
+        principal: Principal,
         arguments: Vec<ByteBuf>,
-    ) -> Result<(String, Vec<ByteBuf>), Rejection> {
+    ) -> Result<(Principal, Vec<ByteBuf>), Rejection> {
         let view = self.view();
         let command = view.catalogue().command(plugin, command)?;
         if !command.spec.takes_passwords() {
@@ -22,12 +22,15 @@ impl Host {
         }
         let all = view.find_passwords(&command, &arguments)?;
         let sealed = FoundPassword::replace(&all, &arguments, |found| {
-            let task = view.password_task(&command, principal::split(&principal).0, found);
+            let task = view.password_task(&command, principal.identity(), found);
             task.expect(IN_MEMORY)
                 .run(HashCost::OF_TESTS, &self.next_seed())
                 .0
         });
         let places = FoundPassword::places(&all);
-        Ok((principal::with_passwords(&principal, &places), sealed))
+        Ok((
+            principal.with_passwords(&places, view.cluster_version()),
+            sealed,
+        ))
     }
 }

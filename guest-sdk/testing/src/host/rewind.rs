@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hostd_machine::{CallRecord, Catalogue, Login, Savepoint, View, WriteSet};
-use hostd_protocol::{Batch, Entry, TimeNs};
+use hostd_protocol::{Batch, Claims, Entry, TimeNs};
 
 use super::{Host, IN_MEMORY, tick};
 use crate::disk::Disk;
@@ -25,7 +25,7 @@ pub(crate) struct Saved {
     index: u64,
     clock: TimeNs,
     caller: String,
-    claims: Option<String>,
+    claims: Option<Claims>,
     logins: Vec<(String, Login)>,
 }
 

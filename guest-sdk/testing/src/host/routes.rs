@@ -1,6 +1,6 @@
 //! Requests to the plugin's routes, matched, bound and answered by the functions that a node uses.
 
-use hostd_protocol::{Once, Rejection, RejectionCode, principal};
+use hostd_protocol::{Claims, Once, Principal, Rejection, RejectionCode};
 use hostd_schema::route::{Request, Unmatched};
 use hostd_schema::{DeliveryKey, GITHUB_DELIVERY, Schema, SignatureStyle};
 
@@ -113,7 +113,11 @@ impl Host {
                     content: &format!("{id:?}{}", body.escape_ascii()),
                     id: matched.command.is_for_github().then_some(github_id),
                 };
-                let caller = principal::join(&signature.identity(), Some(signature.claims()));
+                let caller = Principal::new(
+                    &signature.identity(),
+                    Some(&Claims::new(signature.claims())),
+                    self.view().cluster_version(),
+                );
                 (caller, Some(key.to_string()))
             }
             None => (

@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use hostd_machine::{Called, Changed, ChangedKind};
 use hostd_protocol::json::of_reply;
-use hostd_protocol::{Difference, Logged, Outcome, Reply, WriteDifference};
+use hostd_protocol::{Compared, Difference, Logged, Outcome, Reply, WriteDifference};
 use hostd_schema::{Dates, Schema};
 
 use super::disclosure::{Disclosure, MASK};
-use super::effects::{self, Compared};
+use super::effects;
 use super::run::{Keys, Run};
 use super::words::{SHOWN_BYTES, shown_outcome};
 use super::writes::{self, WRITES_MAX, Writes, around_difference};
@@ -42,7 +42,7 @@ impl Comparison {
         let secret = runs.iter().flatten().any(|run| run.has_secret());
         if secret && runs.iter().flatten().any(|run| !run.has_secret()) {
             // The version that knows of no secret would show it in its nested calls.
-            writes.retain(|write| !matches!(Compared::from_key(&write.key), Compared::Call(_)));
+            writes.retain(|write| !matches!(write.compared, Compared::Call(_)));
         }
         let outcome = candidate.map(Run::outcome);
         let (mut line, outcome) = if let Some(present) = present {
@@ -109,7 +109,7 @@ impl Comparison {
             let mut differences = writes::differences(sides, is_compared, self.dates, disclosure);
             if Some(plugin) != own {
                 for write in &mut differences {
-                    write.key = Compared::OfCallee(plugin, &write.key).to_key().into();
+                    write.compared = Compared::OfCallee(plugin.into());
                 }
             }
             differences

@@ -10,7 +10,7 @@ use std::{
 
 use hostd_machine::{Called, Catalogue, Plugin, Replay, TurnEnds};
 use hostd_protocol::{
-    Command, Entry, Revision, migration::UpgradeOptions, rows::write::Part, trial::Trial,
+    Command, Entry, Revision, dry_run::DryRunReport, migration::UpgradeOptions, rows::write::Part,
 };
 use hostd_replica::types::{LogEntry, position};
 use hostd_schema::Dates;
@@ -36,7 +36,7 @@ impl History {
         component: &[u8],
         last: usize,
         options: UpgradeOptions,
-    ) -> Result<Trial, HistoryError> {
+    ) -> Result<DryRunReport, HistoryError> {
         let mut present = self.replay_source.begin(0)?;
         let checkpoint = present.position().map_or(0, |position| position.index);
         let version = compile(&present, component)?;
@@ -83,15 +83,15 @@ impl History {
             options,
             Replay::audit_converted,
         )?;
-        (tally.report.checkpoint, tally.report.available) = (checkpoint, available);
+        (tally.report.calls.checkpoint, tally.report.calls.available) = (checkpoint, available);
         let wanted = calls.len();
-        tally.remarks.before_upgrade = available.min(last as u64) - wanted as u64;
-        if tally.remarks.before_upgrade > 0 {
-            tally.report.takes_over += "; calls before the last upgrade are left out";
+        tally.report.before_upgrade = available.min(last as u64) - wanted as u64;
+        if tally.report.before_upgrade > 0 {
+            tally.report.calls.takes_over += "; calls before the last upgrade are left out";
         }
         // To repeat the calls, the other version takes over the state as it was before the first of them.
         let mut begun = None;
-        while let (None, None, Some(first)) = (&begun, &tally.refusal, calls.front()) {
+        while let (None, None, Some(first)) = (&begun, &tally.report.refusal, calls.front()) {
             let start = first.record.index;
             let mut candidate = self.replay_before(checkpoint, start)?;
             if take_over_past(&mut candidate, component, options)?.is_ok() {
@@ -104,13 +104,13 @@ impl History {
         }
         if calls.len() < wanted {
             let _ = write!(
-                tally.report.takes_over,
+                tally.report.calls.takes_over,
                 "; it cannot take over older rows, which leaves out {} of the calls",
                 wanted - calls.len()
             );
             let reason = "the version cannot take over the rows of their time";
             tally
-                .remarks
+                .report
                 .omit("calls", (wanted - calls.len()) as u64, reason);
         }
         let newest = calls.back().map(|it| (it.record.index, it.record.offset));
@@ -253,9 +253,9 @@ fn compare(
     let comparison = Comparison { dates };
     let mut note = |runs: [Option<&Run>; 2]| {
         if let Some((difference, _)) = tally.add(comparison, runs)
-            && tally.report.differences.len() < DIFFERENCES_MAX
+            && tally.report.calls.differences.len() < DIFFERENCES_MAX
         {
-            tally.report.differences.push(difference);
+            tally.report.calls.differences.push(difference);
         }
     };
     for run in calls {

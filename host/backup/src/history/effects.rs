@@ -5,7 +5,7 @@ use std::ops::Deref;
 
 use hostd_machine::{CallRecord, Catalogue, NestedCall};
 use hostd_protocol::json::of_reply;
-use hostd_protocol::{Logged, WriteDifference, Written, show_bytes};
+use hostd_protocol::{Compared, Logged, WriteDifference, Written, show_bytes};
 
 use super::disclosure::Disclosure;
 use super::inner;
@@ -14,49 +14,6 @@ use super::writes::{WHOLE_BYTES, around_difference};
 
 /// The most nested calls, the most requests and the most events that are reported for one command.
 const REPORTED_MAX: usize = 10;
-
-/// What a [`WriteDifference`] is about. It is part of the key, so that clients that know only writes can show it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Compared<'a> {
-    /// A key or a timer of the plugin whose command was called.
-    Own(&'a [u8]),
-    /// One of a plugin that was reached by a nested call.
-    OfCallee(&'a str, &'a [u8]),
-    /// The nested call with this number, from 1. The values describe it.
-    Call(usize),
-    /// The request with this number in its command, from 1. The values describe it.
-    Request(usize),
-    /// The event with this number in its command, from 1. The values describe it.
-    Event(usize),
-}
-
-impl<'a> Compared<'a> {
-    /// Reads [`WriteDifference::key`].
-    pub fn from_key(key: &'a [u8]) -> Self {
-        let parse = || {
-            let end = key.iter().position(|byte| *byte == b']')?;
-            let label = str::from_utf8(key[..end].strip_prefix(b"[")?).ok()?;
-            match (label.split_once(' ')?, &key[end + 1..]) {
-                (("call", number), []) => number.parse().ok().map(Self::Call),
-                (("request", number), []) => number.parse().ok().map(Self::Request),
-                (("event", number), []) => number.parse().ok().map(Self::Event),
-                (("plugin", name), [b' ', key @ ..]) => Some(Self::OfCallee(name, key)),
-                _ => None,
-            }
-        };
-        parse().unwrap_or(Self::Own(key))
-    }
-
-    pub(super) fn to_key(self) -> Vec<u8> {
-        match self {
-            Self::Own(key) => key.to_vec(),
-            Self::OfCallee(name, key) => [format!("[plugin {name}] ").as_bytes(), key].concat(),
-            Self::Call(number) => format!("[call {number}]").into_bytes(),
-            Self::Request(number) => format!("[request {number}]").into_bytes(),
-            Self::Event(number) => format!("[event {number}]").into_bytes(),
-        }
-    }
-}
 
 /// A run of a command with the plugins at that time; `None` if the version did not run it.
 pub(super) type Side<'a> = Option<(&'a CallRecord, &'a Catalogue)>;
@@ -151,7 +108,7 @@ pub(super) fn differing<T>(
     positions.take(REPORTED_MAX).collect()
 }
 
-pub(super) fn difference(subject: Compared<'_>, texts: &[Option<String>; 2]) -> WriteDifference {
+pub(super) fn difference(compared: Compared, texts: &[Option<String>; 2]) -> WriteDifference {
     let whole = [0, 1].map(|side| texts[side].as_deref().unwrap_or_default().as_bytes());
     let parts = if whole.iter().all(|it| it.len() <= WHOLE_BYTES) {
         whole.map(<[u8]>::to_vec)
@@ -162,11 +119,13 @@ pub(super) fn difference(subject: Compared<'_>, texts: &[Option<String>; 2]) -> 
         Some(text) => Written::Value {
             start: parts[side].clone().into(),
             bytes: text.len() as u64,
+            is_unchanged: false,
         },
         None => Written::Nothing,
     });
     WriteDifference {
-        key: subject.to_key().into(),
+        compared,
+        key: Vec::new().into(),
         timer: false,
         present,
         candidate,
@@ -176,20 +135,6 @@ pub(super) fn difference(subject: Compared<'_>, texts: &[Option<String>; 2]) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_key_says_what_was_compared() {
-        let all = [
-            Compared::Own(b"[call] me"),
-            Compared::OfCallee("kv", b"a] b"),
-            Compared::Call(2),
-            Compared::Request(3),
-            Compared::Event(4),
-        ];
-        for compared in all {
-            assert_eq!(Compared::from_key(&compared.to_key()), compared);
-        }
-    }
 
     #[test]
     fn one_item_more_is_one_difference() {

@@ -18,7 +18,6 @@ mod run;
 mod secrets;
 mod show;
 mod tally;
-mod verdict;
 mod words;
 mod writes;
 
@@ -36,15 +35,11 @@ use thiserror::Error;
 
 use crate::{archive::ArchiveError, entry::content};
 
-pub use breaches::{BreachGroup, Breaches};
-pub use effects::Compared;
 pub use past::{
     ArchivedPast, ArchivedTrial, Blame, BlameQuery, Cause, Covered, NodePast, OwnershipBlame,
     OwnershipQuery,
 };
 pub use secrets::{stores_secret, without_secrets};
-pub use verdict::{Omission, Remarks};
-pub use writes::UNCHANGED;
 
 /// Bytes of entries that are read at once.
 const READ_BYTES: usize = 1 << 20;

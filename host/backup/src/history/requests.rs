@@ -7,13 +7,14 @@ use std::fmt::Write as _;
 use std::ops::Deref;
 
 use hostd_machine::RequestRecord;
+use hostd_protocol::Compared;
 use hostd_protocol::WriteDifference;
 use hostd_schema::Dates;
 use percent_encoding::percent_decode;
 use serde_json::Value;
 
 use super::disclosure::{Disclosure, Members, flatten};
-use super::effects::{Compared, difference, differing};
+use super::effects::{difference, differing};
 use super::run::Run;
 use super::writes::{around_difference, remove_nulls};
 

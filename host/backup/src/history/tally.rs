@@ -12,33 +12,28 @@ use hostd_machine::{
     View,
 };
 use hostd_protocol::{
-    Access, Difference, DryRun, Failure, Rejection, Revision,
+    Access, Difference, DryRun, Rejection, Revision,
     cause::MigrationFailure,
+    dry_run::{Breaches, CallGroup, DryRunReport, TriedInvariant},
     invariants::{Checked, Verdict},
-    migration::{MigrationDryRun, MigrationReport, UpgradeOptions},
-    trial::{CallGroup, Trial, TriedInvariant},
+    migration::UpgradeOptions,
 };
 use hostd_schema::{Schema, Secrets};
 
 use super::{
     HistoryError,
-    breaches::{Breaches, is_checked},
+    breaches::{self, is_checked},
     comparison::Comparison,
     inner,
     run::{Keys, Run},
-    verdict::Remarks,
 };
 
 /// A dry run that is under way.
 pub(super) struct Tally {
-    pub(super) report: DryRun,
-    /// Why the new version cannot take over.
-    pub(super) refusal: Option<Failure>,
-    pub(super) invariants: Vec<TriedInvariant>,
-    pub(super) remarks: Remarks,
+    /// Without its groups and the commands that were never replayed.
+    pub(super) report: DryRunReport,
     /// The new version.
     pub(super) candidate: Arc<Plugin>,
-    migration: Option<MigrationReport>,
     groups: BTreeMap<String, CallGroup>,
     never_replayed: BTreeSet<String>,
 }
@@ -59,29 +54,20 @@ impl Tally {
             )));
         };
         let taken = newest.take_over(component, options)?;
+        let mut report = DryRunReport::default();
+        report.calls = DryRun {
+            plugin: name.clone(),
+            present,
+            candidate: described.version.clone(),
+            same_layout: described.state_version == layout,
+            takes_over: taken.clone().unwrap_or_default(),
+            ..DryRun::default()
+        };
+        report.migration = newest.report.take();
+        report.ownership = (!candidate.ownership().is_empty()).then(Breaches::default);
         let mut tally = Self {
-            report: DryRun {
-                plugin: name.clone(),
-                present,
-                candidate: described.version.clone(),
-                same_layout: described.state_version == layout,
-                checkpoint: 0,
-                available: 0,
-                calls: 0,
-                takes_over: taken.clone().unwrap_or_default(),
-                differing: 0,
-                differences: Vec::new(),
-                fuel_present: 0,
-                fuel_candidate: 0,
-            },
-            refusal: None,
-            invariants: Vec::new(),
-            remarks: Remarks {
-                ownership: (!candidate.ownership().is_empty()).then(Breaches::default),
-                ..Remarks::default()
-            },
+            report,
             candidate: Arc::clone(candidate),
-            migration: newest.report.take(),
             groups: BTreeMap::new(),
             never_replayed: entry_points(candidate),
         };
@@ -103,13 +89,13 @@ impl Tally {
                     );
                 }
             }
-            tally.refusal = Some(tally.refused(&rejection).into());
+            tally.report.refusal = Some(tally.refused(&rejection).into());
         } else if !options.skip_invariants {
             for checked in audit(&newest, name)?.finish()? {
                 let was_broken = checked.verdict() == Verdict::Broken
                     && (newest.shares_rows(&before, name)
                         || is_broken(&before, name, &checked.name)?);
-                tally.invariants.push(TriedInvariant {
+                tally.report.invariants.push(TriedInvariant {
                     checked,
                     was_broken,
                     replayed: None,
@@ -120,20 +106,20 @@ impl Tally {
     }
 
     fn refused(&self, rejection: &Rejection) -> HistoryError {
-        let (name, version) = (&self.report.plugin, &self.report.candidate);
+        let (name, version) = (&self.report.calls.plugin, &self.report.calls.candidate);
         let reason = &rejection.message;
         HistoryError::Absent(format!("{name} {version} cannot take over: {reason}"))
     }
 
     /// Lets the replay that runs the new version run its ownership checks.
     pub(super) fn check_ownership(&self, replay: &mut Replay) {
-        let is_declared = self.remarks.ownership.is_some();
+        let is_declared = self.report.ownership.is_some();
         replay.check_ownership(is_declared.then(OwnershipChecks::default));
     }
 
     /// Gives the keys that the running version has written the form of the new one, which `replay` runs.
     pub(super) fn convert(&self, replay: &mut Replay, run: &mut Run) -> Result<(), HistoryError> {
-        let plugin = self.report.plugin.clone();
+        let plugin = self.report.calls.plugin.clone();
         run.keys = match replay.convert(&mut run.record, &run.plugins, &self.candidate)? {
             Ok(false) => Keys::AsWritten,
             Ok(true) => {
@@ -159,12 +145,12 @@ impl Tally {
         comparison: Comparison,
         runs: [Option<&Run>; 2],
     ) -> Option<(Difference, u64)> {
-        let (report, record) = (&mut self.report, &runs[0].or(runs[1])?.record);
-        let plugin = report.plugin.as_str();
+        let record = &runs[0].or(runs[1])?.record;
+        let plugin = self.candidate.description().name.as_str();
         let ran = runs[1].and_then(|run| run.plugins.plugin(plugin));
         if ran.is_some_and(|it| it.digest() != self.candidate.digest()) {
             let reason = "an upgrade in the log has replaced the new version";
-            self.remarks.omit("calls", runs[0].is_some().into(), reason);
+            self.report.omit("calls", runs[0].is_some().into(), reason);
             return None;
         }
         let difference = comparison.difference(runs);
@@ -177,15 +163,21 @@ impl Tally {
                 .flat_map(|it| &it.record.effects.changes);
             let has_written =
                 changes.any(|(place, [before, after])| is_own(place) && before != after);
-            self.remarks.omit("rows", has_written.into(), reason);
+            self.report.omit("rows", has_written.into(), reason);
             is_shared &= !has_written;
         }
-        if let Some((run, ownership)) = runs[1].zip(self.remarks.ownership.as_mut())
+        if let Some((run, ownership)) = runs[1].zip(self.report.ownership.as_mut())
             && is_checked(run, plugin)
         {
-            ownership.add(run, run.record.breaches.iter().collect(), is_shared);
+            breaches::count(
+                ownership,
+                run,
+                run.record.breaches.iter().collect(),
+                is_shared,
+            );
         }
         let [present, candidate] = runs.map(|run| run.map_or(0, |run| run.fuel_of(plugin)));
+        let report = &mut self.report.calls;
         report.calls += u64::from(runs[0].is_some());
         report.fuel_present += present;
         report.fuel_candidate += candidate;
@@ -220,8 +212,8 @@ impl Tally {
         candidate: &Arc<View>,
         present: Option<&Arc<View>>,
     ) -> Result<(), HistoryError> {
-        let plugin = &self.report.plugin;
-        for tried in &mut self.invariants {
+        let plugin = &self.report.calls.plugin;
+        for tried in &mut self.report.invariants {
             let audit = candidate.audit(plugin);
             // The log may have replaced or removed the candidate.
             if tried.replayed.is_none()
@@ -237,19 +229,11 @@ impl Tally {
         Ok(())
     }
 
-    pub(super) fn finish(self) -> Trial {
+    pub(super) fn finish(mut self) -> DryRunReport {
         let named = |(name, group)| CallGroup { name, ..group };
-        let mut trial = Trial {
-            run: MigrationDryRun {
-                report: self.migration,
-                calls: self.refusal.map_or(Ok(self.report), Err),
-            },
-            groups: self.groups.into_iter().map(named).collect(),
-            never_replayed: self.never_replayed.into_iter().collect(),
-            invariants: self.invariants,
-        };
-        self.remarks.add_to(&mut trial);
-        trial
+        self.report.groups = self.groups.into_iter().map(named).collect();
+        self.report.never_replayed = self.never_replayed.into_iter().collect();
+        self.report
     }
 }
 

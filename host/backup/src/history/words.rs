@@ -27,7 +27,13 @@ pub(super) fn logged(plugins: &Catalogue, command: Command) -> Logged {
         ..
     } = command
     {
-        return call(plugins, principal, plugin.as_deref(), command, arguments);
+        return call(
+            plugins,
+            principal.to_text(),
+            plugin.as_deref(),
+            command,
+            arguments,
+        );
     }
     let (principal, operation) = command.operation();
     let (kind, details) = operation.shown.unwrap_or(("admin".into(), operation.audit));
@@ -54,9 +60,7 @@ pub(super) fn call(
         .map(|(argument, secret)| (!secret).then(|| shortened(argument)))
         .collect();
     Logged::Call {
-        principal: hostd_protocol::principal::split_passwords(&principal)
-            .1
-            .into(),
+        principal,
         plugin: plugins
             .database_name(plugin, &command)
             .or(plugin)

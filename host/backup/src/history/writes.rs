@@ -8,16 +8,13 @@ use std::time::{Duration, UNIX_EPOCH};
 use hostd_machine::{Changed, ChangedKind, Effects};
 use hostd_protocol::text::excerpts;
 use hostd_protocol::timers::{job_name, job_row};
-use hostd_protocol::{TimeNs, WriteDifference, Written};
+use hostd_protocol::{Compared, TimeNs, WriteDifference, Written};
 use hostd_schema::{COUNTER_TAG, Dates, Job, SEQUENCE_TAG, Schema, Table};
 use serde_bytes::ByteBuf;
 use serde_json::Value;
 
 use super::disclosure::{Disclosure, MASK};
 use super::secrets::{HIDDEN, has_secret_key, stores_secret};
-
-/// Begins the value of a [`Written`] if the version has left it as it was. Older clients show it as a part of the value.
-pub const UNCHANGED: &str = "unchanged: ";
 
 /// Length of the random token that the id of a job's timer ends with, and its state begins with. It is not compared.
 const JOB_TOKEN_BYTES: usize = 16;
@@ -97,6 +94,7 @@ pub(super) fn differences(
         }
         let [present, candidate] = written(writes, dates, disclosure);
         Some(WriteDifference {
+            compared: Compared::Own,
             key: ByteBuf::from(shown_name(name, writes, disclosure)),
             timer: name.0 == ChangedKind::Timer,
             present,
@@ -389,13 +387,13 @@ fn written(writes: [Option<&Write<'_>>; 2], dates: Dates, disclosure: &Disclosur
     };
     [0, 1].map(|side| {
         let is_unchanged = writes[side].is_none_or(|it| it.is_unchanged(dates));
-        let mark = if is_unchanged { UNCHANGED } else { "" };
         match &values[side] {
             None if is_unchanged => Written::Nothing,
             None => Written::Removed,
             Some(value) => Written::Value {
-                start: ByteBuf::from([mark.as_bytes(), &parts[side]].concat()),
-                bytes: (mark.len() + value.len()) as u64,
+                start: ByteBuf::from(parts[side].clone()),
+                bytes: value.len() as u64,
+                is_unchanged,
             },
         }
     })

@@ -1,8 +1,9 @@
 //! The routes that describe the cluster: members, commands and plugins.
 
 use axum::response::Response;
+use hostd_protocol::json::of_status;
 use hostd_protocol::json::{of_command, of_plugin};
-use hostd_protocol::{Request as NodeRequest, Response as NodeResponse, StatusRow};
+use hostd_protocol::{Request as NodeRequest, Response as NodeResponse};
 use serde_json::json;
 
 use super::answer;
@@ -45,25 +46,11 @@ async fn status<S: Service>(
     client: HttpClient<S>,
     _: axum::extract::Request,
 ) -> Result<Response, Refused> {
-    let asked = NodeRequest::Status { all: true };
-    let NodeResponse::Status(rows) = client.ask(asked).await? else {
+    let NodeResponse::ClusterStatus(status) = client.ask(NodeRequest::ClusterStatus).await? else {
         return Err(Refused::misunderstood());
     };
-    let NodeResponse::Clocks(clocks) = client.ask(NodeRequest::Clocks).await? else {
-        return Err(Refused::misunderstood());
-    };
-    let reachable = rows.iter().filter(|row| row.reachable);
-    let asked = NodeRequest::Certificates {
-        nodes: reachable.map(|row| row.id).collect(),
-    };
-    match client.ask(asked).await? {
-        NodeResponse::Certificates(warnings) => {
-            let rows = clocks.rows(&rows, &warnings);
-            let shown: Vec<_> = rows.iter().map(StatusRow::shown).collect();
-            Ok(answer::document(&shown))
-        }
-        _ => Err(Refused::misunderstood()),
-    }
+    let now = humantime::format_rfc3339_seconds(std::time::SystemTime::now());
+    Ok(answer::document(&of_status(&status.0, &now.to_string())))
 }
 
 /// `GET /v1/commands`: the commands of all plugins.

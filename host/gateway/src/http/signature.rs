@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use hostd_protocol::{CallError, Failure, FailureCode};
+use hostd_protocol::{CallError, Claims, Failure, FailureCode};
 use hostd_schema::{GITHUB_DELIVERY, Signature, SignatureStyle};
 use hyper::header::{HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
@@ -57,7 +57,7 @@ pub(super) async fn verify<S: Service>(
     let id = (signature.style == SignatureStyle::Github).then(|| github_id(&parts.headers));
     Ok(Caller {
         credential: Some(Credential::Signature(checked?, id)),
-        claims: Some(signature.claims().into()),
+        claims: Some(Claims::new(signature.claims()).into()),
         ..Caller::new(identity.into(), peer.from)
     })
 }

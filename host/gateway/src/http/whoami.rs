@@ -2,7 +2,7 @@
 
 use axum::extract::Request;
 use axum::response::Response;
-use hostd_protocol::logins::id_in;
+use hostd_protocol::Claims;
 use serde_json::json;
 
 use super::answer;
@@ -32,7 +32,7 @@ pub(super) fn routes<S: Service>() -> Vec<Route<S>> {
 async fn whoami<S: Service>(client: HttpClient<S>, _: Request) -> Result<Response, Refused> {
     let (service, caller) = (&client.shared.service, &client.caller);
     // The logout may have been answered by another node.
-    if id_in(caller.claims.as_deref()).is_some() {
+    if Claims::login_of(caller.claims.as_deref()).is_some() {
         service.catch_up(TIMEOUT_MS).await?;
     }
     service

@@ -7,6 +7,7 @@ use quinn::Connection;
 use tokio::task::JoinSet;
 use tracing::debug;
 
+use super::compat::Protocol;
 use super::frames::Finished;
 use super::stream::{Streams, serve_stream};
 use crate::admission::ConnectionPermit;
@@ -19,11 +20,11 @@ pub(crate) async fn serve_client<S: Service>(
     connection: &Connection,
     caller: Arc<Caller>,
     permit: Arc<ConnectionPermit>,
-    knows_blocking: bool,
+    protocol: Protocol,
 ) {
     let principal = &*caller.identity;
     debug!(from = %caller.from, principal, "client connected");
-    let counts = Arc::new(Streams::new(&permit, knows_blocking));
+    let counts = Arc::new(Streams::new(&permit, protocol));
     let mut streams = JoinSet::new();
     let mut stop = shared.stop.clone();
     let mut stopping = false;

@@ -4,6 +4,7 @@
 
 mod batch;
 mod client;
+mod compat;
 mod frames;
 mod live;
 mod requests;
@@ -15,9 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hostd_pki::{Identity, issued_at};
-use hostd_protocol::{ALPN_CLIENT_2, ALPN_PEER};
+use hostd_protocol::ALPN_PEER;
 use hostd_quic::Close;
-use quinn::crypto::rustls::HandshakeData;
 use quinn::rustls::AlertDescription;
 use quinn::{Connection, ConnectionError, Endpoint, Incoming, SendStream, TransportErrorCode};
 use tokio::time::timeout;
@@ -73,8 +73,7 @@ pub(crate) async fn accept<S: Service>(endpoint: Endpoint, shared: Arc<Shared<S>
 /// What the handshake shows about the other side.
 struct Greeting {
     is_peer: bool,
-    /// See [`ALPN_CLIENT_2`].
-    knows_blocking: bool,
+    protocol: compat::Protocol,
     identity: Identity,
     /// When the certificate was issued.
     issued: u64,
@@ -131,14 +130,11 @@ fn is_about_certificate(code: TransportErrorCode) -> bool {
 }
 
 fn greeting(connection: &Connection) -> Result<Greeting, String> {
-    let handshake = connection
-        .handshake_data()
-        .and_then(|data| data.downcast::<HandshakeData>().ok())
-        .ok_or("no handshake data")?;
+    let alpn = hostd_quic::protocol(connection).ok_or("no handshake data")?;
     let leaf = hostd_quic::certificate(connection).ok_or("no certificate")?;
     Ok(Greeting {
-        is_peer: handshake.protocol.as_deref() == Some(ALPN_PEER),
-        knows_blocking: handshake.protocol.as_deref() == Some(ALPN_CLIENT_2),
+        is_peer: alpn == ALPN_PEER,
+        protocol: compat::Protocol::of(&alpn),
         identity: Identity::from_certificate(&leaf).map_err(|error| error.to_string())?,
         issued: issued_at(&leaf).map_err(|error| error.to_string())?,
     })
@@ -164,13 +160,7 @@ async fn dispatch<S: Service>(shared: Arc<Shared<S>>, connection: Connection, gr
             let permit = shared.load.permit(from.ip(), Transport::Quic);
             let caller = Arc::new(Caller::certified(&name, greeting.issued, from));
             let is_over_limit = permit.is_over_limit();
-            let served = serve_client(
-                &shared,
-                &connection,
-                caller,
-                permit,
-                greeting.knows_blocking,
-            );
+            let served = serve_client(&shared, &connection, caller, permit, greeting.protocol);
             if !is_over_limit {
                 served.await;
             } else if timeout(VISIT_MAX, served).await.is_err() {

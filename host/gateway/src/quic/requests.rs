@@ -16,6 +16,7 @@ use quinn::{RecvStream, SendStream};
 use tokio::time::Instant;
 
 use super::batch::{Admitted, Batch};
+use super::compat::Protocol;
 use super::finish;
 use super::frames::{Finished, ResponseFrame, Stream};
 use super::running::Running;
@@ -27,7 +28,7 @@ use crate::{Mode, Service};
 /// A stream of a client.
 pub(crate) struct RequestStream<'a, S> {
     pub(crate) client: Client<'a, S>,
-    pub(crate) if_blocking: IfBlocking,
+    pub(crate) protocol: Protocol,
 }
 
 /// The output of a future of the stream.
@@ -39,7 +40,7 @@ enum Answered {
 impl<S: Service> RequestStream<'_, S> {
     /// Answers requests until the stream ends. `prefix` are its first bytes, which have been read already.
     pub(crate) async fn run(self, send: SendStream, recv: RecvStream, prefix: &[u8]) -> Finished {
-        let (client, if_blocking) = (&self.client, &self.if_blocking);
+        let (client, protocol) = (&self.client, self.protocol);
         let (shared, caller, permit) = (client.shared, client.caller, client.permit);
         let mut stop = shared.stop.clone();
         let mut stopping = false;
@@ -55,11 +56,18 @@ impl<S: Service> RequestStream<'_, S> {
         let mut waiting = VecDeque::new();
         let answer = |admitted: Admitted| async move {
             let answer = match admitted.request {
-                Request::Call(call) => client.call(call, Mode::Pipeline, *if_blocking).await,
+                Request::Call(call) => {
+                    client
+                        .call(call, Mode::Pipeline, protocol.if_blocking())
+                        .await
+                }
                 Request::Read(call) => client.call(call, Mode::ReadOnly, IfBlocking::RunOnce).await,
                 Request::Block { .. } => Err(misplaced_block(admitted.bytes)),
                 Request::Live(_) => Err(misplaced_live(admitted.bytes)),
-                request => shared.service.handle(caller, request).await,
+                request => {
+                    let response = shared.service.handle(caller, request).await;
+                    response.map(|it| protocol.convert(it))
+                }
             };
             drop(admitted.request_permit);
             Answered::One((admitted.id, answer))

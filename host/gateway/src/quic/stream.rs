@@ -11,6 +11,7 @@ use hostd_quic::{Close, FrameChunks, NoFrame};
 use quinn::{RecvStream, SendStream};
 use tokio::time::timeout;
 
+use super::compat::Protocol;
 use super::finish;
 use super::frames::Finished;
 use super::live::serve_live;
@@ -33,19 +34,15 @@ const OPENING_BYTES_MAX: usize = 72 << 10;
 pub(crate) struct Streams {
     permit: Arc<ConnectionPermit>,
     for_requests: AtomicUsize,
-    if_blocking: IfBlocking,
+    protocol: Protocol,
 }
 
 impl Streams {
-    pub(crate) fn new(permit: &Arc<ConnectionPermit>, knows_blocking: bool) -> Self {
+    pub(crate) fn new(permit: &Arc<ConnectionPermit>, protocol: Protocol) -> Self {
         Self {
             permit: Arc::clone(permit),
             for_requests: AtomicUsize::new(0),
-            if_blocking: if knows_blocking {
-                IfBlocking::Announce
-            } else {
-                IfBlocking::RunOnce
-            },
+            protocol,
         }
     }
 }
@@ -90,7 +87,7 @@ pub(crate) async fn serve_stream<S: Service>(
             }
             let requests = RequestStream {
                 client,
-                if_blocking: streams.if_blocking,
+                protocol: streams.protocol,
             };
             Box::pin(requests.run(send, recv, &begun)).await
         }

@@ -14,7 +14,7 @@
 use std::net::IpAddr;
 
 use hostd_protocol::{
-    Command, Failure, FailureCode, Once, Outcome, Rejection, RejectionCode, Reply, principal,
+    Command, Failure, FailureCode, Once, Outcome, Rejection, RejectionCode, Reply,
 };
 use tokio::time::{Duration, Instant, sleep};
 
@@ -74,7 +74,7 @@ impl Service {
     /// The identity of the client of a batch, and what each command is. `None` if the batch cannot get request ids, or has some already.
     fn parts<'a>(&self, commands: &'a [Command], is_read: &[bool]) -> Option<(&'a str, Vec<Part>)> {
         let principal = match commands.first()? {
-            Command::Call { principal, .. } => principal::split(principal).0,
+            Command::Call { principal, .. } => principal.identity(),
             other => other.begins_transaction()?.0,
         };
         let parts = commands.iter().zip(is_read).map(|part| match part {

@@ -1,7 +1,8 @@
 //! Requests about upgrades that need cluster version 13: options, cancellation, and reports.
 
+use hostd_protocol::compat::Trial;
+use hostd_protocol::dry_run::DryRunReport;
 use hostd_protocol::migration::{MigrationChange, MigrationRequest, UpgradeOptions};
-use hostd_protocol::trial::Trial;
 use hostd_protocol::{CallError, Command, Reply, Response};
 use tokio::time::Instant;
 
@@ -29,7 +30,7 @@ impl Service {
                 last,
                 options,
             } => {
-                let trial = self.dry_run(component, last, options).await?;
+                let trial = Trial::from(self.dry_run(component, last, options).await?);
                 Response::MigrationDryRun(Box::new(trial.run))
             }
             MigrationRequest::Trial {
@@ -39,7 +40,7 @@ impl Service {
                 skip_invariants,
             } => {
                 let options = options.skipping_invariants(skip_invariants);
-                Response::Trial(Box::new(self.dry_run(component, last, options).await?))
+                Response::DryRunReport(self.dry_run(component, last, options).await?.into())
             }
             MigrationRequest::AwaitsVerdict { plugin } => {
                 let view = self.current_view().await?;
@@ -73,7 +74,7 @@ impl Service {
         component: Vec<u8>,
         last: u32,
         options: UpgradeOptions,
-    ) -> Result<Trial, CallError> {
+    ) -> Result<DryRunReport, CallError> {
         self.replica.compile(&component).await?;
         let run = self
             .replays

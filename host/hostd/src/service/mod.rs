@@ -3,6 +3,7 @@
 
 mod advice;
 mod changes;
+mod compat;
 mod deduplicate;
 mod deploy;
 mod feed;
@@ -163,9 +164,11 @@ impl Service {
         let lanes = query::Lanes::new(LONG_QUERIES_MAX);
         replica.answer_reads(query::pipelined_reader(lanes.clone(), budget.pipelines));
         let end_users = EndUsers::start(config.all_jwt_providers(), &replica);
-        let measures = Arc::clone(replica.measures());
-        let warner = certificates::warner(config, credentials.clone(), end_users.clone(), measures);
-        replica.answer_certificate_warnings(warner);
+        replica.answer_warnings(certificates::warner(
+            config,
+            credentials.clone(),
+            end_users.clone(),
+        ));
         let replays = hostd_backup::Replays::new(&replica);
         let snapshots = hostd_backup::Snapshots::new(&replica, &replays);
         let verification = hostd_backup::Verification::new(&replica);

@@ -1,7 +1,7 @@
 //! Takes the passwords out of calls before they are proposed.
 
 use hostd_gateway::Submission;
-use hostd_protocol::{CallError, Command, principal};
+use hostd_protocol::{CallError, Command};
 use hostd_schema::{FoundPassword, ResolvedCall};
 use serde_bytes::ByteBuf;
 use tokio::time::Instant;
@@ -59,7 +59,7 @@ impl Service {
 
 impl Sealed {
     /// Puts the sealed arguments into the batch's command, and keeps the client's. A second call puts those back.
-    pub(super) fn exchange(&mut self, commands: &mut [Command]) {
+    pub(super) fn exchange(&mut self, commands: &mut [Command], cluster_version: u32) {
         let Some(Command::Call {
             principal,
             arguments,
@@ -69,6 +69,6 @@ impl Sealed {
             unreachable!("a batch ends with a command for each call");
         };
         std::mem::swap(arguments, &mut self.arguments);
-        *principal = principal::with_passwords(principal, &self.places);
+        *principal = principal.with_passwords(&self.places, cluster_version);
     }
 }

@@ -10,7 +10,8 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize};
 use hostd_gateway::{Caller, ClientKey};
 use hostd_machine::{Budget, Fault, QueryTime, View};
 use hostd_protocol::{
-    Call, CallError, Command, Consistency, Failure, FailureCode, Outcome, RejectionCode, Reply,
+    Call, CallError, Claims, Command, Consistency, Failure, FailureCode, Outcome, Principal,
+    RejectionCode, Reply,
 };
 use hostd_replica::Reader;
 use hostd_schema::JsonForm;
@@ -181,7 +182,7 @@ impl History {
 /// A read to run.
 pub(super) struct Query<'a> {
     principal: &'a str,
-    claims: Option<&'a str>,
+    claims: Option<&'a Claims>,
     /// Clients take turns with long queries.
     from: ClientKey,
     call: &'a Call,
@@ -317,10 +318,10 @@ impl<'a> Query<'a> {
         view: Arc<View>,
         budget: Budget,
     ) -> impl FnOnce() -> Result<Option<Found>, CallError> + use<> {
-        let (principal, claims) = (self.principal.to_owned(), self.claims.map(str::to_owned));
+        let (principal, claims) = (self.principal.to_owned(), self.claims.cloned());
         let (call, json_form) = (self.call.clone(), self.json_form);
         move || {
-            let caller = (principal.as_str(), claims.as_deref());
+            let caller = (principal.as_str(), claims.as_ref());
             run_query(&view, time, caller, &call, (budget, json_form))
         }
     }
@@ -365,7 +366,7 @@ impl Found {
 fn run_query(
     view: &View,
     time: QueryTime,
-    (principal, claims): (&str, Option<&str>),
+    (principal, claims): (&str, Option<&Claims>),
     call: &Call,
     (budget, json_form): (Budget, Option<JsonForm>),
 ) -> Result<Option<Found>, CallError> {
@@ -480,10 +481,10 @@ async fn answer(
             "this command is not a read",
         ));
     };
-    let (principal, claims) = hostd_protocol::principal::split(&principal);
+    let claims = principal.claims();
     let query = Query {
-        principal,
-        claims,
+        principal: principal.identity(),
+        claims: claims.as_deref(),
         from: FROM,
         call: &call,
         deadline,
@@ -502,7 +503,7 @@ async fn answer(
 }
 
 /// The call in a command of the log, and its client.
-fn call_of(command: Command) -> Option<(String, Call)> {
+fn call_of(command: Command) -> Option<(Principal, Call)> {
     let Command::Call {
         principal,
         plugin,

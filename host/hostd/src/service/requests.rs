@@ -4,13 +4,11 @@ use std::time::Duration;
 
 use hostd_gateway::Caller;
 use hostd_protocol::cause::FailureCause;
-use hostd_protocol::logins::id_in;
-use hostd_protocol::migration::UpgradeOptions;
 use hostd_protocol::operation::{Operation, Right};
 use hostd_protocol::text::check_address;
 use hostd_protocol::{
-    CallError, Command, Failure, FailureCode, FullScan, MemberChange, Policy, Reply, Request,
-    Response, SnapshotRequest,
+    CallError, Claims, Command, Failure, FailureCode, FullScan, MemberChange, Policy, Reply,
+    Request, Response, SnapshotRequest,
 };
 use tokio::time::Instant;
 
@@ -107,7 +105,8 @@ impl Service {
         let known_rules_suffice = right != Right::Administer
             || (operation.is_served_without_quorum && self.replica.indecision().is_some());
         // Another node may have answered the logout.
-        let may_have_ended = !operation.is_local && id_in(caller.claims.as_deref()).is_some();
+        let may_have_ended =
+            !operation.is_local && Claims::login_of(caller.claims.as_deref()).is_some();
         if known_rules_suffice && !may_have_ended && permit().is_ok() {
             return Ok(());
         }
@@ -169,6 +168,9 @@ impl Service {
             }
             Request::Commands => Ok(Response::Commands(self.views.latest().descriptions())),
             Request::Status { all } => Ok(Response::Status(self.replica.status(all).await)),
+            Request::ClusterStatus => Ok(Response::ClusterStatus(
+                self.replica.cluster_status().await.into(),
+            )),
             Request::Members => Ok(Response::Members(self.replica.members())),
             Request::Plugin { change, timeout_ms } => {
                 let deadline = Instant::now() + timeout_of(timeout_ms);
@@ -197,12 +199,6 @@ impl Service {
             }
             Request::Backups => Ok(Response::Backups(self.replica.backups().await)),
             Request::Erasure => Ok(Response::Erasure(self.replica.erasure().await)),
-            Request::DryRun { component, last } => {
-                let trial = self
-                    .dry_run(component, last, UpgradeOptions::default())
-                    .await?;
-                Ok(Response::DryRun(Box::new(trial.run.calls?)))
-            }
             Request::Migration {
                 request,
                 timeout_ms,
@@ -241,16 +237,6 @@ impl Service {
             Request::FailedTimerCounts => Ok(Response::FailedTimerCounts(
                 self.views.latest().failed_timer_counts(),
             )),
-            Request::FailedTimers {
-                plugin,
-                from,
-                count,
-            } => self.failed_timers(plugin.as_deref(), &from, count).await,
-            Request::PendingTimers {
-                plugin,
-                from,
-                count,
-            } => self.pending_timers(plugin, from.into_vec(), count).await,
             Request::Timers(query) => self.timers(*query).await,
             Request::Backoffs => Ok(Response::Backoffs(
                 self.views.latest().backoffs(self.replica.now()),
@@ -293,9 +279,6 @@ impl Service {
             Request::Raft => Ok(Response::Raft(Box::new(self.replica.raft_info()))),
             Request::Clock => Ok(Response::Clock(self.replica.clock_info())),
             Request::Clocks => Ok(Response::Clocks(self.replica.clocks())),
-            Request::Certificates { nodes } => Ok(Response::Certificates(
-                self.replica.certificate_warnings(&nodes).await,
-            )),
             Request::Schema {
                 plugin,
                 consistency,
@@ -339,6 +322,10 @@ impl Service {
                 let deadline = Instant::now() + timeout_of(timeout_ms);
                 self.deploy(principal, *request, deadline).await
             }
+            Request::Certificates { .. }
+            | Request::DryRun { .. }
+            | Request::FailedTimers { .. }
+            | Request::PendingTimers { .. } => self.answer_superseded(request).await,
             Request::Site(change) => self.change_sites(principal, change).await,
             Request::Cluster => {
                 let identity = self.replica.cluster().unwrap_or_default();

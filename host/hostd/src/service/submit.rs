@@ -16,8 +16,8 @@ use hostd_machine::policy::{Action, allows, judge_trigger};
 use hostd_machine::{QueryTime, View};
 use hostd_protocol::cluster_version::VERSION_DELIVERY_IDS;
 use hostd_protocol::{
-    CallError, Command, Consistency, Failure, FailureCode, Health, Once, Rejection, RejectionCode,
-    Reply, hex, principal,
+    CallError, Command, Consistency, Failure, FailureCode, Health, Once, Principal, Rejection,
+    RejectionCode, Reply, hex,
 };
 use hostd_schema::{DeliveryKey, JsonForm, ResolvedCall};
 use tokio::time::{Duration, Instant, sleep};
@@ -199,10 +199,15 @@ impl Service {
                 Err(refused) => return vec![Err(refused); calls.len()],
             }
         }
-        let (mut commands, is_read) =
-            take_commands(calls, caller, mode, self.delivery_key(caller).as_ref());
+        let version = self.views.latest().cluster_version();
+        let (mut commands, is_read) = take_commands(
+            calls,
+            (caller, version),
+            mode,
+            self.delivery_key(caller).as_ref(),
+        );
         for call in &mut sealed {
-            call.exchange(&mut commands);
+            call.exchange(&mut commands, version);
         }
         let proposed = if let Err(refused) = self.confirm_credential(caller, deadline).await {
             vec![Err(refused); commands.len()]
@@ -224,7 +229,7 @@ impl Service {
             proposed
         };
         for call in &mut sealed {
-            call.exchange(&mut commands);
+            call.exchange(&mut commands, version);
         }
         restore_calls(calls, commands);
         let mut results = self.results(calls, proposed);
@@ -586,7 +591,7 @@ pub(super) fn may_be_outdated(error: &CallError) -> bool {
 /// calls until [`restore_calls`], so that nothing is copied.
 fn take_commands(
     calls: &mut [ResolvedCall],
-    caller: &Caller,
+    (caller, cluster_version): (&Caller, u32),
     mode: &Mode,
     delivery_key: Option<&Once>,
 ) -> (Vec<Command>, Vec<bool>) {
@@ -601,7 +606,7 @@ fn take_commands(
         ));
         is_read.push(false);
     }
-    let principal = principal::join(&caller.identity, caller.claims.as_deref());
+    let principal = Principal::new(&caller.identity, caller.claims.as_deref(), cluster_version);
     for (principal, resolved) in std::iter::repeat_n(principal, calls.len()).zip(calls) {
         is_read.push(resolved.is_read() && !matches!(mode, Mode::Transaction(_)));
         let call = &mut resolved.call;

@@ -18,33 +18,6 @@ impl Service {
         .await
     }
 
-    pub(super) async fn pending_timers(
-        &self,
-        plugin: Option<String>,
-        from: Vec<u8>,
-        count: u32,
-    ) -> Result<Response, CallError> {
-        let view = self.current_view().await?;
-        off_thread(move || {
-            let page = view.pending_timers(plugin.as_deref(), &from, count as usize);
-            let page = page.map_err(|fault| unreadable(fault, "the timers cannot be read"))?;
-            Ok(Response::PendingTimers(page?))
-        })
-        .await
-    }
-
-    pub(super) async fn failed_timers(
-        &self,
-        plugin: Option<&str>,
-        from: &[u8],
-        count: u32,
-    ) -> Result<Response, CallError> {
-        let view = self.current_view().await?;
-        let page = view.failed_timers(plugin, from, count as usize);
-        let page = page.map_err(|fault| unreadable(fault, "the failed timers cannot be read"))?;
-        Ok(Response::FailedTimers(page?))
-    }
-
     pub(super) async fn change_timers(
         &self,
         principal: &str,

@@ -21,7 +21,7 @@ pub(crate) fn add_claims(interface: &mut Interface<'_>) -> wasmtime::Result<()> 
         let name = name.to_str(&store)?.into_owned();
         let scope = &mut store.data_mut().scope;
         scope.asked_caller = true;
-        let (_, claims) = hostd_protocol::logins::split_claims(&scope.task()?.claims);
+        let claims = &scope.task()?.claims.json;
         let (value, bytes) = (find(claims, &name), name.len() + claims.len());
         charge(&mut store, bytes)?;
         Ok((value,))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use hostd_protocol::hex;
-use hostd_protocol::logins::{TOKEN_PREFIX, id_in, issuer_and_user};
+use hostd_protocol::logins::{TOKEN_PREFIX, issuer_and_user};
 use hostd_store::Writes;
 
 use super::{Logins, Stored, id_of};
@@ -26,7 +26,7 @@ pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
     interface.func_wrap("log-out", |mut store, (): ()| {
         charge(&mut store, LOGIN_FUEL)?;
         let (logins, task, writes) = changeable(&mut store.data_mut().scope)?;
-        if let Some(id) = id_in(Some(&task.claims)) {
+        if let Some(id) = task.claims.login.as_deref() {
             logins.end(&task.layers, writes, id)?;
         }
         Ok(())
@@ -71,7 +71,7 @@ fn log_in(
     logins.add(
         &task.layers,
         writes,
-        (id_of(&task.layers, &token)?, id_in(Some(&task.claims))),
+        (id_of(&task.layers, &token)?, task.claims.login.as_deref()),
         &login,
         now,
     )?;
@@ -90,7 +90,7 @@ fn log_out_all(
     let (logins, task, writes) = changeable(&mut store.data_mut().scope)?;
     let (now, kept) = (
         task.time.now(),
-        id_in(Some(&task.claims)).filter(|_| keep_current),
+        task.claims.login.as_deref().filter(|_| keep_current),
     );
     Ok((logins.end_all(&task.layers, writes, (&user, kept), now)?,))
 }

@@ -1,7 +1,7 @@
 //! Finds the login of a token, and tells a node when logins may have ended.
 
+use hostd_protocol::Claims;
 use hostd_protocol::TimeNs;
-use hostd_protocol::logins::join_claims;
 use hostd_protocol::principal::{JWT_PREFIX, subject_at};
 use hostd_store::{Writes, decode};
 
@@ -14,8 +14,8 @@ use crate::view::View;
 pub struct Login {
     /// As access rules name it.
     pub identity: String,
-    /// The claims of its calls, which [name the login](hostd_protocol::logins::join_claims).
-    pub claims: String,
+    /// The claims of its calls, with the id of the login.
+    pub claims: Claims,
     /// On the cluster's clock.
     pub expires: TimeNs,
 }
@@ -24,7 +24,10 @@ impl Login {
     fn new(plugin: &str, id: &str, stored: &Stored) -> Self {
         Self {
             identity: format!("{JWT_PREFIX}{}", subject_at(Some(plugin), &stored.user)),
-            claims: join_claims(id, &stored.claims),
+            claims: Claims {
+                json: stored.claims.clone(),
+                login: Some(id.into()),
+            },
             expires: stored.expires,
         }
     }
@@ -65,7 +68,7 @@ impl View {
     /// Whether a caller's claims name a login that has ended, or is expired at `now`.
     pub fn has_login_ended(
         &self,
-        caller: (&str, Option<&str>),
+        caller: (&str, Option<&Claims>),
         now: TimeNs,
     ) -> Result<bool, Fault> {
         (self.catalogue).has_login_ended(&self.layers, caller, now.max(self.time))

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use hostd_protocol::cluster_version::{VERSION_DATES, VERSION_SKIPPED_SESSIONS};
 use hostd_protocol::entry::CheckpointDigest;
-use hostd_protocol::operation::{CERTIFICATES, EXACT_RULES, Feature, Right};
+use hostd_protocol::operation::{CERTIFICATES, EXACT_RULES, Feature, Right, TYPED_CALLERS};
 use hostd_protocol::{
     Batch, Command, EngineIdentity, Entry, Limits, Outcome, Policy, PolicyChange, Rejection,
     RejectionCode, Reply, Revision,
@@ -200,12 +200,12 @@ impl Machine {
                 arguments,
                 once,
             } => {
-                let passwords = hostd_protocol::principal::split_passwords(principal).0;
+                let passwords = principal.passwords();
                 let (principal, claims) = policy::caller_of(&self.state.policy, principal);
                 let call = Call {
                     passwords,
                     principal,
-                    claims,
+                    claims: claims.as_deref(),
                     plugin: plugin.as_deref(),
                     command,
                     arguments: arguments.into(),
@@ -292,10 +292,15 @@ impl Machine {
     /// Checks that a command for administrators comes from one, and that the cluster version has it.
     fn check_declared(&self, command: &Command) -> Result<(), Rejection> {
         // Calls are checked with their keys.
-        let is_call =
-            matches!(command, Command::Call { .. }) || command.begins_transaction().is_some();
+        if let Command::Call { principal, .. } = command {
+            return if principal.is_typed() {
+                self.require(TYPED_CALLERS)
+            } else {
+                Ok(())
+            };
+        }
         // Released versions fix the order, texts and side effects of these commands' own checks.
-        if is_call
+        if command.begins_transaction().is_some()
             || matches!(
                 command,
                 Command::Policy { .. } | Command::Token { .. } | Command::Timers { .. }

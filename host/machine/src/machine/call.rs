@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use hostd_protocol::cluster_version::{VERSION_REQUEST_SCOPE, VERSION_SCHEMA};
 use hostd_protocol::timers::job_of;
-use hostd_protocol::{Access, Limits, Once, Outcome, Rejection, RejectionCode, Reply};
+use hostd_protocol::{Access, Claims, Limits, Once, Outcome, Rejection, RejectionCode, Reply};
 use hostd_schema::CommandSpec;
 use serde_bytes::ByteBuf;
 
@@ -44,7 +44,7 @@ const SMALL_REPLY_BYTES: usize = 4 << 10;
 pub(crate) struct Call<'a> {
     /// The identity alone. Sessions and idempotency keys belong to it, whatever the claims are.
     pub(crate) principal: &'a str,
-    pub(crate) claims: Option<&'a str>,
+    pub(crate) claims: Option<&'a Claims>,
     pub(crate) plugin: Option<&'a str>,
     pub(crate) command: &'a str,
     pub(crate) arguments: Cow<'a, [ByteBuf]>,
@@ -77,7 +77,7 @@ pub(crate) struct Origin<'a> {
     /// Empty unless it is a call.
     pub(crate) principal: &'a str,
     /// Of an end user's call.
-    pub(crate) claims: Option<&'a str>,
+    pub(crate) claims: Option<&'a Claims>,
 }
 
 impl<'a> Origin<'a> {

@@ -7,9 +7,9 @@ use parking_lot::Mutex;
 use wasmtime::component::{Component, InstancePre, Linker};
 
 use super::code_cache::{CodeCache, Source};
+use super::compat::Legacy;
 use super::errors::own_fault;
 use super::host::HostState;
-use super::legacy::Legacy;
 use super::source_lines::SourceLines;
 use super::{CompileError, meter, wasi};
 use crate::Fault;

@@ -13,6 +13,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use wasmtime::Config;
 use wasmtime::component::Component;
 
+use self::trusted::Trusted;
 use super::errors::own_fault;
 use super::incremental::{self, FunctionCache};
 use super::meter::Metered;
@@ -60,12 +61,15 @@ impl<'a> Source<'a> {
         }
     }
 
-    fn precompile(self, engine: &wasmtime::Engine) -> Result<Vec<u8>, CompileError> {
+    #[expect(unsafe_code, reason = "it vouches for native code")]
+    fn precompile(self, engine: &wasmtime::Engine) -> Result<Trusted, CompileError> {
         let code = match self {
             Self::Metered(metered) => metered.precompile(engine),
             Self::Plain(binary) => engine.precompile_component(binary),
         };
-        code.map_err(CompileError::of_compiler)
+        let code = code.map_err(CompileError::of_compiler)?;
+        // SAFETY: wasmtime has just made it. Cached functions in it have passed `CodeCache::read_verified`.
+        Ok(unsafe { Trusted::new(code) })
     }
 }
 
@@ -114,7 +118,7 @@ impl CodeCache {
             _ => source.precompile(engine)?,
         };
         let component = load_new(engine, &code)?;
-        if let Err(error) = self.write(&file, &code) {
+        if let Err(error) = self.write(&file, code.bytes()) {
             let directory = self.directory.display();
             tracing::warn!(%directory, %error, "compiled code is not kept: the next start takes longer");
         }
@@ -126,7 +130,7 @@ impl CodeCache {
         engine: &wasmtime::Engine,
         config: &Config,
         metered: &Metered,
-    ) -> Result<Vec<u8>, CompileError> {
+    ) -> Result<Trusted, CompileError> {
         let name = name(engine, incremental::imports(metered.binary()));
         let file = self.directory.join(format!("functions-{name}"));
         let functions = FunctionCache::decode(&self.read_verified(&file).unwrap_or_default());
@@ -140,8 +144,12 @@ impl CodeCache {
         Ok(code)
     }
 
+    #[expect(unsafe_code, reason = "it vouches for native code")]
     fn read(&self, engine: &wasmtime::Engine, file: &Path) -> Option<Component> {
-        load(engine, &self.read_verified(file)?)
+        let code = self.read_verified(file)?;
+        // SAFETY: these are the bytes that `write` has got, and it gets only trusted code under a component's name.
+        let code = unsafe { Trusted::new(code) };
+        code.load(engine)
             .inspect_err(|error| tracing::warn!(%error, "compiled code cannot be used"))
             .ok()
     }
@@ -221,22 +229,44 @@ impl CodeCache {
 }
 
 /// Loads code that was just compiled. wasmtime maps it, and checks the component against the limits of its pool.
-fn load_new(engine: &wasmtime::Engine, code: &[u8]) -> Result<Component, CompileError> {
-    load(engine, code).map_err(|error| {
+fn load_new(engine: &wasmtime::Engine, code: &Trusted) -> Result<Component, CompileError> {
+    code.load(engine).map_err(|error| {
         // It also checks that its settings fit this machine. If they do not, it refuses even an empty component.
-        let empty = engine.precompile_component(&wasm_encoder::Component::new().finish());
-        match empty.and_then(|empty| load(engine, &empty)) {
-            Ok(_) => CompileError::of_check(&error, PluginError::Resources),
-            Err(error) => own_fault(&error).into(),
+        let empty = wasm_encoder::Component::new().finish();
+        match Source::Plain(&empty)
+            .precompile(engine)
+            .map(|empty| empty.load(engine))
+        {
+            Ok(Ok(_)) => CompileError::of_check(&error, PluginError::Resources),
+            Ok(Err(error)) => own_fault(&error).into(),
+            Err(_) => own_fault(&error).into(),
         }
     })
 }
 
-/// `code` must come from wasmtime, directly or through [`CodeCache::read_verified`].
 #[expect(unsafe_code, reason = "wasmtime cannot tell whether code is its own")]
-fn load(engine: &wasmtime::Engine, code: &[u8]) -> wasmtime::Result<Component> {
-    // SAFETY: all callers in this file pass such code, and cached functions are verified in the same way.
-    unsafe { Component::deserialize(engine, code) }
+mod trusted {
+    use wasmtime::component::Component;
+
+    /// Native code that this process may run.
+    pub(super) struct Trusted(Vec<u8>);
+
+    impl Trusted {
+        /// # Safety
+        /// wasmtime must have made these bytes, and nothing may have changed them.
+        pub(super) unsafe fn new(code: Vec<u8>) -> Self {
+            Self(code)
+        }
+
+        pub(super) fn bytes(&self) -> &[u8] {
+            &self.0
+        }
+
+        pub(super) fn load(&self, engine: &wasmtime::Engine) -> wasmtime::Result<Component> {
+            // SAFETY: see `new`. wasmtime itself refuses the code of another version, or of other settings.
+            unsafe { Component::deserialize(engine, &self.0) }
+        }
+    }
 }
 
 fn write_new(file: &Path, code: &[u8]) -> io::Result<()> {

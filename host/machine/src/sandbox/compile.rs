@@ -2,11 +2,6 @@
 
 use std::sync::Arc;
 
-use hostd_protocol::cluster_version::{
-    VERSION_DATABASES, VERSION_EXACT_ROUTES, VERSION_LOGINS, VERSION_PARTIAL_INDEXES,
-    VERSION_PENDING, VERSION_RELATIONS, VERSION_SCHEMA, VERSION_SETTINGS, VERSION_TABLES,
-    VERSION_TIMESTAMPS,
-};
 use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::principal::{PROVIDER_BYTES_MAX, is_provider_name};
 use hostd_protocol::{PluginDescription, codec};
@@ -20,12 +15,13 @@ use wit_component::ComponentEncoder;
 use super::code::{Code, Runnable, Unlinked};
 use super::engine::{KNOWN_FEATURES, PARTS_MAX};
 use super::errors::sorted;
+use super::imports::{self, Imports};
 use super::probe::{ask, describe};
 use super::source_lines::{self, SourceLines};
 use super::types::WatchedPart;
 use super::{
-    CompileError, DescriptionProblem, Engine, Parts, Plugin, PluginError, Shape, compile_cost,
-    imports, instance_size, reset, wasi,
+    CompileError, DescriptionProblem, Engine, Parts, Plugin, PluginError, Shape, compat,
+    compile_cost, features, instance_size, reset, wasi,
 };
 use crate::Fault;
 
@@ -41,6 +37,28 @@ const EXPORTS: [&str; 6] = [
     "migrate",
     "migrate-key",
 ];
+
+/// A component that is compiled and linked.
+struct Built {
+    code: Runnable,
+    /// What `code` was made from, with its source lines.
+    binary: Vec<u8>,
+    lines: SourceLines,
+    /// Whether its instances can be put back in place.
+    resets: bool,
+    imports: Imports,
+    language: Language,
+}
+
+/// What a plugin declares in its optional exports.
+struct Declared {
+    watched: Parts,
+    database_count: u32,
+    blocking: Vec<String>,
+    /// As JSON, or empty.
+    schema: String,
+    memory: reset::Policy,
+}
 
 impl Plugin {
     /// The same code, with a schema in which these names are secret too.
@@ -62,7 +80,8 @@ impl Plugin {
             return Err(PluginError::NotWebAssembly);
         }
         let valid = Validator::new_with_features(KNOWN_FEATURES).validate_all(file);
-        valid.map_err(|error| PluginError::Invalid(error.to_string()))?;
+        valid
+            .map_err(|error| features::explained(file, PluginError::Invalid(error.to_string())))?;
         if Parser::is_core_wasm(file) {
             let encode = || {
                 ComponentEncoder::default()
@@ -119,185 +138,169 @@ impl Engine {
         Unlinked::new((&self.wasmtime, self.code_cache.as_deref()), binary, lines)
     }
 
-    fn compile_anew(&self, component: &[u8], digest: [u8; 32]) -> Result<Plugin, CompileError> {
-        let component = Plugin::component_bytes(component)?;
-        compile_cost::check(&component)?;
-        instance_size::check(&component)?;
-        let (may_reset, source_lines) = outline(&component);
-        let instrumented = may_reset
-            .then(|| reset::instrument(&component, PARTS_MAX))
-            .flatten();
-        let (resets, binary) = (instrumented.is_some(), instrumented.unwrap_or(component));
-        let unlinked = self.unlinked(&binary, source_lines.clone())?;
-        let component = unlinked.component.clone();
-        first(name_problems(self, &component))?;
-        let code = wasi::linker(&self.linker, &component)
-            .and_then(|linker| unlinked.link(&linker))
-            .map_err(|error| CompileError::of_check(&error, PluginError::WrongTypes))?;
-        let described = describe(self, &code);
-        let (mut description, start_warnings) = sorted(described)?.map_err(|rejection| {
-            PluginError::Description(DescriptionProblem::DoesNotRun(rejection))
+    fn compile_anew(&self, file: &[u8], digest: [u8; 32]) -> Result<Plugin, CompileError> {
+        let built = self.build(file).map_err(|error| match error {
+            CompileError::Plugin(problem) => features::explained(file, problem).into(),
+            fault @ CompileError::Fault(_) => fault,
         })?;
-        first(description_problems(&description))?;
-        let has = |interface| imports::has(&component, interface);
-        let is_typed = has("typed");
-        let has_triggers = has("triggers");
-        let has_relations = has("relations");
-        let schema = self.schema(&code, &description, &has)?;
-        let (mut schema, schema_problem) = match schema {
-            Ok(schema) => (schema, None),
-            Err(problem) if is_typed => return Err(problem.into()),
-            Err(problem) => {
-                let derived = Schema::new(&description, None).map_err(PluginError::Schema)?;
-                (derived, Some(problem))
-            }
-        };
-        let has_host_tables = has("tables") || has("indexes");
-        if has_host_tables {
-            schema = schema.with_host_tables().map_err(PluginError::Schema)?;
-        }
-        let mut schedules = schema.commands.iter().flat_map(|it| &it.schedule);
-        if has("databases") && schedules.clone().next().is_some() {
-            let problem = "a plugin that imports `databases` cannot have schedules: emptying a database removes its timers";
-            return Err(PluginError::Schema(problem.into()).into());
-        }
-        let needs_zones = has("zones") || schedules.any(|it| it.zone.is_some());
-        let has_settings = has("settings");
-        let settings = has_settings.then(|| self.settings(&code, &schema));
-        let settings = settings.transpose()?.unwrap_or_default();
-        let is_application =
-            has_host_tables || has_triggers || has_settings || needs_zones || has("hashes");
-        let has_logins = has("logins");
-        let declared_logins = has_logins.then(|| declare_logins(&mut schema));
-        mark_secrets(&mut description, &schema);
-        let name = &description.name;
-        let watched: Parts = self.declared(&code, name, "watched", |parts: Vec<WatchedPart>| {
-            Parts::new(parts.into_iter().map(Into::into).collect())
-        })?;
-        let database_count = self.declared(&code, name, "database-count", |count: u32| {
-            let refusal = || format!("more than {DATABASES_MAX} databases");
-            (count <= DATABASES_MAX)
-                .then_some(count)
-                .ok_or_else(refusal)
-        })?;
-        let login_problem =
-            declared_logins.and_then(|it| it.and(one_database(database_count)).err());
-        let blocking =
-            self.declared(&code, name, "waiting-commands", |mut names: Vec<String>| {
-                names.retain(|name| description.commands.iter().any(|one| one.name == *name));
-                names.truncate(COMMANDS_MAX);
-                Ok(names)
+        let (code, imports) = (&built.code, built.imports);
+        let (mut description, start_warnings) =
+            sorted(describe(self, code))?.map_err(|rejection| {
+                PluginError::Description(DescriptionProblem::DoesNotRun(rejection))
             })?;
-        let exported: String = self.declared(&code, name, "schema", Ok)?;
-        let secrets = usable(name, "schema", Secrets::new(&exported));
-        let invariants = Invariant::all_in(&exported).map_err(PluginError::Schema);
-        let memory = match self.declared(&code, name, reset::RESETS_MEMORY, Ok)? {
-            true if resets => reset::Policy::Reset,
-            true => reset::Policy::Replace,
-            false => reset::Policy::Keep,
-        };
-        schema.declare_blocking(&blocking);
-        let schema = Arc::new(schema);
-        let asks_caller = has("caller") || has_logins;
-        let is_extended = asks_caller || has("databases");
-        let reaches_out = has("calls") || has("outbox");
-        let asks_claims = has("claims") || has_logins;
-        let asks_more = asks_claims || has("deadlines");
-        let imports_version_min = match (is_typed || reaches_out || asks_more, is_extended) {
-            _ if has_logins => VERSION_LOGINS,
-            _ if has("indexes") => VERSION_PARTIAL_INDEXES,
-            _ if has_relations || schema.needs_version_14() => VERSION_RELATIONS,
-            _ if has("pending") => VERSION_PENDING,
-            _ if has_settings => VERSION_SETTINGS,
-            _ if is_application => VERSION_TABLES,
-            _ if schema.needs_version_13() => VERSION_TIMESTAMPS,
-            (true, _) => VERSION_SCHEMA,
-            (false, true) => VERSION_DATABASES,
-            (false, false) => 0,
-        };
-        let cluster_version_min = if schema.needs_version_15() {
-            VERSION_EXACT_ROUTES
-        } else {
-            imports_version_min
-        };
-        // The SDKs for Go and TypeScript each import their own few parts of WASI. Other toolchains import more, or none of these.
-        let wasi = [
-            "wasi:cli/exit@0.2.0",
-            "wasi:cli/stdout@0.2.0",
-            "wasi:cli/environment@0.2.0",
-        ];
-        let ty = component.component_type();
-        let language = match wasi.map(|name| ty.get_import(&self.wasmtime, name).is_some()) {
-            [true, true, false] => Language::Go,
-            [true, false, false] => Language::TypeScript,
-            _ => Language::Rust,
-        };
+        first(description_problems(&description))?;
+        let (mut schema, schema_problem) = self.usable_schema(code, &description, imports)?;
+        let settings = imports
+            .has("settings")
+            .then(|| self.settings(code, &schema));
+        let settings = settings.transpose()?.unwrap_or_default();
+        let logins = imports.has("logins").then(|| declare_logins(&mut schema));
+        mark_secrets(&mut description, &schema);
+        let declared = self.declarations(&built, &description)?;
+        schema.declare_blocking(&declared.blocking);
+
+        let (schema, exported) = (Arc::new(schema), &declared.schema);
+        let has_zone = schema
+            .commands
+            .iter()
+            .flat_map(|it| &it.schedule)
+            .any(|it| it.zone.is_some());
+        let secrets = usable(&description.name, "schema", Secrets::new(exported));
         Ok(Plugin {
-            language,
             digest,
+            imports,
+            language: built.language,
             commands: CommandSpec::all_of(&description, &schema),
             description,
-            watched: Arc::new(watched.with_tables(&schema).map_err(PluginError::Schema)?),
+            watched: Arc::new(
+                declared
+                    .watched
+                    .with_tables(&schema)
+                    .map_err(PluginError::Schema)?,
+            ),
             layouts: Arc::new(Layouts::new(&schema)),
-            has_host_tables,
-            converts_only_listed: converts_only_listed(&exported),
-            is_application,
-            has_imports_since_14: ["relations", "settings", "pending", "indexes", "logins"]
-                .into_iter()
-                .any(has),
-            index_problem: index_problem(&exported).filter(|_| !has("indexes")),
-            has_logins,
-            login_problem,
-            needs_zones,
+            has_host_tables: has_host_tables(imports),
+            converts_only_listed: converts_only_listed(exported),
+            index_problem: compat::index_problem(exported).filter(|_| !imports.has("indexes")),
+            login_problem: logins
+                .and_then(|it| it.and(one_database(declared.database_count)).err()),
+            needs_zones: imports.has("zones") || has_zone,
             shapes: Shape::all_of(&schema),
-            ownership: Ownership::all_in(&exported, &schema).map_err(PluginError::Schema),
+            ownership: Ownership::all_in(exported, &schema).map_err(PluginError::Schema),
             schema,
             schema_problem,
             secrets: secrets.with_settings(&settings),
             settings: Arc::new(settings),
-            invariants,
-            database_count: database_count.max(1),
-            asks_caller,
-            asks_claims,
-            imports_version_min,
-            cluster_version_min,
-            memory,
+            invariants: Invariant::all_in(exported).map_err(PluginError::Schema),
+            database_count: declared.database_count.max(1),
+            asks_caller: imports.has("caller") || imports.has("logins"),
+            asks_claims: imports.has("claims") || imports.has("logins"),
+            memory: declared.memory,
             start_warnings,
             code: Arc::new(Code::new(
                 (self.legacy.as_ref(), self.code_cache.as_ref()),
-                code,
-                binary,
-                source_lines,
+                built.code,
+                built.binary,
+                built.lines,
             )),
         })
     }
 
-    /// The schema that a plugin exports, or the one that follows from its description. `has` says whether it has an
-    /// import, by which an older hostd refuses it.
+    /// Validates, rewrites, compiles and links a component. None of its code runs.
+    fn build(&self, file: &[u8]) -> Result<Built, CompileError> {
+        let component = Plugin::component_bytes(file)?;
+        compile_cost::check(&component)?;
+        instance_size::check(&component)?;
+        let (may_reset, lines) = outline(&component);
+        let instrumented = may_reset
+            .then(|| reset::instrument(&component, PARTS_MAX))
+            .flatten();
+        let (resets, binary) = (instrumented.is_some(), instrumented.unwrap_or(component));
+        let unlinked = self.unlinked(&binary, lines.clone())?;
+        let component = &unlinked.component;
+        first(name_problems(self, component))?;
+        let code = wasi::linker(&self.linker, component)
+            .and_then(|linker| unlinked.link(&linker))
+            .map_err(|error| CompileError::of_check(&error, PluginError::WrongTypes))?;
+        Ok(Built {
+            code,
+            binary,
+            lines,
+            resets,
+            imports: Imports::of(component),
+            language: language(component),
+        })
+    }
+
+    /// The schema with which a plugin runs, and why that is not the one that it exports.
+    fn usable_schema(
+        &self,
+        code: &Runnable,
+        description: &PluginDescription,
+        imports: Imports,
+    ) -> Result<(Schema, Option<PluginError>), CompileError> {
+        let (mut schema, problem) = match self.schema(code, description, imports)? {
+            Ok(schema) => (schema, None),
+            Err(problem) if imports.has("typed") => return Err(problem.into()),
+            Err(problem) => {
+                let derived = Schema::new(description, None).map_err(PluginError::Schema)?;
+                (derived, Some(problem))
+            }
+        };
+        if has_host_tables(imports) {
+            schema = schema.with_host_tables().map_err(PluginError::Schema)?;
+        }
+        if imports.has("databases") && schema.commands.iter().any(|it| it.schedule.is_some()) {
+            let problem = "a plugin that imports `databases` cannot have schedules: emptying a database removes its timers";
+            return Err(PluginError::Schema(problem.into()).into());
+        }
+        Ok((schema, problem))
+    }
+
+    /// Calls the optional exports.
+    fn declarations(
+        &self,
+        built: &Built,
+        description: &PluginDescription,
+    ) -> Result<Declared, Fault> {
+        let (code, name) = (&built.code, &description.name);
+        Ok(Declared {
+            watched: self.declared(code, name, "watched", |parts: Vec<WatchedPart>| {
+                Parts::new(parts.into_iter().map(Into::into).collect())
+            })?,
+            database_count: self.declared(code, name, "database-count", |count: u32| {
+                let refusal = || format!("more than {DATABASES_MAX} databases");
+                (count <= DATABASES_MAX)
+                    .then_some(count)
+                    .ok_or_else(refusal)
+            })?,
+            blocking: self.declared(code, name, "waiting-commands", |mut names: Vec<String>| {
+                names.retain(|name| description.commands.iter().any(|one| one.name == *name));
+                names.truncate(COMMANDS_MAX);
+                Ok(names)
+            })?,
+            schema: self.declared(code, name, "schema", Ok)?,
+            memory: match self.declared(code, name, reset::RESETS_MEMORY, Ok)? {
+                true if built.resets => reset::Policy::Reset,
+                true => reset::Policy::Replace,
+                false => reset::Policy::Keep,
+            },
+        })
+    }
+
+    /// The schema that a plugin exports, or the one that follows from its description.
     fn schema(
         &self,
         code: &Runnable,
         description: &PluginDescription,
-        has: &dyn Fn(&'static str) -> bool,
+        imports: Imports,
     ) -> Result<Result<Schema, PluginError>, Fault> {
         let exported = ask::<String>(self, code, "schema");
         let exported = sorted(exported)?.map_err(|rejection| rejection.to_string());
-        let schema = exported.and_then(|mut text| {
-            if !has("triggers") && let Some(rest) = without_triggers(&text) {
-                let (plugin, import) = (&description.name, imports::full_name("triggers"));
-                tracing::warn!(plugin, "routes and schedules are ignored without the import {import}");
-                text = rest;
-            }
-            if !has("relations") && let Some(rest) = without_relations(&text) {
-                let (plugin, import) = (&description.name, imports::full_name("relations"));
-                tracing::warn!(plugin, "references, totals, defaults and ranks are ignored without the import {import}");
-                text = rest;
-            }
-            if !has("indexes") && let Some(rest) = without_refinements(&text) {
-                text = rest;
-            }
+        let schema = exported.and_then(|text| {
+            let text = compat::without_ignored(text, imports, &description.name);
             let schema = Schema::new(description, Some(&*text).filter(|text| !text.is_empty()))?;
-            if schema.needs_host() && !has("typed") {
+            if schema.needs_host() && !imports.has("typed") {
                 return Err(format!(
                     "it has tables, topics, compound arguments, timestamps, dates, decimals or UUIDs, so the component must import {}",
                     imports::full_name("typed")
@@ -335,6 +338,25 @@ impl Engine {
     }
 }
 
+fn has_host_tables(imports: Imports) -> bool {
+    imports.has("tables") || imports.has("indexes")
+}
+
+/// The SDKs for Go and TypeScript each import their own few parts of WASI. Other toolchains import more, or none of these.
+fn language(component: &Component) -> Language {
+    let wasi = [
+        "wasi:cli/exit@0.2.0",
+        "wasi:cli/stdout@0.2.0",
+        "wasi:cli/environment@0.2.0",
+    ];
+    let ty = component.component_type();
+    match wasi.map(|name| ty.get_import(component.engine(), name).is_some()) {
+        [true, true, false] => Language::Go,
+        [true, false, false] => Language::TypeScript,
+        _ => Language::Rust,
+    }
+}
+
 /// A declaration, or none if it cannot be used.
 fn usable<T: Default>(plugin: &str, export: &str, declared: Result<T, String>) -> T {
     declared.unwrap_or_else(|reason| {
@@ -359,77 +381,6 @@ fn outline(component: &[u8]) -> (bool, SourceLines) {
         }
     }
     (may_reset, lines)
-}
-
-/// A schema without `route` and `schedule`, if it has any. A plugin that does not import `triggers` may be older than
-/// these properties, and must stay what it was.
-fn without_triggers(exported: &str) -> Option<String> {
-    if exported.len() > hostd_schema::SCHEMA_BYTES_MAX {
-        return None;
-    }
-    let mut document: serde_json::Value = serde_json::from_str(exported).ok()?;
-    let commands = document.get_mut("commands")?.as_array_mut()?.iter_mut();
-    let removed = commands
-        .filter_map(serde_json::Value::as_object_mut)
-        .flat_map(|command| ["route", "schedule"].map(|name| command.remove(name)));
-    (removed.flatten().count() > 0).then(|| document.to_string())
-}
-
-/// As [`without_triggers`], for the properties that need `relations`.
-fn without_relations(exported: &str) -> Option<String> {
-    use serde_json::Value;
-    if exported.len() > hostd_schema::SCHEMA_BYTES_MAX {
-        return None;
-    }
-    let mut document: Value = serde_json::from_str(exported).ok()?;
-    // Each value, with the name of the array that has it.
-    let (mut pending, mut has_any) = (vec![("", &mut document)], false);
-    while let Some((array, value)) = pending.pop() {
-        let Value::Object(object) = value else {
-            continue;
-        };
-        let property = match array {
-            "tables" => Some("references"),
-            "indexes" => Some("totals"),
-            "record" | "packed_record" => Some("default"),
-            "enum" | "packed_enum" => Some("rank"),
-            _ => None,
-        };
-        has_any |= property.and_then(|name| object.remove(name)).is_some();
-        for (name, value) in object {
-            match value {
-                Value::Array(items) => {
-                    pending.extend(items.iter_mut().map(|it| (name.as_str(), it)));
-                }
-                value => pending.push(("", value)),
-            }
-        }
-    }
-    has_any.then(|| document.to_string())
-}
-
-/// As [`without_triggers`], for the properties that need `indexes`.
-fn without_refinements(exported: &str) -> Option<String> {
-    if exported.len() > hostd_schema::SCHEMA_BYTES_MAX {
-        return None;
-    }
-    let mut document: serde_json::Value = serde_json::from_str(exported).ok()?;
-    let tables = document.get_mut("tables")?.as_array_mut()?.iter_mut();
-    let removed = tables
-        .filter_map(|table| table.get_mut("indexes")?.as_array_mut())
-        .flatten()
-        .filter_map(serde_json::Value::as_object_mut)
-        .flat_map(|index| ["where", "ignore_case"].map(|name| index.remove(name)));
-    (removed.flatten().count() > 0).then(|| document.to_string())
-}
-
-/// Why a plugin with this schema must import `indexes`, if it must.
-fn index_problem(exported: &str) -> Option<PluginError> {
-    without_refinements(exported)?;
-    Some(PluginError::Schema(format!(
-        "an index has `where` or `ignore_case`, so the component must import {}",
-        imports::full_name("indexes")
-    )))
 }
 
 /// Checks that a plugin can be an issuer, and completes its routes.
@@ -535,24 +486,6 @@ pub fn is_name(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn properties_of_an_older_plugin_are_no_triggers() {
-        let own = r#"{"commands":[{"name":"a","route":7},{"schedule":"daily"}]}"#;
-        let rest = super::without_triggers(own).unwrap();
-        assert_eq!(rest, r#"{"commands":[{"name":"a"},{}]}"#);
-        assert_eq!(super::without_triggers(&rest), None);
-    }
-
-    #[test]
-    fn properties_of_an_older_plugin_are_no_relations() {
-        let own = r#"{"settings":[{"default":""}],"tables":[{"indexes":[{"totals":1}],
-            "row":{"record":[{"default":0,"type":{"enum":[{"rank":"a"}]}}]},"references":2}]}"#;
-        let rest = without_relations(own).unwrap();
-        let expected = r#"{"settings":[{"default":""}],"tables":[{"indexes":[{}],"row":{"record":[{"type":{"enum":[{}]}}]}}]}"#;
-        assert_eq!(rest, expected);
-        assert_eq!(without_relations(&rest), None);
-    }
 
     #[test]
     fn a_description_has_a_size_limit() {

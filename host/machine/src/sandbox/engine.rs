@@ -13,9 +13,9 @@ use wasmtime::component::Linker;
 use wasmtime::{Config, InstanceAllocationStrategy, PoolingAllocationConfig, ProfilingStrategy};
 
 use super::code_cache::CodeCache;
+use super::compat::Legacy;
 use super::compiled::Compiled;
 use super::host::{HostState, TYPED_TABLE_ELEMENTS_MAX};
-use super::legacy::Legacy;
 use super::meter::{FEATURES, NATIVE_STACK_BYTES};
 use super::slots::{QUERY_INSTANCES_MAX, Slots};
 use super::{Plugin, address_space, imports, instance_size};
@@ -201,13 +201,6 @@ impl Engine {
                 .collect(),
             ..self.clone()
         }
-    }
-
-    /// The released name of [`Engine::up_to_cluster_version`].
-    #[doc(hidden)]
-    #[must_use]
-    pub fn up_to_rules(&self, newest: u32) -> Self {
-        self.up_to_cluster_version(newest)
     }
 
     /// The same engine, but it accepts a plugin under a cluster version that lacks its imports. No older hostd does, so all
@@ -398,6 +391,9 @@ fn common_config() -> Config {
     config
         .cranelift_nan_canonicalization(true)
         .concurrency_support(false)
+        // `shared_buffer` and `reset` keep addresses in a plugin's memory. With all 4 GiB reserved, it can grow in place.
+        .memory_may_move(false)
+        .memory_reservation(1 << 32)
         .wasm_features(FEATURES.complement(), false)
         .wasm_features(FEATURES, true)
         // With Mach ports, the first write to a protected page would be a trap: see `reset`.

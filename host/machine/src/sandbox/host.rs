@@ -5,7 +5,9 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::VERSION_FREE_TOMBSTONES;
-use hostd_protocol::{Access, Limits, Outcome, Rejection, RejectionCode, Reply, Revision, TimeNs};
+use hostd_protocol::{
+    Access, Claims, Limits, Outcome, Rejection, RejectionCode, Reply, Revision, TimeNs,
+};
 use hostd_schema::{Layouts, Settings};
 use hostd_store::{Key, Layers, Span, Writes, space_prefix};
 use wasmtime::component::LinkerInstance;
@@ -148,7 +150,7 @@ pub(crate) struct Task {
     /// Who calls; see [`Plugin::caller`](super::Plugin::caller).
     pub(crate) caller: String,
     /// The caller's claims, or empty; see [`Plugin::claims`](super::Plugin::claims).
-    pub(crate) claims: String,
+    pub(crate) claims: Claims,
     /// Those of its plugin.
     pub(crate) logins: Option<Logins>,
     pub(crate) plugin_name: Arc<str>,

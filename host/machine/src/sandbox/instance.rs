@@ -384,7 +384,11 @@ impl Instance {
             .take_if(|_| cluster_version >= VERSION_SHARED_BUFFER)
         {
             let (list,) = function.call(&mut self.store, ())?;
-            SharedBuffer::attach(&mut self.store, &list);
+            // SAFETY: nothing moves `HostState::shared`, or the whole `HostState`, out of a store.
+            #[expect(unsafe_code, reason = "the buffer points into the store's memory")]
+            unsafe {
+                SharedBuffer::attach(&mut self.store, &list);
+            }
         }
         Ok(())
     }
@@ -421,7 +425,10 @@ impl Instance {
         // An unfinished line would become part of what the first call writes.
         self.store.data_mut().scope.output.end_lines(None);
         if policy == Policy::Reset {
-            self.image = Some(Image::take(&mut self.store, self.exports)?);
+            // SAFETY: the image stays beside this store. It is declared before it, and `into_slot` drops it first.
+            #[expect(unsafe_code, reason = "the image points into the store's memory")]
+            let image = unsafe { Image::take(&mut self.store, self.exports) }?;
+            self.image = Some(image);
             let call = (self.exports).get_typed_func(&mut self.store, reset::CALL_AND_RESTORE);
             if let (Ok(call), Some(own)) = (call, &mut self.call_in_buffer) {
                 (*own, self.call_restores) = (call, true);

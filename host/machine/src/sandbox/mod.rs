@@ -5,9 +5,10 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `compile`, `compile_cost`, `instance_size`, `inspect`, `probe`, `problems` | make a [`Plugin`] of a component, or say what is wrong with it |
+//! | `compile`, `compile_cost`, `instance_size`, `inspect`, `probe`, `problems`, `features` | make a [`Plugin`] of a component, or say what is wrong with it |
 //! | `parts`, `shapes` | what follows from its declarations: what watchers see, and how it stores rows |
-//! | `meter`, `legacy` | count fuel and stack by hostd's own rules; as wasmtime does before cluster version 15 |
+//! | `meter` | counts fuel and stack by hostd's own rules |
+//! | `compat` | what only older cluster versions and older plugins need |
 //! | `engine`, `code`, `compiled`, `code_cache`, `incremental` | wasmtime with the settings that all nodes share, and compiled code |
 //! | `instance`, `shared_buffer` | call a plugin, and pass small data through its memory |
 //! | `reset` | puts an instance back after each call |
@@ -23,11 +24,13 @@
 mod address_space;
 mod code;
 mod code_cache;
+mod compat;
 mod compile;
 mod compile_cost;
 mod compiled;
 mod engine;
 pub(crate) mod errors;
+mod features;
 pub(crate) mod host;
 mod imports;
 mod incremental;
@@ -36,7 +39,6 @@ mod instance;
 mod instance_pool;
 mod instance_size;
 mod instances;
-mod legacy;
 mod meter;
 mod nested;
 pub(crate) mod output;

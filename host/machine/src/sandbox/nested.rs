@@ -9,7 +9,7 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use hostd_protocol::{Access, Limits, Outcome, Rejection, RejectionCode, Reply, database};
+use hostd_protocol::{Access, Claims, Limits, Outcome, Rejection, RejectionCode, Reply, database};
 use hostd_schema::{CommandSpec, Dates};
 use hostd_store::Writes;
 use serde_bytes::ByteBuf;
@@ -279,7 +279,7 @@ fn task_for(caller: &mut Task, callee: &Callee<'_>, fuel_max: u64) -> Task {
         },
         published: earlier.map_or_else(Published::default, |earlier| earlier.published),
         caller: callee.identity.clone(),
-        claims: String::new(),
+        claims: Claims::default(),
         logins: callee.logins,
         plugin_name: Arc::clone(callee.name),
         source: caller.source,

@@ -2,14 +2,18 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::Claims;
 use hostd_protocol::PluginDescription;
-use hostd_protocol::cluster_version::VERSION_RESET;
+use hostd_protocol::cluster_version::{
+    VERSION_EXACT_ROUTES, VERSION_RELATIONS, VERSION_RESET, VERSION_TIMESTAMPS,
+};
 use hostd_schema::{
     CommandSpec, Invariant, Language, Layouts, Ownership, Schema, Secrets, Settings,
 };
 
 use super::code::Code;
-use super::{Parts, PluginError, Shape, reset, unsupported};
+use super::imports::Imports;
+use super::{Parts, PluginError, Shape, compat, reset, unsupported};
 use crate::Fault;
 
 /// A validated and compiled component.
@@ -20,6 +24,7 @@ pub struct Plugin {
     pub(super) schema: Arc<Schema>,
     /// Why its export `schema` cannot be used. Older cluster versions ignore the export, so the plugin still compiles.
     pub(super) schema_problem: Option<PluginError>,
+    pub(crate) imports: Imports,
     pub(super) language: Language,
     pub(crate) secrets: Secrets,
     pub(crate) settings: Arc<Settings>,
@@ -32,14 +37,8 @@ pub struct Plugin {
     pub(crate) has_host_tables: bool,
     /// Whether `migrate-key` returns each key as it is, unless a conversion of the schema names its table or job.
     pub(crate) converts_only_listed: bool,
-    /// Whether it imports something of the world `application`, or of a later one.
-    pub(crate) is_application: bool,
-    /// Whether it has an import that is new in cluster version 14, or later.
-    pub(crate) has_imports_since_14: bool,
     /// It declares conditions or case rules of indexes without their import. Cluster versions before 15 ignore them.
     pub(crate) index_problem: Option<PluginError>,
-    /// Whether it imports `logins`.
-    pub(crate) has_logins: bool,
     /// Why it cannot have them. It is refused for that only by a cluster version that knows the import.
     pub(crate) login_problem: Option<String>,
     /// Whether it imports `zones`, or has a schedule in one.
@@ -53,9 +52,6 @@ pub struct Plugin {
     pub(super) asks_caller: bool,
     /// Whether it imports `claims` or `logins`.
     pub(super) asks_claims: bool,
-    /// As `cluster_version_min`, without what its schema needs of cluster version 15.
-    pub(crate) imports_version_min: u32,
-    pub(super) cluster_version_min: u32,
     pub(super) memory: reset::Policy,
     /// What it has said about its own initialisation.
     pub(super) start_warnings: Vec<String>,
@@ -134,21 +130,29 @@ impl Plugin {
     }
 
     /// The same for a caller's claims.
-    pub(crate) fn claims(&self, claims: Option<&str>) -> String {
+    pub(crate) fn claims(&self, claims: Option<&Claims>) -> Claims {
         let asked = claims.filter(|_| self.asks_claims);
-        asked.unwrap_or_default().to_owned()
+        asked.cloned().unwrap_or_default()
     }
 
     /// The oldest cluster version that has all of its imports, and all that its schema uses.
     pub fn cluster_version_min(&self) -> u32 {
-        self.cluster_version_min
+        let schema = match &self.schema {
+            it if it.needs_version_15() => VERSION_EXACT_ROUTES,
+            it if it.needs_version_14() => VERSION_RELATIONS,
+            it if it.needs_version_13() => VERSION_TIMESTAMPS,
+            _ => 0,
+        };
+        schema.max(self.imports.cluster_version())
     }
 
-    /// The released name of [`Plugin::cluster_version_min`].
-    #[doc(hidden)]
-    #[must_use]
-    pub fn rules_min(&self) -> u32 {
-        self.cluster_version_min
+    /// The text with which an older cluster version than that refuses it.
+    pub(crate) fn refusal_as_too_new(&self, cluster_version: u32) -> &'static str {
+        compat::refusal_as_too_new(
+            &self.schema,
+            self.imports.cluster_version(),
+            cluster_version,
+        )
     }
 
     /// Whether a call sees what earlier ones have left in its memory, under this cluster version.

@@ -54,6 +54,16 @@ pub enum PluginError {
         "the component needs more than a plugin may have: compiling it would hold up the nodes: {0}"
     )]
     CompileCost(String),
+    /// It uses a feature of WebAssembly that is off.
+    #[error(
+        "the component uses the WebAssembly feature {name}, which hostd turns off; compile it without that"
+    )]
+    Feature {
+        /// The feature's name.
+        name: &'static str,
+        /// What the check has found that met it. Replicated outcomes have this one's text.
+        problem: Box<PluginError>,
+    },
 }
 
 /// Why a component has no description that can be used.
@@ -130,6 +140,7 @@ impl PluginError {
             {
                 "the component is not valid, or needs more than a plugin may have; see hostctl plugin check FILE"
             }
+            PluginError::Feature { problem, .. } => problem.refusal(cluster_version),
             _ => self.kind(),
         }
     }
@@ -140,6 +151,7 @@ impl PluginError {
             PluginError::Empty | PluginError::NotWebAssembly | PluginError::Invalid(_) => {
                 "not a WebAssembly component"
             }
+            PluginError::Feature { problem, .. } => problem.kind(),
             PluginError::CoreModule(_) => "a core module, not a component",
             PluginError::UnknownImport { .. } => Self::UNKNOWN_IMPORT,
             PluginError::MissingExport(_) | PluginError::WrongTypes(_) => {

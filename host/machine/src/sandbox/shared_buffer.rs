@@ -18,7 +18,7 @@ pub(super) const PACKED_BYTES_MAX: usize = 4 << 10;
 /// Stands for the size of a result that is not in the buffer.
 pub(super) const ABSENT: u32 = u32::MAX;
 
-/// A plugin's shared buffer. It exists only inside the data of the plugin's store, and must not be moved out of it.
+/// A plugin's shared buffer.
 #[derive(Default)]
 pub(crate) struct SharedBuffer {
     /// Its address in this process, and its size. `None` if the plugin has none.
@@ -29,7 +29,12 @@ pub(crate) struct SharedBuffer {
 
 impl SharedBuffer {
     /// Uses a list of this store's plugin from now on, if it is large enough.
-    pub(super) fn attach<T: AsMut<Self>>(store: &mut Store<T>, list: &WasmList<u8>) {
+    ///
+    /// # Safety
+    /// The buffer must stay in the data of this store.
+    #[expect(unsafe_code, reason = "it keeps an address in the store's memory")]
+    pub(super) unsafe fn attach<T: AsMut<Self>>(store: &mut Store<T>, list: &WasmList<u8>) {
+        assert!(!store.engine().get_memory_may_move(), "its address is kept");
         let bytes = list.as_le_slice(&*store);
         let place = (bytes.as_ptr().expose_provenance(), bytes.len());
         store.data_mut().as_mut().place = (place.1 >= 2 * PACKED_BYTES_MAX).then_some(place);
@@ -49,7 +54,7 @@ impl SharedBuffer {
     fn areas(&mut self) -> Result<(&mut [u8], &mut [u8]), Rejection> {
         let (address, bytes) = self.place.ok_or_else(misused)?;
         let start = std::ptr::with_exposed_provenance_mut::<u8>(address);
-        // SAFETY: wasmtime has checked that the list lies in the plugin's memory. With 4 GiB of addresses, a memory never moves or shrinks,
+        // SAFETY: wasmtime has checked that the list lies in the plugin's memory. That cannot move (see `attach`) or shrink,
         // and lives as long as its store. `self` is part of the store's data, so while it is borrowed neither the plugin
         // nor wasmtime can touch the memory; memories are not shared between threads.
         #[expect(

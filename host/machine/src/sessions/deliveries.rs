@@ -3,7 +3,7 @@
 //!
 //! It must not know: signatures, HTTP, how a handler runs.
 
-use hostd_protocol::{Limits, Rejection, RejectionCode, Reply, TimeNs};
+use hostd_protocol::{Claims, Limits, Rejection, RejectionCode, Reply, TimeNs};
 use hostd_store::{Key, Layers, Revision, Span, Table, decode, encode};
 use serde::{Deserialize, Serialize};
 
@@ -59,7 +59,12 @@ pub(crate) struct First {
 
 impl Delivery {
     /// `caller` has the name of the secret and the style of the signature.
-    pub(crate) fn new(plugin: u32, caller: (&str, Option<&str>), content: &str) -> Self {
+    pub(crate) fn new(
+        plugin: u32,
+        (identity, claims): (&str, Option<&Claims>),
+        content: &str,
+    ) -> Self {
+        let caller = (identity, claims.map(|it| &it.json));
         let parts = encode(&(plugin, caller, content));
         let digest = blake3::hash(&parts).into();
         Self { plugin, digest }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use hostd_protocol::{Access, Call, Outcome, Rejection, RejectionCode, Revision, TimeNs};
+use hostd_protocol::{Access, Call, Claims, Outcome, Rejection, RejectionCode, Revision, TimeNs};
 use hostd_schema::JsonForm;
 use hostd_store::{Layers, ReadSet};
 use serde_bytes::ByteBuf;
@@ -59,7 +59,7 @@ pub struct Query<'a> {
     /// Who asks.
     pub principal: &'a str,
     /// The claims of an end user, as a JSON object.
-    pub claims: Option<&'a str>,
+    pub claims: Option<&'a Claims>,
     /// The plugin's name, perhaps with a database; `None` if the command's name is enough.
     pub plugin: Option<&'a str>,
     /// The command's name, in any case.
@@ -474,7 +474,7 @@ impl View {
         Box::new(Task {
             databases: Selection::new(Arc::clone(&installed.databases), database, 0),
             caller: String::new(),
-            claims: String::new(),
+            claims: Claims::default(),
             logins: None,
             migrating: false,
             plugin_name: Arc::clone(&installed.name),

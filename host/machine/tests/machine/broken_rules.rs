@@ -301,7 +301,6 @@ fn a_component_beyond_the_engines_limits_or_features_is_refused() {
         ),
         ("large table", instances(1, "(table 20001 funcref)")),
         ("size of the instances", instances(2, &many_globals)),
-        ("proposal", instances(1, "(memory i64 1)")),
         ("import of a component", importing),
         ("export of a component", exporting),
     ] {

@@ -38,9 +38,10 @@ fn component(modules: &[&str]) -> Vec<u8> {
     component.finish()
 }
 
-/// `exports` if it has compiled, and only lacks those of a plugin.
+/// `exports` if it has compiled, and only lacks those of a plugin. A feature that is off is named.
 fn problem(modules: &[&str]) -> &'static str {
     match engine().compile(&component(modules)).err().unwrap() {
+        CompileError::Plugin(PluginError::Feature { name, .. }) => name.split(" (").next().unwrap(),
         CompileError::Plugin(PluginError::Invalid(_)) => "invalid",
         CompileError::Plugin(PluginError::Resources(_)) => "resources",
         CompileError::Plugin(PluginError::MissingExport(_)) => "exports",
@@ -61,15 +62,21 @@ fn the_proposals_of_webassembly_are_fixed() {
             "(global i32 (i32.add (i32.const 1) (i32.const 1)))",
             "exports",
         ),
-        (THREADS, "resources"),
-        ("(memory i64 1)", "resources"),
-        ("(tag)", "resources"),
-        ("(func (param externref))", "resources"),
+        (THREADS, "threads"),
+        (
+            "(memory 1) (func (drop (i32.atomic.load (i32.const 0))))",
+            "threads",
+        ),
+        ("(memory i64 1)", "memory64"),
+        ("(tag)", "exception handling"),
+        ("(func try catch_all end)", "exception handling"),
+        ("(func (param externref))", "garbage collection"),
         ("(func (drop (ref.i31 (i32.const 0))))", "exports"),
-        ("(func unreachable f32x4.relaxed_min drop)", "resources"),
-        ("(type (struct))", "invalid"),
-        ("(memory 1 (pagesize 1))", "invalid"),
-        (WIDE_ARITHMETIC, "invalid"),
+        ("(func unreachable f32x4.relaxed_min drop)", "relaxed SIMD"),
+        ("(type (struct))", "garbage collection"),
+        ("(memory 1 (pagesize 1))", "custom page sizes"),
+        (WIDE_ARITHMETIC, "wide arithmetic"),
+        ("(func i32.add)", "invalid"),
     ] {
         assert_eq!(problem(&[items]), expected, "{items}");
     }

@@ -1,7 +1,7 @@
 //! The machine accepts hashes and verdicts only from a node.
 
 use hostd_machine::HashCost;
-use hostd_protocol::{Command, Limits, Outcome, RejectionCode, Reply, principal};
+use hostd_protocol::{Command, Limits, Outcome, Principal, RejectionCode, Reply};
 use hostd_schema::FoundPassword;
 
 use crate::common::{Log, Rig, call, component};
@@ -23,10 +23,12 @@ fn sealed_with(rig: &Rig, line: &str, cost: HashCost, salt: u8) -> Command {
         let command = view.catalogue().command(None, command).unwrap();
         let all = view.find_passwords(&command, arguments).unwrap();
         *arguments = FoundPassword::replace(&all, arguments, |found| {
-            let task = view.password_task(&command, principal, found).unwrap();
+            let task = view
+                .password_task(&command, principal.identity(), found)
+                .unwrap();
             task.run(cost, &[salt; 16]).0
         });
-        *principal = principal::with_passwords(principal, &FoundPassword::places(&all));
+        *principal = principal.with_passwords(&FoundPassword::places(&all), view.cluster_version());
     }
     logged
 }
@@ -52,8 +54,9 @@ fn message(outcome: Outcome) -> String {
 fn a_verdict_counts_only_at_a_place_that_a_node_has_marked() {
     let mut rig = with_ada("first-secret");
     let right = sealed(&rig, "log-in ada first-secret");
-    let other_place = principal::with_passwords("test", r#"["attempt users",0,[]]"#);
-    for forged in ["test".to_owned(), other_place] {
+    let other_place = Principal::from("test")
+        .with_passwords(r#"["attempt users",0,[]]"#, rig.machine.cluster_version());
+    for forged in ["test".into(), other_place] {
         let mut command = right.clone();
         if let Command::Call { principal, .. } = &mut command {
             *principal = forged;

@@ -55,7 +55,7 @@ pub(super) fn of_line<D: Display>(line: &LogLine, format: fn(SystemTime) -> D) -
             detail,
         } => (principal, None, what, Some(detail), None),
     };
-    let (principal, claims) = crate::principal::split(principal);
+    let (principal, claims) = crate::compat::principal::split(principal);
     let mut object = json!({
         "index": line.index,
         "offset": line.offset,
@@ -70,8 +70,8 @@ pub(super) fn of_line<D: Display>(line: &LogLine, format: fn(SystemTime) -> D) -
         "outcome": line.outcome.as_ref().map(of_outcome),
         "fuel": line.fuel,
     });
-    let claims = claims.map(|claims| crate::logins::split_claims(claims).1);
-    if let Some(claims) = claims.and_then(|claims| serde_json::from_str(claims).ok()) {
+    let claims = claims.map(|claims| crate::compat::principal::split_claims(claims).json);
+    if let Some(claims) = claims.and_then(|claims| serde_json::from_str(&claims).ok()) {
         object["claims"] = claims;
     }
     object

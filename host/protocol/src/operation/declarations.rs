@@ -29,6 +29,12 @@ pub const CERTIFICATES: Feature = Feature {
     lack: "cannot revoke certificates",
 };
 
+/// Callers with fields.
+pub const TYPED_CALLERS: Feature = Feature {
+    version: since::VERSION_TYPED_CALLERS,
+    lack: "cannot read the caller of this call",
+};
+
 /// Schemas and tables.
 pub const SCHEMAS: Feature = Feature {
     version: since::VERSION_SCHEMA,
@@ -174,7 +180,7 @@ impl Request {
             Self::Schema { .. } => declare(Enter, ReadOnce, "plugin schema"),
             Self::Rows(_) => declare(Enter, Read, "data"),
 
-            Self::Status { .. } => status().vital().before_rules(),
+            Self::Status { .. } | Self::ClusterStatus => status().vital().before_rules(),
             Self::Clocks | Self::Certificates { .. } => status(),
             Self::FailedTimerCounts => status().sent_since(FAILED_TIMERS),
             Self::Erasure => status().sent_since(ERASURE),
@@ -300,10 +306,7 @@ impl Command {
                 principal, once, ..
             } => {
                 let retry = once.as_ref().map_or(ChangeOnce, |_| Idempotent);
-                (
-                    crate::principal::split_passwords(principal).1,
-                    declare(Enter, retry, "call"),
-                )
+                (principal.identity(), declare(Enter, retry, "call"))
             }
             Self::OpenSession { principal } => (principal, for_calls("open-session", "")),
             Self::CloseSession { principal, session } => {

@@ -9,7 +9,7 @@ mod tests;
 use std::borrow::Cow;
 
 pub use self::declarations::{
-    AUDITS, CERTIFICATES, EXACT_RULES, JOBS, OUTBOX, PROGRESS, SCHEMAS, TABLES,
+    AUDITS, CERTIFICATES, EXACT_RULES, JOBS, OUTBOX, PROGRESS, SCHEMAS, TABLES, TYPED_CALLERS,
 };
 use crate::{Failure, FailureCode};
 

@@ -35,6 +35,7 @@ impl ReplicaInner {
         Ok(match request {
             PeerRequest::Identify => PeerResponse::Identity(self.info()),
             PeerRequest::Status => PeerResponse::Status(Box::new(self.status.own_status())),
+            PeerRequest::Report => PeerResponse::Report(self.status.own_report().into()),
             PeerRequest::Prepare { digest, within } => {
                 self.compiler.prepare_here(digest, until(within)).await?;
                 PeerResponse::Done
@@ -44,7 +45,7 @@ impl ReplicaInner {
             | PeerRequest::RowsRead { .. } => self.rows.answer(request, ASKED_MAX).await?,
             PeerRequest::Enroll(request) => self.enroll_here(*request).await?,
             PeerRequest::Certificates => {
-                PeerResponse::Certificates(surveys.own_certificate_warnings())
+                PeerResponse::Certificates(crate::compat::certificates(&self.status.own_report()))
             }
             PeerRequest::Backup => {
                 PeerResponse::Backup(self.archiver.backup_report().map(Box::new))

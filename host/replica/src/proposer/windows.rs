@@ -66,10 +66,10 @@ pub(super) struct Origin<'a> {
 impl<'a> Origin<'a> {
     /// `None` for the commands of nodes and for administration other than writes of rows, which are never held.
     pub(super) fn of(commands: &[&'a Command], visitor: Option<IpAddr>) -> Option<Self> {
-        let (principal, name) = match *commands.last()? {
+        let (identity, name) = match *commands.last()? {
             Command::Call {
                 principal, command, ..
-            } => (principal.as_str(), command.as_str()),
+            } => (principal.identity(), command.as_str()),
             Command::OpenSession { principal } | Command::CloseSession { principal, .. } => {
                 (principal.as_str(), "")
             }
@@ -77,7 +77,6 @@ impl<'a> Origin<'a> {
             Command::Bulk { principal, change } => (principal.as_str(), change.words().0),
             other => (other.begins_transaction()?.0, ""),
         };
-        let identity = principal::split(principal).0;
         // All spellings of a command share one estimate.
         let name = name.bytes().rev().take_while(|byte| *byte != b'.');
         Some(Self {

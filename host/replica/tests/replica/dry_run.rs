@@ -47,11 +47,9 @@ async fn a_dry_run_says_how_the_present_state_is_taken_over() {
     let (next, replays) = (fixture("tally-steps"), hostd_backup::Replays::new(&replica));
     let dry_run = async |next: Vec<u8>| {
         let run = replays.with_history(move |history| {
-            Ok(history
-                .dry_run(&next, 100, UpgradeOptions::default())?
-                .run
-                .calls
-                .unwrap())
+            let report = history.dry_run(&next, 100, UpgradeOptions::default())?;
+            assert_eq!(report.refusal, None);
+            Ok(report.calls)
         });
         run.await.unwrap()
     };
@@ -92,10 +90,10 @@ async fn a_dry_run_leaves_out_the_calls_from_before_duplicates_were_repaired() {
     }
     let (next, replays) = (fixture("orders-next"), hostd_backup::Replays::new(&replica));
     let trial = replays.with_history(move |it| it.dry_run(&next, 2, UpgradeOptions::default()));
-    let mut trial = trial.await.unwrap();
-    let omissions = hostd_backup::Remarks::take_from(&mut trial).omissions;
+    let trial = trial.await.unwrap();
+    let omissions = trial.omissions;
     assert_eq!((&*omissions[0].what, omissions[0].calls), ("calls", 1));
-    let run = trial.run.calls.unwrap();
+    let run = trial.calls;
     assert_eq!((run.calls, run.available, run.differing), (1, 4, 0));
     assert!(
         run.takes_over.ends_with("leaves out 1 of the calls"),

@@ -7,7 +7,7 @@ use hostd_protocol::history::{Tree, trees};
 use hostd_protocol::json::{of_logged_command, of_reply};
 use hostd_protocol::past::{ChangeKind, FieldChange, LoggedCommand, RowChange};
 use hostd_protocol::text::{self, excerpts, shortened};
-use hostd_protocol::{LogLine, Logged, Outcome, TimeNs, principal, show_bytes};
+use hostd_protocol::{LogLine, Logged, Outcome, TimeNs, compat::principal, show_bytes};
 
 use crate::args::Format;
 use crate::output::{self, Page};

@@ -75,6 +75,11 @@ impl From<PluginError> for Problem {
                 "build it optimised (`hostctl plugin build` without --debug); split a generated function \
                  that is very long into several",
             ),
+            PluginError::Feature { .. } => (
+                "feature",
+                "remove the compiler's option that turns it on, such as `-C target-feature` in RUSTFLAGS or .cargo/config.toml; \
+                 docs/reference/plugins/other-languages.md lists the features that hostd has",
+            ),
             PluginError::Resources(_) => (
                 "resources",
                 "build one crate with hostd-sdk, and do not compose it with other components: a plugin may have \

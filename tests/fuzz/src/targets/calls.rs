@@ -112,7 +112,7 @@ fn some_call(choices: &mut Unstructured<'_>, commands: &[&CommandDescription]) -
                 _ => None,
             };
             Command::Call {
-                principal,
+                principal: principal.as_str().into(),
                 plugin: None,
                 command: command.name.clone(),
                 arguments: arguments(choices, command),

@@ -9,6 +9,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use hostd_jwt::{EndUser, Fetch, KeySource, Provider, Verifier};
 use hostd_protocol::policy::check_new_identity;
 use hostd_protocol::principal;
+use hostd_protocol::{Claims, Principal};
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::{Value, json};
 
@@ -124,8 +125,14 @@ fn check(user: &EndUser, signer: usize, claims: &Value) {
     );
     let (identity, listed) = (format!("jwt:{}", user.subject), user.claims.as_deref());
     assert_eq!(check_new_identity(&identity), Ok(()));
-    let logged = principal::join(&identity, listed);
-    assert_eq!(principal::split(&logged), (identity.as_str(), listed));
+    let claims = listed.map(Claims::new);
+    for cluster_version in [15, 16] {
+        let logged = Principal::new(&identity, claims.as_ref(), cluster_version);
+        assert_eq!(
+            (logged.identity(), logged.claims().as_deref()),
+            (&*identity, claims.as_ref())
+        );
+    }
 }
 
 fn seeds() -> Vec<Vec<u8>> {

@@ -36,8 +36,9 @@ pub(super) fn check(world: &World, objects: &Objects) -> Result<()> {
     options.skip_invariants = true;
     let tried = past.dry_run(next, before(start), options)?;
     // The archive may end in the middle of another migration.
-    if let Ok(report) = tried.trial.run.calls {
-        let mut groups = tried.trial.groups.iter();
+    if tried.report.refusal.is_none() {
+        let report = &tried.report.calls;
+        let mut groups = tried.report.groups.iter();
         let mut differences = report.differences.iter();
         ensure!(
             groups.all(|it| it.differing == 0 || it.name.starts_with("open"))

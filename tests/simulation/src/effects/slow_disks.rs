@@ -65,19 +65,13 @@ fn a_leader_whose_disk_hangs_says_so_and_does_not_count_as_a_second_leader() {
         let hung = scene.leader();
         scene.slow_disk(hung, 1_000 * STUCK_MS);
         scene.pass(20_000);
-        let (rows, warnings) = scene.ask(async move |client| {
-            let warnings = client.certificate_warnings(vec![hung]).await;
-            (client.status().await.unwrap(), warnings.unwrap())
-        });
-        let leaders = rows.iter().filter(|row| row.leader).map(|row| row.id);
+        let status = scene.ask(async |client| client.cluster_status().await.unwrap());
+        let rows = status.members.iter().map(|it| &it.node);
+        let leaders = rows.filter(|row| row.leader).map(|row| row.id);
         assert_eq!(leaders.collect::<Vec<_>>(), [scene.leader()]);
         assert_ne!(scene.leader(), hung);
-        assert!(
-            warnings[&hung]
-                .iter()
-                .any(|it| it.certificate == "disk_hung"),
-            "{warnings:?}"
-        );
+        let degraded = status.members[hung as usize - 1].degraded();
+        assert_eq!(degraded, Some("disk_hung"), "{status:?}");
     });
 }
 

@@ -38,7 +38,7 @@ pub(super) fn check(world: &mut World, mut machine: Machine) -> Result<(), Strin
 
 fn write(session: u64) -> Command {
     Command::Call {
-        principal: CLIENT.to_owned(),
+        principal: CLIENT.into(),
         plugin: None,
         command: "ticket".to_owned(),
         arguments: Vec::new(),

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use hostd::Formation;
 use hostd_client::{CallError, Client, Reply};
-use hostd_protocol::CertificateWarning;
+use hostd_protocol::WarningKind;
 use hostd_replica::CONFIRMED_FILE;
 
 use super::{CALLERS, NODES, Scene};
@@ -492,12 +492,13 @@ impl Careless<'_> {
     fn disputes(&mut self) -> Result<String, Violation> {
         let mut problems = String::new();
         for address in self.serving() {
-            let found = self.ask(vec![address], async |client| {
-                client.certificate_warnings((1..=NODES).collect()).await
-            })?;
-            let warnings = found.into_iter().flatten().flat_map(|it| it.1);
-            let disputes = warnings.filter(|it| it.certificate == CertificateWarning::DISPUTED);
-            problems.extend(disputes.map(|it| it.problem));
+            let found = self.ask(vec![address], async |client| client.cluster_status().await)?;
+            let warnings = found
+                .into_iter()
+                .flat_map(|it| it.members)
+                .flat_map(|it| it.warnings);
+            let disputes = warnings.filter(|it| it.kind == WarningKind::Disputed);
+            problems.extend(disputes.map(|it| it.message));
         }
         Ok(problems)
     }

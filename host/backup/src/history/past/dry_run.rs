@@ -14,8 +14,8 @@ use std::{
 
 use hostd_machine::{Called, Plugin, View, WriteSet};
 use hostd_protocol::{
-    Revision, UpgradeCheck, backup::Target, invariants::Verdict, migration::UpgradeOptions,
-    trial::Trial,
+    Revision, UpgradeCheck, backup::Target, dry_run::DryRunReport, invariants::Verdict,
+    migration::UpgradeOptions,
 };
 use hostd_schema::Report;
 
@@ -41,7 +41,7 @@ pub struct ArchivedTrial {
     /// The changes of the schema.
     pub check: UpgradeCheck<Report>,
     /// Of the differences, it has the first of each group.
-    pub trial: Trial,
+    pub report: DryRunReport,
     /// What was replayed.
     pub covered: Covered,
 }
@@ -109,16 +109,17 @@ impl Inquiry<'_> {
             plugin,
             last: first,
         };
-        if shadowing.tally.refusal.is_none() {
+        if shadowing.tally.report.refusal.is_none() {
             shadowing.replay_all(&intervals, first, &mut covered)?;
         }
         let mut tally = shadowing.tally;
-        tally.report.checkpoint = intervals.first().map_or(0, |it| it.start.saturating_sub(1));
-        tally.report.available += tally.report.calls;
+        tally.report.calls.checkpoint =
+            intervals.first().map_or(0, |it| it.start.saturating_sub(1));
+        tally.report.calls.available += tally.report.calls.calls;
         covered.notes = self.take_notes();
         Ok(ArchivedTrial {
             check,
-            trial: tally.finish(),
+            report: tally.finish(),
             covered,
         })
     }
@@ -135,11 +136,11 @@ impl Shadowing<'_, '_> {
         for (number, interval) in intervals.iter().enumerate() {
             let mut real = self.inquiry.cursor(interval, first)?;
             real.player.replay.record_effects(&self.tally.candidate);
-            let differing = self.tally.report.differing;
+            let differing = self.tally.report.calls.differing;
             shadows = self.replay(interval, &mut real, shadows, covered)?;
             let (view, are_equal) = (
                 real.player.replay.view(),
-                self.tally.report.differing == differing,
+                self.tally.report.calls.differing == differing,
             );
             let follows = |it: &Cursor| it.player.replay.follows_rows(&view, self.plugin);
             if let Shadows::Running(cursors) = &mut shadows
@@ -183,8 +184,8 @@ impl Shadowing<'_, '_> {
             match &mut shadows {
                 Shadows::Refused => {
                     let reason = "a version cannot run on the state of their time";
-                    self.tally.remarks.omit("calls", calls, reason);
-                    self.tally.report.available += calls;
+                    self.tally.report.omit("calls", calls, reason);
+                    self.tally.report.calls.available += calls;
                     covered.has_holes |= calls > 0;
                 }
                 // An upgrade of the past must not replace the version of a shadow.
@@ -272,7 +273,9 @@ impl Shadowing<'_, '_> {
                     self.tally.convert(replay, run)?;
                 }
                 let rank = self.compare(&present, &runs);
-                if replay.follows_rows(view, self.plugin) && !self.tally.invariants.is_empty() {
+                if replay.follows_rows(view, self.plugin)
+                    && !self.tally.report.invariants.is_empty()
+                {
                     suspect = rank.map(|rank| (rank, replay.view()));
                 }
             }
@@ -311,13 +314,13 @@ impl Shadowing<'_, '_> {
         let all = pairs.len();
         pairs.retain(|runs| !runs[0].is_some_and(was_busy));
         if pairs.len() < all {
-            self.tally.report.available += (all - pairs.len()) as u64;
+            self.tally.report.calls.available += (all - pairs.len()) as u64;
             self.inquiry
                 .note("calls that a busy cluster has refused had no effect, and are left out");
         }
         let ranks = pairs.into_iter().filter_map(|runs| {
             let (difference, rank) = self.tally.add(comparison, runs)?;
-            (self.tally.report.differences).extend((rank == 1).then_some(difference));
+            (self.tally.report.calls.differences).extend((rank == 1).then_some(difference));
             Some(rank)
         });
         ranks.min()
@@ -332,7 +335,7 @@ impl Shadowing<'_, '_> {
         [own, real]: [&Arc<View>; 2],
     ) -> Result<()> {
         let monitors = own.audit(self.plugin)?.monitors();
-        for (mut monitor, tried) in monitors.into_iter().zip(&mut self.tally.invariants) {
+        for (mut monitor, tried) in monitors.into_iter().zip(&mut self.tally.report.invariants) {
             if tried.replayed.is_some() || tried.checked.verdict() == Verdict::Unknown {
                 continue;
             }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use hostd_machine::{CallRecord, Called, Catalogue};
-use hostd_protocol::{Command, Entry, Logged, Revision, past::LogQuery, principal};
+use hostd_protocol::{Command, Entry, Logged, Revision, compat::principal, past::LogQuery};
 use hostd_replica::types::LogEntry;
 
 use super::source::Result;
@@ -138,7 +138,7 @@ pub(super) fn heads(entry: &LogEntry) -> Result<Vec<Logged>> {
             command,
             ..
         } => Logged::Call {
-            principal: principal::split_passwords(&principal).1.into(),
+            principal: principal.to_text(),
             plugin,
             command,
             arguments: Vec::new(),

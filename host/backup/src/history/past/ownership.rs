@@ -3,13 +3,14 @@
 use std::{io, sync::Arc};
 
 use hostd_machine::{Breach, OwnershipChecks, Plugin, Replay};
+use hostd_protocol::dry_run::Breaches;
 use hostd_protocol::{LogLine, Revision, backup::Target};
 use hostd_schema::{Ownership, Schema};
 
 use super::{blame::can_check, cursor::Covered, inquiry::Inquiry, source::Result};
 use crate::history::{
     HistoryError,
-    breaches::{Breaches, is_checked, without_secret_values},
+    breaches::{count, is_checked, without_secret_values},
     tally::compile,
 };
 
@@ -151,7 +152,7 @@ impl Inquiry<'_> {
                             HistoryError::Absent(format!("keeping the findings: {error}"))
                         })?;
                     }
-                    search.blame.breaches.add(&run, breaches, false);
+                    count(&mut search.blame.breaches, &run, breaches, false);
                 }
                 if unit.applied.is_switch {
                     lack = begin(&mut cursor.player.replay);

@@ -138,7 +138,7 @@ pub fn end_user(from: SocketAddr, token: &str) -> Option<Caller> {
     let (claims, expiry) = rest.split_once('.')?;
     Some(Caller {
         credential: Some(Credential::Token(expiry.parse().ok()?)),
-        claims: Some(claims.into()),
+        claims: Some(hostd_protocol::Claims::new(claims).into()),
         ..Caller::new(format!("jwt:{subject}").into(), from)
     })
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hostd_gateway::{Caller, LiveReply};
 use hostd_machine::{Budget, Query, ReadSet, View};
-use hostd_protocol::{Call, CallError, Consistency, RejectionCode, Reply, TimeNs, codec};
+use hostd_protocol::{Call, CallError, Claims, Consistency, RejectionCode, Reply, TimeNs, codec};
 use serde_bytes::ByteBuf;
 use tokio::sync::watch;
 
@@ -20,7 +20,7 @@ const COARSE_RANGES: usize = 4;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Identity {
     name: Arc<str>,
-    claims: Option<Arc<str>>,
+    claims: Option<Arc<Claims>>,
     /// The subscription, for a run that is shared with no other, because it has drawn cryptographic bytes.
     pub(super) subscription: Option<u64>,
 }

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use hostd_protocol::cluster_version::{VERSION_LOGINS, VERSION_PROVIDERS};
 use hostd_protocol::policy::{SUB, SUBJECT};
 use hostd_protocol::principal::{self, JWT_PREFIX};
-use hostd_protocol::{Grant, Policy, Rule};
+use hostd_protocol::{Claims, Grant, Policy, Principal, Rule};
 
 /// The identity that means all end users.
 pub const EVERY_END_USER: &str = "jwt:*";
@@ -31,12 +31,15 @@ fn everybody_like(version: u32, subject: &str) -> Cow<'static, str> {
     }
 }
 
-/// The identity and the claims in the principal of a logged call.
-pub(crate) fn caller_of<'a>(policy: &Policy, principal: &'a str) -> (&'a str, Option<&'a str>) {
+/// The identity and the claims of a logged call.
+pub(crate) fn caller_of<'a>(
+    policy: &Policy,
+    principal: &'a Principal,
+) -> (&'a str, Option<Cow<'a, Claims>>) {
     if policy.has_end_users {
-        principal::split(principal)
+        (principal.identity(), principal.claims())
     } else {
-        (principal::split_passwords(principal).1, None)
+        (principal.identity_without_end_users(), None)
     }
 }
 
@@ -284,7 +287,8 @@ mod tests {
         let rules = policy(&["* write a", "jwt:* write b", "jwt:al write {subject}"]);
         assert!(may_set(&rules, "jwt:al", "a") && may_set(&rules, "jwt:al", "{subject}"));
         assert!(!may_set(&rules, "jwt:al", "b") && !may_set(&rules, "jwt:al", "al"));
-        assert_eq!(caller_of(&rules, "jwt:al\0{}"), ("jwt:al\0{}", None));
+        let logged = Principal::new("jwt:al", Some(&Claims::new("{}")), 11);
+        assert_eq!(caller_of(&rules, &logged), ("jwt:al\0{}", None));
     }
 
     #[test]

@@ -359,7 +359,7 @@ pub(crate) fn judge(
 pub fn judge_trigger(
     policy: &Policy,
     cluster_version: u32,
-    caller: (&str, Option<&str>),
+    caller: (&str, Option<&hostd_protocol::Claims>),
     spec: &CommandSpec,
 ) -> Result<(), Rejection> {
     let is_admin = || refusal(policy, cluster_version, caller.0, Action::Administer).is_none();

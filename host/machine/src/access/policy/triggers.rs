@@ -1,25 +1,27 @@
 //! Who may call the handlers of signed routes and of schedules, whatever the access rules allow.
 
 use hostd_protocol::principal::WEBHOOK_PREFIX;
-use hostd_protocol::{Rejection, RejectionCode};
+use hostd_protocol::{Claims, Rejection, RejectionCode};
 use hostd_schema::CommandSpec;
 
 /// Whether a caller is the verified delivery of a webhook. A user or a certificate can have such a name, but no claims.
-pub(crate) fn is_delivery(identity: &str, claims: Option<&str>) -> bool {
+pub(crate) fn is_delivery(identity: &str, claims: Option<&Claims>) -> bool {
     claims.is_some() && identity.starts_with(WEBHOOK_PREFIX)
 }
 
 /// Keeps signed handlers and their deliveries to each other, and scheduled commands to admins.
 #[hostd_planted::site("signed-handler-is-open")]
 pub(crate) fn check_trigger(
-    (identity, claims): (&str, Option<&str>),
+    (identity, claims): (&str, Option<&Claims>),
     spec: &CommandSpec,
     is_admin: impl FnOnce() -> bool,
 ) -> Result<(), Rejection> {
     let (plugin, command) = (spec.plugin(), spec.declared());
     let reason = if is_delivery(identity, claims) {
         let declared = command.signature();
-        if declared.is_some_and(|it| it.identity() == identity && Some(it.claims()) == claims) {
+        if declared.is_some_and(|it| {
+            it.identity() == identity && claims == Some(&Claims::new(it.claims()))
+        }) {
             return Ok(());
         }
         "does not declare the signature that was verified; if it was just upgraded, send the request again".to_owned()

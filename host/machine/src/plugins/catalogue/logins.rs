@@ -1,7 +1,8 @@
 //! Which plugins log users in.
 
+use hostd_protocol::Claims;
 use hostd_protocol::TimeNs;
-use hostd_protocol::logins::{id_in, issuer_and_user};
+use hostd_protocol::logins::issuer_and_user;
 use hostd_store::Layers;
 
 use super::Catalogue;
@@ -31,10 +32,10 @@ impl Catalogue {
     pub(crate) fn has_login_ended(
         &self,
         layers: &Layers,
-        (identity, claims): (&str, Option<&str>),
+        (identity, claims): (&str, Option<&Claims>),
         now: TimeNs,
     ) -> Result<bool, Fault> {
-        let Some(id) = id_in(claims) else {
+        let Some(id) = Claims::login_of(claims) else {
             return Ok(false);
         };
         match issuer_and_user(identity).and_then(|(plugin, _)| self.logins_of(plugin)) {

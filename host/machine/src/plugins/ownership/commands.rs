@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::Claims;
 use hostd_protocol::Outcome;
 use serde_bytes::ByteBuf;
 
@@ -31,7 +32,7 @@ impl Machine {
         &mut self,
         moment: &Moment<'_>,
         (target, database): (&Target, u32),
-        (identity, claims): (&str, Option<&str>),
+        (identity, claims): (&str, Option<&Claims>),
         arguments: &[ByteBuf],
     ) {
         let checker = self.recorder.as_mut().and_then(|it| it.checker.as_mut());
@@ -43,7 +44,7 @@ impl Machine {
                 target: target.clone(),
                 database,
                 identity: identity.to_owned(),
-                claims: claims.map(str::to_owned),
+                claims: claims.cloned(),
                 arguments: arguments.to_vec(),
                 time: moment.now,
                 logged: Some(Logged {

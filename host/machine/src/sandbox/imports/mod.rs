@@ -4,52 +4,80 @@ mod calls;
 mod hashes;
 pub(super) mod random;
 
+use hostd_protocol::cluster_version as since;
 use wasmtime::component::{Component, Linker};
 
 use super::host::{HostState, Interface, charge};
 use crate::data::keyspace::imports::{databases, state};
+use crate::{access, data, logins, outbox, plugins, time, watch};
 
 /// Links the functions of an interface.
 type Add = fn(&mut Interface<'_>) -> wasmtime::Result<()>;
 
-/// Every interface that a component may import.
-const INTERFACES: &[(&str, Option<Add>)] = &[
-    ("caller", Some(crate::access::imports::add_caller)),
-    ("calls", Some(calls::add)),
-    ("claims", Some(crate::access::imports::add_claims)),
-    ("clock", Some(crate::time::imports::add_clock)),
-    ("databases", Some(databases::add)),
-    ("deadlines", Some(crate::time::imports::add_deadlines)),
-    ("events", Some(crate::watch::imports::add)),
-    ("hashes", Some(hashes::add)),
-    ("indexes", Some(add_marker)),
-    ("log", Some(crate::plugins::logs::imports::add)),
-    ("logins", Some(crate::logins::imports::add)),
-    ("outbox", Some(crate::outbox::imports::add)),
-    ("pending", Some(crate::outbox::pending::imports::add)),
-    ("random", Some(random::add)),
-    (
-        "relations",
-        Some(crate::data::tables::imports::add_relations),
-    ),
-    ("settings", Some(crate::data::settings::imports::add)),
-    ("state", Some(state::add)),
-    ("tables", Some(crate::data::tables::imports::add)),
-    ("timer", Some(crate::time::timers::imports::add)),
-    ("triggers", Some(add_marker)),
-    ("typed", Some(add_marker)),
-    ("types", None),
-    ("zones", Some(crate::time::imports::add_zones)),
+/// Every interface that a component may import, with the first cluster version that has it.
+#[rustfmt::skip]
+const INTERFACES: &[(&str, u32, Option<Add>)] = &[
+    ("caller", since::VERSION_DATABASES, Some(access::imports::add_caller)),
+    ("calls", since::VERSION_CALLS, Some(calls::add)),
+    ("claims", since::VERSION_END_USERS, Some(access::imports::add_claims)),
+    ("clock", 0, Some(time::imports::add_clock)),
+    ("databases", since::VERSION_DATABASES, Some(databases::add)),
+    ("deadlines", since::VERSION_SCHEMA, Some(time::imports::add_deadlines)),
+    ("events", 0, Some(watch::imports::add)),
+    ("hashes", since::VERSION_TRIGGERS, Some(hashes::add)),
+    ("indexes", since::VERSION_PARTIAL_INDEXES, Some(add_marker)),
+    ("log", 0, Some(plugins::logs::imports::add)),
+    ("logins", since::VERSION_LOGINS, Some(logins::imports::add)),
+    ("outbox", since::VERSION_OUTBOX, Some(outbox::imports::add)),
+    ("pending", since::VERSION_PENDING, Some(outbox::pending::imports::add)),
+    ("random", 0, Some(random::add)),
+    ("relations", since::VERSION_RELATIONS, Some(data::tables::imports::add_relations)),
+    ("settings", since::VERSION_SETTINGS, Some(data::settings::imports::add)),
+    ("state", 0, Some(state::add)),
+    ("tables", since::VERSION_TABLES, Some(data::tables::imports::add)),
+    ("timer", 0, Some(time::timers::imports::add)),
+    ("triggers", since::VERSION_TRIGGERS, Some(add_marker)),
+    ("typed", since::VERSION_SCHEMA, Some(add_marker)),
+    ("types", 0, None),
+    ("zones", since::VERSION_TRIGGERS, Some(time::imports::add_zones)),
 ];
+
+/// The interfaces that a component imports: a bit for each of [`INTERFACES`].
+#[derive(Clone, Copy)]
+pub(crate) struct Imports(u64);
+
+impl Imports {
+    pub(super) fn of(component: &Component) -> Self {
+        let all = INTERFACES.iter().enumerate();
+        Self(
+            all.map(|(bit, it)| u64::from(has(component, it.0)) << bit)
+                .sum(),
+        )
+    }
+
+    pub(crate) fn has(self, interface: &str) -> bool {
+        let bit = INTERFACES.iter().position(|it| it.0 == interface);
+        self.0 & 1 << bit.expect("hostd has this interface") != 0
+    }
+
+    /// The oldest cluster version that has all of them.
+    pub(super) fn cluster_version(self) -> u32 {
+        let imported = INTERFACES.iter().filter(|it| self.has(it.0));
+        imported.map(|it| it.1).max().unwrap_or(0)
+    }
+}
 
 /// The name under which components import an interface.
 pub(super) fn full_name(interface: &str) -> String {
-    assert!(INTERFACES.iter().any(|(name, _)| *name == interface));
+    assert!(INTERFACES.iter().any(|(name, ..)| *name == interface));
     format!("hostd:plugin/{interface}@0.1.0")
 }
 
 pub(super) fn full_names() -> Vec<String> {
-    INTERFACES.iter().map(|(name, _)| full_name(name)).collect()
+    INTERFACES
+        .iter()
+        .map(|(name, ..)| full_name(name))
+        .collect()
 }
 
 /// Whether a component imports an interface.
@@ -60,7 +88,7 @@ pub(super) fn has(component: &Component, interface: &str) -> bool {
 
 pub(super) fn linker(engine: &wasmtime::Engine) -> wasmtime::Result<Linker<HostState>> {
     let mut linker = Linker::new(engine);
-    for (name, add) in INTERFACES {
+    for (name, _, add) in INTERFACES {
         if let Some(add) = add {
             add(&mut linker.instance(&full_name(name))?)?;
         }

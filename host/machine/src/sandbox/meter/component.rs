@@ -82,7 +82,7 @@ impl Rewriter {
 
 /// The beginning of each component. It defines one type, instance and core instance, and each intrinsic as a function and a core
 /// function.
-fn prelude() -> Component {
+pub(super) fn prelude() -> Component {
     let (mut types, mut imports) = (ComponentTypeSection::new(), ComponentImportSection::new());
     types.instance(&instance_type());
     imports.import(IMPORT, ComponentTypeRef::Instance(0));

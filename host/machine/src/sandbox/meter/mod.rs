@@ -9,11 +9,12 @@
 //! | `frames` | how much of the stack a function takes |
 //! | `module` | gives a core module the imports for that, and prices its instantiation |
 //! | `component` | passes these imports down to each core module |
+//! | `verify` | checks the result, before it is compiled |
 //! | `counters` | the counters, as the host reads and writes them |
 //!
 //! The component model hides globals from the host, so the counters are in the store's data. The added code reaches them by
 //! wasmtime's *unsafe intrinsics*, which compile to single loads and stores. A plugin cannot call those: it is validated before
-//! it is rewritten, and no index of a valid plugin is mapped to them.
+//! it is rewritten, and no index of a valid plugin is mapped to them. `verify` does not rely on that.
 
 mod component;
 mod counters;
@@ -22,6 +23,7 @@ mod function;
 mod module;
 #[cfg(test)]
 mod tests;
+mod verify;
 
 use wasmparser::WasmFeatures;
 use wasmtime::{CodeBuilder, Engine};
@@ -57,9 +59,10 @@ type Error = wasm_encoder::reencode::Error;
 impl Metered {
     /// Compiles the component. Only a store whose data begins with [`Counters`] may instantiate the result.
     pub(super) fn precompile(&self, engine: &Engine) -> wasmtime::Result<Vec<u8>> {
+        verify::verify(self.binary(), &component::prelude().finish())?;
         let mut builder = CodeBuilder::new(engine);
         builder.wasm_binary(self.binary(), None)?;
-        // SAFETY: only the code that `function` adds calls the intrinsics, with the addresses of the fields of `Counters`. All
+        // SAFETY: `verify` has found that the intrinsics get only the addresses of the fields of `Counters`. All
         // stores of this crate have a `HostState`, which begins with them.
         #[expect(unsafe_code, reason = "the added code writes to the host's memory")]
         unsafe {

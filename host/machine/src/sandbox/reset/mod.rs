@@ -40,8 +40,15 @@ pub(super) struct Image {
 }
 
 impl Image {
-    /// Takes the image of an instance of a component that [`instrument`] has made. It must be dropped before the store.
-    pub(super) fn take(store: &mut Store<HostState>, instance: Instance) -> wasmtime::Result<Self> {
+    /// Takes the image of an instance of a component that [`instrument`] has made.
+    ///
+    /// # Safety
+    /// The image must be dropped before the store, and be restored with no other.
+    #[expect(unsafe_code, reason = "the image points into the store's memory")]
+    pub(super) unsafe fn take(
+        store: &mut Store<HostState>,
+        instance: Instance,
+    ) -> wasmtime::Result<Self> {
         let save = instance.get_typed_func::<(), (WasmList<u8>,)>(&mut *store, globals::SAVE)?;
         let restore_globals = instance.get_typed_func(&mut *store, globals::RESTORE)?;
         // The list is the whole memory, and is not copied.
@@ -50,7 +57,8 @@ impl Image {
         store.set_fuel_left(globals::FUEL);
         let saved = save.call(&mut *store, ());
         store.set_hostcall_fuel(lifted_bytes_max);
-        let mut tracker = Tracker::new(store, &saved?.0)?;
+        // SAFETY: the caller keeps the order of drops, and `restore` borrows the store exclusively.
+        let mut tracker = unsafe { Tracker::new(store, &saved?.0) }?;
         if let Some(addresses) = store.data().shared.call_area() {
             tracker.pin(addresses);
         }

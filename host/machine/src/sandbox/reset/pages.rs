@@ -100,9 +100,15 @@ impl Hot {
 }
 
 impl Tracker {
-    /// Takes the present content of `memory`, which is all of the store's, as the image. The tracker must be dropped before
-    /// the store.
-    pub(super) fn new<T>(store: &mut Store<T>, memory: &WasmList<u8>) -> wasmtime::Result<Self> {
+    /// Takes the present content of `memory`, which is all of the store's, as the image.
+    ///
+    /// # Safety
+    /// The tracker must be dropped before the store, and nothing may refer to the memory while it restores that.
+    pub(super) unsafe fn new<T>(
+        store: &mut Store<T>,
+        memory: &WasmList<u8>,
+    ) -> wasmtime::Result<Self> {
+        assert!(!store.engine().get_memory_may_move(), "its address is kept");
         let memory = memory.as_le_slice(&*store);
         let page_bytes = rustix::param::page_size();
         let hot_bytes_max = memory.len().min(HOT_BYTES_MAX);

@@ -1,7 +1,10 @@
 //! Deliveries of webhooks, and who else can call handlers. Those of `beat` reply how many have taken effect.
 
 use hostd_machine::Engine;
-use hostd_protocol::{Command, Limits, Once, PolicyChange, RejectionCode, Reply, principal};
+use hostd_protocol::{
+    Claims, Command, Limits, Once, PolicyChange, Principal, RejectionCode, Reply,
+    cluster_version::VERSION_TYPED_CALLERS,
+};
 
 use super::cluster::Cluster;
 use crate::common::{Log, Rig, call, code, component, integer};
@@ -45,7 +48,11 @@ fn call_as(identity: &str, claims: Option<&str>, line: &str) -> Command {
         principal, once, ..
     } = &mut call
     {
-        *principal = principal::join(identity, claims);
+        *principal = Principal::new(
+            identity,
+            claims.map(Claims::new).as_ref(),
+            VERSION_TYPED_CALLERS - 1,
+        );
         *once = line.rsplit(' ').next().map(|word| Once::Key(word.into()));
     }
     call
@@ -80,6 +87,36 @@ fn a_delivery_is_remembered_for_seven_days_also_at_the_limit() {
     assert_eq!(integer(&cluster.one(delivery("c"))), 4);
     assert_eq!(integer(&cluster.one(delivery("a"))), 3);
     cluster.others_agree_after("set-broken hooks true");
+}
+
+#[test]
+fn a_typed_caller_needs_its_version_and_is_the_same_caller_as_before() {
+    let log = Log::bootstrapped(Vec::new()).with_cluster_version(VERSION_TYPED_CALLERS - 1);
+    let (mut rig, time) = (Rig::new(), 2_000_000);
+    rig.follow(&log);
+    let mut cluster = install(Cluster { rig, log, time }, vec![beat()]);
+    let typed = |body| {
+        let mut command = delivery(body);
+        if let Command::Call { principal, .. } = &mut command {
+            *principal = Principal::new(
+                "webhook:stripe",
+                Some(&Claims::new(STRIPE)),
+                VERSION_TYPED_CALLERS,
+            );
+        }
+        command
+    };
+    assert_eq!(integer(&cluster.one(delivery("a"))), 1);
+    assert_eq!(
+        code(&cluster.one(typed("b"))),
+        &RejectionCode::InvalidArgument
+    );
+    let engine = Engine::identity();
+    cluster.one(Command::Engine { engine }).unwrap();
+    assert_eq!(integer(&cluster.one(typed("a"))), 1);
+    assert_eq!(integer(&cluster.one(typed("b"))), 2);
+    // A node that has not applied the new version yet still sends the text.
+    assert_eq!(integer(&cluster.one(delivery("b"))), 2);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use hostd_machine::{Budget, Engine, Input, Position, Query, QueryTime, View, log
 use hostd_protocol::cluster_version::VERSION_LOGINS;
 use hostd_protocol::logins::UserLogins;
 use hostd_protocol::{
-    Command, Once, Outcome, PluginChange, PolicyChange, RejectionCode, Reply, principal,
+    Command, Once, Outcome, PluginChange, PolicyChange, Principal, RejectionCode, Reply,
 };
 
 use super::cluster::{Cluster, change};
@@ -43,7 +43,11 @@ fn with_token(rig: &Rig, token: &str, line: &str) -> Command {
     let login = view(rig).find_login(token, 0).unwrap().unwrap();
     let mut command = call(line);
     if let Command::Call { principal, .. } = &mut command {
-        *principal = principal::join(&login.identity, Some(&login.claims));
+        *principal = Principal::new(
+            &login.identity,
+            Some(&login.claims),
+            rig.machine.cluster_version(),
+        );
     }
     command
 }

@@ -12,8 +12,8 @@ use hostd_protocol::rows::bulk::{self, Action, BulkChange, LaterWrites, Phase, S
 use hostd_protocol::rows::write::{self, Expect, Keep, Part, Purpose, Write};
 use hostd_protocol::timers::{JobCancellation, TimerQuery};
 use hostd_protocol::{
-    Batch, Command, Entry, Limits, Once, Outcome, PluginChange, PolicyChange, RejectionCode,
-    Revision, Skipped, TimerAction, TimerChange, principal,
+    Batch, Claims, Command, Entry, Limits, Once, Outcome, PluginChange, PolicyChange, Principal,
+    RejectionCode, Revision, Skipped, TimerAction, TimerChange,
 };
 use serde_json::{Value, json};
 
@@ -682,7 +682,11 @@ fn webhooks(log: &mut Recorder) {
         } = &mut command
         {
             let claims = json!({"signature": style}).to_string();
-            *principal = principal::join(&format!("webhook:{style}"), Some(&claims));
+            *principal = Principal::new(
+                &format!("webhook:{style}"),
+                Some(&Claims::new(claims)),
+                hostd_protocol::cluster_version::VERSION_LATEST,
+            );
             *once = Some(Once::Key(blake3::hash(body.as_bytes()).to_string()));
         }
         log.one(command);

@@ -14,7 +14,7 @@ use std::{
 };
 
 use hostd_machine::{Catalogue, Fault, Machine, Place, PlaceObserver, catch_panic};
-use hostd_protocol::{Command, Entry, Revision, codec, principal, text::shortened};
+use hostd_protocol::{Command, Entry, Revision, codec, text::shortened};
 use openraft::EntryPayload;
 
 use crate::types::LogEntry;
@@ -158,7 +158,7 @@ fn describe_command(command: &Command, plugins: &Catalogue) -> String {
         operation.audit.into_owned()
     };
     let what = shortened(&what, 200);
-    match principal::split(caller).0 {
+    match caller {
         "" => what.into_owned(),
         caller => format!("{what} by {}", shortened(caller, 100)),
     }

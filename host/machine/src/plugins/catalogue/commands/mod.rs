@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use hostd_protocol::cause::OverLimit;
 use hostd_protocol::cluster_version::{
-    VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_PARTIAL_INDEXES, VERSION_SCHEMA, VERSION_TABLES,
+    VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_PARTIAL_INDEXES, VERSION_SCHEMA,
     VERSION_VERDICTS,
 };
 use hostd_protocol::migration::{UNREADABLE_STATE, UpgradeOptions};
@@ -22,7 +22,7 @@ use crate::data::settings;
 use crate::logins::Logins;
 use crate::plugins::migrations::{Migrations, Phase, Plan};
 use crate::plugins::uploads;
-use crate::sandbox::{CompileError, Engine, LogInstances, Plugin, PluginError};
+use crate::sandbox::{CompileError, Engine, LogInstances, Plugin};
 use crate::sites;
 use crate::state::backoffs::Backoffs;
 use crate::state::context::Context;
@@ -109,21 +109,7 @@ impl<'a> Plugins<'a> {
             Ok(plugin) if self.engine.accepts(&plugin, self.cx.cluster_version) => {
                 return Ok(Ok(plugin));
             }
-            // As on an older node, which looks at the imports first.
-            Ok(plugin) if plugin.imports_version_min <= self.cx.cluster_version => {
-                PluginError::UNUSABLE_SCHEMA
-            }
-            Ok(plugin) if plugin.has_imports_since_14 => PluginError::UNKNOWN_IMPORT,
-            Ok(plugin)
-                if plugin.schema().needs_version_14()
-                    && (!plugin.is_application || self.cx.cluster_version >= VERSION_TABLES) =>
-            {
-                PluginError::UNUSABLE_SCHEMA
-            }
-            Ok(plugin) if plugin.schema().needs_version_13() && !plugin.is_application => {
-                PluginError::UNUSABLE_SCHEMA
-            }
-            Ok(_) => PluginError::UNKNOWN_IMPORT,
+            Ok(plugin) => plugin.refusal_as_too_new(self.cx.cluster_version),
             Err(CompileError::Fault(fault)) => return Err(fault),
             Err(CompileError::Plugin(error)) => {
                 if !self.cx.is_replay {
@@ -315,7 +301,7 @@ impl<'a> Plugins<'a> {
         record.active = Some(digest);
         record.failed = None;
         self.add_databases(&mut record, &plugin);
-        self.keep_logins(&mut record, plugin.has_logins);
+        self.keep_logins(&mut record, plugin.imports.has("logins"));
         FailedTimers::new(self.cx.reborrow(), self.backoffs, self.catalogue)
             .retry_failed_timers(&record)?;
         self.schedules().follow_version(&record, Some(&plugin))?;

@@ -15,7 +15,7 @@ mod sight;
 use std::sync::Arc;
 
 use hostd_protocol::text::shortened;
-use hostd_protocol::{Access, Outcome, Policy, Rejection, RejectionCode, Revision, TimeNs};
+use hostd_protocol::{Access, Claims, Outcome, Policy, Rejection, RejectionCode, Revision, TimeNs};
 use hostd_schema::{Layout, Ownership, OwnershipAction};
 use hostd_store::{Key, Writes, space_prefix};
 use serde_bytes::ByteBuf;
@@ -53,7 +53,7 @@ pub(super) struct CheckedCall {
     pub(super) target: Target,
     pub(super) database: u32,
     pub(super) identity: String,
-    pub(super) claims: Option<String>,
+    pub(super) claims: Option<Claims>,
     /// As the plugin takes them.
     pub(super) arguments: Vec<ByteBuf>,
     pub(super) time: TimeNs,
@@ -79,7 +79,7 @@ struct Check<'a> {
     judge: (&'a Plugin, &'a Arc<InstancePool>),
     fallback: Option<&'a Fallback>,
     /// The identity and the claims of the caller, and of each user that the call logs in.
-    callers: Vec<(String, Option<String>)>,
+    callers: Vec<(String, Option<Claims>)>,
     questions_left: u32,
     fuel_left: u64,
     breaches: Vec<Breach>,
@@ -189,7 +189,7 @@ impl View {
                 target: target.clone(),
                 database,
                 identity: query.principal.to_owned(),
-                claims: query.claims.map(str::to_owned),
+                claims: query.claims.cloned(),
                 arguments: typed.unwrap_or_else(|| query.arguments.to_vec()),
                 time,
                 logged: None,

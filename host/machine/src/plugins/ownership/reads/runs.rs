@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hostd_protocol::text::shortened;
-use hostd_protocol::{Outcome, Rejection, Reply};
+use hostd_protocol::{Claims, Outcome, Rejection, Reply};
 use hostd_schema::{Ownership, OwnershipAction};
 use hostd_store::{ReadSet, Writes};
 use serde_bytes::ByteBuf;
@@ -65,7 +65,7 @@ impl Check<'_> {
     pub(super) fn run_call(&mut self, overlay: &mut Writes) -> Result<Ran, Fault> {
         let (call, installed) = (self.call, self.installed);
         let description = call.target.description();
-        let caller = (&*call.identity, call.claims.as_deref());
+        let caller = (&*call.identity, call.claims.as_ref());
         let mut task = self.task(&installed.plugin, call.database, caller);
         task.layers.reads = overlay.is_empty().then(Box::default);
         if let Some(logged) = &call.logged {
@@ -158,7 +158,7 @@ impl Check<'_> {
         }
         let (identity, claims) = &self.callers[caller];
         let database = u32::try_from(row.database).unwrap_or_default();
-        let mut task = self.task(judge, database, (identity, claims.as_deref()));
+        let mut task = self.task(judge, database, (identity, claims.as_ref()));
         task.layers.reads = is_other.then(Box::default);
         let ran = self.run(self.judge, task, (&declared.command(), words), overlay)?;
         if is_other && self.has_missing_index(ran.reads) {
@@ -204,7 +204,7 @@ impl Check<'_> {
         &self,
         plugin: &Plugin,
         database: u32,
-        (identity, claims): (&str, Option<&str>),
+        (identity, claims): (&str, Option<&Claims>),
     ) -> Box<Task> {
         let view = self.view;
         let time = CommandTime::new(self.call.time, self.call.time, view.dates);

@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hostd_protocol::logins::split_claims;
 use hostd_schema::{Layout, OwnershipAction::See, TOTALS_TAG, Type};
 use hostd_store::{Key, Span, Value, Writes, prefix_end};
 use serde_bytes::ByteBuf;
@@ -343,7 +342,7 @@ impl<'a> Check<'a> {
         let sent_numbers = known.numbers();
         for (identity, claims) in &self.callers {
             known.add_text(identity);
-            known.add_text(split_claims(claims.as_deref().unwrap_or_default()).1);
+            known.add_text(claims.as_ref().map_or("", |it| &it.json));
         }
         let known = known.to_lowercase();
         let numbers: BTreeSet<_> = real.outputs.values().flat_map(Output::numbers).collect();

@@ -2,7 +2,7 @@
 
 use hostd_machine::{Budget, Dependencies, Engine, Query, QueryTime};
 use hostd_protocol::cluster_version::VERSION_END_USERS;
-use hostd_protocol::{Command, Once, PolicyChange, principal};
+use hostd_protocol::{Claims, Command, Once, PolicyChange, Principal};
 use serde_bytes::ByteBuf;
 
 use super::{Cluster, allow, caller, cluster, shown};
@@ -14,7 +14,11 @@ const CLAIMS: Option<&str> = Some(r#"{"email":"ada@example.com","roles":["staff"
 fn by(identity: &str, claims: Option<&str>, line: &str) -> Command {
     let mut command = call(line);
     if let Command::Call { principal, .. } = &mut command {
-        *principal = principal::join(identity, claims);
+        *principal = Principal::new(
+            identity,
+            claims.map(Claims::new).as_ref(),
+            VERSION_END_USERS,
+        );
     }
     command
 }
@@ -42,7 +46,7 @@ fn with_query<T>(script: &str, run: impl FnOnce(Query<'_>) -> T) -> T {
     let arguments: Vec<_> = script.split(' ').map(ByteBuf::from).collect();
     run(Query {
         principal: ADA,
-        claims: CLAIMS,
+        claims: CLAIMS.map(Claims::new).as_ref(),
         plugin: Some("relay-x"),
         command: "look",
         arguments: &arguments,

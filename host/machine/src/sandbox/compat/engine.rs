@@ -8,21 +8,21 @@ use std::sync::OnceLock;
 use wasmtime::component::Linker;
 use wasmtime::{Config, OperatorCost, VariableOperatorCost};
 
-use super::host::HostState;
-use super::imports;
 use crate::Fault;
+use crate::sandbox::host::HostState;
+use crate::sandbox::imports;
 
 const STACK_BYTES: usize = 512 << 10;
 
 /// wasmtime with the settings of those releases. It has no pool, which would take its addresses for ever.
-pub(super) struct Legacy {
+pub(in crate::sandbox) struct Legacy {
     config: Config,
     linker: OnceLock<Linker<HostState>>,
 }
 
 impl Legacy {
     /// Adds its settings to the common ones. `None` if this process would not compute what those releases do.
-    pub(super) fn new(mut config: Config) -> Option<Self> {
+    pub(in crate::sandbox) fn new(mut config: Config) -> Option<Self> {
         // Without such a file, wasmtime copies the memory of a new instance, and charges fuel for that.
         if hostd_files::system::has_lost_memory_files() {
             return None;
@@ -40,7 +40,7 @@ impl Legacy {
     }
 
     /// The host's functions, with their engine.
-    pub(super) fn linker(&self) -> Result<&Linker<HostState>, Fault> {
+    pub(in crate::sandbox) fn linker(&self) -> Result<&Linker<HostState>, Fault> {
         if let Some(linker) = self.linker.get() {
             return Ok(linker);
         }

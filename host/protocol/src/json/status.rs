@@ -1,0 +1,46 @@
+//! The JSON of `hostctl status` and `GET /v1/status`.
+
+use serde::Serialize;
+
+use crate::compat::CertificateWarning;
+use crate::status::{ClusterStatus, MemberStatus};
+
+#[derive(Serialize)]
+struct Row<'a> {
+    #[serde(flatten)]
+    member: &'a MemberStatus,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dates_ahead_ms: Option<i64>,
+    /// Some of the warnings again, where older scripts look for them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    certificates: Vec<CertificateWarning>,
+}
+
+/// A `Value` sorts its members, so ordinary rows do not become one.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Shown<'a> {
+    Ordinary(Row<'a>),
+    Degraded(serde_json::Value),
+}
+
+/// An object for each member, with its [degraded](MemberStatus::degraded) health. `now` is the date in RFC 3339.
+pub fn of_status<'a>(status: &'a ClusterStatus, now: &str) -> Vec<impl Serialize + use<'a>> {
+    let shown = |member: &'a MemberStatus| {
+        let warnings = member.warnings.iter();
+        let row = Row {
+            member,
+            dates_ahead_ms: status.dates_ahead_ms,
+            certificates: warnings
+                .filter_map(|it| CertificateWarning::of(it, now))
+                .collect(),
+        };
+        let Some(health) = member.degraded() else {
+            return Shown::Ordinary(row);
+        };
+        let mut row = serde_json::json!(row);
+        row["health"] = health.into();
+        Shown::Degraded(row)
+    };
+    status.members.iter().map(shown).collect()
+}
