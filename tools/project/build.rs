@@ -11,6 +11,7 @@ const CRATES: [&str; 12] = [
     "guest-sdk/build",
     "guest-sdk/macros",
     "guest-sdk/testing",
+    "host/app",
     "host/files",
     "host/machine",
     "host/planted",
@@ -18,7 +19,6 @@ const CRATES: [&str; 12] = [
     "host/protocol",
     "host/schema",
     "host/store",
-    "tools/app",
 ];
 
 /// What is taken of each crate, if it exists.

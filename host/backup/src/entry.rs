@@ -12,13 +12,17 @@ use hostd_replica::{
 };
 
 /// The content of a log entry.
-pub(crate) enum Content {
+pub enum Content {
+    /// The first entry of a leader.
     Blank,
+    /// A change of the members, encoded.
     Membership(Vec<u8>),
+    /// Commands, or a checkpoint.
     Entry(Entry),
 }
 
-pub(crate) fn content(entry: &LogEntry) -> io::Result<Content> {
+/// Decodes an entry.
+pub fn content(entry: &LogEntry) -> io::Result<Content> {
     Ok(match &entry.payload {
         EntryPayload::Blank => Content::Blank,
         EntryPayload::Membership(membership) => {
@@ -37,7 +41,7 @@ pub(crate) fn content(entry: &LogEntry) -> io::Result<Content> {
 
 impl Content {
     /// Without the commands of `entry` from a revision on.
-    pub(crate) fn before(mut self, entry: &LogEntry, until: Revision) -> Self {
+    pub fn before(mut self, entry: &LogEntry, until: Revision) -> Self {
         if let Self::Entry(Entry::Batch(batch)) = &mut self
             && entry.log_id.index() == until.index
         {
@@ -53,7 +57,7 @@ impl Content {
     }
 
     /// The content as input of the machine.
-    pub(crate) fn input(self: &Content) -> Input<'_> {
+    pub fn input(self: &Content) -> Input<'_> {
         match self {
             Content::Blank => Input::Blank,
             Content::Membership(bytes) => Input::Membership(bytes),
@@ -67,7 +71,7 @@ impl Content {
 /// # Errors
 /// A message, if the entry has no such command.
 #[hostd_planted::site("restore-half-transaction")]
-pub(crate) fn cut(entry: &LogEntry, target: Target) -> Result<Revision, String> {
+pub fn cut(entry: &LogEntry, target: Target) -> Result<Revision, String> {
     let index = entry.log_id.index();
     let commands = match content(entry).map_err(|error| error.to_string())? {
         Content::Entry(Entry::Batch(batch)) => batch.commands,

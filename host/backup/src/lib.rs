@@ -1,12 +1,10 @@
-//! Looks into states and logs: snapshots and restores, the history of the log, dry runs of plugins, and comparisons of the
-//! members.
+//! Snapshots and restores: gets a state out of a node, a file or an archive, and makes a cluster of it.
 //!
 //! ```text
 //! snapshot   writes and reads snapshot files, and makes a new cluster from one, from an archive, or from a surviving node
-//! history    replays a log: to show it, to answer questions about the past, and to try another version of a plugin
 //! archive    reads the continuous backup, which the replica uploads
+//! history    a node's log, with the checkpoints from which it can be replayed
 //! entry      a log entry as the input of a replay
-//! verify     compares the rows of all members
 //! ```
 //!
 //! Everything here only reads what a node has, and writes to files of its own. This crate must not know how entries are
@@ -19,18 +17,16 @@ mod archive;
 mod entry;
 mod history;
 mod snapshot;
-mod verify;
 
 pub use hostd_replica::inspect::Restoration;
 
 pub use self::{
     archive::{
-        ArchiveError, ArchiveProgress, ArchiveReader, ArchiveSource, Depth, Recovery, Verified,
+        ArchiveError, ArchiveProgress, ArchiveReader, ArchiveSource, Depth, Part, Recovery,
+        Verified,
     },
-    history::{
-        ArchivedPast, ArchivedTrial, Blame, BlameQuery, Cause, Covered, History, HistoryError,
-        NodePast, OwnershipBlame, OwnershipQuery, Replays, stores_secret, without_secrets,
-    },
+    entry::{Content, content, cut},
+    history::{History, HistoryError, READ_BYTES, Replays, apply},
     snapshot::{
         BadCommand, CLONE_FILE, Checked, Diagnosis, OUTBOX_PAUSED, Restored, RestoredMoment,
         SnapshotError, SnapshotFile, SnapshotHeader, Snapshots, StoppedNode, Survivor, Syncing,
@@ -38,5 +34,4 @@ pub use self::{
         finish_restore, has_unfinished_restore, restore, restore_directory, restore_moment,
         write_snapshot,
     },
-    verify::Verification,
 };

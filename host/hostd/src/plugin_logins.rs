@@ -74,7 +74,8 @@ impl PluginLogins {
             self.0
                 .views
                 .latest()
-                .find_login(token, now)
+                .logins()
+                .find(token, now)
                 .map_err(unreadable)
         };
         let login = match find()? {
@@ -182,7 +183,7 @@ impl PluginLogins {
 async fn follow(views: Views, mut applied: watch::Receiver<u64>, shards: Vec<watch::Sender<u64>>) {
     loop {
         // After a fault, the connections look for themselves, and find it too.
-        let generations = views.latest().login_generations();
+        let generations = views.latest().logins().generations();
         for (number, shard) in shards.iter().enumerate() {
             let new = generations.as_ref().map_or(0, |all| all[number]);
             shard.send_if_modified(|old| std::mem::replace(old, new) != new);
@@ -209,7 +210,8 @@ pub(crate) fn check(view: &View, caller: &Caller) -> Result<(), Failure> {
         };
     }
     if view
-        .has_login_ended((identity, claims), 0)
+        .logins()
+        .has_ended((identity, claims), 0)
         .map_err(unreadable)?
     {
         return Err(ended());

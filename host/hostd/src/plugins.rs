@@ -111,7 +111,7 @@ pub(crate) async fn install(replica: &Replica, files: Vec<PluginFile>) {
     // Only now, because the files may be in any order.
     let view = replica.views().latest();
     let bundled = hostd_schema::bundled_zones_version();
-    if let Ok(Some(version)) = view.zones_version()
+    if let Ok(Some(version)) = view.zones().version()
         && *version < *bundled
     {
         tracing::warn!(
@@ -123,7 +123,7 @@ pub(crate) async fn install(replica: &Replica, files: Vec<PluginFile>) {
         for warning in file.plugin.schema().warnings() {
             tracing::warn!(plugin, "{warning}");
         }
-        for finding in view.call_warnings(plugin).findings {
+        for finding in view.plugins().call_warnings(plugin).findings {
             tracing::warn!(plugin, "{finding}");
         }
     }
@@ -203,7 +203,7 @@ async fn try_install(replica: &Replica, file: &PluginFile, version_by: Instant) 
 
 /// A plugin that runs, or that was removed and has data.
 fn find(view: &View, name: &str) -> Option<PluginInfo> {
-    view.plugins().into_iter().find(|it| it.name == name)
+    view.plugins().list().into_iter().find(|it| it.name == name)
 }
 
 /// Logs why a file is not used, unless the cluster runs it.

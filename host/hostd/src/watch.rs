@@ -48,7 +48,7 @@ impl Watching {
         }
         let views = replica.views();
         // The plugin may be newer than this node's state.
-        let is_unknown = |plugin: &str| views.latest().database_count(plugin).is_none();
+        let is_unknown = |plugin: &str| views.latest().watches().database_count(plugin).is_none();
         let is_in_reach = matches!(watch.start, Start::From(from) if !is_far_ahead(from, replica.applied_index()));
         let caught_up = !is_in_reach || watch.scope().0.is_some_and(is_unknown);
         if caught_up {

@@ -46,7 +46,13 @@ mod view;
 mod watch;
 
 pub use access::policy;
+pub use data::bulk::reads::BulkReader;
+pub use data::settings::reads::SettingsReader;
+pub use data::tables::reads::TablesReader;
+pub use deploy::reads::DeploysReader;
+pub use erasure::reads::ErasureReader;
 pub use erasure::{Cut, Mark, Rounds, reads::Held};
+pub use logins::reads::LoginsReader;
 pub use logins::reads::{Login, LoginGenerations};
 pub use logins::{login_has_ended, login_shard};
 pub use machine::{Applied, Durable, Input, Machine, Place, PlaceObserver, turn_is_over};
@@ -54,24 +60,33 @@ pub use machine::{AppliedPart, Rebuild, Replay, ReplaySource, Scratch, TurnEnds}
 pub use machine::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 pub use machine::{Changed, ChangedKind, Effects};
 pub use machine::{Savepoint, SnapshotSum, check_snapshot, restore};
+pub use outbox::reads::OutboxReader;
 pub use outbox::reads::{PluginBacklog, ReadyRequest};
 pub use outbox::{OutboxVersion, RequestRecord};
+pub use passwords::reads::PasswordsReader;
 pub use passwords::{HashCost, PasswordAttempt, PasswordTask};
 pub use plugins::catalogue::Catalogue;
 pub use plugins::gate::reads::MigrationCheck;
 pub use plugins::invariants::reads::Audit;
+pub use plugins::invariants::reads::AuditsReader;
 pub use plugins::invariants::reads::monitor::Monitor;
 pub use plugins::logs::{Kept, PluginLogs, Ring};
+pub use plugins::ownership::reads::OwnershipReader;
 pub use plugins::ownership::{Breach, BreachKind, Fallback, OwnershipChecks, RowAccess};
+pub use plugins::reads::PluginsReader;
 pub use sandbox::{
     CALL_DEPTH_MAX, CompileError, DescriptionProblem, Engine, Event, Inspection, Plugin,
     PluginError, UsageMetrics, is_name,
 };
+pub use sites::reads::SitesReader;
 pub use state::verification::{
     FoundRow, Names, Piece, RowLocation, Rows, RowsAnswer, RowsQuestion, Sum, Verifier,
 };
 pub use time::dates::{CORRECTION_NS, Dates};
+pub use time::reads::ZonesReader;
+pub use time::timers::reads::TimersReader;
 pub use view::{Answered, Budget, Dependencies, Query, QueryTime, View, Views};
+pub use watch::reads::WatchesReader;
 pub use watch::reads::initial_snapshot::{InitialSnapshotCursor, InitialSnapshotPage};
 pub use watch::{ChangedKeys, LazyChanged, Past};
 

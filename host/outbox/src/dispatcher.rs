@@ -131,10 +131,10 @@ impl Outbox {
         while !replica.catch_up_as_leader().await {
             sleep(RETRY).await;
         }
-        let inherited = replica.views().latest().outbox_version().ready;
+        let inherited = replica.views().latest().outbox().version().ready;
         loop {
             let view = replica.views().latest();
-            let known = view.outbox_version().settings;
+            let known = view.outbox().version().settings;
             let updated = self.update(&view, |orders, measures| {
                 let queue = Arc::new(Replicated {
                     replica: replica.clone(),
@@ -166,8 +166,8 @@ impl Outbox {
         view: &View,
         mut start: impl FnMut(Orders, Arc<Attempts>) -> Handle,
     ) -> Result<(), Fault> {
-        let endpoints = view.endpoints()?;
-        let mut options = view.endpoint_options()?;
+        let endpoints = view.outbox().endpoints()?;
+        let mut options = view.outbox().endpoint_options()?;
         let (mut senders, mut measures) = (self.0.senders.lock(), self.0.measures.lock());
         let mut before = std::mem::take(&mut *senders);
         for status in endpoints {
@@ -176,7 +176,7 @@ impl Outbox {
                 endpoint: Arc::new(status.endpoint),
                 options: Arc::new(options.remove(&name).unwrap_or_default()),
                 is_paused: status.paused.is_some(),
-                version: view.outbox_version().settings,
+                version: view.outbox().version().settings,
             };
             let handle = match before.remove(&name) {
                 Some(handle) => {

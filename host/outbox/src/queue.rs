@@ -66,23 +66,28 @@ pub(crate) struct Replicated {
 impl Queue for Replicated {
     fn ready(&self, from: u64, count: usize) -> Result<Vec<ReadyRequest>, Fault> {
         let view = self.replica.views().latest();
-        view.ready_requests(&self.endpoint, from, count)
+        view.outbox().ready_requests(&self.endpoint, from, count)
     }
 
     fn grown_flows(&self, known: u64) -> Result<(Vec<u64>, u64), Fault> {
         let view = self.replica.views().latest();
-        let grown = view.grown_flows(&self.endpoint, known)?;
-        Ok((grown, view.outbox_version().ready))
+        let grown = view.outbox().grown_flows(&self.endpoint, known)?;
+        Ok((grown, view.outbox().version().ready))
     }
 
     fn flow(&self, flow: u64, from: u64, count: usize) -> Result<Vec<(u64, ReadyRequest)>, Fault> {
         let view = self.replica.views().latest();
-        view.flow_requests(&self.endpoint, flow, from, count)
+        view.outbox()
+            .flow_requests(&self.endpoint, flow, from, count)
     }
 
     #[hostd_planted::site("key-of-the-term")]
     fn request(&self, id: RequestId) -> Result<Option<HttpRequest>, Fault> {
-        self.replica.views().latest().request(&self.endpoint, id)
+        self.replica
+            .views()
+            .latest()
+            .outbox()
+            .request(&self.endpoint, id)
     }
 
     #[hostd_planted::site("forget-earlier-leaders")]
@@ -96,7 +101,11 @@ impl Queue for Replicated {
             let is_current = self.replica.read_barrier(deadline).await.is_ok();
             let is_leader = is_current && self.replica.leadership().borrow().term == self.term;
             let view = self.replica.views().latest();
-            is_leader && matches!(view.was_requeued(&self.endpoint, request.id), Ok(false))
+            is_leader
+                && matches!(
+                    view.outbox().was_requeued(&self.endpoint, request.id),
+                    Ok(false)
+                )
         })
     }
 
@@ -110,14 +119,14 @@ impl Queue for Replicated {
     }
 
     fn settings_version(&self) -> Option<u64> {
-        let version = self.replica.views().latest().outbox_version();
+        let version = self.replica.views().latest().outbox().version();
         (!self.replica.quarantined()).then_some(version.settings)
     }
 
     fn is_busy(&self) -> bool {
         let view = self.replica.views().latest();
         view.has_work()
-            || view.awaited_verdicts().count() > 0
+            || view.plugins().awaited_verdicts().count() > 0
             || view.overlay_bytes() > view.limits().overlay_bytes_max
     }
 

@@ -10,6 +10,11 @@ use crate::calendar::{parse_lenient_utc, parse_rfc3339};
 pub struct Dates(pub i64);
 
 impl Dates {
+    /// The date of a time of the cluster's clock, in nanoseconds since the Unix epoch.
+    pub fn date(self, time_ns: u64) -> u64 {
+        time_ns.saturating_add_signed(self.0)
+    }
+
     /// The date of a time, in RFC 3339.
     pub(crate) fn show(self, time_ns: u64) -> String {
         show_date(time_ns.saturating_add_signed(self.0))

@@ -2,13 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use hostd_backup::{BlameQuery, Cause, OwnershipQuery};
 use hostd_protocol::Logged;
 use hostd_protocol::backup::Target;
 use hostd_protocol::cause::RejectionCause;
 use hostd_protocol::invariants::{Checked, Verdict};
 use hostd_protocol::json::of_logged_command;
 use hostd_protocol::past::{LoggedCommand, RowChange};
+use hostd_replay::{BlameQuery, Cause, OwnershipQuery};
 use serde_json::json;
 
 use super::coverage::{covered_json, covered_words};
@@ -145,7 +145,7 @@ fn other_row<'a>(first: &Checked, now: &'a Checked) -> Option<&'a str> {
 fn conclude(
     format: Format,
     (options, invariant): (&Blame, &str),
-    found: &hostd_backup::Blame,
+    found: &hostd_replay::Blame,
 ) -> Result<(), Exit> {
     let plugin = options.name.as_str();
     let again = |row| command([plugin, invariant], row, options.with.as_deref());

@@ -1,9 +1,9 @@
 //! What a replay has covered, as text and JSON: its period, its commands, what it has left out, and the invariants of a dry run.
 
-use hostd_backup::Covered;
 use hostd_protocol::backup::Point;
 use hostd_protocol::dry_run::{CallGroup, DryRunReport, Omission, TriedInvariant};
 use hostd_protocol::invariants::Verdict;
+use hostd_replay::Covered;
 use serde_json::{Value, json};
 
 use crate::output::{self, Page, Table};

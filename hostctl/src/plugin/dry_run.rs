@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::time::Duration;
 
-use hostd_backup::Covered;
 use hostd_client::Client;
 use hostd_protocol::backup::Target;
 use hostd_protocol::dry_run::{DryRunReport, Omission};
 use hostd_protocol::invariants::Verdict;
 use hostd_protocol::{Candidate, DryRun};
+use hostd_replay::Covered;
 use serde_json::{Value, json};
 
 use super::compatibility::{Compatibility, Consent, note_unsupported};

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Seek as _, Write as _};
 
-use hostd_backup::{OwnershipBlame, OwnershipQuery};
 use hostd_machine::{Breach, BreachKind};
 use hostd_protocol::dry_run::{BreachGroup, Breaches};
 use hostd_protocol::{LogLine, text};
+use hostd_replay::{OwnershipBlame, OwnershipQuery};
 use serde_json::{Value, json};
 
 use super::coverage::{covered_json, covered_words};

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::mpsc;
 
 use hostd_archive::Location;
-use hostd_backup::{ArchiveSource, ArchivedPast, HistoryError};
+use hostd_backup::{ArchiveSource, HistoryError};
 use hostd_data::{DataError, Observer, error_message};
 use hostd_protocol::backup::{MemberBackup, Target};
 use hostd_protocol::past::{Answer, HistoryQuery, LogQuery, Question, Secrets};
+use hostd_replay::ArchivedPast;
 use tokio::sync::oneshot;
 
 use crate::{Past, STACK_BYTES, source};

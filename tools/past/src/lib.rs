@@ -136,13 +136,13 @@ impl Past {
         let ((until, view), problems) = state.map_err(explain)?;
         self.note(problems.iter().map(|it| format!("warning: {it}")));
         let failed = |fault: Fault| DataError::Failed(fault.to_string());
-        let contents = view.contents(Some(until)).map_err(failed)?;
+        let contents = view.tables().contents(Some(until)).map_err(failed)?;
         // The archive keeps the view's file open.
         let state = Arc::new((view, archive));
         let fetch: Fetch = Arc::new(move |scan| {
             let state = Arc::clone(&state);
             Box::pin(async move {
-                let batch = state.0.batch(&scan, secrets).map_err(failed)?;
+                let batch = state.0.tables().batch(&scan, secrets).map_err(failed)?;
                 Ok(batch.map_err(CallError::from)?)
             })
         });

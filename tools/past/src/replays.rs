@@ -3,16 +3,16 @@
 use std::io;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use hostd_backup::{
-    ArchivedPast, ArchivedTrial, Blame, BlameQuery, Covered, HistoryError, OwnershipBlame,
-    OwnershipQuery,
-};
+use hostd_backup::HistoryError;
 use hostd_client::{Client, UpgradeOptions};
 use hostd_data::DataError;
 use hostd_machine::Breach;
 use hostd_protocol::LogLine;
 use hostd_protocol::backup::{MemberBackup, Target};
 use hostd_protocol::past::Question;
+use hostd_replay::{
+    ArchivedPast, ArchivedTrial, Blame, BlameQuery, Covered, OwnershipBlame, OwnershipQuery,
+};
 use tokio::time::{sleep, timeout};
 
 use crate::Past;

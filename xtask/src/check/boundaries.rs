@@ -29,6 +29,8 @@ const RULES: &[(&str, &str)] = &[
     ("hostd-replica", "hostd-gateway"),
     ("hostd-replica", "hostd-backup"),
     ("hostd-backup", "hostd-gateway"),
+    ("hostd-backup", "hostd-replay"),
+    ("hostd-replay", "hostd-gateway"),
     ("hostd-client", "openraft"),
     ("hostd-client", "wasmtime"),
     ("hostd-client", "hostd-machine"),

@@ -18,12 +18,11 @@ const TARGET: &str = "aarch64-apple-darwin";
 const SYSTEM: &str = "host/files/src/system";
 
 /// Crates of the two programs, beside those in `host`.
-const CRATES: [&str; 9] = [
+const CRATES: [&str; 8] = [
     "client",
     "guest-sdk/build",
     "guest-sdk/testing",
     "hostctl",
-    "tools/app",
     "tools/codegen",
     "tools/data",
     "tools/past",

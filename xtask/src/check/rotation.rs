@@ -67,7 +67,7 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &steps::FUZZ,
-        "host/protocol/src host/schema/src tests/fuzz tools/app/src tools/data/src/sql xtask/src/fuzz.rs",
+        "host/protocol/src host/schema/src tests/fuzz host/app/src tools/data/src/sql xtask/src/fuzz.rs",
     ),
     check(
         &stories::ACCESS,
@@ -79,7 +79,7 @@ pub(super) const ROTATING: &[Check] = &[
     check(&steps::COSTS, "plugins/kv"),
     check(
         &stories::BACKUP,
-        "host/archive host/backup host/machine/src/erasure host/replica/src/archiver host/replica/src/erasure tools/past",
+        "host/archive host/backup host/machine/src/erasure host/replay host/replica/src/archiver host/replica/src/erasure tools/past",
     ),
     check(&planted("planted-4"), PLANTED),
     check(

@@ -2,16 +2,17 @@
 //! only their proportions matter, so they may be a little out of date.
 
 /// Seconds for crates that take long, in order of their names.
-const SECONDS: [(&str, f64); 21] = [
+const SECONDS: [(&str, f64); 22] = [
     ("cranelift_assembler_x64", 8.0),
     ("cranelift_codegen", 28.0),
     ("hostctl", 10.0),
     ("hostd", 7.0),
-    ("hostd_backup", 6.0),
+    ("hostd_backup", 2.0),
     ("hostd_data", 7.0),
     ("hostd_gateway", 8.0),
     ("hostd_machine", 14.0),
     ("hostd_protocol", 7.0),
+    ("hostd_replay", 3.5),
     ("hostd_replica", 18.0),
     ("hostd_schema", 7.0),
     ("libsqlite3_sys", 6.0),

@@ -40,13 +40,13 @@ const SDK: [&str; 11] = [
     "Cargo.toml",
     "Cargo.lock",
     "guest-sdk",
+    "host/app",
     "host/files",
     "host/machine",
     "host/planted",
     "host/protocol",
     "host/schema",
     "host/store",
-    "tools/app",
     "wit",
 ];
 

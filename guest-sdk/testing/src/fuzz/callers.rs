@@ -45,7 +45,7 @@ pub(super) fn of_login(run: &Run, number: usize) -> Option<Caller> {
 pub(super) fn of_valid_login(run: &Run, number: usize) -> Option<Caller> {
     let host = &run.story.host;
     let token = host.tokens().into_iter().nth(number - 1)?;
-    host.view().find_login(&token, host.now()).ok()??;
+    host.view().logins().find(&token, host.now()).ok()??;
     of_login(run, number)
 }
 

@@ -20,7 +20,7 @@ impl Monitors {
         let (view, written) = host.follow();
         let plugins = view.shared_catalogue();
         if !(self.plugins.as_ref()).is_some_and(|it| Arc::ptr_eq(it, &plugins)) {
-            let audit = view.audit(&host.schema().name);
+            let audit = view.audits().audit(&host.schema().name);
             self.all = audit.expect("the plugin is installed").monitors();
             self.plugins = Some(plugins);
         }

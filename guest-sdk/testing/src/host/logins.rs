@@ -55,7 +55,7 @@ impl Host {
             let digits = rest.split(|it: char| !it.is_ascii_hexdigit()).next();
             let token = [TOKEN_PREFIX, digits.unwrap_or_default()].concat();
             if self.logins.iter().all(|(known, _)| *known != token)
-                && let Some(login) = view.find_login(&token, 0).expect(IN_MEMORY)
+                && let Some(login) = view.logins().find(&token, 0).expect(IN_MEMORY)
             {
                 self.logins.push((token, login));
             }

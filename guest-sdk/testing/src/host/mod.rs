@@ -278,7 +278,7 @@ impl Host {
 
     /// Checks the invariants of the plugin under test.
     pub fn invariants(&self) -> Vec<Checked> {
-        let audit = self.view().audit(&self.plugin);
+        let audit = self.view().audits().audit(&self.plugin);
         let audit = audit.expect("the plugin is installed").at(self.now());
         audit.finish().expect(IN_MEMORY)
     }
@@ -293,7 +293,7 @@ impl Host {
         let view = self.view();
         let (mut timers, mut next) = (Vec::new(), Some(ByteBuf::new()));
         while let Some(from) = next {
-            let page = view.failed_timers(None, &from, usize::MAX);
+            let page = view.timers().failed_timers(None, &from, usize::MAX);
             let page = page.expect(IN_MEMORY);
             let page = page.expect("no plugin is named");
             timers.extend(page.timers);
@@ -303,13 +303,13 @@ impl Host {
     }
 
     pub(crate) fn timer_name(&self, timer: &FailedTimer) -> String {
-        self.view().timer_name(&timer.plugin, &timer.id)
+        self.view().timers().timer_name(&timer.plugin, &timer.id)
     }
 
     /// Makes all failed timers due again, as `hostctl timer retry --all` does, and returns their number. They fire with the
     /// next [`Host::advance`].
     pub fn retry_timers(&mut self) -> u64 {
-        let counts = self.view().failed_timer_counts();
+        let counts = self.view().timers().failed_timer_counts();
         for plugin in counts.keys() {
             let change = TimerChange {
                 action: TimerAction::Retry,
@@ -327,7 +327,7 @@ impl Host {
 
     /// Many failed timers are retried in several steps.
     fn finish_retries(&mut self) {
-        while self.view().sweeps_timers() {
+        while self.view().timers().sweeps_timers() {
             drop(self.apply(Command::Work));
         }
     }
@@ -458,7 +458,7 @@ impl Host {
     /// Compiles a plugin, and adds the time zones if it needs them, as a node does.
     fn prepare(&mut self, component: &[u8]) -> Result<Arc<Plugin>, String> {
         let plugin = compile(component)?;
-        let zones = self.view().zones_for(&plugin);
+        let zones = self.view().zones().needed_by(&plugin);
         if let Some(zones) = zones.expect(IN_MEMORY) {
             self.apply(zones).map_err(|it| it.to_string())?;
         }

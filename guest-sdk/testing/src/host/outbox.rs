@@ -48,7 +48,7 @@ impl Host {
 
     /// The names of the endpoints.
     pub(crate) fn endpoints(&self) -> Vec<String> {
-        let endpoints = self.view().endpoints().expect(IN_MEMORY);
+        let endpoints = self.view().outbox().endpoints().expect(IN_MEMORY);
         endpoints
             .into_iter()
             .map(|status| status.endpoint.name)
@@ -61,9 +61,9 @@ impl Host {
         let view = self.view();
         let mut requests = Vec::new();
         for endpoint in self.endpoints() {
-            let ready = view.ready_requests(&endpoint, 0, usize::MAX);
+            let ready = view.outbox().ready_requests(&endpoint, 0, usize::MAX);
             for ready in ready.expect(IN_MEMORY) {
-                let request = view.request(&endpoint, ready.id).expect(IN_MEMORY);
+                let request = view.outbox().request(&endpoint, ready.id).expect(IN_MEMORY);
                 requests.extend(request.map(|request| Request {
                     id: ready.id,
                     endpoint: endpoint.clone(),
@@ -148,7 +148,7 @@ impl Host {
                 from,
                 count: REQUESTS_MAX as u32,
             };
-            let page = self.view().outbox(&query).expect(IN_MEMORY);
+            let page = self.view().outbox().page(&query).expect(IN_MEMORY);
             // An endpoint that does not exist has none.
             let page = page.unwrap_or_default();
             requests.extend(page.requests);

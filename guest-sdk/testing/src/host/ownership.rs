@@ -19,7 +19,7 @@ impl Host {
     }
 
     pub(super) fn breaches_of(&self, view: &View, read: Query<'_>) -> Vec<Breach> {
-        let check = |checks| view.query_breaches(self.now(), read, checks);
+        let check = |checks| view.ownership().query_breaches(self.now(), read, checks);
         (self.checks.as_ref()).map_or_else(Vec::new, |it| check(it).expect(IN_MEMORY))
     }
 }

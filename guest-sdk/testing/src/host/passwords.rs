@@ -20,9 +20,9 @@ impl Host {
         if !command.spec.takes_passwords() {
             return Ok((principal, arguments));
         }
-        let all = view.find_passwords(&command, &arguments)?;
+        let all = view.passwords().find(&command, &arguments)?;
         let sealed = FoundPassword::replace(&all, &arguments, |found| {
-            let task = view.password_task(&command, principal.identity(), found);
+            let task = view.passwords().task(&command, principal.identity(), found);
             task.expect(IN_MEMORY)
                 .run(HashCost::OF_TESTS, &self.next_seed())
                 .0

@@ -30,7 +30,10 @@ impl Host {
     /// # Errors
     /// If no plugin has this name.
     pub fn settings(&self, plugin: Option<&str>) -> Result<Vec<SettingInfo>, Rejection> {
-        let settings = self.view().settings(plugin.unwrap_or(&self.plugin));
+        let settings = self
+            .view()
+            .settings()
+            .of_plugin(plugin.unwrap_or(&self.plugin));
         settings.expect(IN_MEMORY)
     }
 }

@@ -112,6 +112,7 @@ impl Host {
         while let Some(from) = next {
             let page = self
                 .view()
+                .timers()
                 .pending_timers(Some(&self.plugin), &from, usize::MAX);
             let page = page.expect(IN_MEMORY);
             let page = page.expect("the plugin is installed");

@@ -46,10 +46,14 @@ impl Host {
     /// The reason why the migration failed.
     pub fn migrate_some(&mut self) -> Result<bool, String> {
         let migrates = |plugin: &PluginInfo| plugin.migration.is_some();
-        let work = self.view().next_work().map_err(|fault| fault.to_string())?;
+        let work = self
+            .view()
+            .audits()
+            .next_work()
+            .map_err(|fault| fault.to_string())?;
         let outcome = self.apply(work.unwrap_or(Command::Work));
         outcome.map_err(|rejection| rejection.to_string())?;
-        let plugins = self.view().plugins();
+        let plugins = self.view().plugins().list();
         if plugins.iter().any(migrates) {
             return Ok(true);
         }

@@ -13,7 +13,7 @@ mod verify;
 
 pub use self::{
     error::ArchiveError,
-    reader::{ArchiveProgress, ArchiveReader, ArchiveSource},
+    reader::{ArchiveProgress, ArchiveReader, ArchiveSource, Part},
     recovery::Recovery,
     verify::{Depth, Verified},
 };

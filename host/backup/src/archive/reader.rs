@@ -58,7 +58,8 @@ pub struct ArchiveSource {
 /// One timeline of an archive, as it was listed.
 pub struct ArchiveReader {
     pub(super) archive: Archive,
-    pub(crate) source: ArchiveSource,
+    /// Where it is, and how far reading has come.
+    pub source: ArchiveSource,
     pub(super) timeline: Timeline,
     /// The objects that are missing, or were found damaged.
     problems: Vec<String>,
@@ -221,7 +222,7 @@ impl ArchiveReader {
     }
 
     /// The error for the state that has this end.
-    pub(crate) fn unavailable(&self, end: u64) -> ArchiveError {
+    pub fn unavailable(&self, end: u64) -> ArchiveError {
         ArchiveError::Unavailable {
             problems: self.problems(),
             coverage: Box::new(self.timeline.coverage()),
@@ -233,7 +234,7 @@ impl ArchiveReader {
     }
 
     /// Where the moments before a restored cluster's first one are.
-    pub(crate) fn parent_advice(&self) -> Option<String> {
+    pub fn parent_advice(&self) -> Option<String> {
         let (parent, _) = self.timeline.parent()?;
         Some(format!(
             "the cluster was restored from timeline {parent}; for its moments, name the archive and add --timeline {parent}"
@@ -251,7 +252,7 @@ impl ArchiveReader {
     }
 
     /// Takes damaged objects out of the timeline. Returns any other error.
-    pub(crate) fn exclude(
+    pub fn exclude(
         &mut self,
         errors: impl IntoIterator<Item = ArchiveError>,
     ) -> Result<(), ArchiveError> {
@@ -336,7 +337,7 @@ impl ArchiveReader {
     }
 
     /// Visits log entries in order. Ends early if `visit` returns false.
-    pub(crate) fn walk<E: From<ArchiveError>>(
+    pub fn walk<E: From<ArchiveError>>(
         &mut self,
         mut entries: Range<u64>,
         mut visit: impl FnMut(&LogEntry) -> Result<bool, E>,
@@ -378,7 +379,7 @@ impl ArchiveReader {
     }
 
     /// The parts of these sets, in order.
-    pub(crate) fn parts<'a>(
+    pub fn parts<'a>(
         &'a self,
         sets: &'a [RowSet],
     ) -> impl Iterator<Item = Result<Part, ReadError>> {
@@ -403,10 +404,10 @@ impl ArchiveReader {
 }
 
 /// The content of an object with rows.
-pub(crate) struct Part {
+pub struct Part {
     pub(crate) name: Name,
     pub(crate) head: Head,
     /// Chunks of a snapshot, or encoded changed rows.
-    pub(crate) frames: Vec<Vec<u8>>,
+    pub frames: Vec<Vec<u8>>,
     pub(crate) is_last: bool,
 }

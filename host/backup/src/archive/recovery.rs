@@ -15,7 +15,8 @@ use crate::entry::content;
 pub struct Recovery {
     /// The archive.
     pub reader: ArchiveReader,
-    pub(crate) rows: Rebuild,
+    /// The state.
+    pub rows: Rebuild,
     /// Where a dry run keeps the state of a version that migrates; in memory by default.
     pub scratch: Scratch,
 }
@@ -36,7 +37,7 @@ impl Recovery {
     }
 
     /// Brings the rows to the newest checkpoint from which the entry at `index` can be reached.
-    pub(crate) fn seek(&mut self, index: u64) -> Result<(), ArchiveError> {
+    pub fn seek(&mut self, index: u64) -> Result<(), ArchiveError> {
         loop {
             let timeline = &self.reader.timeline;
             let base = timeline
@@ -124,7 +125,7 @@ impl Recovery {
 
     /// Replays the entries up to the next checkpoint, and compares the digest with the cluster's. The rows stay as they
     /// are. Returns false if the archive lacks that checkpoint or the entries.
-    pub(crate) fn replay_interval(&mut self) -> Result<bool, ArchiveError> {
+    pub fn replay_interval(&mut self) -> Result<bool, ArchiveError> {
         let (base, timeline) = (self.rows.end(), &self.reader.timeline);
         let next = timeline.changes_from(base);
         let Some(next) = next.filter(|next| timeline.logged_around(base).end > next.last) else {

@@ -20,18 +20,20 @@ impl Migrations {
     }
 
     pub(super) fn report(&mut self, view: &View) {
-        for plugin in view.plugins() {
+        for plugin in view.plugins().list() {
             let name = &plugin.name;
             if let Some(migration) = &plugin.migration {
                 let told = self.0.entry(name.clone()).or_insert_with(Instant::now);
                 if told.elapsed() >= PROGRESS_EVERY {
                     *told = Instant::now();
                     let (done, all) = (migration.keys, plugin.keys);
-                    say(&if view.awaited_verdicts().any(|it| it.0 == name) {
-                        format!("still migrating {name}: checking its invariants")
-                    } else {
-                        format!("still migrating {name}: {done} of {all} keys")
-                    });
+                    say(
+                        &if view.plugins().awaited_verdicts().any(|it| it.0 == name) {
+                            format!("still migrating {name}: checking its invariants")
+                        } else {
+                            format!("still migrating {name}: {done} of {all} keys")
+                        },
+                    );
                 }
             } else if self.0.remove(name).is_some() {
                 let version = plugin.description.map(|it| it.version).unwrap_or_default();

@@ -446,8 +446,8 @@ async fn take_up(node: &Node, source: &Source, is_copy: bool) -> Option<Activate
 /// Names the declared calls that would fail, such as those of a plugin that is not among the options, what is wrong
 /// with an initialisation, and the tables that store a time.
 fn warn_of_plugins(view: &View) {
-    for plugin in view.plugins() {
-        let warnings = view.call_warnings(&plugin.name);
+    for plugin in view.plugins().list() {
+        let warnings = view.plugins().call_warnings(&plugin.name);
         warnings.findings.iter().for_each(print::unmet_call);
         let running = view.catalogue().plugin(&plugin.name);
         for warning in running.iter().flat_map(|it| it.start_warnings()) {

@@ -25,7 +25,10 @@ pub(super) fn of_read(read: &Read<'_>, is_copy: bool) -> String {
         command: &read.call.command,
         arguments: &read.call.arguments,
     };
-    match (read.view).query_breaches(read.time, query, &OwnershipChecks::default()) {
+    match (read.view)
+        .ownership()
+        .query_breaches(read.time, query, &OwnershipChecks::default())
+    {
         Ok(breaches) => lines(&breaches, is_copy),
         Err(fault) => format!("\n      ownership: the read is unchecked: {fault}"),
     }

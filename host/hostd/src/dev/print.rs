@@ -10,13 +10,14 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, UNIX_EPOCH};
 
 use hostd_app::{FILE, access};
-use hostd_backup::{ArchiveProgress, RestoredMoment, stores_secret, without_secrets};
+use hostd_backup::{ArchiveProgress, RestoredMoment};
 use hostd_machine::{CallRecord, Called, Change, NestedCall, RequestRecord, Subject, View};
 use hostd_protocol::logins::without_tokens;
 use hostd_protocol::migration::UNREADABLE_STATE;
 use hostd_protocol::rows::write::has_code;
 use hostd_protocol::text::{one_line, shortened, terminal};
 use hostd_protocol::{Activated, Call, CallError, Outcome, TimeNs, show, show_bytes};
+use hostd_replay::{stores_secret, without_secrets};
 use hostd_schema::{CommandSpec, Dates, Finding, ResolvedCall, Schema, Zone};
 use serde_bytes::ByteBuf;
 
@@ -346,7 +347,7 @@ fn untyped(change: &Change, plugin: &str, view: &View) -> String {
 /// A job by its name and key, and another timer by its id.
 fn timer(id: &[u8], plugin: &str, view: &View) -> String {
     match hostd_protocol::timers::job_of(id) {
-        Some(_) => cut(&view.timer_name(plugin, id)),
+        Some(_) => cut(&view.timers().timer_name(plugin, id)),
         None => bytes(id),
     }
 }

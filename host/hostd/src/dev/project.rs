@@ -155,7 +155,7 @@ impl Project {
 }
 
 fn versions(view: &View) -> Versions {
-    let plugins = view.plugins().into_iter();
+    let plugins = view.plugins().list().into_iter();
     plugins
         .map(|it| (it.digest, it.migration.is_some()))
         .collect()

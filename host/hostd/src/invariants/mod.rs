@@ -19,7 +19,10 @@ const SLICE: Duration = Duration::from_millis(200);
 /// view lacks.
 pub(crate) fn begin(view: &Arc<View>, plugin: &str, now: TimeNs) -> Result<Audit, Rejection> {
     let timer = view.next_timer().unwrap_or(TimeNs::MAX);
-    Ok(view.audit(plugin)?.at(now.min(timer.saturating_sub(1))))
+    Ok(view
+        .audits()
+        .audit(plugin)?
+        .at(now.min(timer.saturating_sub(1))))
 }
 
 /// Blocks for one slice, or for one step if that is longer. Returns whether the audit is done.
@@ -37,7 +40,7 @@ pub(crate) fn advance(audit: &mut Audit) -> Result<bool, Fault> {
 pub(crate) fn plugins(view: &View) -> Vec<String> {
     let names = view.catalogue().plugins().map(|(it, _)| it.name.clone());
     names
-        .filter(|name| !view.invariants(name).is_empty())
+        .filter(|name| !view.plugins().invariants(name).is_empty())
         .collect()
 }
 

@@ -56,8 +56,10 @@ pub fn start(level: LogLevel, format: LogFormat) {
         "hostd_gateway",
         "hostd_machine",
         "hostd_pki",
+        "hostd_replay",
         "hostd_replica",
         "hostd_store",
+        "hostd_verify",
         "plugin",
         "audit",
     ];

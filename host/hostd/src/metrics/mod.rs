@@ -309,7 +309,7 @@ impl Sources {
             "Fuel that the runs used",
             spent().map(|(label, it)| (label, it.fuel())),
         )?;
-        let plugins = self.view.plugins();
+        let plugins = self.view.plugins().list();
         let usage = || plugins.iter().map(|it| ([("plugin", &*it.name)], it));
         page.gauges(
             "plugin_keys",
@@ -320,6 +320,7 @@ impl Sources {
             "plugin_failed_timers",
             "Timers and jobs of the plugin whose handlers have failed",
             self.view
+                .timers()
                 .failed_timer_counts()
                 .iter()
                 .map(|(plugin, count)| ([("plugin", plugin.as_str())], *count)),

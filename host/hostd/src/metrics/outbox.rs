@@ -17,7 +17,7 @@ pub(super) fn encode(
     page: &mut Page<'_>,
 ) -> fmt::Result {
     // A node that cannot read its data still has its other metrics.
-    let endpoints = view.endpoints().unwrap_or_default();
+    let endpoints = view.outbox().endpoints().unwrap_or_default();
     let attempts = |status: &EndpointStatus| outbox.attempts(&status.endpoint.name);
     let attempts: Vec<_> = endpoints.iter().map(attempts).collect();
     let each = || {

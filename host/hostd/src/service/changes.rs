@@ -84,7 +84,7 @@ impl Service {
     /// Whether the cluster is new: it has neither access rules nor plugins.
     pub(crate) async fn is_new(&self, deadline: Instant) -> Result<bool, Failure> {
         self.replica.read_barrier(deadline).await?;
-        Ok(!self.has_rules() && self.views.latest().plugins().is_empty())
+        Ok(!self.has_rules() && self.views.latest().plugins().list().is_empty())
     }
 
     /// The version of the machine's rules. A new node may have to wait for the log before it knows it.

@@ -26,7 +26,9 @@ impl Service {
                 count,
             } => {
                 let view = self.current_view().await?;
-                let page = view.failed_timers(plugin.as_deref(), &from, count as usize);
+                let page = view
+                    .timers()
+                    .failed_timers(plugin.as_deref(), &from, count as usize);
                 Ok(Response::FailedTimers(page.map_err(unread)??))
             }
             Request::PendingTimers {
@@ -36,7 +38,9 @@ impl Service {
             } => {
                 let view = self.current_view().await?;
                 off_thread(move || {
-                    let page = view.pending_timers(plugin.as_deref(), &from, count as usize);
+                    let page =
+                        view.timers()
+                            .pending_timers(plugin.as_deref(), &from, count as usize);
                     Ok(Response::PendingTimers(page.map_err(unread)??))
                 })
                 .await

@@ -33,10 +33,14 @@ impl Service {
                 let (principal, request, versions) = &*input;
                 let application = &request.application;
                 let Some(confirmation) = &request.confirmation else {
-                    let plan = view.plan_deploy(principal, application, versions);
+                    let plan = view.deploys().plan_deploy(principal, application, versions);
                     return Ok(Next::Answer(Response::Plan(Box::new(plan.map_err(fault)?))));
                 };
-                let next = view.confirmed_deploy(principal, (application, versions), confirmation);
+                let next = view.deploys().confirmed_deploy(
+                    principal,
+                    (application, versions),
+                    confirmation,
+                );
                 Ok(next
                     .map_err(fault)??
                     .map_or(Next::Answer(Response::Reply(Reply::Ok)), Next::Log))
@@ -80,12 +84,14 @@ impl Service {
         let report_at = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
         let mut versions = Vec::new();
         for (plugin, &digest) in application.plugins.iter().zip(&digests) {
-            if let Some(running) = view.running_version(&plugin.name, &digest) {
+            if let Some(running) = view.deploys().running_version(&plugin.name, &digest) {
                 versions.push(running);
                 continue;
             }
             if let Some(confirmation) = &request.confirmation {
-                let checked = view.check_run((application, &digests), confirmation);
+                let checked = view
+                    .deploys()
+                    .check_run((application, &digests), confirmation);
                 checked.map_err(fault)??;
             }
             let compile = async || {

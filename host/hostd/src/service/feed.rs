@@ -15,7 +15,7 @@ impl Service {
     ) -> Result<FeedPage, CallError> {
         self.refuse_while_quarantined()?;
         let (view, keys) = (self.views.latest(), self.replica.changed_keys());
-        let read = move || Ok(view.feed_page(&keys, &query));
+        let read = move || Ok(view.watches().feed_page(&keys, &query));
         self.read_in_turn(caller, read).await?
     }
 }

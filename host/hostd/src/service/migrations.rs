@@ -20,7 +20,11 @@ impl Service {
                 Response::Reply(self.change_migration(principal, change, deadline).await?)
             }
             MigrationRequest::Report { plugin } => {
-                let report = self.current_view().await?.migration_report(&plugin);
+                let report = self
+                    .current_view()
+                    .await?
+                    .plugins()
+                    .migration_report(&plugin);
                 let report =
                     report.map_err(|fault| unreadable(fault, "the report cannot be read"))?;
                 Response::MigrationReport(report.map(Box::new))
@@ -44,7 +48,7 @@ impl Service {
             }
             MigrationRequest::AwaitsVerdict { plugin } => {
                 let view = self.current_view().await?;
-                let waits = view.awaited_verdicts().any(|it| it.0 == plugin);
+                let waits = view.plugins().awaited_verdicts().any(|it| it.0 == plugin);
                 Response::Reply(Reply::Integer(waits.into()))
             }
         })
@@ -76,9 +80,9 @@ impl Service {
         options: UpgradeOptions,
     ) -> Result<DryRunReport, CallError> {
         self.replica.compile(&component).await?;
-        let run = self
-            .replays
-            .with_history(move |history| history.dry_run(&component, last as usize, options));
+        let run = self.replays.with_history(move |history| {
+            hostd_replay::dry_run(history, &component, last as usize, options)
+        });
         Ok(run.await?)
     }
 }

@@ -92,10 +92,10 @@ pub(crate) struct Service {
     /// A [`Serving`].
     serving: Arc<AtomicU8>,
     lanes: query::Lanes,
-    past: hostd_backup::NodePast,
+    past: hostd_replay::NodePast,
     replays: hostd_backup::Replays,
     snapshots: hostd_backup::Snapshots,
-    verification: hostd_backup::Verification,
+    verification: hostd_verify::Verification,
     read_snapshots: read_snapshots::ReadSnapshots,
     /// The batch of an import after the one that this node has last proposed.
     next_batch: tokio::sync::watch::Sender<Option<hostd_protocol::rows::write::Step>>,
@@ -171,7 +171,7 @@ impl Service {
         ));
         let replays = hostd_backup::Replays::new(&replica);
         let snapshots = hostd_backup::Snapshots::new(&replica, &replays);
-        let verification = hostd_backup::Verification::new(&replica);
+        let verification = hostd_verify::Verification::new(&replica);
         Self {
             plugin_logins: PluginLogins::new(config, &replica),
             replica,
@@ -198,7 +198,7 @@ impl Service {
             })),
             redirect: config.redirect,
             lanes,
-            past: hostd_backup::NodePast::default(),
+            past: hostd_replay::NodePast::default(),
             replays,
             snapshots,
             verification,

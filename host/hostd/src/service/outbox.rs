@@ -8,7 +8,7 @@ use super::{Service, unreadable};
 
 impl Service {
     pub(super) async fn endpoints(&self) -> Result<Response, CallError> {
-        let endpoints = self.current_view().await?.endpoints();
+        let endpoints = self.current_view().await?.outbox().endpoints();
         let mut endpoints =
             endpoints.map_err(|fault| unreadable(fault, "the endpoints cannot be read"))?;
         let mut errors = self.replica.ask_outbox(OutboxQuestion::Errors).await.errors;
@@ -19,13 +19,13 @@ impl Service {
     }
 
     pub(super) async fn endpoint_options(&self) -> Result<Response, CallError> {
-        let options = self.current_view().await?.endpoint_options();
+        let options = self.current_view().await?.outbox().endpoint_options();
         let options = options.map_err(|fault| unreadable(fault, "the endpoints cannot be read"))?;
         Ok(Response::EndpointOptions(options))
     }
 
     pub(super) async fn outbox_page(&self, query: OutboxQuery) -> Result<Response, CallError> {
-        let page = self.current_view().await?.outbox(&query);
+        let page = self.current_view().await?.outbox().page(&query);
         let mut page = page.map_err(|fault| unreadable(fault, "the outbox cannot be read"))??;
         if !query.failed && !page.requests.is_empty() {
             let question = OutboxQuestion::Tried(Selection {

@@ -32,13 +32,15 @@ impl Service {
             let all = self
                 .views
                 .latest()
-                .find_passwords(command, &call.call.arguments)?;
+                .passwords()
+                .find(command, &call.call.arguments)?;
             let mut words = Vec::new();
             for found in &all {
                 let task = self
                     .views
                     .latest()
-                    .password_task(command, &caller.identity, found);
+                    .passwords()
+                    .task(command, &caller.identity, found);
                 let task =
                     task.map_err(|fault| unreadable(fault, "a password's hash cannot be read"))?;
                 let client = (caller.network(), submission.permit);

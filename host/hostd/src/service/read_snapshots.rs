@@ -57,7 +57,12 @@ impl ReadSnapshots {
         let number = registry.last + 1;
         let all = registry.open.iter().chain([(&number, &pinned)]);
         let intervals: BTreeSet<_> = all
-            .map(|(number, it)| (it.view.last_checkpoint(), it.is_past.then_some(*number)))
+            .map(|(number, it)| {
+                (
+                    it.view.tables().last_checkpoint(),
+                    it.is_past.then_some(*number),
+                )
+            })
             .collect();
         if registry.open.len() == OPEN_MAX || intervals.len() > INTERVALS_MAX {
             return Err(failure(
@@ -123,7 +128,7 @@ impl Service {
             ReadRequest::Open(open) => self.open_read_snapshot(caller, open).await,
             ReadRequest::Scan(number, scan) => {
                 let Pinned { view, secrets, .. } = snapshots.touch(caller, number)?;
-                let batch = self.read_in_turn(caller, move || view.batch(&scan, secrets));
+                let batch = self.read_in_turn(caller, move || view.tables().batch(&scan, secrets));
                 Ok(ReadResponse::Batch(batch.await??))
             }
             ReadRequest::KeepAlive(number) => {
@@ -162,7 +167,7 @@ impl Service {
         let time = until.map_or_else(|| self.replica.now(), |_| view.time());
         let described = Arc::clone(&view);
         let contents = self
-            .read_in_turn(caller, move || described.contents(until))
+            .read_in_turn(caller, move || described.tables().contents(until))
             .await?;
         let number = self.read_snapshots.add(Pinned {
             view,

@@ -181,7 +181,7 @@ impl Service {
             Request::Plugins => {
                 let view = self.current_view().await?;
                 Ok(Response::Plugins(
-                    view.plugins(),
+                    view.plugins().list(),
                     Box::new(view.limits().clone()),
                 ))
             }
@@ -235,11 +235,11 @@ impl Service {
                     .map(Response::Reply)
             }
             Request::FailedTimerCounts => Ok(Response::FailedTimerCounts(
-                self.views.latest().failed_timer_counts(),
+                self.views.latest().timers().failed_timer_counts(),
             )),
             Request::Timers(query) => self.timers(*query).await,
             Request::Backoffs => Ok(Response::Backoffs(
-                self.views.latest().backoffs(self.replica.now()),
+                self.views.latest().timers().backoffs(self.replica.now()),
             )),
             Request::PluginLogs(query) => self.plugin_logs(*query).await,
             Request::Profile => Ok(Response::Profile(self.replica.profiles().await)),
@@ -293,7 +293,9 @@ impl Service {
             Request::WriteRows(request) => Ok(Response::WriteRows(Box::new(
                 self.write_rows(caller, *request).await?,
             ))),
-            Request::KeptRows => Ok(Response::KeptRows(self.current_view().await?.kept_rows())),
+            Request::KeptRows => Ok(Response::KeptRows(
+                self.current_view().await?.bulk().kept_rows(),
+            )),
             Request::Bulk(change) => self.change_bulk(principal, change).await,
             Request::Feed(query) => Ok(Response::Feed(Box::new(
                 self.feed_page(caller, *query).await?,

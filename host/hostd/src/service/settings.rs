@@ -10,7 +10,7 @@ impl Service {
     pub(super) async fn plugin_settings(&self, plugin: String) -> Result<Response, CallError> {
         let view = self.current_view().await?;
         off_thread(move || {
-            let settings = view.settings(&plugin);
+            let settings = view.settings().of_plugin(&plugin);
             let settings =
                 settings.map_err(|fault| unreadable(fault, "the settings cannot be read"))?;
             Ok(Response::Settings(settings?))

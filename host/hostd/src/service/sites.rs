@@ -39,12 +39,12 @@ impl Service {
     }
 
     fn site_of(&self, view: &View, plugin: &str) -> Result<Option<Arc<Site>>, Fault> {
-        let digests = view.site_digests(plugin)?;
+        let digests = view.sites().digests(plugin)?;
         let mut cache = self.sites.lock();
         if let Some((_, site)) = cache.get(plugin).filter(|it| it.0 == digests) {
             return Ok(Some(Arc::clone(site)));
         }
-        let site = view.served_site(&digests)?.map(Arc::new);
+        let site = view.sites().served(&digests)?.map(Arc::new);
         match &site {
             Some(site) => cache.insert(plugin.to_owned(), (digests, Arc::clone(site))),
             None => cache.remove(plugin),
@@ -53,7 +53,12 @@ impl Service {
     }
 
     pub(super) fn site_piece(&self, digest: &Digest) -> Option<Arc<[u8]>> {
-        self.views.latest().site_piece(digest).map_err(fault).ok()?
+        self.views
+            .latest()
+            .sites()
+            .piece(digest)
+            .map_err(fault)
+            .ok()?
     }
 
     pub(super) async fn change_sites(
@@ -85,7 +90,7 @@ impl Service {
                 );
                 may_warn = false;
             }
-            let due = self.views.latest().site_sweep_due().ok().flatten();
+            let due = self.views.latest().sites().sweep_due().ok().flatten();
             if self.replica.is_leader() && due.is_some_and(|due| due <= self.replica.now()) {
                 let (principal, change) = (None, SiteChange::Sweep);
                 let command = Command::Site { principal, change };

@@ -31,17 +31,17 @@ impl Service {
             });
             task.await.map_err(|_| crashed())?
         };
-        if self.views.latest().begin_count(plugin).is_some() {
+        if self.views.latest().tables().begin_count(plugin).is_some() {
             timeout(COUNT_WAIT, count).await.unwrap_or(Ok(()))?;
         }
-        Ok(self.views.latest().table_sizes(plugin)?)
+        Ok(self.views.latest().tables().table_sizes(plugin)?)
     }
 
     /// Each step is a long query, so that those of other clients get their turns.
     async fn count_tables(&self, caller: &Caller, plugin: &str) -> Result<(), CallError> {
         loop {
             let view = self.views.latest();
-            let mut rest = view.begin_count(plugin);
+            let mut rest = view.tables().begin_count(plugin);
             if rest.is_none() {
                 return Ok(());
             }
@@ -49,7 +49,7 @@ impl Service {
                 let _turn = self.lanes.long.take(caller.key()).await;
                 let view = Arc::clone(&view);
                 let step = move || {
-                    let rest = view.continue_count(count);
+                    let rest = view.tables().continue_count(count);
                     rest.map_err(|fault| unreadable(fault, "the state cannot be read"))
                 };
                 rest = off_thread(step).await?;

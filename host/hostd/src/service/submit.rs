@@ -575,7 +575,7 @@ fn check_call(
     }
     let is_logged = !call.is_read() || matches!(submission.mode, Mode::Transaction(_));
     if is_logged && call.may_have_password() {
-        view.find_passwords(command, arguments)?;
+        view.passwords().find(command, arguments)?;
     }
     Ok(())
 }

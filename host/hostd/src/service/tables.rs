@@ -22,7 +22,7 @@ impl Service {
         consistency: Consistency,
     ) -> Result<String, CallError> {
         // An unknown plugin may be newer than this node's state.
-        let is_known = self.views.latest().schema_named(plugin).is_ok();
+        let is_known = self.views.latest().tables().schema_named(plugin).is_ok();
         if consistency == Consistency::Linearizable || !is_known {
             let deadline = Instant::now() + TIMEOUT;
             self.replica.read_barrier(deadline).await?;
@@ -38,7 +38,7 @@ impl Service {
         let running = view.catalogue().plugin(plugin);
         json(&Answer {
             keeps_memory: running.is_none_or(|it| it.keeps_memory(view.cluster_version())),
-            schema: view.schema_named(plugin)?,
+            schema: view.tables().schema_named(plugin)?,
             time_correction_ns: view.schema_dates().0,
         })
     }
@@ -80,6 +80,7 @@ impl Service {
         let read = move || {
             let _turn = turn;
             Ok(view
+                .tables()
                 .table_page(&identity, &query)
                 .map_err(unreadable_state)??)
         };
@@ -106,7 +107,10 @@ impl Service {
         };
         let plugin = self.replica.compiled_plugin(digest).await?;
         let view = self.views.latest();
-        let report = view.check_upgrade(&plugin).map_err(unreadable_state)?;
+        let report = view
+            .plugins()
+            .check_upgrade(&plugin)
+            .map_err(unreadable_state)?;
         let next = plugin.schema();
         let schemas = view
             .catalogue()

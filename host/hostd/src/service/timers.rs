@@ -11,7 +11,7 @@ impl Service {
         check_named(query.names.len())?;
         let (view, now) = (self.current_view().await?, self.replica.now());
         off_thread(move || {
-            let page = view.timers(&query, now);
+            let page = view.timers().page(&query, now);
             let page = page.map_err(|fault| unreadable(fault, "the timers cannot be read"))?;
             Ok(Response::Timers(page?))
         })

@@ -39,21 +39,23 @@ impl Service {
             }
             WriteRequest::Edit(edit, once) => {
                 let write = self
-                    .try_rows(caller, move |view| Ok(view.write_of(&edit)))
+                    .try_rows(caller, move |view| Ok(view.tables().write_of(&edit)))
                     .await?;
                 WriteResponse::Written(self.log_rows(caller, Write { once, ..write }).await?)
             }
             WriteRequest::Check(write) => WriteResponse::Checked(
-                self.try_rows(caller, move |view| view.check_write(&write))
+                self.try_rows(caller, move |view| view.tables().check_write(&write))
                     .await?,
             ),
             WriteRequest::Preview(edit) => WriteResponse::Preview(
-                self.try_rows(caller, move |view| view.preview(&edit))
+                self.try_rows(caller, move |view| view.tables().preview(&edit))
                     .await?,
             ),
             WriteRequest::Mark(plugin, id) => WriteResponse::Mark(
-                self.try_rows(caller, move |view| view.import_mark(&plugin, id).map(Ok))
-                    .await?,
+                self.try_rows(caller, move |view| {
+                    view.tables().import_mark(&plugin, id).map(Ok)
+                })
+                .await?,
             ),
         })
     }
@@ -123,7 +125,7 @@ impl Service {
         };
         let plugin = database::split(&write.parts.first()?.plugin).0;
         let is_early = || {
-            let stored = self.views.latest().import_mark(plugin, step.id);
+            let stored = self.views.latest().tables().import_mark(plugin, step.id);
             let mark = Mark::for_step(step, stored.ok().flatten());
             step.order(write.count(), mark.next) == Order::Early
         };

@@ -7,7 +7,7 @@ use super::{Service, unreadable};
 
 impl Service {
     pub(super) async fn zones_version(&self) -> Result<Response, CallError> {
-        let version = self.current_view().await?.zones_version();
+        let version = self.current_view().await?.zones().version();
         let version =
             version.map_err(|fault| unreadable(fault, "the time zones cannot be read"))?;
         Ok(Response::Reply(version.map_or(Reply::Nil, Reply::Text)))

@@ -7,7 +7,8 @@ use hostd_store::{Writes, decode};
 
 use super::{Logins, Row, SHARDS, Stored, id_of};
 use crate::Fault;
-use crate::view::View;
+use crate::plugins::catalogue::Catalogue;
+use hostd_store::Layers;
 
 /// Who has a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,12 +54,19 @@ impl Logins {
 /// A number for each [shard](super::login_shard) of logins. It changes when one of them ends, and when a plugin loses all of its own.
 pub type LoginGenerations = [u64; SHARDS];
 
-impl View {
+/// Reads the logins that plugins have made.
+pub struct LoginsReader<'a> {
+    pub(crate) catalogue: &'a Catalogue,
+    pub(crate) layers: &'a Layers,
+    pub(crate) time: hostd_protocol::TimeNs,
+}
+
+impl LoginsReader<'_> {
     /// The login of a token, unless it is unknown, has ended, or is expired at `now`.
-    pub fn find_login(&self, token: &str, now: TimeNs) -> Result<Option<Login>, Fault> {
-        let id = id_of(&self.layers, token)?;
+    pub fn find(&self, token: &str, now: TimeNs) -> Result<Option<Login>, Fault> {
+        let id = id_of(self.layers, token)?;
         for (plugin, logins) in self.catalogue.logins() {
-            if let Some(stored) = logins.find(&self.layers, &id, now.max(self.time))? {
+            if let Some(stored) = logins.find(self.layers, &id, now.max(self.time))? {
                 return Ok(Some(Login::new(plugin, &id, &stored)));
             }
         }
@@ -66,19 +74,15 @@ impl View {
     }
 
     /// Whether a caller's claims name a login that has ended, or is expired at `now`.
-    pub fn has_login_ended(
-        &self,
-        caller: (&str, Option<&Claims>),
-        now: TimeNs,
-    ) -> Result<bool, Fault> {
-        (self.catalogue).has_login_ended(&self.layers, caller, now.max(self.time))
+    pub fn has_ended(&self, caller: (&str, Option<&Claims>), now: TimeNs) -> Result<bool, Fault> {
+        (self.catalogue).has_login_ended(self.layers, caller, now.max(self.time))
     }
 
     /// See [`LoginGenerations`].
-    pub fn login_generations(&self) -> Result<LoginGenerations, Fault> {
+    pub fn generations(&self) -> Result<LoginGenerations, Fault> {
         let mut generations: LoginGenerations = [0; SHARDS];
         for (_, logins) in self.catalogue.logins() {
-            let counts = logins.ended(&self.layers, &Writes::new())?;
+            let counts = logins.ended(self.layers, &Writes::new())?;
             for (generation, count) in generations.iter_mut().zip(counts) {
                 let own = ((u64::from(logins.0) + 1) << 32) + u64::from(count);
                 *generation = generation.rotate_left(17).wrapping_add(own);

@@ -253,7 +253,7 @@ impl Replay {
                 return Ok(Err(rejection));
             }
             while (self.machine.state.migrations.values()).any(|it| it.row.awaits_verdict())
-                && let Some(check) = self.view().check_migration()
+                && let Some(check) = self.view().audits().check_migration()
             {
                 let verdict = check.finish()?;
                 drop(self.machine.migrator(&moment).apply_verdict(&verdict)?);
@@ -265,7 +265,7 @@ impl Replay {
             .review_kept(&Catalogue::default())?;
         if steps > 0 {
             self.has_migrated = true;
-            self.report = self.view().migration_report(&name)?;
+            self.report = self.view().plugins().migration_report(&name)?;
         }
         let record = self.machine.state.catalogue.record(&name);
         if let Some(record) = record.filter(|record| record.active != Some(plugin.digest())) {
@@ -300,7 +300,7 @@ impl Replay {
 
     /// Begins to check a plugin's invariants, as far as the migration in [`Self::take_over`] does.
     pub fn audit_converted(&self, plugin: &str) -> Result<Audit, Rejection> {
-        let audit = self.view().audit(plugin)?;
+        let audit = self.view().audits().audit(plugin)?;
         Ok(match &self.conversion {
             Some(it) => audit.sampling_unconverted(&it.old.plugin, &it.moving.row),
             None => audit,

@@ -15,7 +15,7 @@ use super::flows::{Flow, Place, UNSORTED};
 use super::rows::{self, Failed, Request, Sender};
 use super::{OutboxVersion, Queue};
 use crate::Fault;
-use crate::view::View;
+use hostd_store::Layers;
 
 /// Size of the rows after which a page ends.
 const PAGE_BYTES: usize = 16 << 20;
@@ -44,21 +44,28 @@ pub struct PluginBacklog {
     pub failed: u64,
 }
 
-impl View {
+/// Reads the endpoints and their requests.
+pub struct OutboxReader<'a> {
+    pub(crate) layers: &'a Layers,
+    pub(crate) outbox: OutboxVersion,
+    pub(crate) dates: hostd_schema::Dates,
+}
+
+impl OutboxReader<'_> {
     /// Reads no row.
-    pub fn outbox_version(&self) -> OutboxVersion {
+    pub fn version(&self) -> OutboxVersion {
         self.outbox
     }
 
     /// The endpoints, sorted by name, without what only the leader knows.
     pub fn endpoints(&self) -> Result<Vec<EndpointStatus>, Fault> {
-        let pauses = Pauses::load(&self.layers)?;
-        let backlogs = endpoints::backlogs(&self.layers)?.into_iter();
+        let pauses = Pauses::load(self.layers)?;
+        let backlogs = endpoints::backlogs(self.layers)?.into_iter();
         let statuses = backlogs.map(|(name, backlog)| {
-            let endpoint = endpoints::settings(&self.layers, &name)?;
+            let endpoint = endpoints::settings(self.layers, &name)?;
             let oldest = match backlog.pending {
                 0 => None,
-                _ => rows::numbered(&self.layers, Table::Request, &name, 0)?.next(),
+                _ => rows::numbered(self.layers, Table::Request, &name, 0)?.next(),
             };
             let oldest = oldest.map(|item| decode::<Request>(&item?.1.value));
             Ok(EndpointStatus {
@@ -70,7 +77,7 @@ impl View {
                 bytes: backlog.bytes,
                 oldest: oldest
                     .transpose()?
-                    .map(|request| self.date(request.created)),
+                    .map(|request| self.dates.date(request.created)),
                 last_error: None,
             })
         });
@@ -80,8 +87,8 @@ impl View {
     /// The options of the endpoints that have any, by name.
     pub fn endpoint_options(&self) -> Result<BTreeMap<String, EndpointOptions>, Fault> {
         let mut all = BTreeMap::new();
-        for (name, _) in endpoints::backlogs(&self.layers)? {
-            let options = endpoints::options(&self.layers, &name)?;
+        for (name, _) in endpoints::backlogs(self.layers)? {
+            let options = endpoints::options(self.layers, &name)?;
             all.extend(options.map(|options| (name, options)));
         }
         Ok(all)
@@ -90,7 +97,7 @@ impl View {
     /// The endpoints at which a plugin has requests, sorted by name. It reads no request.
     pub fn plugin_backlogs(&self, plugin: &str) -> Result<Vec<PluginBacklog>, Fault> {
         let mut backlogs = Vec::new();
-        for (endpoint, _) in endpoints::backlogs(&self.layers)? {
+        for (endpoint, _) in endpoints::backlogs(self.layers)? {
             let sender = self.layers.value(&rows::sender_key(&endpoint, plugin))?;
             let Sender {
                 pending, failed, ..
@@ -113,7 +120,7 @@ impl View {
         from: u64,
         count: usize,
     ) -> Result<Vec<ReadyRequest>, Fault> {
-        let rows = rows::numbered(&self.layers, Table::ReadyRequest, endpoint, from)?;
+        let rows = rows::numbered(self.layers, Table::ReadyRequest, endpoint, from)?;
         let ready = rows.take(count).map(|item| {
             let (position, row) = item?;
             let id = decode(&row.value)?;
@@ -126,7 +133,7 @@ impl View {
     /// most [`OutboxVersion::ready`].
     pub fn grown_flows(&self, endpoint: &str, known: u64) -> Result<Vec<u64>, Fault> {
         let mut grown = vec![UNSORTED];
-        for item in rows::numbered(&self.layers, Table::Flow, endpoint, 0)? {
+        for item in rows::numbered(self.layers, Table::Flow, endpoint, 0)? {
             let (flow, row) = item?;
             if decode::<Flow>(&row.value)?.newest > known {
                 grown.push(flow);
@@ -166,7 +173,7 @@ impl View {
         count: usize,
     ) -> Result<Vec<(u64, ReadyRequest)>, Fault> {
         let mut requests = Vec::new();
-        for item in rows::numbered(&self.layers, Table::ReadyRequest, endpoint, from)?.take(count) {
+        for item in rows::numbered(self.layers, Table::ReadyRequest, endpoint, from)?.take(count) {
             let (position, row) = item?;
             let (id, place) = decode_with::<RequestId, Place>(&row.value)?;
             if place.is_some_and(|place| place.number == position) {
@@ -179,20 +186,20 @@ impl View {
 
     /// What to send; `None` unless the request is ready.
     pub fn request(&self, endpoint: &str, id: RequestId) -> Result<Option<HttpRequest>, Fault> {
-        let request = Queue::new(&self.layers, &mut Writes::new(), endpoint).ready(id)?;
+        let request = Queue::new(self.layers, &mut Writes::new(), endpoint).ready(id)?;
         Ok(request.map(|request| request.http))
     }
 
     /// Whether a pending request had failed, and an operator has queued it again.
     pub fn was_requeued(&self, endpoint: &str, id: RequestId) -> Result<bool, Fault> {
-        let request = Queue::new(&self.layers, &mut Writes::new(), endpoint).pending(id)?;
+        let request = Queue::new(self.layers, &mut Writes::new(), endpoint).pending(id)?;
         Ok(request.is_some_and(|request| request.queued != id))
     }
 
     /// A page of requests, without what only the leader knows. Large requests make it shorter than asked for.
-    pub fn outbox(&self, query: &OutboxQuery) -> Result<Result<OutboxPage, Rejection>, Fault> {
+    pub fn page(&self, query: &OutboxQuery) -> Result<Result<OutboxPage, Rejection>, Fault> {
         let endpoint = &query.endpoint;
-        if let Err(unknown) = endpoints::backlog(&self.layers, endpoint)? {
+        if let Err(unknown) = endpoints::backlog(self.layers, endpoint)? {
             return Ok(Err(unknown));
         }
         let table = if query.failed {
@@ -202,7 +209,7 @@ impl View {
         };
         let count = (query.count as usize).clamp(1, REQUESTS_MAX);
         let (mut page, mut bytes) = (OutboxPage::default(), 0);
-        for item in rows::numbered(&self.layers, table, endpoint, query.from)? {
+        for item in rows::numbered(self.layers, table, endpoint, query.from)? {
             let (id, row) = item?;
             if page.requests.len() == count || bytes >= PAGE_BYTES {
                 page.next = Some(id);
@@ -225,7 +232,7 @@ impl View {
         request: Request,
     ) -> Result<RequestInfo, Fault> {
         let is_ready =
-            Queue::new(&self.layers, &mut Writes::new(), endpoint).is_ready(id, &request)?;
+            Queue::new(self.layers, &mut Writes::new(), endpoint).is_ready(id, &request)?;
         let state = if is_ready {
             RequestState::Ready
         } else {
@@ -255,7 +262,7 @@ impl View {
             method: request.http.method,
             path: shortened(path, PATH_CHARS_MAX).into_owned(),
             idempotency_key: request.http.idempotency_key,
-            created: self.date(request.created),
+            created: self.dates.date(request.created),
             state,
             attempts: 0,
             error: None,

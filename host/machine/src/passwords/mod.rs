@@ -5,7 +5,7 @@
 
 pub(crate) mod commands;
 mod hashing;
-mod reads;
+pub(crate) mod reads;
 
 use hostd_protocol::hex;
 use hostd_schema::{Scheme, StoredHash};

@@ -9,22 +9,34 @@ use super::hashing::normalized;
 use super::{PasswordAttempt, PasswordTask};
 use crate::Fault;
 use crate::access::policy;
-use crate::view::View;
+use crate::plugins::catalogue::Catalogue;
+use hostd_protocol::Policy;
+use hostd_store::Layers;
 
 fn refusal(invalid: Invalid) -> Rejection {
     Rejection::new(RejectionCode::InvalidArgument, invalid.to_string())
 }
 
-impl View {
+/// Reads the passwords in a call, and their stored hashes.
+pub struct PasswordsReader<'a> {
+    pub(crate) catalogue: &'a Catalogue,
+    pub(crate) layers: &'a Layers,
+    pub(crate) policy: &'a Policy,
+    pub(crate) time: hostd_protocol::TimeNs,
+    pub(crate) dates: hostd_schema::Dates,
+    pub(crate) cluster_version: u32,
+}
+
+impl PasswordsReader<'_> {
     /// Checks the arguments of a call as the machine would, and returns its passwords. A node must not log a call that
     /// fails here, because any part of it may be a password.
-    pub fn find_passwords<'a>(
+    pub fn find<'a>(
         &self,
         command: &'a ResolvedCommand,
         arguments: &[ByteBuf],
     ) -> Result<Vec<FoundPassword<'a>>, Rejection> {
-        let (spec, clock) = (&command.spec, (self.time, self.schema_dates()));
-        let (declared, version) = (spec.declared(), self.cluster_version());
+        let (spec, clock) = (&command.spec, (self.time, self.dates));
+        let (declared, version) = (spec.declared(), self.cluster_version);
         (spec.schema()).check_call(declared, spec.description(), arguments, clock, version)?;
         let all = spec.find_passwords(arguments).map_err(|invalid| {
             let message = format!(
@@ -53,7 +65,7 @@ impl View {
     }
 
     /// The task for a result of [`View::find_passwords`], in a call by this identity.
-    pub fn password_task(
+    pub fn task(
         &self,
         command: &ResolvedCommand,
         identity: &str,
@@ -69,7 +81,7 @@ impl View {
             Password::Attempt { table, by } => (table, by),
         };
         let plugin = command.spec.plugin();
-        let values = match policy::subject_of(&self.policy, identity).map(split_subject) {
+        let values = match policy::subject_of(self.policy, identity).map(split_subject) {
             Some((Some(issuer), user)) if by.is_empty() && issuer == plugin => {
                 vec![user.to_owned()]
             }

@@ -7,21 +7,37 @@ use hostd_protocol::{
 };
 use hostd_schema::{Command, Plugins, Report, Schema};
 
+use super::catalogue::{Installed, Record};
 use super::migrations::{self, Phase};
+use super::writers;
 use crate::Fault;
 use crate::access::policy::{self, Action};
+use crate::data::tables::indexes::Indexes;
+use crate::sandbox::Plugin;
 use crate::view::View;
+use hostd_protocol::cluster_version::VERSION_ACCOUNTING;
+use hostd_protocol::migration::UpgradeOptions;
+use hostd_protocol::text::shortened;
+use hostd_protocol::{Rejection, RejectionCode, TimeNs};
+use hostd_schema::Invariant;
+use std::sync::Arc;
 
-impl View {
+/// Reads the plugins with their migrations, and what another version would change.
+pub struct PluginsReader<'a> {
+    pub(crate) view: &'a View,
+}
+
+impl<'a> PluginsReader<'a> {
     /// Every plugin with its versions, sorted by name. This includes removed plugins whose state is kept.
-    pub fn plugins(&self) -> Vec<PluginInfo> {
+    pub fn list(&self) -> Vec<PluginInfo> {
         let mut plugins: Vec<PluginInfo> = self
+            .view
             .catalogue
             .records()
             .map(|(name, record)| {
-                let running = self.catalogue.get(name);
-                let usage = record.usage(&self.usage);
-                let moving = self.migrations.get(&record.id);
+                let running = self.view.catalogue.get(name);
+                let usage = record.usage(&self.view.usage);
+                let moving = self.view.migrations.get(&record.id);
                 PluginInfo {
                     name: name.to_owned(),
                     description: running.map(|installed| installed.plugin.description().clone()),
@@ -38,7 +54,7 @@ impl View {
                             version: kept.version.clone(),
                             state_version: kept.state_version,
                             index: kept.index,
-                            time: self.date(kept.time),
+                            time: self.view.date(kept.time),
                             principal: kept.principal.clone(),
                             active: record.active == Some(kept.digest),
                         })
@@ -49,10 +65,10 @@ impl View {
                         version: moving.plugin.description().version.clone(),
                         writes_wait: moving.row.phase == Phase::Steps,
                         keys: moving.row.keys,
-                        since: self.date(moving.row.since),
+                        since: self.view.date(moving.row.since),
                     }),
                     failed: record.failed.clone().map(|failed| FailedMigration {
-                        time: self.date(failed.time),
+                        time: self.view.date(failed.time),
                         ..failed
                     }),
                 }
@@ -64,10 +80,10 @@ impl View {
 
     /// The report of a plugin's last migration, if that has counted all rows.
     pub fn migration_report(&self, plugin: &str) -> Result<Option<MigrationReport>, Fault> {
-        let Some(record) = self.catalogue.record(plugin) else {
+        let Some(record) = self.view.catalogue.record(plugin) else {
             return Ok(None);
         };
-        Ok(migrations::report(&self.layers, record.id)?
+        Ok(migrations::report(&self.view.layers, record.id)?
             .map(|it| it.report)
             .filter(|report| report.complete))
     }
@@ -79,12 +95,132 @@ impl View {
 
     /// Runs a check on the installed plugins and the access rules.
     pub(crate) fn with_plugins<T>(&self, check: impl FnOnce(Plugins<'_>) -> T) -> T {
-        let installed = self.catalogue.installed();
+        let installed = self.view.catalogue.installed();
         let mut schemas: Vec<&Schema> = installed.map(|one| &**one.plugin.schema()).collect();
         schemas.sort_unstable_by_key(|schema| &schema.name);
         check(Plugins {
             schemas: &schemas,
-            allows: &|caller, plugin, command| allows(&self.policy, caller, plugin, command),
+            allows: &|caller, plugin, command| allows(&self.view.policy, caller, plugin, command),
+        })
+    }
+
+    /// Refuses a version that would not fit into this node's address space beside those that run.
+    pub fn check_address_space(&self, plugin: &Plugin) -> Result<(), Fault> {
+        let next = plugin.description();
+        let replaces = self
+            .view
+            .catalogue
+            .get(&next.name)
+            .is_some_and(|installed| {
+                let record = &installed.record;
+                let indexes = Indexes::of(installed.plugin.schema()).prefixes();
+                let has_new = !Indexes::of(plugin.schema())
+                    .without(&indexes)
+                    .tables()
+                    .is_empty()
+                    || plugin.layouts().links().iter().any(|link| {
+                        !(installed.plugin.schema()).ensures(
+                            plugin.schema(),
+                            link.child_name(),
+                            &link.declared,
+                        )
+                    });
+                // A version that has to migrate the state, fill an index or check a reference runs beside the current one.
+                let runs_beside = if record.is_read_by(next, &self.view.usage) {
+                    has_new
+                } else {
+                    next.migrates_state_versions.contains(&record.state_version)
+                };
+                !runs_beside || self.view.migrations.contains_key(&installed.id)
+            });
+        let running = self.view.catalogue.installed().count() + self.view.migrations.len();
+        self.view
+            .engine
+            .check_plugins(running + usize::from(!replaces))
+    }
+
+    /// What would change if this version took over now.
+    pub fn check_upgrade(&self, plugin: &Plugin) -> Result<Report, Fault> {
+        let mut report = self.check_takeover(plugin)?;
+        self.with_plugins(|plugins| plugins.check(plugin.schema(), &mut report));
+        Ok(report)
+    }
+
+    /// [`Self::check_upgrade`] without the calls between plugins.
+    pub(crate) fn check_takeover(&self, plugin: &Plugin) -> Result<Report, Fault> {
+        let next = plugin.description();
+        let migrates = self
+            .view
+            .catalogue
+            .record(&next.name)
+            .is_some_and(|record| {
+                !record.is_read_by(next, &self.view.usage)
+                    && next.migrates_state_versions.contains(&record.state_version)
+            });
+        let accounts = self.view.cluster_version() >= VERSION_ACCOUNTING;
+        let check = |keep_old_values| {
+            let mut options = UpgradeOptions::default();
+            options.keep_old_values = keep_old_values;
+            writers::check(
+                &self.view.layers,
+                &self.view.catalogue,
+                plugin,
+                migrates,
+                accounts.then_some(options),
+                self.view.cluster_version(),
+            )
+        };
+        // The operator has not chosen yet what becomes of removed values, so one way that works is enough.
+        let mut report = check(true)?;
+        if report.has(hostd_schema::Severity::Misreads) {
+            report = check(false)?;
+        }
+        report
+            .findings
+            .extend(self.view.bulk().endangered_by(plugin, migrates)?);
+        report.findings.sort_by_key(|finding| finding.severity);
+        Ok(report)
+    }
+
+    /// The plugins whose migrations wait for a verdict, each with the time at which its migration began.
+    pub fn awaited_verdicts(&self) -> impl Iterator<Item = (&'a str, TimeNs)> {
+        let waiting = (self.view.migrations.values()).filter(|it| it.row.awaits_verdict());
+        waiting.map(|it| (&*it.plugin.description().name, it.row.since))
+    }
+
+    /// The invariants of a plugin. One that does not run has none.
+    pub fn invariants(&self, plugin: &str) -> &'a [Invariant] {
+        let installed = self.view.catalogue.get(plugin);
+        installed.map_or(&[], |it| it.plugin.invariants())
+    }
+
+    /// The record of a plugin, if another version reads its state as it is. `added` names what that version is used for.
+    pub(crate) fn record_read_by(
+        &self,
+        plugin: &str,
+        version: &Plugin,
+        added: &str,
+    ) -> Result<&'a Record, Rejection> {
+        let (record, other) = (&self.audited(plugin)?.record, version.description());
+        let problem = if other.name != plugin {
+            format!("the file is the plugin '{}', not '{plugin}'", other.name)
+        } else if !record.is_read_by(other, &self.view.usage) {
+            format!(
+                "version {} does not read state version {}; add the {added} to a version that does",
+                other.version, record.state_version
+            )
+        } else {
+            return Ok(record);
+        };
+        Err(Rejection::new(RejectionCode::InvalidArgument, problem))
+    }
+
+    pub(crate) fn audited(&self, plugin: &str) -> Result<&'a Arc<Installed>, Rejection> {
+        self.view.catalogue.get(plugin).ok_or_else(|| {
+            let name = shortened(plugin, 64);
+            let message =
+                format!("no plugin named '{name}' runs; `hostctl plugin list` shows those that do");
+            Rejection::new(RejectionCode::NotFound, message)
         })
     }
 }

@@ -7,13 +7,20 @@ use hostd_protocol::site::{Digest, Site};
 
 use super::{Kind, Releases, Upkeep, list, missing};
 use crate::Fault;
-use crate::view::View;
+use crate::plugins::catalogue::Catalogue;
+use hostd_store::Layers;
 
-impl View {
+/// Reads the sites and their files.
+pub struct SitesReader<'a> {
+    pub(crate) catalogue: &'a Catalogue,
+    pub(crate) layers: &'a Layers,
+}
+
+impl SitesReader<'_> {
     /// The digest of a running plugin's site, followed by those of the replaced ones whose files are still served, the newest
     /// first. Empty if it has no site.
-    pub fn site_digests(&self, plugin: &str) -> Result<Vec<Digest>, Fault> {
-        let releases = Releases::of(&self.layers, plugin)?.unwrap_or_default();
+    pub fn digests(&self, plugin: &str) -> Result<Vec<Digest>, Fault> {
+        let releases = Releases::of(self.layers, plugin)?.unwrap_or_default();
         let Some(site) = releases
             .site()
             .filter(|_| self.catalogue.get(plugin).is_some())
@@ -28,13 +35,13 @@ impl View {
     }
 
     /// The first of these sites, with the other files of the rest. Pages that are gone stay gone: no old page needs another one.
-    pub fn served_site(&self, digests: &[Digest]) -> Result<Option<Site>, Fault> {
+    pub fn served(&self, digests: &[Digest]) -> Result<Option<Site>, Fault> {
         let Some((first, replaced)) = digests.split_first() else {
             return Ok(None);
         };
-        let mut site = list(&self.layers, first)?;
+        let mut site = list(self.layers, first)?;
         for digest in replaced {
-            let files = list(&self.layers, digest)?.files.into_iter();
+            let files = list(self.layers, digest)?.files.into_iter();
             for (path, file) in files.filter(|(_, file)| !file.is_page()) {
                 site.files.entry(path).or_insert(file);
             }
@@ -43,28 +50,28 @@ impl View {
     }
 
     /// The bytes of a piece, if the state has it.
-    pub fn site_piece(&self, digest: &Digest) -> Result<Option<Arc<[u8]>>, Fault> {
+    pub fn piece(&self, digest: &Digest) -> Result<Option<Arc<[u8]>>, Fault> {
         let row = self.layers.get(&Kind::Piece.key(digest))?;
         Ok(row.map(|it| it.value.into()))
     }
 
     /// The time from which a [sweep](hostd_protocol::site::SiteChange::Sweep) may find something to delete.
-    pub fn site_sweep_due(&self) -> Result<Option<TimeNs>, Fault> {
-        Ok(Upkeep::of(&self.layers)?.due)
+    pub fn sweep_due(&self) -> Result<Option<TimeNs>, Fault> {
+        Ok(Upkeep::of(self.layers)?.due)
     }
 
     /// The site of a plugin, also of one that was removed.
     pub(crate) fn last_site(&self, plugin: &str) -> Result<Option<Site>, Fault> {
-        let digest = Releases::of(&self.layers, plugin)?.and_then(|it| it.site());
-        digest.map(|it| list(&self.layers, &it)).transpose()
+        let digest = Releases::of(self.layers, plugin)?.and_then(|it| it.site());
+        digest.map(|it| list(self.layers, &it)).transpose()
     }
 
     /// Whether any version of a plugin may have a site.
     pub(crate) fn knows_sites_of(&self, plugin: &str) -> Result<bool, Fault> {
-        Ok(Releases::of(&self.layers, plugin)?.is_some())
+        Ok(Releases::of(self.layers, plugin)?.is_some())
     }
 
     pub(crate) fn missing_pieces(&self, site: &Site) -> Result<Vec<Digest>, Fault> {
-        missing(&self.layers, site)
+        missing(self.layers, site)
     }
 }

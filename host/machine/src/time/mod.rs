@@ -4,7 +4,7 @@
 
 pub(crate) mod dates;
 pub(crate) mod imports;
-mod reads;
+pub(crate) mod reads;
 pub(crate) mod timers;
 pub(crate) mod zones;
 

@@ -6,13 +6,13 @@
 //! | `query` | a plugin's read command |
 //! | `rows` | join tokens, uploads, versions of keys |
 //! | `past` | what admins read of an earlier state |
-//!
-//! The reads of a feature are in its folder, such as `outbox::reads`.
+//! | `readers` | nothing: it makes the reader of each feature, which is in that feature's folder, such as `outbox::reads` |
 //!
 //! It must not know: the machine, and where entries come from.
 
 mod past;
 mod query;
+mod readers;
 mod rows;
 
 use std::fmt;
@@ -20,13 +20,11 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use arc_swap::ArcSwap;
-use hostd_protocol::cluster_version::VERSION_ACCOUNTING;
-use hostd_protocol::migration::UpgradeOptions;
 use hostd_protocol::{
     Access, Command, CommandDescription, EngineIdentity, Limits, PluginDescription, Policy,
     Rejection, TimeNs,
 };
-use hostd_schema::{CommandSpec, Report};
+use hostd_schema::CommandSpec;
 use hostd_store::{Layers, WriteSet};
 use parking_lot::Mutex;
 use serde_bytes::ByteBuf;
@@ -36,13 +34,12 @@ pub use query::{Answered, Budget, Dependencies, Query, QueryTime};
 use crate::access::policy;
 use crate::data::bulk::KeptRows;
 use crate::data::keyspace::usage::Usages;
-use crate::data::tables::indexes::Indexes;
 use crate::erasure::Rounds;
 use crate::outbox::OutboxVersion;
 use crate::plugins::catalogue::Catalogue;
 use crate::plugins::logs::PluginLogs;
 use crate::plugins::migrations::Migrations;
-use crate::plugins::{uploads, writers};
+use crate::plugins::uploads;
 use crate::sandbox::{Engine, Plugin};
 use crate::state::State;
 use crate::state::backoffs::Backoffs;
@@ -224,7 +221,7 @@ impl View {
     /// The date of a time of the cluster's clock, in nanoseconds since the Unix epoch. It uses the correction of now for
     /// all times, so what happened an hour ago is dated an hour ago even if dates were wrong then.
     pub fn date(&self, time: TimeNs) -> TimeNs {
-        time.saturating_add_signed(self.dates.correction_at(self.time))
+        self.schema_dates().date(time)
     }
 
     /// The same correction, for values that have a type.
@@ -256,74 +253,6 @@ impl View {
     pub fn needs_newer_cluster_version(&self, plugin: &Plugin) -> bool {
         self.runs()
             .is_some_and(|runs| !self.engine.accepts(plugin, runs.rules))
-    }
-
-    /// Refuses a version that would not fit into this node's address space beside those that run.
-    pub fn check_address_space(&self, plugin: &Plugin) -> Result<(), Fault> {
-        let next = plugin.description();
-        let replaces = self.catalogue.get(&next.name).is_some_and(|installed| {
-            let record = &installed.record;
-            let indexes = Indexes::of(installed.plugin.schema()).prefixes();
-            let has_new = !Indexes::of(plugin.schema())
-                .without(&indexes)
-                .tables()
-                .is_empty()
-                || plugin.layouts().links().iter().any(|link| {
-                    !(installed.plugin.schema()).ensures(
-                        plugin.schema(),
-                        link.child_name(),
-                        &link.declared,
-                    )
-                });
-            // A version that has to migrate the state, fill an index or check a reference runs beside the current one.
-            let runs_beside = if record.is_read_by(next, &self.usage) {
-                has_new
-            } else {
-                next.migrates_state_versions.contains(&record.state_version)
-            };
-            !runs_beside || self.migrations.contains_key(&installed.id)
-        });
-        let running = self.catalogue.installed().count() + self.migrations.len();
-        self.engine.check_plugins(running + usize::from(!replaces))
-    }
-
-    /// What would change if this version took over now.
-    pub fn check_upgrade(&self, plugin: &Plugin) -> Result<Report, Fault> {
-        let mut report = self.check_takeover(plugin)?;
-        self.with_plugins(|plugins| plugins.check(plugin.schema(), &mut report));
-        Ok(report)
-    }
-
-    /// [`Self::check_upgrade`] without the calls between plugins.
-    pub(crate) fn check_takeover(&self, plugin: &Plugin) -> Result<Report, Fault> {
-        let next = plugin.description();
-        let migrates = self.catalogue.record(&next.name).is_some_and(|record| {
-            !record.is_read_by(next, &self.usage)
-                && next.migrates_state_versions.contains(&record.state_version)
-        });
-        let accounts = self.cluster_version() >= VERSION_ACCOUNTING;
-        let check = |keep_old_values| {
-            let mut options = UpgradeOptions::default();
-            options.keep_old_values = keep_old_values;
-            writers::check(
-                &self.layers,
-                &self.catalogue,
-                plugin,
-                migrates,
-                accounts.then_some(options),
-                self.cluster_version(),
-            )
-        };
-        // The operator has not chosen yet what becomes of removed values, so one way that works is enough.
-        let mut report = check(true)?;
-        if report.has(hostd_schema::Severity::Misreads) {
-            report = check(false)?;
-        }
-        report
-            .findings
-            .extend(self.endangered_by(plugin, migrates)?);
-        report.findings.sort_by_key(|finding| finding.severity);
-        Ok(report)
     }
 
     /// Limits in force.
@@ -379,7 +308,7 @@ impl View {
     /// Whether there is work for [`hostd_protocol::Command::Work`].
     pub fn has_work(&self) -> bool {
         let migrates = self.migrations.values().any(|it| !it.row.awaits_verdict());
-        self.dropping || migrates || self.sweeps_timers()
+        self.dropping || migrates || self.timers().sweeps_timers()
     }
 
     /// The bytes of a component that is kept or uploaded.

@@ -307,7 +307,10 @@ impl View {
             QueryTime::At(time) => (time.max(self.time), time.max(self.time)),
             QueryTime::UpTo(latest) => (self.time, latest),
         };
-        let has_ended = |time| self.has_login_ended((query.principal, query.claims), time);
+        let has_ended = |time| {
+            self.logins()
+                .has_ended((query.principal, query.claims), time)
+        };
         if has_ended(latest)? {
             // If it expires within the range, the outcome depends on the exact time.
             return Ok(has_ended(now)?.then(|| answer(Ran::refused(login_has_ended()), 0)));

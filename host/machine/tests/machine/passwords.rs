@@ -21,10 +21,11 @@ fn sealed_with(rig: &Rig, line: &str, cost: HashCost, salt: u8) -> Command {
     } = &mut logged
     {
         let command = view.catalogue().command(None, command).unwrap();
-        let all = view.find_passwords(&command, arguments).unwrap();
+        let all = view.passwords().find(&command, arguments).unwrap();
         *arguments = FoundPassword::replace(&all, arguments, |found| {
             let task = view
-                .password_task(&command, principal.identity(), found)
+                .passwords()
+                .task(&command, principal.identity(), found)
                 .unwrap();
             task.run(cost, &[salt; 16]).0
         });

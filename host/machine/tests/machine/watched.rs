@@ -123,7 +123,9 @@ fn a_string_in_pieces_is_sent_whole_unless_only_a_part_has_changed() {
             });
         let view = rig.machine.views().latest();
         let cursor = InitialSnapshotCursor::default();
-        let page = view.initial_snapshot((Some("kv"), None), b"", &cursor, 1);
+        let page = view
+            .watches()
+            .initial_snapshot((Some("kv"), None), b"", &cursor, 1);
         (put.unwrap(), page.unwrap().keys[0].value.to_vec())
     };
     let mut value: Vec<u8> = (b'a'..=b'w').cycle().take(100_000).collect();
@@ -298,6 +300,7 @@ fn present_keys_are_read_in_pages_with_their_revisions() {
         let mut pages = 0;
         while let Some(at) = cursor {
             let page = view
+                .watches()
                 .initial_snapshot((plugin, Some(0)), prefix.as_bytes(), &at, bytes_max)
                 .unwrap();
             for key in page.keys {

@@ -51,7 +51,15 @@ impl Uploader<'_> {
 
     /// Tells the erasure what the archive still has. That follows from a listing, because a deletion can fail.
     async fn note_remains(&self, listed: &Timeline) {
-        if self.archiver.state.latest().erasure().last().is_none() {
+        if self
+            .archiver
+            .state
+            .latest()
+            .erasure()
+            .rounds()
+            .last()
+            .is_none()
+        {
             return;
         }
         let all = Archive::all_in(&self.archive.store).await;

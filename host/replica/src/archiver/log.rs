@@ -99,7 +99,12 @@ impl Uploader<'_> {
     /// entry that is to be erased by then.
     fn next_cut(&self, first: u64) -> u64 {
         let view = self.archiver.state.latest();
-        let mut ends = view.erasure().cuts().iter().map(|it| it.entries.index + 1);
+        let mut ends = view
+            .erasure()
+            .rounds()
+            .cuts()
+            .iter()
+            .map(|it| it.entries.index + 1);
         ends.find(|end| *end > first).unwrap_or(u64::MAX)
     }
 

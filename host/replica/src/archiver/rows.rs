@@ -111,7 +111,7 @@ impl Uploader<'_> {
     /// Whether an erasure needs a newer snapshot, before which the archive can be pruned.
     fn lacks_snapshot_of_cut(&self) -> bool {
         let state = &self.archiver.state;
-        let cut = (state.latest().erasure()).cut_at(durable_end(state).saturating_sub(1));
+        let cut = (state.latest().erasure().rounds()).cut_at(durable_end(state).saturating_sub(1));
         cut.is_some_and(|cut| {
             self.timeline(|it| it.snapshots().all(|it| it.last < cut.states.index))
         })

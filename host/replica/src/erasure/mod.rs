@@ -128,7 +128,7 @@ impl Eraser {
 
     async fn holds(&self, view: &Arc<View>) -> io::Result<Vec<Held>> {
         let view = Arc::clone(view);
-        self.beside(move || view.erasure_holds().map_err(io::Error::other))
+        self.beside(move || view.erasure().holds().map_err(io::Error::other))
             .await
     }
 
@@ -141,11 +141,12 @@ impl Eraser {
         loop {
             sleep(self.tick()).await;
             let view = state.latest();
-            let last = view.erasure().last();
+            let last = view.erasure().rounds().last();
             if last != seen.0 {
                 seen = (last, Instant::now());
             }
-            let waited = Duration::from_nanos(view.steady_since_round()).max(seen.1.elapsed());
+            let waited =
+                Duration::from_nanos(view.erasure().steady_since_round()).max(seen.1.elapsed());
             if (last.is_none() || waited >= self.period())
                 && view.cluster_version() >= VERSION_ERASURE
                 && self.cluster.is_leader()
@@ -163,13 +164,13 @@ impl Eraser {
     async fn log_round(&self, follows: u64, waited: Duration) -> Option<()> {
         let state = self.cluster.state();
         let now = state.now();
-        while state.latest().has_expired_deliveries(now).ok()? {
+        while state.latest().erasure().has_expired_deliveries(now).ok()? {
             self.checkpoints.make_checkpoint().await.ok()?;
         }
         let view = state.latest();
         let holds = self.holds(&view).await.ok()?;
         let held_since = holds.iter().map(|it| it.0).min().unwrap_or(TimeNs::MAX);
-        view.erasure().has_work(held_since).then_some(())?;
+        view.erasure().rounds().has_work(held_since).then_some(())?;
         drop(view);
         let command = Command::Erase(Round {
             follows,
@@ -195,7 +196,7 @@ impl Eraser {
             let durable = state.progress().durable.borrow().position;
             let durable = durable.map_or(0, |it| it.index);
             // The files of a quarantined node show what went wrong.
-            let cut = state.latest().erasure().cut_at(durable);
+            let cut = state.latest().erasure().rounds().cut_at(durable);
             let Some(cut) = cut.filter(|_| !state.quarantined()) else {
                 continue;
             };

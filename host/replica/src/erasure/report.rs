@@ -41,7 +41,7 @@ impl Eraser {
         let (now, logged) = (state.now(), self.log.reader().last_index());
         let view = state.latest();
         let is_current = view.position().is_some_and(|it| it.index >= logged);
-        let (rounds, progress) = (view.erasure(), self.progress.lock());
+        let (rounds, progress) = (view.erasure().rounds(), self.progress.lock());
         let mut report = ErasureReport {
             bound: self.bound.get().copied(),
             clean: clean_at(rounds.cut_at(progress.done)).min(if is_current {
@@ -102,7 +102,7 @@ impl Eraser {
         }
         let remains = state.remains.as_ref();
         let (entry, checkpoint) = remains.map_or((0, 0), |it| it.oldest);
-        let cuts = view.erasure().cuts();
+        let cuts = view.erasure().rounds().cuts();
         let passed =
             cuts.partition_point(|it| it.entries.index < entry && it.states.index <= checkpoint);
         report.clean = report.clean.min(clean_at(cuts[..passed].last().copied()));
@@ -128,7 +128,7 @@ impl Eraser {
     /// Asks all members. `None` if erasure is off.
     pub(crate) async fn survey(&self) -> Option<Erasure> {
         let state = self.cluster.state();
-        if self.bound.get().is_none() && state.latest().erasure().last().is_none() {
+        if self.bound.get().is_none() && state.latest().erasure().rounds().last().is_none() {
             return None;
         }
         let mut reports = BTreeMap::from([(self.cluster.id(), Some(self.report().await))]);
@@ -150,7 +150,7 @@ impl Eraser {
         }
         let bound = all.bound?;
         let view = state.latest();
-        let last_round = view.erasure().last().map_or(0, |it| it.time);
+        let last_round = view.erasure().rounds().last().map_or(0, |it| it.time);
         match self.holds(&view).await {
             // Younger rows do not matter to the next round.
             Ok(holds) => (all.holds).extend(

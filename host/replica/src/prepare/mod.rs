@@ -170,7 +170,7 @@ impl Compiler {
         plugin: &Plugin,
         deadline: Instant,
     ) -> Result<(), Failure> {
-        let command = self.cluster.state().latest().zones_for(plugin);
+        let command = self.cluster.state().latest().zones().needed_by(plugin);
         if let Some(command) = command.map_err(|fault| own(&fault.to_string()))? {
             // If they are refused, the activation says what is missing.
             drop(self.writes.write(command, deadline).await?);
@@ -194,7 +194,8 @@ impl Compiler {
                 );
                 return Err(Failure::new(FailureCode::InvalidArgument, message));
             }
-            view.check_address_space(&plugin)
+            view.plugins()
+                .check_address_space(&plugin)
                 .map_err(|fault| Failure::new(FailureCode::NoSpace, fault.to_string()))
         };
         prepared.await.map_err(Refusal::untouched)

@@ -95,7 +95,7 @@ impl LogRetention {
     async fn purge(&self, checkpoint: u64, disk_space: &MeasureDiskSpace) -> Option<Decision> {
         let log = &self.log;
         let first = log.reader().first().unwrap_or(0);
-        let cut = self.state.latest().erasure().cut_at(checkpoint);
+        let cut = self.state.latest().erasure().rounds().cut_at(checkpoint);
         let erasable = cut.map_or(0, |cut| cut.entries.index + 1);
         let end = log.purgeable(checkpoint).map_or(first, |upto| upto + 1);
         let end = end.max(erasable);
@@ -199,7 +199,7 @@ impl LogRetention {
 
 /// The sizes that limit what this node keeps for others.
 pub(crate) fn budget(state: &State, disk_space: &MeasureDiskSpace) -> Budget {
-    let plugins = state.latest().plugins();
+    let plugins = state.latest().plugins().list();
     Budget {
         state_bytes: plugins.iter().map(|plugin| plugin.data_bytes).sum(),
         free_bytes: disk_space().map(|space| space.free_bytes),

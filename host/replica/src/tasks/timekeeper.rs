@@ -148,7 +148,11 @@ impl Timekeeper {
     async fn work(&self, verdicts: &mut Verdicts) -> Result<Duration, Refusal> {
         loop {
             verdicts.start(&self.cluster, &self.proposer);
-            let has_expired = self.state.latest().has_expired_rows(self.state.now());
+            let has_expired = self
+                .state
+                .latest()
+                .bulk()
+                .has_expired_rows(self.state.now());
             if !has_expired && !self.state.latest().has_work() {
                 return Ok(CHECK_INTERVAL);
             }

@@ -24,7 +24,15 @@ impl Verdicts {
     /// Starts the task, if it is needed and does not run.
     pub(super) fn start(&mut self, cluster: &Arc<Cluster>, proposer: &Proposer) {
         self.0.try_join_next();
-        if self.0.is_empty() && cluster.state().latest().awaited_verdicts().count() > 0 {
+        if self.0.is_empty()
+            && cluster
+                .state()
+                .latest()
+                .plugins()
+                .awaited_verdicts()
+                .count()
+                > 0
+        {
             self.0.spawn(run(Arc::clone(cluster), proposer.clone()));
         }
     }
@@ -32,7 +40,7 @@ impl Verdicts {
 
 async fn run(cluster: Arc<Cluster>, proposer: Proposer) {
     while cluster.is_leader() {
-        let Some(check) = cluster.state().latest().check_migration() else {
+        let Some(check) = cluster.state().latest().audits().check_migration() else {
             return;
         };
         // This node's own trouble says nothing about the data, so it is no verdict.

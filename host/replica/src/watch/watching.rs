@@ -160,7 +160,7 @@ fn check(view: &View, watch: &Watch) -> Result<(), String> {
     let (Some(plugin), database) = watch.scope() else {
         return Ok(());
     };
-    let Some(count) = view.database_count(plugin) else {
+    let Some(count) = view.watches().database_count(plugin) else {
         return Err(format!(
             "there is no plugin '{plugin}'; `hostctl plugin list` shows those that there are"
         ));
@@ -168,7 +168,7 @@ fn check(view: &View, watch: &Watch) -> Result<(), String> {
     if let Some(database) = database.filter(|database| *database >= count) {
         return Err(format!("plugin '{plugin}' has no database {database}"));
     }
-    if matches!(watch.subject, Subject::Keys(_)) && !view.shows_keys(plugin) {
+    if matches!(watch.subject, Subject::Keys(_)) && !view.watches().shows_keys(plugin) {
         return Err(format!(
             "plugin '{plugin}' has no keys that can be watched; its author declares them (docs/reference/plugins/tables.md)"
         ));
@@ -209,6 +209,7 @@ impl InitialSnapshot {
         let plugin = self.plugin.as_deref();
         let page = self
             .view
+            .watches()
             .initial_snapshot(
                 (plugin, self.database),
                 &self.prefix,

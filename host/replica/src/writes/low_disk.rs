@@ -119,7 +119,11 @@ fn name(command: &Command) -> Option<Name> {
 
 /// Bytes that plugins have stored.
 fn size(view: &View) -> u64 {
-    view.plugins().iter().map(|plugin| plugin.data_bytes).sum()
+    view.plugins()
+        .list()
+        .iter()
+        .map(|plugin| plugin.data_bytes)
+        .sum()
 }
 
 fn brings_no_data(view: &View, command: &Command) -> bool {

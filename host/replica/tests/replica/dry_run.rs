@@ -47,7 +47,7 @@ async fn a_dry_run_says_how_the_present_state_is_taken_over() {
     let (next, replays) = (fixture("tally-steps"), hostd_backup::Replays::new(&replica));
     let dry_run = async |next: Vec<u8>| {
         let run = replays.with_history(move |history| {
-            let report = history.dry_run(&next, 100, UpgradeOptions::default())?;
+            let report = hostd_replay::dry_run(history, &next, 100, UpgradeOptions::default())?;
             assert_eq!(report.refusal, None);
             Ok(report.calls)
         });
@@ -89,7 +89,8 @@ async fn a_dry_run_leaves_out_the_calls_from_before_duplicates_were_repaired() {
         call(&replica, words[0], &words[1..]).await.unwrap();
     }
     let (next, replays) = (fixture("orders-next"), hostd_backup::Replays::new(&replica));
-    let trial = replays.with_history(move |it| it.dry_run(&next, 2, UpgradeOptions::default()));
+    let trial = replays
+        .with_history(move |it| hostd_replay::dry_run(it, &next, 2, UpgradeOptions::default()));
     let trial = trial.await.unwrap();
     let omissions = trial.omissions;
     assert_eq!((&*omissions[0].what, omissions[0].calls), ("calls", 1));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hostd_archive::{Identities, MemoryStore, Name};
-use hostd_backup::{ArchiveSource, ArchivedPast, NodePast, Recovery, Replays};
+use hostd_backup::{ArchiveSource, Recovery, Replays};
 use hostd_protocol::backup::Target;
 use hostd_protocol::past::{
     Answer, Detail, HistoryQuery, LogExcerpt, LogQuery, Period, Question, RowChange, RowHistory,
@@ -13,6 +13,7 @@ use hostd_protocol::{
     Call, CallError, Command, Consistency, LogLine, Logged, PluginChange, Revision, TableQuery,
     json::of_reply,
 };
+use hostd_replay::{ArchivedPast, NodePast};
 use hostd_replica::{Backup, Formation, Replica};
 use redb::backends::InMemoryBackend;
 use tokio::task::block_in_place;

@@ -2,10 +2,11 @@
 //! changes no reply. It takes a fee that the new version's `open` does not take, so only new accounts differ.
 
 use anyhow::{Result, bail, ensure};
-use hostd_backup::{ArchivedPast, BlameQuery, Cause, Recovery};
+use hostd_backup::Recovery;
 use hostd_protocol::backup::Target;
 use hostd_protocol::migration::UpgradeOptions;
 use hostd_protocol::{Logged, Revision};
+use hostd_replay::{ArchivedPast, BlameQuery, Cause};
 
 use super::moments::open;
 use super::reference::scratch;
@@ -24,7 +25,13 @@ pub(super) fn check(world: &World, objects: &Objects) -> Result<()> {
     let (start, end) = (reader.timeline().start(), reader.timeline().end());
     let recovery = Recovery::new(reader, &world.fixtures.engine, scratch())?;
     let mut past = ArchivedPast::new(recovery, None);
-    if past.state(Target::Latest)?.1.invariants(PLUGIN).is_empty() {
+    if past
+        .state(Target::Latest)?
+        .1
+        .plugins()
+        .invariants(PLUGIN)
+        .is_empty()
+    {
         return Ok(());
     }
     let before = |index| Target::Before(Revision::start_of(index));

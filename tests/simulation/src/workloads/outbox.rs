@@ -167,7 +167,7 @@ pub(crate) fn check_is_paused(world: &World, restored: &Machine) -> Result<(), S
     if !world.load.contains(&Chosen::Outbox) {
         return Ok(());
     }
-    let endpoints = restored.views().latest().endpoints();
+    let endpoints = restored.views().latest().outbox().endpoints();
     for status in endpoints.map_err(|fault| fault.to_string())? {
         if status.paused.is_none() {
             return Err("the outbox of the new cluster is not paused".into());

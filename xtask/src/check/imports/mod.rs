@@ -21,25 +21,27 @@ use cluster_tests::workspace_root;
 use source::Module;
 
 /// Crates whose modules are layers. The first lines of each module say what it must not know.
-const LAYERED: [&str; 6] = [
+const LAYERED: [&str; 7] = [
     "host/archive",
     "host/backup",
     "host/gateway",
     "host/hostd",
     "host/machine",
+    "host/replay",
     "host/replica",
 ];
 
 /// Crates whose first lines say it for all of their modules.
-const FLAT: [&str; 12] = [
+const FLAT: [&str; 13] = [
     "client",
+    "host/app",
     "host/pki",
     "host/protocol",
     "host/quic",
     "host/store",
+    "host/verify",
     "hostctl",
     "tests/history",
-    "tools/app",
     "tools/codegen",
     "tools/data",
     "tools/past",

@@ -5,7 +5,7 @@
 //! Except for `commands` and `reads`, it must not know: which plugins there are, and who asks.
 
 pub(crate) mod commands;
-mod reads;
+pub(crate) mod reads;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

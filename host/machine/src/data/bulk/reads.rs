@@ -20,19 +20,25 @@ pub(super) fn form_of(plugin: &Plugin, layout: &Layout) -> Form {
     (shape.map(|it| it.digest), prefixes)
 }
 
-impl View {
+/// Reads the rows that are kept beside tables.
+pub struct BulkReader<'a> {
+    pub(crate) view: &'a View,
+}
+
+impl BulkReader<'_> {
     /// The rows that are kept beside tables, the oldest first.
     pub fn kept_rows(&self) -> Vec<Kept> {
-        let all = self.kept.entries.values().filter_map(|entry| {
+        let all = self.view.kept.entries.values().filter_map(|entry| {
             let (name, record) = self
+                .view
                 .catalogue
                 .records()
                 .find(|it| it.1.id == entry.plugin)?;
             // Only whole key spaces are counted.
             let sizes = entry.tables.iter().map(|table| {
                 let is_shared = record.spaces().any(|it| it == table.space)
-                    || self.kept.tables_in(table.space) > 1;
-                (!is_shared).then(|| self.usage.get(&table.space).map_or(0, |it| it.bytes))
+                    || self.view.kept.tables_in(table.space) > 1;
+                (!is_shared).then(|| self.view.usage.get(&table.space).map_or(0, |it| it.bytes))
             });
             Some(Kept {
                 id: entry.id,
@@ -41,7 +47,9 @@ impl View {
                 tables: entry.tables.iter().map(|it| it.name.clone()).collect(),
                 import: entry.import,
                 bytes: sizes.sum(),
-                expires: entry.expires.saturating_add_signed(self.dates.correction()),
+                expires: entry
+                    .expires
+                    .saturating_add_signed(self.view.dates.correction()),
             })
         });
         all.collect()
@@ -55,7 +63,7 @@ impl View {
         migrates: bool,
     ) -> Result<Vec<Finding>, Fault> {
         let (name, mut findings) = (&next.description().name, Vec::new());
-        let Some(record) = self.catalogue.record(name) else {
+        let Some(record) = self.view.catalogue.record(name) else {
             return Ok(findings);
         };
         let is_partial =
@@ -72,7 +80,7 @@ impl View {
             (next.layouts().named(&table.name)).is_none_or(|it| form_of(next, it) != table.form)
                 || next.description().state_version != record.state_version && !is_spared
         };
-        for entry in self.kept.entries.values() {
+        for entry in self.view.kept.entries.values() {
             if entry.plugin != record.id
                 || entry.kind == Kind::Staged
                 || !entry.tables.iter().any(is_changed)
@@ -93,7 +101,7 @@ impl View {
                     });
                     continue;
                 }
-                if table.has_rows(&self.layers)? {
+                if table.has_rows(&self.view.layers)? {
                     let cost = entry
                         .written
                         .map_or("", |_| " in place of all later writes");
@@ -114,6 +122,6 @@ impl View {
 
     /// Whether [`hostd_protocol::Command::Work`] would discard kept rows at this time.
     pub fn has_expired_rows(&self, now: TimeNs) -> bool {
-        self.kept.entries.values().any(|it| it.expires <= now)
+        self.view.kept.entries.values().any(|it| it.expires <= now)
     }
 }

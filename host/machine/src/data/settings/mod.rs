@@ -8,7 +8,7 @@
 
 pub(crate) mod commands;
 pub(crate) mod imports;
-mod reads;
+pub(crate) mod reads;
 
 use hostd_protocol::TimeNs;
 use hostd_schema::{Finding, Report, Setting, SettingType, Settings, Severity};

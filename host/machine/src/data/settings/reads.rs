@@ -7,17 +7,25 @@ use hostd_schema::{Setting, SettingType};
 use super::Stored;
 use crate::Fault;
 use crate::data::settings;
-use crate::view::View;
+use crate::plugins::catalogue::Catalogue;
+use hostd_store::Layers;
 
-impl View {
+/// Reads the settings of plugins.
+pub struct SettingsReader<'a> {
+    pub(crate) catalogue: &'a Catalogue,
+    pub(crate) layers: &'a Layers,
+    pub(crate) dates: hostd_schema::Dates,
+}
+
+impl SettingsReader<'_> {
     /// The settings that a plugin declares, and then the values that are kept for other versions. No secret is in them.
-    pub fn settings(&self, plugin: &str) -> Result<Result<Vec<SettingInfo>, Rejection>, Fault> {
+    pub fn of_plugin(&self, plugin: &str) -> Result<Result<Vec<SettingInfo>, Rejection>, Fault> {
         if let Err(rejection) = self.catalogue.require(plugin) {
             return Ok(Err(rejection));
         }
         let running = self.catalogue.get(plugin);
         let declared = running.map_or(&[][..], |it| it.plugin.settings.all());
-        let mut stored = settings::stored(&self.layers, plugin)?;
+        let mut stored = settings::stored(self.layers, plugin)?;
         let mut all = Vec::new();
         for setting in declared {
             let position = stored.iter().position(|(name, _)| *name == setting.name);
@@ -33,7 +41,7 @@ impl View {
                 // The version that declared it last may have made it secret after it was set.
                 value: None,
                 default: None,
-                changed: Some((set.principal, self.date(set.time))),
+                changed: Some((set.principal, self.dates.date(set.time))),
                 is_declared: false,
             });
         }
@@ -52,7 +60,7 @@ impl View {
                     .map_or(&setting.default[..], |set| &set.value[..]),
             ),
             default: shown(&setting.default),
-            changed: set.map(|set| (set.principal, self.date(set.time))),
+            changed: set.map(|set| (set.principal, self.dates.date(set.time))),
             is_declared: true,
         }
     }

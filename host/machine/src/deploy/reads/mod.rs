@@ -44,10 +44,15 @@ struct Planner<'a> {
     steps: Vec<Step>,
 }
 
-impl View {
+/// Reads what is deployed, and plans deploys.
+pub struct DeploysReader<'a> {
+    pub(crate) view: &'a View,
+}
+
+impl DeploysReader<'_> {
     /// The version of a plugin that runs, if it has this digest.
     pub fn running_version(&self, plugin: &str, digest: &[u8; 32]) -> Option<Arc<Plugin>> {
-        let running = &self.catalogue.get(plugin)?.plugin;
+        let running = &self.view.catalogue.get(plugin)?.plugin;
         (running.digest() == *digest).then(|| Arc::clone(running))
     }
 
@@ -59,7 +64,7 @@ impl View {
         versions: &[Arc<Plugin>],
     ) -> Result<Plan, Fault> {
         let none = Confirmation::default();
-        Ok(Planner::run(self, principal, (application, versions), &none)?.plan)
+        Ok(Planner::run(self.view, principal, (application, versions), &none)?.plan)
     }
 
     /// The command that applies what is left of a confirmed plan; `None` if nothing is.
@@ -71,7 +76,7 @@ impl View {
         (application, versions): (&Application, &[Arc<Plugin>]),
         confirmation: &Confirmation,
     ) -> Result<Result<Option<Deployment>, Rejection>, Fault> {
-        let planner = Planner::run(self, principal, (application, versions), confirmation)?;
+        let planner = Planner::run(self.view, principal, (application, versions), confirmation)?;
         if planner.plan.is_empty() && planner.plan.problems.is_empty() {
             return Ok(Ok(None));
         }
@@ -80,7 +85,7 @@ impl View {
         if let Err(rejection) = checked.and_then(|()| planner.check_confirmed()) {
             return Ok(Err(rejection));
         }
-        let changes_seen = changes(&self.layers)?;
+        let changes_seen = changes(&self.view.layers)?;
         Ok(Ok(Some(Deployment {
             application: application.name.clone(),
             changes_seen,
@@ -98,7 +103,7 @@ impl View {
         confirmation: &Confirmation,
     ) -> Result<Result<(), Rejection>, Fault> {
         let name = &application.name;
-        let record = records(&self.layers)?.remove(name).unwrap_or_default();
+        let record = records(&self.view.layers)?.remove(name).unwrap_or_default();
         if ![confirmation.run, confirmation.last_run].contains(&record.run) {
             let message = format!(
                 "another deploy of {name} has taken over, so this one stops; to replace its result, deploy again"
@@ -106,7 +111,7 @@ impl View {
             return Ok(Err(refusal("overtaken", message)));
         }
         for (plugin, digest) in application.plugins.iter().zip(digests) {
-            let known = self.catalogue.record(&plugin.name);
+            let known = self.view.catalogue.record(&plugin.name);
             if let Some(failed) = known.and_then(|it| it.failed.as_ref())
                 && record.run == confirmation.run
                 && failed.time >= record.began
@@ -118,7 +123,7 @@ impl View {
                 );
                 return Ok(Err(refusal("migration_failed", message)));
             }
-            if uploads::component(&self.layers, digest)?.is_none() {
+            if uploads::component(&self.view.layers, digest)?.is_none() {
                 let what = format!("the upload of {} is gone", plugin.name);
                 return Ok(Err(changed(&what)));
             }

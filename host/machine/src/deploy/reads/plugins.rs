@@ -133,7 +133,10 @@ impl<'a> Planner<'a> {
             schemas: &schemas.values().copied().collect::<Vec<_>>(),
             allows: &|caller, plugin, command| allows(policy, caller, plugin, command),
         };
-        let report = self.view.with_plugins(|now| now.broken_in(&after));
+        let report = self
+            .view
+            .plugins()
+            .with_plugins(|now| now.broken_in(&after));
         self.plan.broken_calls = self.judge(&report);
     }
 
@@ -161,7 +164,7 @@ impl<'a> Planner<'a> {
         ) {
             return Ok(None);
         }
-        let mut report = self.view.check_takeover(version)?;
+        let mut report = self.view.plugins().check_takeover(version)?;
         report.findings.retain(|finding| {
             let setting = finding.place.strip_prefix("setting ");
             !setting.is_some_and(|it| around.settings.contains(it))

@@ -19,7 +19,7 @@ impl Planner<'_> {
         dropped: &BTreeSet<Item>,
     ) -> Result<Option<Step>, Fault> {
         let (plugin, item) = (&declared.name, Item::Site(declared.name.clone()));
-        let present = self.view.last_site(plugin)?;
+        let present = self.view.sites().last_site(plugin)?;
         let shown = |site: &Site| Shown::Text(label(site));
         // Without a step, a version that has run before would come back with the site that it had then.
         let is_needed = match &declared.site {
@@ -36,7 +36,7 @@ impl Planner<'_> {
                 if dropped.contains(&item) {
                     self.remove(&item, false, None);
                 }
-                !runs && self.view.knows_sites_of(plugin)?
+                !runs && self.view.sites().knows_sites_of(plugin)?
             }
         };
         Ok(is_needed.then(|| publish(plugin, component, declared.site.clone())))
@@ -47,7 +47,7 @@ impl Planner<'_> {
         if self.application.plugins.iter().any(|it| it.name == plugin) {
             return Ok(());
         }
-        let present = self.view.last_site(plugin)?;
+        let present = self.view.sites().last_site(plugin)?;
         let active = self.view.catalogue.record(plugin).and_then(|it| it.active);
         let before = present.map(|it| Shown::Text(label(&it)));
         if self.remove(item, before.is_some() && active.is_some(), before) {
@@ -65,12 +65,12 @@ impl Planner<'_> {
 
     /// Nodes tell several sites only by their host names, and the state does not know the nodes' flags.
     fn warn_of_second_site(&mut self, plugin: &str, dropped: &BTreeSet<Item>) -> Result<(), Fault> {
-        if !self.view.site_digests(plugin)?.is_empty() {
+        if !self.view.sites().digests(plugin)?.is_empty() {
             return Ok(());
         }
         for other in self.view.catalogue.plugins().map(|it| &it.0.name) {
             if !dropped.contains(&Item::Site(other.clone()))
-                && !self.view.site_digests(other)?.is_empty()
+                && !self.view.sites().digests(other)?.is_empty()
             {
                 self.plan.warnings.push(format!(
                     "this takes the site of {other} down, unless nodes know it by its host name; before you go on, start each node \
@@ -100,7 +100,7 @@ impl Planner<'_> {
         }
         self.plan
             .missing_pieces
-            .extend(self.view.missing_pieces(site)?);
+            .extend(self.view.sites().missing_pieces(site)?);
         if self.application.rules.is_empty() && self.view.policy.rules.is_empty() {
             self.plan.warnings.push(format!(
                 "the API of the {item} refuses everybody, because there are no access rules; add `rules` for its visitors, who \

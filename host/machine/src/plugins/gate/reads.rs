@@ -1,7 +1,5 @@
 //! Finds the migrations that wait for a verdict, and makes it.
 
-use std::sync::Arc;
-
 use hostd_protocol::cause::MigrationFailure;
 use hostd_protocol::invariants::{Checked, Verdict};
 use hostd_protocol::migration::MigrationVerdict;
@@ -9,6 +7,7 @@ use hostd_protocol::{Command, TimeNs};
 
 use crate::Fault;
 use crate::plugins::invariants::reads::Audit;
+use crate::plugins::invariants::reads::AuditsReader;
 use crate::view::View;
 
 /// Invariants that a failure names.
@@ -21,16 +20,14 @@ pub struct MigrationCheck {
     audit: Audit,
 }
 
-impl View {
-    /// The plugins whose migrations wait for a verdict, each with the time at which its migration began.
-    pub fn awaited_verdicts(&self) -> impl Iterator<Item = (&str, TimeNs)> {
-        let waiting = (self.migrations.values()).filter(|it| it.row.awaits_verdict());
-        waiting.map(|it| (&*it.plugin.description().name, it.row.since))
-    }
-
+impl AuditsReader<'_> {
     /// Begins to check the oldest migration that waits for a verdict.
-    pub fn check_migration(self: &Arc<Self>) -> Option<MigrationCheck> {
-        let (plugin, since) = self.awaited_verdicts().min_by_key(|it| it.1)?;
+    pub fn check_migration(&self) -> Option<MigrationCheck> {
+        let (plugin, since) = self
+            .view
+            .plugins()
+            .awaited_verdicts()
+            .min_by_key(|it| it.1)?;
         Some(MigrationCheck {
             plugin: plugin.to_owned(),
             since,
@@ -40,10 +37,10 @@ impl View {
 
     /// The next command of the background work, for a machine that has no leader; `None` if all is done. It may run
     /// invariants, which can take long.
-    pub fn next_work(self: &Arc<Self>) -> Result<Option<Command>, Fault> {
+    pub fn next_work(&self) -> Result<Option<Command>, Fault> {
         Ok(match self.check_migration() {
             Some(check) => Some(Command::MigrationVerdict(check.finish()?)),
-            None => self.has_work().then_some(Command::Work),
+            None => self.view.has_work().then_some(Command::Work),
         })
     }
 }
@@ -51,7 +48,7 @@ impl View {
 impl MigrationCheck {
     /// Whether the migration still waits in a later view.
     pub fn is_awaited(&self, view: &View) -> bool {
-        (view.awaited_verdicts()).any(|it| it == (&*self.plugin, self.since))
+        (view.plugins().awaited_verdicts()).any(|it| it == (&*self.plugin, self.since))
     }
 
     /// Does a bounded piece of the check. Returns the verdict after the last one.

@@ -55,53 +55,33 @@ pub struct Audit {
     deadline: Option<TimeNs>,
 }
 
-impl View {
-    /// The invariants of a plugin. One that does not run has none.
-    pub fn invariants(&self, plugin: &str) -> &[Invariant] {
-        let installed = self.catalogue.get(plugin);
-        installed.map_or(&[], |it| it.plugin.invariants())
-    }
+/// Reads whether invariants hold. Its checks keep the view.
+pub struct AuditsReader<'a> {
+    pub(crate) view: &'a Arc<View>,
+}
 
+impl AuditsReader<'_> {
     /// Begins to check the invariants of a plugin.
-    pub fn audit(self: &Arc<Self>, plugin: &str) -> Result<Audit, Rejection> {
-        Ok(Audit::new(self, Arc::clone(self.audited(plugin)?)))
+    pub fn audit(&self, plugin: &str) -> Result<Audit, Rejection> {
+        Ok(Audit::new(
+            self.view,
+            Arc::clone(self.view.plugins().audited(plugin)?),
+        ))
     }
 
     /// Begins to check the invariants of another version, which must read the plugin's state as it is.
-    pub fn audit_with(
-        self: &Arc<Self>,
-        plugin: &str,
-        version: Arc<Plugin>,
-    ) -> Result<Audit, Rejection> {
-        let record = self.record_read_by(plugin, &version, "invariant")?;
+    pub fn audit_with(&self, plugin: &str, version: Arc<Plugin>) -> Result<Audit, Rejection> {
+        let record = self
+            .view
+            .plugins()
+            .record_read_by(plugin, &version, "invariant")?;
         Ok(self.audit_as(record.clone(), version))
     }
 
-    /// The record of a plugin, if another version reads its state as it is. `added` names what that version is used for.
-    pub(crate) fn record_read_by(
-        &self,
-        plugin: &str,
-        version: &Plugin,
-        added: &str,
-    ) -> Result<&Record, Rejection> {
-        let (record, other) = (&self.audited(plugin)?.record, version.description());
-        let problem = if other.name != plugin {
-            format!("the file is the plugin '{}', not '{plugin}'", other.name)
-        } else if !record.is_read_by(other, &self.usage) {
-            format!(
-                "version {} does not read state version {}; add the {added} to a version that does",
-                other.version, record.state_version
-            )
-        } else {
-            return Ok(record);
-        };
-        Err(Rejection::new(RejectionCode::InvalidArgument, problem))
-    }
-
     /// Begins to check the invariants of a plugin's next version, on the rows that its migration has written.
-    pub fn audit_migration(self: &Arc<Self>, plugin: &str) -> Result<Audit, Rejection> {
-        let installed = self.audited(plugin)?;
-        let moving = self.migrations.get(&installed.id).ok_or_else(|| {
+    pub fn audit_migration(&self, plugin: &str) -> Result<Audit, Rejection> {
+        let installed = self.view.plugins().audited(plugin)?;
+        let moving = self.view.migrations.get(&installed.id).ok_or_else(|| {
             let message = format!("'{plugin}' has no migration");
             Rejection::new(RejectionCode::NotFound, message)
         })?;
@@ -111,21 +91,12 @@ impl View {
         Ok(audit.sampling_unconverted(&installed.plugin, &moving.row))
     }
 
-    fn audit_as(self: &Arc<Self>, record: Record, version: Arc<Plugin>) -> Audit {
+    fn audit_as(&self, record: Record, version: Arc<Plugin>) -> Audit {
         let name = version.description().name.clone();
-        let mut catalogue = (*self.catalogue).clone();
-        catalogue.put(record, version, &self.limits);
+        let mut catalogue = (*self.view.catalogue).clone();
+        catalogue.put(record, version, &self.view.limits);
         let installed = catalogue.get(&name).expect("it was just put there");
-        Audit::new(self, Arc::clone(installed))
-    }
-
-    fn audited(&self, plugin: &str) -> Result<&Arc<Installed>, Rejection> {
-        self.catalogue.get(plugin).ok_or_else(|| {
-            let name = shortened(plugin, 64);
-            let message =
-                format!("no plugin named '{name}' runs; `hostctl plugin list` shows those that do");
-            Rejection::new(RejectionCode::NotFound, message)
-        })
+        Audit::new(self.view, Arc::clone(installed))
     }
 }
 

@@ -67,7 +67,9 @@ impl Machine {
             && let Some((view, call)) = checker.running.take()
         {
             let judges = (&checker.checks, &checker.pool);
-            return view.breaches(judges, &call, sent, Some(outcome));
+            return view
+                .ownership()
+                .breaches(judges, &call, sent, Some(outcome));
         }
         Ok(Vec::new())
     }

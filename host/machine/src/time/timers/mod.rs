@@ -7,7 +7,7 @@ mod commands;
 pub(crate) mod failed;
 pub(crate) mod imports;
 pub(crate) mod jobs;
-mod reads;
+pub(crate) mod reads;
 pub(crate) mod schedules;
 
 use hostd_protocol::TimeNs;

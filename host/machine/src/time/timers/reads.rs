@@ -50,7 +50,7 @@ impl Listing<'_> {
         for row in view.layers.rows(Span::new(&start, &end))? {
             let (key, _) = row?;
             let timer = timers::decode(&key)?;
-            let status = |plugin: &str, name: &str| view.pending(plugin, name, &timer);
+            let status = |plugin: &str, name: &str| view.timers().pending(plugin, name, &timer);
             if !self.add(timer.plugin, &timer.id, status)? {
                 self.page.next = Some(key[1..].to_vec().into());
                 break;
@@ -154,12 +154,17 @@ impl Listing<'_> {
     }
 }
 
-impl View {
+/// Reads the timers, jobs and schedules.
+pub struct TimersReader<'a> {
+    pub(crate) view: &'a View,
+}
+
+impl TimersReader<'_> {
     /// A page of the pending or the failed timers. `now` is the cluster's time.
     ///
     /// # Errors
     /// When the state cannot be read.
-    pub fn timers(
+    pub fn page(
         &self,
         query: &TimerQuery,
         now: TimeNs,
@@ -169,7 +174,7 @@ impl View {
             Err(rejection) => return Ok(Err(rejection)),
         };
         let mut listing = Listing {
-            view: self,
+            view: self.view,
             query,
             now,
             databases: &databases,
@@ -196,7 +201,7 @@ impl View {
         from: &[u8],
         count: usize,
     ) -> Result<Result<PendingTimerPage, Rejection>, Fault> {
-        let page = self.timers(&page_query(plugin, false, from, count), self.time)?;
+        let page = self.page(&page_query(plugin, false, from, count), self.view.time)?;
         Ok(page.map(|page| {
             let timers = page.timers.into_iter().filter_map(|it| match it.status {
                 TimerStatus::Pending(timer) => Some(timer),
@@ -218,12 +223,12 @@ impl View {
         let mut pending = PendingTimer {
             plugin: plugin.to_owned(),
             name: name.to_owned(),
-            due: self.date(timer.due),
+            due: self.view.date(timer.due),
             schedule: None,
         };
-        if let Some(schema) = self.catalogue.schema(database::split(plugin).0)
+        if let Some(schema) = self.view.catalogue.schema(database::split(plugin).0)
             && let Some((command, due)) = parse_run(&timer.id)
-            && let Some(run) = Scheduled::find(&self.layers, schema, timer.plugin, command)?
+            && let Some(run) = Scheduled::find(&self.view.layers, schema, timer.plugin, command)?
         {
             pending.name = command.into();
             pending.due = due.unsigned_abs().saturating_mul(1_000_000_000);
@@ -237,28 +242,34 @@ impl View {
 
     /// The steps of installed plugins that are delayed at this time of the cluster's clock. It reads no rows.
     pub fn backoffs(&self, now: TimeNs) -> Vec<Backoff> {
-        let listed = self.backoffs.in_force(now).filter_map(|(plugin, backoff)| {
-            Some(Backoff {
-                plugin: self.catalogue.by_id(plugin)?.name.to_string(),
-                steps: backoff.steps(),
-                failures: backoff.failures,
-                until: self.date(backoff.until),
-            })
-        });
+        let listed = self
+            .view
+            .backoffs
+            .in_force(now)
+            .filter_map(|(plugin, backoff)| {
+                Some(Backoff {
+                    plugin: self.view.catalogue.by_id(plugin)?.name.to_string(),
+                    steps: backoff.steps(),
+                    failures: backoff.failures,
+                    until: self.view.date(backoff.until),
+                })
+            });
         listed.collect()
     }
 
     /// The name under which a plugin's timer is listed.
     pub fn timer_name(&self, plugin: &str, id: &[u8]) -> String {
-        let schema = self.catalogue.schema(plugin).map(|schema| &**schema);
-        name_and_key(schema, id, self.schema_dates()).0
+        let schema = self.view.catalogue.schema(plugin).map(|schema| &**schema);
+        name_and_key(schema, id, self.view.schema_dates()).0
     }
 
     /// The number of failed timers of each installed plugin. It reads no rows.
     pub fn failed_timer_counts(&self) -> BTreeMap<String, u64> {
-        let counts = self.catalogue.installed().map(|installed| {
+        let counts = self.view.catalogue.installed().map(|installed| {
             let databases = installed.databases.iter();
-            let count = databases.map(|one| self.failed.count(one.timers)).sum();
+            let count = databases
+                .map(|one| self.view.failed.count(one.timers))
+                .sum();
             (installed.name.to_string(), count)
         });
         counts.collect()
@@ -266,9 +277,9 @@ impl View {
 
     /// Whether failed timers are still to be retried or dropped by [`hostd_protocol::Command::Work`].
     pub fn sweeps_timers(&self) -> bool {
-        let version = self.cluster_version();
-        let exists = |number| self.catalogue.timer_owner(number, version).is_some();
-        self.failed.next_to_sweep(exists).is_some()
+        let version = self.view.cluster_version();
+        let exists = |number| self.view.catalogue.timer_owner(number, version).is_some();
+        self.view.failed.next_to_sweep(exists).is_some()
     }
 
     /// At most `count` failed timers of a plugin, of one of its databases, or of all plugins. `from` is empty, or
@@ -282,7 +293,7 @@ impl View {
         from: &[u8],
         count: usize,
     ) -> Result<Result<FailedTimerPage, Rejection>, Fault> {
-        let page = self.timers(&page_query(plugin, true, from, count), self.time)?;
+        let page = self.page(&page_query(plugin, true, from, count), self.view.time)?;
         Ok(page.map(|page| {
             let timers = page.timers.into_iter().filter_map(|it| match it.status {
                 TimerStatus::Failed(timer) => Some(timer),
@@ -299,11 +310,16 @@ impl View {
     fn names_by_number(&self, plugin: Option<&str>) -> Result<BTreeMap<u32, String>, Rejection> {
         let plugins = match plugin {
             Some(plugin) => vec![plugin],
-            None => self.catalogue.installed().map(|one| &*one.name).collect(),
+            None => self
+                .view
+                .catalogue
+                .installed()
+                .map(|one| &*one.name)
+                .collect(),
         };
         let mut names = BTreeMap::new();
         for plugin in plugins {
-            for (index, number) in self.catalogue.timer_numbers(plugin)? {
+            for (index, number) in self.view.catalogue.timer_numbers(plugin)? {
                 names.insert(number, database::name(database::split(plugin).0, index));
             }
         }

@@ -10,6 +10,7 @@ use hostd_protocol::{
 use hostd_schema::{Projection, Schema};
 use hostd_store::Key;
 
+use super::WatchesReader;
 use crate::data::keyspace::databases::Database;
 use crate::view::View;
 use crate::watch::ChangedKeys;
@@ -23,20 +24,24 @@ const KEY_BYTES: usize = 64;
 /// The most entries of a page.
 const PAGE_ENTRIES: usize = 8192;
 
-impl View {
+impl WatchesReader<'_> {
     /// A page of the feed, whatever the access rules say.
     ///
     /// # Errors
     /// `compacted` if the changes since the query's position are not known.
     pub fn feed_page(&self, keys: &ChangedKeys, query: &FeedQuery) -> Result<FeedPage, CallError> {
-        let end = self.position.map_or(0, |position| position.index + 1);
+        let end = self.view.position.map_or(0, |position| position.index + 1);
         let compacted =
             |why: &str| Failure::new(FailureCode::Compacted(Revision::start_of(end)), why);
-        if self.cluster() != Some(&query.cluster) || query.from.index > end {
+        if self.view.cluster() != Some(&query.cluster) || query.from.index > end {
             return Err(compacted("this is another cluster, as after a restore").into());
         }
-        let schema = self.schema_named(&query.plugin)?;
-        let installed = self.catalogue.get(&schema.name).expect("it has a schema");
+        let schema = self.view.tables().schema_named(&query.plugin)?;
+        let installed = self
+            .view
+            .catalogue
+            .get(&schema.name)
+            .expect("it has a schema");
         let number = database::split(&query.plugin).1.unwrap_or(0);
         let database = installed.databases.get(number as usize);
         let database = database.ok_or_else(|| compacted("the plugin has no such database"))?;
@@ -50,7 +55,7 @@ impl View {
         entries.retain(|entry| entry.index < end);
 
         let mut reader = Reader {
-            view: self,
+            view: self.view,
             query,
             schema,
             database,
@@ -84,7 +89,7 @@ impl View {
             .record
             .active
             .filter(|it| Some(*it) != query.component);
-        let is_settled = self.dates.settled_at() <= self.time;
+        let is_settled = self.view.dates.settled_at() <= self.view.time;
         let tables = reader.tables.into_iter();
         Ok(FeedPage {
             next: FeedPosition {
@@ -94,7 +99,7 @@ impl View {
             },
             is_last: stop.is_none(),
             schema: unknown.zip(unknown.and_then(|_| serde_json::to_string(schema).ok())),
-            time_correction_ns: is_settled.then(|| self.dates.correction()),
+            time_correction_ns: is_settled.then(|| self.view.dates.correction()),
             tables: tables
                 .map(|(name, (_, rows))| (name.into(), rows))
                 .collect(),

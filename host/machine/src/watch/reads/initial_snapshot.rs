@@ -6,8 +6,8 @@ use std::sync::Arc;
 use hostd_protocol::PresentKey;
 use hostd_store::{Span, Writes, prefix_end, space_prefix};
 
+use super::WatchesReader;
 use crate::Fault;
-use crate::view::View;
 use crate::watch::InPieces;
 
 /// Where the next page begins.
@@ -36,15 +36,16 @@ pub struct InitialSnapshotPage {
     pub next: Option<InitialSnapshotCursor>,
 }
 
-impl View {
+impl WatchesReader<'_> {
     /// How many databases of a plugin clients can choose from, if the plugin is installed.
     pub fn database_count(&self, plugin: &str) -> Option<u32> {
-        Some(self.catalogue().get(plugin)?.database_count())
+        Some(self.view.catalogue().get(plugin)?.database_count())
     }
 
     /// Whether a plugin shows any of its keys.
     pub fn shows_keys(&self, plugin: &str) -> bool {
-        self.catalogue()
+        self.view
+            .catalogue()
             .get(plugin)
             .is_some_and(|known| known.shows())
     }
@@ -58,6 +59,7 @@ impl View {
         bytes_max: usize,
     ) -> Result<InitialSnapshotPage, Fault> {
         let parts = self
+            .view
             .catalogue()
             .installed()
             .filter(|installed| plugin.is_none_or(|plugin| *installed.name == *plugin))
@@ -85,7 +87,7 @@ impl View {
             );
             let scans = ranges
                 .iter()
-                .map(|(start, end)| self.layers.rows(Span::new(start, end)));
+                .map(|(start, end)| self.view.layers.rows(Span::new(start, end)));
             for item in scans.collect::<Result<Vec<_>, _>>()?.into_iter().flatten() {
                 let (row_key, row) = item?;
                 let state_key = &row_key[space_prefix(0).len()..];
@@ -96,9 +98,9 @@ impl View {
                     let shown = match InPieces::of(installed, &part.prefix, &row.value) {
                         Some(pieces) => pieces
                             .locate(database)
-                            .join(&self.layers, &Writes::new())?
+                            .join(&self.view.layers, &Writes::new())?
                             .into(),
-                        None => part.show_value(&row.value, self.schema_dates()),
+                        None => part.show_value(&row.value, self.view.schema_dates()),
                     };
                     let value: Arc<[u8]> = match shown {
                         Cow::Borrowed(all) if all.len() == row.value.len() => {

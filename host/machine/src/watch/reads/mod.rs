@@ -2,3 +2,10 @@
 
 mod feed;
 pub(crate) mod initial_snapshot;
+
+use crate::view::View;
+
+/// Reads the keys that a watch begins with, and the feed.
+pub struct WatchesReader<'a> {
+    pub(crate) view: &'a View,
+}

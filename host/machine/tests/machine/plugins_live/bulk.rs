@@ -79,7 +79,7 @@ impl Sales {
 
     fn import(&mut self, step: Step, table: &str, rows: Vec<Value>) -> Outcome {
         let view = self.0.rig.machine.views().latest();
-        let schema = view.schema_named("sales").unwrap();
+        let schema = view.tables().schema_named("sales").unwrap();
         let table = schema.table(table).unwrap();
         let mut part = Part {
             plugin: "sales".into(),
@@ -126,7 +126,7 @@ impl Sales {
     }
 
     fn kept(&self) -> Vec<Kept> {
-        self.0.rig.machine.views().latest().kept_rows()
+        self.0.rig.machine.views().latest().bulk().kept_rows()
     }
 
     fn count(&self) -> i64 {
@@ -141,7 +141,11 @@ impl Sales {
             ..TableQuery::default()
         };
         let view = self.0.rig.machine.views().latest();
-        view.table_page_unchecked(&query).unwrap().unwrap().rows
+        view.tables()
+            .table_page_unchecked(&query)
+            .unwrap()
+            .unwrap()
+            .rows
     }
 }
 
@@ -229,7 +233,9 @@ fn an_import_is_taken_back_except_for_what_later_writes_need() {
     sales.batch(step(3), 5..8).unwrap();
     let id = sales.kept()[0].id;
     let view = sales.0.rig.machine.views().latest();
-    let report = view.check_upgrade(&built("tests/fixtures/sales-next").1);
+    let report = view
+        .plugins()
+        .check_upgrade(&built("tests/fixtures/sales-next").1);
     drop(view);
     let (report, lost) = (report.unwrap(), format!("from the import {id}"));
     assert!(
@@ -260,7 +266,7 @@ fn an_import_is_taken_back_except_for_what_later_writes_need() {
 #[test]
 fn kept_rows_end_with_a_discard_their_time_or_a_migration() {
     let mut sales = Sales::new();
-    let keys = |sales: &Sales| sales.0.rig.machine.views().latest().plugins()[0].keys;
+    let keys = |sales: &Sales| sales.0.rig.machine.views().latest().plugins().list()[0].keys;
     let id = sales.begin(&["customers"], 2);
     refused(sales.run(&swap(id)), "no complete staging");
     sales.run(&Action::Discard(id)).unwrap();
@@ -284,6 +290,7 @@ fn kept_rows_end_with_a_discard_their_time_or_a_migration() {
     let id = sales.stage(4);
     let view = sales.0.rig.machine.views().latest();
     let report = view
+        .plugins()
         .check_upgrade(&built("tests/fixtures/sales-next").1)
         .unwrap();
     let lost: Vec<_> = report.of(Severity::Breaks).map(|it| &it.place).collect();
@@ -335,6 +342,7 @@ fn kept_rows_outlast_a_removal_but_not_a_purge() {
             .machine
             .views()
             .latest()
+            .bulk()
             .has_expired_rows(u64::MAX)
     );
 }
@@ -418,6 +426,7 @@ fn the_shadow_of_a_dry_run_follows_an_import_and_its_revert() {
                 ..TableQuery::default()
             };
             it.view()
+                .tables()
                 .table_page_unchecked(&query)
                 .unwrap()
                 .unwrap()

@@ -142,7 +142,7 @@ impl Cluster {
     }
 
     pub(crate) fn info(&self) -> PluginInfo {
-        let plugins = self.rig.machine.views().latest().plugins();
+        let plugins = self.rig.machine.views().latest().plugins().list();
         let tally = plugins.into_iter().find(|plugin| plugin.name == "tally");
         tally.expect("the plugin is known")
     }

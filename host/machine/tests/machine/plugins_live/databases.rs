@@ -26,7 +26,7 @@ fn value(cluster: &Cluster, database: u32, key: &str) -> String {
 }
 
 fn keys(cluster: &Cluster) -> u64 {
-    let plugins = cluster.rig.machine.views().latest().plugins();
+    let plugins = cluster.rig.machine.views().latest().plugins().list();
     plugins.iter().map(|plugin| plugin.keys).sum()
 }
 
@@ -67,6 +67,7 @@ fn a_failed_timer_moves_with_its_database_and_ends_when_that_is_cleared() {
     let failed = |cluster: &Cluster| -> Vec<String> {
         let view = cluster.rig.machine.views().latest();
         let page = view
+            .timers()
             .failed_timers(Some("tenants"), &[], 9)
             .unwrap()
             .unwrap();
@@ -100,7 +101,7 @@ fn a_plugin_learns_who_calls_and_in_which_database() {
     );
     let all = |database| {
         let view = cluster.rig.machine.views().latest();
-        let page = view.initial_snapshot(
+        let page = view.watches().initial_snapshot(
             (None, database),
             b"",
             &InitialSnapshotCursor::default(),

@@ -91,7 +91,8 @@ impl App {
 
     pub(super) fn plan(&self, cluster: &Cluster) -> Plan {
         let view = cluster.rig.machine.views().latest();
-        view.plan_deploy("ci", &self.declared, &self.versions())
+        view.deploys()
+            .plan_deploy("ci", &self.declared, &self.versions())
             .unwrap()
     }
 
@@ -135,7 +136,8 @@ pub(super) struct Run(App, Confirmation);
 impl Run {
     fn next(&self, cluster: &Cluster) -> Result<Option<Deployment>, Rejection> {
         let view = cluster.rig.machine.views().latest();
-        view.confirmed_deploy("ci", (&self.0.declared, &self.0.versions()), &self.1)
+        view.deploys()
+            .confirmed_deploy("ci", (&self.0.declared, &self.0.versions()), &self.1)
             .unwrap()
     }
 
@@ -383,7 +385,7 @@ fn an_interrupted_deploy_is_finished_or_taken_back_by_the_next() {
     assert_eq!(paused.refusal(&mut cluster), "overtaken");
     let (info, view) = (cluster.info(), cluster.rig.machine.views().latest());
     assert_eq!((info.state_version, info.limits), (1, Vec::new()));
-    assert!(view.endpoints().unwrap().is_empty());
+    assert!(view.outbox().endpoints().unwrap().is_empty());
     assert_eq!(rules(&cluster), "admin admin; ann call tally.* /; ci admin");
 }
 
@@ -443,7 +445,13 @@ fn settings_follow_the_version_and_secret_ones_are_never_shown() {
     );
     assert_eq!(of_reply(&cluster.rig.query("migrated").unwrap()), 2);
 
-    let listed = cluster.rig.machine.views().latest().settings("tariff");
+    let listed = cluster
+        .rig
+        .machine
+        .views()
+        .latest()
+        .settings()
+        .of_plugin("tariff");
     let literal = App::new("shop", "").with(tariff("-next"), "api_key=open");
     let shown = format!("{plan:?} {listed:?} {:?}", literal.plan(&cluster));
     assert!(!shown.contains("hunter"), "{shown}");
@@ -492,6 +500,7 @@ fn an_endpoint_stays_until_its_requests_have_ended() {
         .machine
         .views()
         .latest()
+        .outbox()
         .ready_requests("api", 0, 1);
     let (endpoint, ids) = ("api".into(), vec![page.unwrap()[0].id]);
     let (principal, change) = (

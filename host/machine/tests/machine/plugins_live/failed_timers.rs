@@ -37,12 +37,16 @@ fn failed(rig: &Rig) -> Vec<FailedTimer> {
     let view = rig.machine.views().latest();
     let (mut timers, mut next) = (Vec::new(), Some(Vec::new()));
     while let Some(from) = next {
-        let page = view.failed_timers(None, &from, 2).unwrap().unwrap();
+        let page = view
+            .timers()
+            .failed_timers(None, &from, 2)
+            .unwrap()
+            .unwrap();
         assert!(page.timers.len() <= 2);
         timers.extend(page.timers);
         next = page.next.map(serde_bytes::ByteBuf::into_vec);
     }
-    let count: u64 = view.failed_timer_counts().values().sum();
+    let count: u64 = view.timers().failed_timer_counts().values().sum();
     assert_eq!(count, timers.len() as u64);
     timers
 }
@@ -98,7 +102,7 @@ fn older_cluster_versions_keep_no_failed_timer() {
     rig.call(2_000_000, "timer panic 0").unwrap();
     assert_eq!(integer(&rig.command(3_000_000, Command::Wake)), 1);
     assert_eq!(failed(&rig), []);
-    assert_eq!(rig.machine.views().latest().plugins()[0].timers, 0);
+    assert_eq!(rig.machine.views().latest().plugins().list()[0].timers, 0);
     let refused = rig.command(4_000_000, command("admin", TimerAction::Retry, None));
     assert_eq!(*code(&refused), RejectionCode::InvalidArgument);
 }
@@ -127,7 +131,10 @@ fn a_retried_timer_counts_its_attempts_and_succeeds_once() {
     assert_eq!(*code(&refused), RejectionCode::NotFound);
     assert_eq!(integer(&act(&mut cluster, TimerAction::Drop, None)), 1);
     assert_eq!(wake(&mut cluster), 0);
-    assert_eq!(cluster.rig.machine.views().latest().plugins()[0].timers, 0);
+    assert_eq!(
+        cluster.rig.machine.views().latest().plugins().list()[0].timers,
+        0
+    );
 }
 
 #[test]
@@ -212,7 +219,10 @@ fn a_removed_plugin_keeps_its_due_and_failed_timers_unless_it_is_purged() {
         cluster.work();
         assert_eq!(wake(&mut cluster), kept as i64);
         assert_eq!(cluster.rig.query("woken"), Ok(Reply::Integer(kept as i64)));
-        assert_eq!(cluster.rig.machine.views().latest().plugins()[0].timers, 0);
+        assert_eq!(
+            cluster.rig.machine.views().latest().plugins().list()[0].timers,
+            0
+        );
     }
 }
 

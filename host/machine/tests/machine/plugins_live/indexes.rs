@@ -27,8 +27,8 @@ fn view(cluster: &Cluster) -> Arc<View> {
 /// Ends an upgrade, and returns why it has failed.
 fn finish(cluster: &mut Cluster) -> Option<String> {
     cluster.work();
-    assert_eq!(view(cluster).recount(&|_| true).unwrap(), []);
-    Some(view(cluster).plugins().remove(0).failed?.reason)
+    assert_eq!(view(cluster).tables().recount(&|_| true).unwrap(), []);
+    Some(view(cluster).plugins().list().remove(0).failed?.reason)
 }
 
 fn upgrade(cluster: &mut Cluster, component: &[u8]) -> Option<String> {
@@ -61,7 +61,7 @@ fn of_kind(letter: u8) -> Version {
 /// An operator's write of rows with these ids, addresses and kinds.
 fn put(cluster: &mut Cluster, purpose: Purpose, rows: &[(u32, &str, &str)]) -> Outcome {
     let view = view(cluster);
-    let schema = view.schema_named("app").unwrap();
+    let schema = view.tables().schema_named("app").unwrap();
     let table = &schema.tables[0];
     let mut part = Part {
         plugin: "app".into(),
@@ -114,6 +114,7 @@ fn by_index() -> TableQuery {
 
 fn ids(cluster: &Cluster, query: &TableQuery) -> Vec<u64> {
     let rows = view(cluster)
+        .tables()
         .table_page_unchecked(query)
         .unwrap()
         .unwrap()
@@ -165,7 +166,11 @@ fn a_client_that_may_not_know_the_rules_cannot_scan_the_index() {
         order: 1,
         ..Scan::default()
     };
-    let refusal = view(&app()).batch(&scan, true).unwrap().unwrap_err();
+    let refusal = view(&app())
+        .tables()
+        .batch(&scan, true)
+        .unwrap()
+        .unwrap_err();
     assert!(refusal.message.contains("upgrade hostctl"), "{refusal}");
 }
 
@@ -180,6 +185,7 @@ fn only_admins_read_an_index_whose_condition_is_on_a_secret() {
         "{refusal}"
     );
     let refusal = view(&cluster)
+        .tables()
         .table_page("jwt:ada", &by_index())
         .unwrap()
         .unwrap_err();

@@ -10,7 +10,7 @@ use crate::common::{Log, Rig, code, component, integer};
 fn listed(rig: &Rig, failed: bool, names: &[&str]) -> Vec<ListedTimer> {
     let mut query = TimerQuery::new(None, failed);
     query.names = names.iter().map(|name| (*name).to_owned()).collect();
-    let page = rig.machine.views().latest().timers(&query, 0);
+    let page = rig.machine.views().latest().timers().page(&query, 0);
     page.unwrap().unwrap().timers
 }
 

@@ -31,16 +31,16 @@ fn token(outcome: Outcome) -> String {
 }
 
 fn works(rig: &Rig, token: &str) -> bool {
-    view(rig).find_login(token, 0).unwrap().is_some()
+    view(rig).logins().find(token, 0).unwrap().is_some()
 }
 
 fn keys(cluster: &Cluster) -> u64 {
-    view(&cluster.rig).plugins()[0].keys
+    view(&cluster.rig).plugins().list()[0].keys
 }
 
 /// A call as a node logs it for a client with this token.
 fn with_token(rig: &Rig, token: &str, line: &str) -> Command {
-    let login = view(rig).find_login(token, 0).unwrap().unwrap();
+    let login = view(rig).logins().find(token, 0).unwrap().unwrap();
     let mut command = call(line);
     if let Command::Call { principal, .. } = &mut command {
         *principal = Principal::new(
@@ -99,7 +99,7 @@ fn a_read_that_may_be_after_the_expiry_needs_the_exact_time() {
         .unwrap();
     let token = token(cluster.call("enter 42 60"));
     let view = view(&cluster.rig);
-    let login = view.find_login(&token, 0).unwrap().unwrap();
+    let login = view.logins().find(&token, 0).unwrap().unwrap();
     let query = Query {
         principal: &login.identity,
         claims: Some(&login.claims),
@@ -200,14 +200,14 @@ fn an_admin_a_removal_and_a_restore_end_logins() {
     successor.machine.publish();
     assert!(works(&successor, &new));
 
-    let generations = view(&cluster.rig).login_generations().unwrap();
+    let generations = view(&cluster.rig).logins().generations().unwrap();
     let (plugin, purge) = ("accounts".into(), false);
     cluster
         .one(change(PluginChange::Remove { plugin, purge }))
         .unwrap();
     cluster.upgrade(&accounts()).unwrap();
     assert!(!works(&cluster.rig, &other));
-    let after = view(&cluster.rig).login_generations().unwrap();
+    let after = view(&cluster.rig).logins().generations().unwrap();
     assert!(generations.iter().zip(after).all(|(old, new)| *old != new));
     assert!(cluster.work() > 0, "the rows are deleted");
 }

@@ -55,8 +55,8 @@ fn refusal(outcome: Outcome) -> String {
 /// Ends an upgrade, and returns why it has failed.
 fn finish(cluster: &mut Cluster) -> Option<String> {
     cluster.work();
-    assert_eq!(view(cluster).recount(&|_| true).unwrap(), []);
-    Some(view(cluster).plugins().remove(0).failed?.reason)
+    assert_eq!(view(cluster).tables().recount(&|_| true).unwrap(), []);
+    Some(view(cluster).plugins().list().remove(0).failed?.reason)
 }
 
 fn edit(action: Action, table: &str, key: &str) -> Edit {
@@ -70,7 +70,7 @@ fn edit(action: Action, table: &str, key: &str) -> Edit {
 }
 
 fn operate(cluster: &mut Cluster, edit: &Edit, purpose: Purpose) -> Outcome {
-    let mut write = view(cluster).write_of(edit).unwrap();
+    let mut write = view(cluster).tables().write_of(edit).unwrap();
     write.purpose = purpose;
     cluster.one(Command::Rows {
         principal: "admin".into(),
@@ -152,7 +152,7 @@ fn an_operators_deletion_cascades_but_an_undo_does_not() {
     let delete = edit(Action::Delete, "orders", "1");
     let undo = Purpose::Undo(Revision::default());
     assert!(refusal(operate(&mut cluster, &delete, undo)).starts_with("still_referenced"));
-    let mut preview = view(&cluster).preview(&delete).unwrap().unwrap();
+    let mut preview = view(&cluster).tables().preview(&delete).unwrap().unwrap();
     assert_eq!(preview.fields.pop().unwrap().old.unwrap(), "3");
     let written = operate(&mut cluster, &delete, Purpose::Delete).unwrap();
     assert_eq!(Written::from_reply(&written).unwrap().counts.deleted, 4);
@@ -191,7 +191,7 @@ fn an_orphan_is_found_in_whichever_step_of_the_upgrade_it_is_made() {
         let mut base = shop("-loose");
         write(&mut base, (10..160).map(|id| format!("order {id} 1 1 15")));
         base.upgrade(&version(next)).unwrap();
-        while view(&base).plugins()[0].migration.is_some() {
+        while view(&base).plugins().list()[0].migration.is_some() {
             base.checkpoint();
             let mut cluster = Cluster {
                 rig: base.rig.clone_by_snapshot(),

@@ -30,7 +30,14 @@ fn with_orders(count: u32) -> Cluster {
 }
 
 fn info(cluster: &Cluster) -> PluginInfo {
-    cluster.rig.machine.views().latest().plugins().remove(0)
+    cluster
+        .rig
+        .machine
+        .views()
+        .latest()
+        .plugins()
+        .list()
+        .remove(0)
 }
 
 /// The version that runs, and the number of orders. All indexes agree with the table.
@@ -50,7 +57,7 @@ fn order(cluster: &Cluster, id: u64) -> Value {
 
 fn findings(cluster: &Cluster, name: &str, severity: Severity) -> Vec<String> {
     let view = cluster.rig.machine.views().latest();
-    let report = view.check_upgrade(&version(name).1).unwrap();
+    let report = view.plugins().check_upgrade(&version(name).1).unwrap();
     let found = report.of(severity);
     found
         .map(|one| format!("{} {}", one.place, one.change))
@@ -128,7 +135,7 @@ fn watchers_get_keys_as_text_and_rows_as_json_without_secrets() {
 
     let view = cluster.rig.machine.views().latest();
     let present = |prefix: &[u8]| {
-        let page = view.initial_snapshot(
+        let page = view.watches().initial_snapshot(
             (None, None),
             prefix,
             &InitialSnapshotCursor::default(),

@@ -80,7 +80,9 @@ fn a_version_that_would_misread_a_value_is_refused() {
     let mut cluster = Cluster::new(vec![tariff()]);
     cluster.one(set("fee=300 hold=5 mode=closed")).unwrap();
     let view = cluster.rig.machine.views().latest();
-    let report = view.check_upgrade(&built("tests/fixtures/tariff-next").1);
+    let report = view
+        .plugins()
+        .check_upgrade(&built("tests/fixtures/tariff-next").1);
     let mut findings = report.unwrap().findings;
     findings.retain(|it| it.place.starts_with("setting"));
     let found: Vec<_> = findings

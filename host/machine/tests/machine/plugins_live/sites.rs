@@ -50,16 +50,19 @@ fn app(cluster: &mut Cluster, component: Vec<u8>, name: &str) -> App {
 fn served(cluster: &Cluster) -> String {
     let view = cluster.rig.machine.views().latest();
     let Some(site) = view
-        .served_site(&view.site_digests("tally").unwrap())
+        .sites()
+        .served(&view.sites().digests("tally").unwrap())
         .unwrap()
     else {
         return "nothing".into();
     };
     assert!(
         site.pieces()
-            .all(|it| view.site_piece(it).unwrap().is_some())
+            .all(|it| view.sites().piece(it).unwrap().is_some())
     );
-    let page = view.site_piece(&site.files["/index.html"].plain.pieces[0]);
+    let page = view
+        .sites()
+        .piece(&site.files["/index.html"].plain.pieces[0]);
     let scripts: Vec<_> = site
         .files
         .keys()
@@ -80,13 +83,19 @@ fn stored_after(cluster: &mut Cluster, hours: u64) -> String {
         .machine
         .views()
         .latest()
-        .site_sweep_due()
+        .sites()
+        .sweep_due()
         .unwrap();
     if due.is_some_and(|due| due <= cluster.time + 1_000_000) {
         cluster.one(command(SiteChange::Sweep)).unwrap();
     }
     let view = cluster.rig.machine.views().latest();
-    let is_stored = |name: &&str| view.site_piece(&digest(name.as_bytes())).unwrap().is_some();
+    let is_stored = |name: &&str| {
+        view.sites()
+            .piece(&digest(name.as_bytes()))
+            .unwrap()
+            .is_some()
+    };
     ["a", "b", "c", "d"].into_iter().filter(is_stored).collect()
 }
 
@@ -165,7 +174,8 @@ fn a_version_comes_back_with_its_pages_unless_a_deploy_names_others() {
             .machine
             .views()
             .latest()
-            .site_sweep_due()
+            .sites()
+            .sweep_due()
             .unwrap(),
         None
     );

@@ -79,7 +79,7 @@ fn truncate(cluster: &mut Cluster) -> Revision {
 /// Imports the item 1.
 fn import(cluster: &mut Cluster, plugin: &str) -> Outcome {
     let view = cluster.rig.machine.views().latest();
-    let schema = view.schema_named("stock").unwrap();
+    let schema = view.tables().schema_named("stock").unwrap();
     let table = schema.table("items").unwrap();
     let mut part = Part {
         plugin: plugin.into(),
@@ -103,7 +103,7 @@ fn import(cluster: &mut Cluster, plugin: &str) -> Outcome {
 }
 
 fn kept(cluster: &Cluster) -> Vec<Kept> {
-    cluster.rig.machine.views().latest().kept_rows()
+    cluster.rig.machine.views().latest().bulk().kept_rows()
 }
 
 fn items(cluster: &Cluster) -> i64 {
@@ -112,7 +112,7 @@ fn items(cluster: &Cluster) -> i64 {
 
 fn miscounts(cluster: &Cluster) -> usize {
     let view = cluster.rig.machine.views().latest();
-    view.recount(&|_| true).unwrap().len()
+    view.tables().recount(&|_| true).unwrap().len()
 }
 
 #[track_caller]

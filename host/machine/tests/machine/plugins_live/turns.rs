@@ -27,7 +27,13 @@ fn wake(cluster: &mut Cluster) -> i64 {
 }
 
 fn backoffs(cluster: &Cluster) -> Vec<String> {
-    let all = cluster.rig.machine.views().latest().backoffs(cluster.time);
+    let all = cluster
+        .rig
+        .machine
+        .views()
+        .latest()
+        .timers()
+        .backoffs(cluster.time);
     let shown = all
         .iter()
         .map(|it| format!("{} {} {}", it.plugin, it.steps, it.failures));
@@ -60,7 +66,10 @@ fn an_older_cluster_version_runs_all_loops_at_once() {
     }
     rig.follow(&log);
     assert_eq!(integer(&rig.command(3_000_000, Command::Wake)), 4);
-    assert_eq!(rig.machine.views().latest().backoffs(3_000_000), []);
+    assert_eq!(
+        rig.machine.views().latest().timers().backoffs(3_000_000),
+        []
+    );
 }
 
 #[test]
@@ -74,6 +83,7 @@ fn delays_grow_and_other_plugins_keep_their_throughput() {
         .machine
         .views()
         .latest()
+        .timers()
         .pending_timers(None, &[], 10);
     assert_eq!(pending.unwrap().unwrap().timers.len(), 3);
     wait(&mut cluster);

@@ -30,7 +30,7 @@ fn view(cluster: &Cluster) -> Arc<View> {
 }
 
 fn info(cluster: &Cluster) -> PluginInfo {
-    view(cluster).plugins().remove(0)
+    view(cluster).plugins().list().remove(0)
 }
 
 fn balance(cluster: &Cluster, id: u64) -> i64 {
@@ -41,7 +41,7 @@ fn balance(cluster: &Cluster, id: u64) -> i64 {
 fn migrate(cluster: &mut Cluster) -> Command {
     assert_eq!(result(&cluster.upgrade(&next())), "migrating");
     cluster.work();
-    view(cluster).next_work().unwrap().unwrap()
+    view(cluster).audits().next_work().unwrap().unwrap()
 }
 
 #[test]
@@ -58,7 +58,11 @@ fn a_migration_converts_writes_while_it_waits_also_after_a_restart() {
     assert_eq!(cluster.one(verdict.clone()), Ok(Reply::Ok));
     assert_eq!(cluster.one(verdict), Ok(Reply::Nil));
     assert_eq!([1, 2, 3].map(|id| balance(&cluster, id)), [6, 3, 29]);
-    let report = view(&cluster).migration_report("audited").unwrap().unwrap();
+    let report = view(&cluster)
+        .plugins()
+        .migration_report("audited")
+        .unwrap()
+        .unwrap();
     assert_eq!(report.tables["accounts"].rows.after, 3);
     cluster.others_agree_after("open 4 1");
 }
@@ -76,7 +80,7 @@ fn a_broken_invariant_keeps_the_old_version() {
 fn the_verdict_on_a_cancelled_migration_does_not_count_for_the_next() {
     let mut cluster = bank(1);
     let stale = migrate(&mut cluster);
-    let check = view(&cluster).check_migration().unwrap();
+    let check = view(&cluster).audits().check_migration().unwrap();
     assert!(check.is_awaited(&view(&cluster)));
     cluster.one(cancel("audited")).unwrap();
     assert_eq!(cluster.one(stale.clone()), Ok(Reply::Nil));
@@ -135,7 +139,13 @@ fn a_dry_run_migrates_more_rows_than_one_turn_allows_and_keeps_them_when_it_spil
     assert!(taken.unwrap().unwrap().ends_with("in 13 steps"));
     replay.spill().unwrap();
     assert_eq!(replay.view().overlay_bytes(), 0);
-    let checked = replay.view().audit("audited").unwrap().finish().unwrap();
+    let checked = replay
+        .view()
+        .audits()
+        .audit("audited")
+        .unwrap()
+        .finish()
+        .unwrap();
     assert_eq!((checked[0].runs, checked[0].broken), (12_002, 0));
     cluster.rig = cluster.rig.restart();
     assert_eq!(balance(&cluster, 12_002), 100);

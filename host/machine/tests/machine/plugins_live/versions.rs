@@ -71,7 +71,16 @@ fn a_removed_plugin_keeps_its_state_unless_it_is_purged() {
     assert_eq!(integer(&cluster.call("count a0 1")), 2);
     cluster.one(remove(true)).unwrap();
     assert!(cluster.work() > 2, "rows go in bounded steps");
-    assert!(cluster.rig.machine.views().latest().plugins().is_empty());
+    assert!(
+        cluster
+            .rig
+            .machine
+            .views()
+            .latest()
+            .plugins()
+            .list()
+            .is_empty()
+    );
     assert_eq!(
         *code(&cluster.one(activate(&tally()))),
         RejectionCode::NotFound

@@ -596,7 +596,7 @@ fn whole_tables(log: &mut Recorder) {
     let customers = ["sales", "customers"];
     let row = |id: u64| json!({"id": id, "name": "", "tier": "gold"});
     let newest = |log: &Recorder| {
-        let kept = log.rig.machine.views().latest().kept_rows();
+        let kept = log.rig.machine.views().latest().bulk().kept_rows();
         kept.last().unwrap().id
     };
     log.install("sales");
@@ -646,7 +646,7 @@ fn cancelled_jobs(log: &mut Recorder) {
     log.calls("fanout.join news ada bob cy; fanout.send news hello BATCH 1");
     log.wake_after(0);
     let query = TimerQuery::new(Some("fanout"), false);
-    let page = log.rig.machine.views().latest().timers(&query, 0);
+    let page = log.rig.machine.views().latest().timers().page(&query, 0);
     let jobs = JobCancellation {
         plugin: "fanout".into(),
         ids: vec![page.unwrap().unwrap().timers.remove(0).id],
@@ -793,7 +793,10 @@ impl Recorder {
         rows: impl IntoIterator<Item = Value>,
     ) {
         let view = self.rig.machine.views().latest();
-        let (schema, dates) = (view.schema_named(plugin).unwrap(), view.schema_dates());
+        let (schema, dates) = (
+            view.tables().schema_named(plugin).unwrap(),
+            view.schema_dates(),
+        );
         let table = schema.table(table).unwrap();
         let mut part = Part {
             plugin: plugin.into(),
@@ -874,7 +877,15 @@ impl Recorder {
     /// Finishes background work. The checkpoint before it has the rows of an unfinished migration.
     fn work(&mut self) {
         self.checkpoint();
-        while let Some(command) = self.rig.machine.views().latest().next_work().unwrap() {
+        while let Some(command) = self
+            .rig
+            .machine
+            .views()
+            .latest()
+            .audits()
+            .next_work()
+            .unwrap()
+        {
             self.one(command);
         }
         self.checkpoint();

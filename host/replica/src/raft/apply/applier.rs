@@ -178,7 +178,7 @@ impl Applier {
     }
 
     fn publish_outbox(&self) {
-        let version = self.views.latest().outbox_version();
+        let version = self.views.latest().outbox().version();
         self.outbox
             .send_if_modified(|known| std::mem::replace(known, version) != version);
     }

@@ -120,7 +120,7 @@ impl ApplyHandle {
         let membership = watch::Sender::new(Arc::new(durable_membership(machine.durable())?));
         let applied_next = watch::Sender::new(next_index(machine.position()));
         let views = machine.views();
-        let outbox = watch::Sender::new(views.latest().outbox_version());
+        let outbox = watch::Sender::new(views.latest().outbox().version());
         let durable = watch::Sender::new(machine.durable().clone());
         let checkpoint = watch::Sender::new(
             machine

@@ -8,6 +8,7 @@ use hostd_protocol::{Rejection, RejectionCode, Revision, database};
 use hostd_schema::{Layout, Order, Projection, Schema};
 use hostd_store::space_prefix;
 
+use super::TablesReader;
 use crate::Fault;
 use crate::view::View;
 
@@ -24,16 +25,16 @@ const CACHED_ROWS_MAX: u32 = 1024;
 /// No record has more fields.
 const FIELDS_MAX: usize = 1024;
 
-impl View {
+impl TablesReader<'_> {
     /// Log index of the last checkpoint. Views with the same one share their memory.
     pub fn last_checkpoint(&self) -> Option<u64> {
-        self.checkpoint
+        self.view.checkpoint
     }
 
     /// Its plugins and tables. `until` is the first revision that it lacks, if that may be inside its last entry.
     pub fn contents(&self, until: Option<Revision>) -> Result<Contents, Fault> {
         let mut plugins = Vec::new();
-        for installed in self.catalogue.installed() {
+        for installed in self.view.catalogue.installed() {
             let whole = installed.plugin.schema();
             let schema = Schema {
                 name: whole.name.clone(),
@@ -48,12 +49,13 @@ impl View {
                 let tables = schema.tables.iter().map(|table| {
                     let space = space_prefix(database.space_of(&table.prefix()));
                     let key = [&space[..], &table.sequence_key()].concat();
-                    let last = self.layers.get(&key)?;
+                    let last = self.view.layers.get(&key)?;
                     Ok(TableState {
                         sequence: last
                             .and_then(|row| row.value.first_chunk().copied())
                             .map(i64::from_le_bytes),
                         rows: self
+                            .view
                             .sizes
                             .get(&[&space[..], &table.prefix()].concat())
                             .map(|it| it.count),
@@ -70,19 +72,19 @@ impl View {
         }
         plugins.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(Contents {
-            cluster: self.cluster.clone().unwrap_or_default(),
+            cluster: self.view.cluster.clone().unwrap_or_default(),
             until: until.unwrap_or(Revision::start_of(
-                self.position.map_or(0, |it| it.index + 1),
+                self.view.position.map_or(0, |it| it.index + 1),
             )),
-            date: self.date(self.time),
-            time_correction_ns: self.schema_dates().0,
+            date: self.view.date(self.view.time),
+            time_correction_ns: self.view.schema_dates().0,
             plugins,
         })
     }
 
     /// The first batch of a scan, with or without secret fields.
     pub fn batch(&self, scan: &Scan, secrets: bool) -> Result<Result<Batch, Rejection>, Fault> {
-        match Reader::new(self, scan, secrets) {
+        match Reader::new(self.view, scan, secrets) {
             Ok(reader) => reader.read(),
             Err(rejection) => Ok(Err(rejection)),
         }
@@ -110,7 +112,7 @@ impl<'a> Reader<'a> {
             let message = format!("a scan has at most {RANGES_MAX} ranges and {FIELDS_MAX} fields");
             return Err(Rejection::new(RejectionCode::InvalidArgument, message));
         }
-        let schema = view.schema_named(&scan.plugin)?;
+        let schema = view.tables().schema_named(&scan.plugin)?;
         let found = view.catalogue.get(&schema.name).and_then(|installed| {
             let number = database::split(&scan.plugin).1.unwrap_or(0);
             let layout = installed.plugin.layouts().named(&scan.table)?;

@@ -5,6 +5,7 @@ use hostd_protocol::{Rejection, RejectionCode, TablePage, TableQuery, database, 
 use hostd_schema::{Dates, Index, Layout, Order, Schema, Table, Type};
 use hostd_store::{Row, Span};
 
+use super::TablesReader;
 use crate::Fault;
 use crate::access::policy::{self, Action};
 use crate::view::View;
@@ -39,7 +40,7 @@ impl From<Fault> for Stop {
     }
 }
 
-impl View {
+impl<'a> TablesReader<'a> {
     /// A page of rows, if the access rules let this identity read them.
     ///
     /// # Errors
@@ -49,7 +50,7 @@ impl View {
         identity: &str,
         query: &TableQuery,
     ) -> Result<Result<TablePage, Rejection>, Fault> {
-        match Scan::new(self, query).and_then(|scan| scan.permit(identity)) {
+        match Scan::new(self.view, query).and_then(|scan| scan.permit(identity)) {
             Ok(()) => self.table_page_unchecked(query),
             Err(rejection) => Ok(Err(rejection)),
         }
@@ -60,7 +61,7 @@ impl View {
         &self,
         query: &TableQuery,
     ) -> Result<Result<TablePage, Rejection>, Fault> {
-        let scan = Scan::new(self, query).map_err(Stop::from);
+        let scan = Scan::new(self.view, query).map_err(Stop::from);
         match scan.and_then(|scan| scan.page()) {
             Ok(page) => Ok(Ok(page)),
             Err(Stop::Rejected(rejection)) => Ok(Err(rejection)),
@@ -72,8 +73,8 @@ impl View {
     ///
     /// # Errors
     /// No such plugin runs.
-    pub fn schema_named(&self, name: &str) -> Result<&Schema, Rejection> {
-        let schema = self.catalogue.schema(name).ok_or_else(|| {
+    pub fn schema_named(&self, name: &str) -> Result<&'a Schema, Rejection> {
+        let schema = self.view.catalogue.schema(name).ok_or_else(|| {
             let name = shortened(name, NAME_CHARS);
             not_found(format!(
                 "no plugin named '{name}' runs; `hostctl commands` lists those that do"
@@ -98,7 +99,7 @@ struct Scan<'a> {
 
 impl<'a> Scan<'a> {
     fn new(view: &'a View, query: &'a TableQuery) -> Result<Self, Rejection> {
-        let schema = view.schema_named(&query.plugin)?;
+        let schema = view.tables().schema_named(&query.plugin)?;
         let plugin = &schema.name;
         let unknown = |owner: &str, what: &str, name: &str| {
             let name = shortened(name, NAME_CHARS);

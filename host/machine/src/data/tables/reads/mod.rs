@@ -7,3 +7,10 @@ mod json;
 mod recount;
 mod sizes;
 mod trial;
+
+use crate::view::View;
+
+/// Reads the rows and sizes of tables, and what a write would change.
+pub struct TablesReader<'a> {
+    pub(crate) view: &'a View,
+}

@@ -4,19 +4,19 @@ use hostd_protocol::database;
 use hostd_schema::{Fields, Layout, Order, TOTALS_TAG, Total};
 use hostd_store::prefix_end;
 
+use super::TablesReader;
 use crate::Fault;
 use crate::data::tables::references::{Check, Progress};
 use crate::data::tables::totals;
-use crate::view::View;
 
 /// Gets the number of further rows that were read, and returns whether to go on.
 type OnRows<'a> = &'a dyn Fn(u64) -> bool;
 
-impl View {
+impl TablesReader<'_> {
     /// What is wrong with totals and references, each with the name of its plugin.
     pub fn recount(&self, on_rows: OnRows<'_>) -> Result<Vec<(String, String)>, Fault> {
         let mut found = Vec::new();
-        for installed in self.catalogue.installed() {
+        for installed in self.view.catalogue.installed() {
             let layouts = installed.plugin.layouts();
             for (number, database) in (0..).zip(installed.databases.iter()) {
                 let mut add =
@@ -40,7 +40,7 @@ impl View {
                     }
                 }
                 let check = Check {
-                    layers: &self.layers,
+                    layers: &self.view.layers,
                     layouts,
                     space_of: &|table| database.table_space(table),
                     is_wanted: &|_| true,
@@ -94,7 +94,7 @@ impl View {
         mut visit: impl FnMut(&[u8], &[u8]),
     ) -> Result<(), Fault> {
         let mut goes_on = true;
-        self.layers.visit(
+        self.view.layers.visit(
             [prefix, &prefix_end(prefix)],
             false,
             true,

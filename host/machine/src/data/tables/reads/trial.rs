@@ -10,28 +10,33 @@ use hostd_protocol::{Rejection, RejectionCode, database};
 use hostd_schema::{Column, Fields, Invalid, Schema, StoredRow, Type, changed_fields};
 use serde_json::Value;
 
+use super::TablesReader;
 use super::edits::{Edited, Marks, Place};
 use crate::Fault;
-use crate::view::View;
 
 /// The most refused rows that a check lists.
 const REFUSED_MAX: usize = 1000;
 
-impl View {
+impl TablesReader<'_> {
     /// What a write would do to this state. Quotas are not checked.
     pub fn check_write(&self, write: &Write) -> Result<Result<Checked, Rejection>, Fault> {
-        Ok(match Place::all(&self.catalogue, write) {
-            Ok(places) => {
-                Ok(Edited::new(&mut self.layers.snapshot(), write, &places, REFUSED_MAX)?.checked)
-            }
+        Ok(match Place::all(&self.view.catalogue, write) {
+            Ok(places) => Ok(Edited::new(
+                &mut self.view.layers.snapshot(),
+                write,
+                &places,
+                REFUSED_MAX,
+            )?
+            .checked),
             Err(rejection) => Err(rejection),
         })
     }
 
     /// How far an import into a plugin is.
     pub fn import_mark(&self, plugin: &str, id: [u8; 16]) -> Result<Option<Mark>, Fault> {
-        let mut marks = Marks::load(&self.layers)?;
+        let mut marks = Marks::load(&self.view.layers)?;
         Ok(self
+            .view
             .catalogue
             .get(database::split(plugin).0)
             .and_then(|it| marks.take(it.id, id)))
@@ -49,19 +54,19 @@ impl View {
             Err(rejection) => return Ok(Err(rejection)),
         };
         let key = [&place.space, place.layout.prefix(), &primary_key].concat();
-        let before = self.layers.get(&key)?;
-        let mut edited = Edited::new(&mut self.layers.snapshot(), &write, &[place], 1)?;
+        let before = self.view.layers.get(&key)?;
+        let mut edited = Edited::new(&mut self.view.layers.snapshot(), &write, &[place], 1)?;
         if let Some((_, mut refusal)) = edited.checked.refused.pop() {
             if before.is_none() && refusal.code == RejectionCode::InvalidArgument {
                 refusal.message += "; no row has this key yet";
             }
             return Ok(Err(refusal));
         }
-        let after = self.layers.get_with(&edited.writes, &key)?;
+        let after = self.view.layers.get_with(&edited.writes, &key)?;
         let (schema, table, dates) = (
             place.installed.plugin.schema(),
             place.layout.table(),
-            self.schema_dates(),
+            self.view.schema_dates(),
         );
         let rows = [before.as_ref().map(|it| &*it.value), after.as_deref()];
         let rows = rows.map(|row| {
@@ -100,7 +105,7 @@ impl View {
 
     /// The table of an edit, the primary key of its row, and its write.
     fn encode_edit(&self, edit: &Edit) -> Result<(Place<'_>, Vec<u8>, Write), Rejection> {
-        let place = Place::find(&self.catalogue, &edit.plugin, &edit.table)?;
+        let place = Place::find(&self.view.catalogue, &edit.plugin, &edit.table)?;
         let (schema, table) = (place.installed.plugin.schema(), place.layout.table());
         let (key, row, keep) = self
             .encode_row(place, edit)
@@ -142,7 +147,7 @@ impl View {
         let (schema, table, dates) = (
             place.installed.plugin.schema(),
             place.layout.table(),
-            self.schema_dates(),
+            self.view.schema_dates(),
         );
         let columns = Column::all(schema, table, dates, true);
         let mut inputs = vec![None; columns.len()];

@@ -154,14 +154,21 @@ impl OwnershipChecks {
     }
 }
 
-impl View {
+/// Reads whether a query shows rows that its caller may not see.
+pub struct OwnershipReader<'a> {
+    pub(crate) view: &'a View,
+}
+
+impl OwnershipReader<'_> {
     /// Checks that use the functions of another version, which must read the plugin's state as it is.
-    pub fn ownership_checks_of(
+    pub fn checks_of(
         &self,
         plugin: &str,
         version: Arc<Plugin>,
     ) -> Result<OwnershipChecks, Rejection> {
-        self.record_read_by(plugin, &version, "check")?;
+        self.view
+            .plugins()
+            .record_read_by(plugin, &version, "check")?;
         Ok(OwnershipChecks {
             version: Some(version),
             fallback: None,
@@ -175,14 +182,20 @@ impl View {
         query: Query<'_>,
         checks: &OwnershipChecks,
     ) -> Result<Vec<Breach>, Fault> {
-        let (version, time) = (self.cluster_version(), time.max(self.time));
-        let clock = (self.time, self.schema_dates());
-        if let Ok((target, database)) = self.catalogue.locate(query.plugin, query.command)
-            && checks.cover(&self.policy, target, query.principal)
+        let (version, time) = (self.view.cluster_version(), time.max(self.view.time));
+        let clock = (self.view.time, self.view.schema_dates());
+        if let Ok((target, database)) = self.view.catalogue.locate(query.plugin, query.command)
+            && checks.cover(&self.view.policy, target, query.principal)
             && target.description().access == Access::Read
             && target.check_arguments(query.arguments, version).is_ok()
-            && (self.authorize(query.principal, &target.spec, query.arguments)).is_ok()
-            && !self.has_login_ended((query.principal, query.claims), time)?
+            && (self
+                .view
+                .authorize(query.principal, &target.spec, query.arguments))
+            .is_ok()
+            && !self
+                .view
+                .logins()
+                .has_ended((query.principal, query.claims), time)?
             && let Ok(typed) = target.typed_arguments(query.arguments, clock, version)
         {
             let call = CheckedCall {
@@ -210,7 +223,7 @@ impl View {
         let installed = &*call.target.installed;
         let own = (&*installed.plugin, &installed.instance_pool);
         let mut check = Check {
-            view: self,
+            view: self.view,
             call,
             installed,
             judge: checks.version.as_deref().map_or(own, |it| (it, pool)),

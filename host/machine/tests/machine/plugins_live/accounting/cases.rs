@@ -450,7 +450,7 @@ fn a_migration_as_a_whole_waits_for_its_verdict_from_cluster_version_14_on() {
     app.upgrade(&next, options(false, false)).unwrap();
     let waiting = app.0.one(write(row.clone()));
     assert_eq!(code(&waiting), &RejectionCode::Migrating);
-    let verdict = app.view().next_work().unwrap().unwrap();
+    let verdict = app.view().audits().next_work().unwrap().unwrap();
     app.0.one(verdict).unwrap();
     let reason = app.info().failed.unwrap().reason;
     assert!(reason.contains("invariant never is broken"), "{reason}");

@@ -93,11 +93,12 @@ impl App {
     }
 
     fn info(&self) -> PluginInfo {
-        self.view().plugins().remove(0)
+        self.view().plugins().list().remove(0)
     }
 
     fn report(&self) -> MigrationReport {
         self.view()
+            .plugins()
             .migration_report("app")
             .unwrap()
             .expect("a report")
@@ -106,7 +107,10 @@ impl App {
     /// The key and the value of a row, as the running version stores it.
     fn encode(&self, table: char, row: &Value) -> [Vec<u8>; 2] {
         let view = self.view();
-        let (schema, dates) = (view.schema_named("app").unwrap(), view.schema_dates());
+        let (schema, dates) = (
+            view.tables().schema_named("app").unwrap(),
+            view.schema_dates(),
+        );
         let table = schema.table(&table.to_string()).unwrap();
         let id = row["id"].to_string().replace('"', "");
         let key = [
@@ -137,7 +141,12 @@ impl App {
             limit: 1_000,
             ..query
         };
-        let page = self.view().table_page("admin", &query).unwrap().unwrap();
+        let page = self
+            .view()
+            .tables()
+            .table_page("admin", &query)
+            .unwrap()
+            .unwrap();
         page.rows
             .iter()
             .map(|row| serde_json::from_str(row).unwrap())

@@ -274,7 +274,7 @@ impl Model {
         let options = options(self.one_in(3), !converts && self.one_in(5));
         let component = next.version.component();
         let plugin = engine().compile(&component).unwrap();
-        let findings = self.app.view().check_upgrade(&plugin).unwrap();
+        let findings = self.app.view().plugins().check_upgrade(&plugin).unwrap();
         let begun = self.app.begin(&component, options);
         if let Err(refused) = begun {
             assert_eq!(

@@ -93,7 +93,7 @@ fn one_row_takes_one_step_and_other_tables_keep_their_revisions_and_watches() {
         assert!(!changed.changes.iter().any(|it| watch.matches(it)));
     }
     app.put('a', &row(2));
-    let page = app.view().initial_snapshot(
+    let page = app.view().watches().initial_snapshot(
         (None, None),
         b"a/",
         &InitialSnapshotCursor::default(),
@@ -109,7 +109,7 @@ fn one_row_takes_one_step_and_other_tables_keep_their_revisions_and_watches() {
 
 /// Does all work, with the verdict.
 fn finish(app: &mut App) -> Option<String> {
-    while let Some(command) = app.view().next_work().unwrap() {
+    while let Some(command) = app.view().audits().next_work().unwrap() {
         app.0.one(command).unwrap();
     }
     app.info().failed.map(|it| it.reason)
@@ -142,7 +142,13 @@ fn an_invariant_checks_all_rows_of_another_table_only_if_it_is_new_or_reads_othe
     )
     .unwrap();
     app.0.work();
-    let checked = app.view().audit_migration("app").unwrap().finish().unwrap();
+    let checked = app
+        .view()
+        .audits()
+        .audit_migration("app")
+        .unwrap()
+        .finish()
+        .unwrap();
     assert_eq!(
         checked.iter().map(|it| it.runs).collect::<Vec<_>>(),
         [1_000, 1_010, 1_010, 1_010]
@@ -198,7 +204,7 @@ fn a_moved_table_gets_indexes_counts_towards_the_quota_and_is_purged() {
     assert_eq!(upgrade(&mut app, &version(3)), None);
     assert_eq!(upgrade(&mut app, &indexed(version(3), 0)), None);
     // This plugin writes its entries itself.
-    let schema = app.view().schema_named("app").unwrap().clone();
+    let schema = app.view().tables().schema_named("app").unwrap().clone();
     let prefix = schema.tables[0].index_prefix(&schema.tables[0].indexes[0]);
     app.0
         .one(write([
@@ -283,7 +289,12 @@ fn the_shadow_of_a_dry_run_gets_the_real_rows_of_both_tables() {
             limit: 9,
             ..TableQuery::default()
         };
-        let page = shadow.view().table_page("admin", &query).unwrap().unwrap();
+        let page = shadow
+            .view()
+            .tables()
+            .table_page("admin", &query)
+            .unwrap()
+            .unwrap();
         assert_eq!(page.rows, [2, 3].map(|id| row(id).to_string()));
     }
 }

@@ -10,9 +10,9 @@ use crate::common::{Disk, Log, call, engine, integer};
 #[test]
 fn a_request_is_committed_with_its_command_and_has_a_key_of_its_own() {
     let mut cluster = cluster();
-    let before = view(&cluster.rig).outbox_version();
+    let before = view(&cluster.rig).outbox().version();
     cluster.call("post api - rejected").unwrap_err();
-    assert_eq!(view(&cluster.rig).outbox_version(), before);
+    assert_eq!(view(&cluster.rig).outbox().version(), before);
     assert_eq!(
         (ready(&cluster.rig), status(&cluster.rig).bytes),
         (vec![], 0)
@@ -20,8 +20,8 @@ fn a_request_is_committed_with_its_command_and_has_a_key_of_its_own() {
 
     cluster.batch(vec![call("post api - a"), call("request PUT /x X-Mine 1")]);
     let view = view(&cluster.rig);
-    assert_ne!(view.outbox_version().ready, before.ready);
-    let [first, second] = [1, 2].map(|id| view.request("api", id).unwrap().unwrap());
+    assert_ne!(view.outbox().version().ready, before.ready);
+    let [first, second] = [1, 2].map(|id| view.outbox().request("api", id).unwrap().unwrap());
     assert_eq!(
         (&*first.method, &*first.path, &first.body[..]),
         ("POST", "/things?private", &b"a"[..])
@@ -63,7 +63,7 @@ fn a_request_that_is_not_allowed_ends_its_command() {
         assert_refused(cluster.call(line), code, words);
     }
     assert_refused(cluster.rig.query("sneak"), "read_only", "");
-    assert_eq!(view(&cluster.rig).outbox_version().ready, 0);
+    assert_eq!(view(&cluster.rig).outbox().version().ready, 0);
 }
 
 #[test]
@@ -112,7 +112,10 @@ fn requests_outlive_new_settings_and_keep_their_endpoint_from_being_removed() {
     closed.plugins.clear();
     cluster.one(set(closed)).unwrap();
     assert_refused(cluster.call("post api - b"), "permission_denied", "");
-    let backlogs = view(&cluster.rig).plugin_backlogs("mails").unwrap();
+    let backlogs = view(&cluster.rig)
+        .outbox()
+        .plugin_backlogs("mails")
+        .unwrap();
     assert_eq!((&*backlogs[0].endpoint, backlogs[0].pending), ("api", 1));
     cluster.one(respond(1, 200)).unwrap();
     assert_eq!(answers(&cluster.rig, "mails"), "a=200");
@@ -193,17 +196,23 @@ fn options_need_version_13_and_only_a_client_that_knows_them_drops_them() {
         "--secret-url",
     );
     assert_eq!(
-        view(&cluster.rig).endpoint_options().unwrap()["api"],
+        view(&cluster.rig).outbox().endpoint_options().unwrap()["api"],
         options
     );
     assert_eq!(status(&cluster.rig).endpoint, endpoint("api"));
     cluster.one(set_with(EndpointOptions::default())).unwrap();
-    assert!(view(&cluster.rig).endpoint_options().unwrap().is_empty());
+    assert!(
+        view(&cluster.rig)
+            .outbox()
+            .endpoint_options()
+            .unwrap()
+            .is_empty()
+    );
     cluster.one(set(endpoint("api"))).unwrap();
 }
 
 fn pauses(rig: &Rig) -> Vec<Option<Pause>> {
-    let endpoints = view(rig).endpoints().unwrap();
+    let endpoints = view(rig).outbox().endpoints().unwrap();
     endpoints.iter().map(|status| status.paused).collect()
 }
 
@@ -223,10 +232,10 @@ fn a_pause_of_all_covers_later_endpoints_and_can_end_for_one() {
         (OutboxChange::Pause(None), &[paused, paused]),
         (OutboxChange::Resume(None), &[None, None]),
     ] {
-        let before = view(&cluster.rig).outbox_version().settings;
+        let before = view(&cluster.rig).outbox().version().settings;
         cluster.one(operator(change.clone())).unwrap();
         assert_eq!(pauses(&cluster.rig), expected, "{change:?}");
-        assert_ne!(view(&cluster.rig).outbox_version().settings, before);
+        assert_ne!(view(&cluster.rig).outbox().version().settings, before);
     }
 }
 

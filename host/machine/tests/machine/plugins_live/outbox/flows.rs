@@ -33,13 +33,22 @@ fn run(cluster: &mut Cluster, line: &str) {
 fn flows(cluster: &Cluster) -> Vec<Vec<(String, RequestId)>> {
     let view = view(&cluster.rig);
     let flows = view
+        .outbox()
         .grown_flows(PAYMENTS, 0)
         .unwrap()
         .into_iter()
         .map(|flow| {
-            let requests = view.flow_requests(PAYMENTS, flow, 0, usize::MAX).unwrap();
+            let requests = view
+                .outbox()
+                .flow_requests(PAYMENTS, flow, 0, usize::MAX)
+                .unwrap();
             let requests = requests.into_iter().map(|(_, ready)| {
-                let body = view.request(PAYMENTS, ready.id).unwrap().unwrap().body;
+                let body = view
+                    .outbox()
+                    .request(PAYMENTS, ready.id)
+                    .unwrap()
+                    .unwrap()
+                    .body;
                 (String::from_utf8(body.into_vec()).unwrap(), ready.id)
             });
             requests.collect::<Vec<_>>()
@@ -80,7 +89,13 @@ fn assert_all_are_sent(cluster: &mut Cluster) {
         }
     }
     assert_eq!(status(&cluster.rig).pending, 0);
-    assert_eq!(view(&cluster.rig).grown_flows(PAYMENTS, 0).unwrap(), [0]);
+    assert_eq!(
+        view(&cluster.rig)
+            .outbox()
+            .grown_flows(PAYMENTS, 0)
+            .unwrap(),
+        [0]
+    );
 }
 
 #[test]

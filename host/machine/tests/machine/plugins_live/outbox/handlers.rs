@@ -86,7 +86,7 @@ fn a_request_with_a_bad_status_is_sent_again_from_cluster_version_13_on() {
 fn an_undelivered_request_is_sent_again_with_its_key() {
     let mut cluster = cluster();
     cluster.batch(vec![call("post api - gated"), call("post api - -")]);
-    let sent = view(&cluster.rig).request("api", 1).unwrap();
+    let sent = view(&cluster.rig).outbox().request("api", 1).unwrap();
     cluster.batch(vec![respond(1, 0), respond(2, 302)]);
     let failed = failures(&cluster.rig);
     assert!(
@@ -98,10 +98,10 @@ fn an_undelivered_request_is_sent_again_with_its_key() {
         failed[0].2.contains("too slow") && failed[1].2.contains("302"),
         "{failed:?}"
     );
-    assert_eq!(view(&cluster.rig).request("api", 1).unwrap(), None);
+    assert_eq!(view(&cluster.rig).outbox().request("api", 1).unwrap(), None);
     cluster.one(retry(&[2, 1])).unwrap();
     assert_eq!(ready(&cluster.rig), [2, 1]);
-    assert_eq!(view(&cluster.rig).request("api", 1).unwrap(), sent);
+    assert_eq!(view(&cluster.rig).outbox().request("api", 1).unwrap(), sent);
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn responses_for_a_handler_that_never_recovers_are_kept_as_failed() {
     cluster.batch(vec![call("post api - forever"); 8]);
     cluster.call("post api - a").unwrap();
     for id in 1..=8 {
-        let backoff = view(&cluster.rig).backoffs(cluster.time).pop();
+        let backoff = view(&cluster.rig).timers().backoffs(cluster.time).pop();
         cluster.time = backoff.map_or(cluster.time, |it| it.until);
         assert_eq!(integer(&cluster.one(respond(id, 200))), 1);
     }
@@ -163,7 +163,7 @@ fn handlers_that_loop_run_one_in_each_entry_and_then_wait() {
         1,
         "it has no handler"
     );
-    let backoff = view(&cluster.rig).backoffs(cluster.time).remove(0);
+    let backoff = view(&cluster.rig).timers().backoffs(cluster.time).remove(0);
     assert_eq!(backoff.steps, "response:answered");
     cluster.time = backoff.until;
     assert_eq!(integer(&cluster.one(respond(4, 200))), 1);

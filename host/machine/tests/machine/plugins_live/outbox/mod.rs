@@ -93,12 +93,15 @@ fn view(rig: &Rig) -> Arc<View> {
 }
 
 fn status(rig: &Rig) -> EndpointStatus {
-    view(rig).endpoints().unwrap().remove(0)
+    view(rig).outbox().endpoints().unwrap().remove(0)
 }
 
 /// The ready requests of `api`, by position.
 fn ready(rig: &Rig) -> Vec<RequestId> {
-    let ready = view(rig).ready_requests("api", 0, usize::MAX).unwrap();
+    let ready = view(rig)
+        .outbox()
+        .ready_requests("api", 0, usize::MAX)
+        .unwrap();
     ready.iter().map(|request| request.id).collect()
 }
 
@@ -112,7 +115,7 @@ fn listed(rig: &Rig, failed: bool) -> Vec<RequestInfo> {
             from,
             count: 3,
         };
-        let page = view(rig).outbox(&query).unwrap().unwrap();
+        let page = view(rig).outbox().page(&query).unwrap().unwrap();
         assert!(page.requests.len() <= 3);
         requests.extend(page.requests);
         next = page.next;

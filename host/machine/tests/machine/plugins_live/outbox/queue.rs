@@ -78,7 +78,7 @@ impl Model {
         );
         assert_eq!((status.pending, status.failed), counts);
         assert_eq!(status.bytes == 0, counts == (0, 0));
-        let own = view(rig).plugin_backlogs("mails").unwrap();
+        let own = view(rig).outbox().plugin_backlogs("mails").unwrap();
         assert_eq!(
             own.first().map_or((0, 0), |own| (own.pending, own.failed)),
             counts
@@ -98,7 +98,7 @@ fn step(cluster: &mut Cluster, model: &mut Model, pick: &mut impl FnMut(usize) -
             cluster.call(&format!("post api {key} -")).unwrap();
             model
                 .pending
-                .push((view(&cluster.rig).outbox_version().ready, key));
+                .push((view(&cluster.rig).outbox().version().ready, key));
         }
         8..16 => {
             for id in some {
@@ -140,11 +140,13 @@ fn requests_with_one_ordering_key_become_ready_in_turn_and_no_reader_has_to_go_b
         step(&mut cluster, &mut model, &mut pick);
         model.assert_matches(&cluster.rig);
         let newest = view(&cluster.rig);
-        for flow in newest.grown_flows("api", read).unwrap() {
-            let requests = newest.flow_requests("api", flow, read + 1, usize::MAX);
+        for flow in newest.outbox().grown_flows("api", read).unwrap() {
+            let requests = newest
+                .outbox()
+                .flow_requests("api", flow, read + 1, usize::MAX);
             known.extend(requests.unwrap().iter().map(|(_, request)| request.id));
         }
-        read = newest.outbox_version().ready;
+        read = newest.outbox().version().ready;
         known.retain(|id| model.ready().contains(id));
         assert_eq!(known, model.ready(), "step {number}");
         if number % 150 == 149 {
@@ -158,7 +160,7 @@ fn requests_with_one_ordering_key_become_ready_in_turn_and_no_reader_has_to_go_b
     let copy = cluster.rig.clone_by_snapshot();
     model.assert_matches(&copy);
     assert_eq!(
-        view(&copy).outbox_version(),
-        view(&cluster.rig).outbox_version()
+        view(&copy).outbox().version(),
+        view(&cluster.rig).outbox().version()
     );
 }

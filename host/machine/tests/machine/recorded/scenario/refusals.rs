@@ -21,7 +21,7 @@ pub(super) fn record(log: &mut Recorder) {
          raw-delete-from 0 1; raw-delete-from 0 99; stock.item 1 1",
     );
     let newest = |log: &Recorder| {
-        let kept = log.rig.machine.views().latest().kept_rows();
+        let kept = log.rig.machine.views().latest().bulk().kept_rows();
         kept.last().unwrap().id
     };
     log.one(bulk(begin(), log.time));
