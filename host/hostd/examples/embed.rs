@@ -4,7 +4,7 @@
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
-use hostd::{Config, Node};
+use hostd::{Node, NodeConfig};
 use hostd_protocol::Reply;
 
 #[tokio::main]
@@ -22,11 +22,9 @@ pub(crate) async fn take_tickets(
     plugin: PathBuf,
     count: usize,
 ) -> Result<Vec<Reply>, Box<dyn Error>> {
-    let node = Node::start(Config {
-        plugins: vec![plugin],
-        ..Config::new(data)
-    })
-    .await?;
+    let mut config = NodeConfig::new(data);
+    config.plugins.files.push(plugin);
+    let node = Node::builder(config).start().await?;
     let mut tickets = Vec::new();
     for _ in 0..count {
         tickets.push(node.call("embedded", "ticket", [""; 0]).await?);

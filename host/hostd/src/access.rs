@@ -13,7 +13,7 @@ use hostd_protocol::text::one_line;
 use hostd_protocol::{Failure, FailureCode, Policy};
 use humantime::format_rfc3339_seconds;
 
-use crate::config::{DEFAULT_IDENTITY, ExtendedConfig, Secret, without_line_end};
+use crate::config::{DEFAULT_IDENTITY, NodeConfig, Secret, without_line_end};
 
 /// Decides which RESP and HTTP clients this node serves, and as whom.
 #[derive(Clone, Debug)]
@@ -27,15 +27,15 @@ pub(crate) struct Logins {
 }
 
 impl Logins {
-    pub(crate) fn new(config: &ExtendedConfig) -> Self {
+    pub(crate) fn new(config: &NodeConfig) -> Self {
         Self {
-            auth: config.auth.clone(),
-            require: config.require,
+            auth: config.access.auth.clone(),
+            require: config.tls.require,
             local: config.listen.ip().is_loopback()
-                && config.public_urls.is_empty()
-                && config.sites.hosts.is_empty()
-                && config.trusted_proxies.is_empty(),
-            has_issuer: !config.all_jwt_providers().is_empty(),
+                && config.web.public_urls.is_empty()
+                && config.web.sites.hosts.is_empty()
+                && config.web.trusted_proxies.is_empty(),
+            has_issuer: !config.access.all_jwt_providers().is_empty(),
         }
     }
 
@@ -171,14 +171,14 @@ mod tests {
     use hostd_protocol::cluster_version::VERSION_CALLS;
 
     use super::*;
-    use crate::config::Config;
+    use crate::config::NodeConfig;
 
     fn access(listen: &str, auth: Option<&str>, require: Require) -> Logins {
-        let mut config = Config::new("/nowhere");
+        let mut config = NodeConfig::new("/nowhere");
         config.listen = listen.parse().unwrap();
-        config.auth = auth.map(|auth| auth.to_owned().into());
-        config.require = require;
-        Logins::new(&config.into())
+        config.access.auth = auth.map(|auth| auth.to_owned().into());
+        config.tls.require = require;
+        Logins::new(&config)
     }
 
     fn ruled(identity: &str) -> Policy {

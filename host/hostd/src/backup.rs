@@ -7,37 +7,37 @@ use std::time::Duration;
 use hostd_archive::{Access, Location, Recipients};
 use hostd_replica::Backup;
 
-use crate::config::{ConfigError, ExtendedConfig};
+use crate::config::{ConfigError, NodeConfig};
 use crate::data_dir;
 
 /// How long a start waits for the links in the archive's path. A network mount that is down never answers.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The node's backup, if it has one. Only wrong settings fail: the store is not asked yet.
-pub(crate) fn open(config: &ExtendedConfig) -> Result<Option<Backup>, ConfigError> {
-    let Some(to) = &config.backup_to else {
+pub(crate) fn open(config: &NodeConfig) -> Result<Option<Backup>, ConfigError> {
+    let Some(to) = &config.backup.to else {
         let others = [
-            ("--backup-keep", config.backup_keep.is_some()),
-            ("--backup-recipient", !config.backup_recipients.is_empty()),
-            ("--backup-backlog", config.backup_backlog_bytes.is_some()),
+            ("--backup-keep", config.backup.keep.is_some()),
+            ("--backup-recipient", !config.backup.recipients.is_empty()),
+            ("--backup-backlog", config.backup.backlog_bytes.is_some()),
         ];
         let advice =
             "there is no backup without --backup-to; add --backup-to DIR or s3://BUCKET/PREFIX";
         let given = others.into_iter().find(|(_, is_given)| *is_given);
         return given.map_or(Ok(None), |(flag, _)| Err(ConfigError::flag(flag, advice)));
     };
-    if config.backup_keep == Some(Duration::ZERO) {
+    if config.backup.keep == Some(Duration::ZERO) {
         let advice = "0 would keep no past; write how far back the archive reaches, such as 7d";
         return Err(ConfigError::flag("--backup-keep", advice));
     }
-    if config.backup_backlog_bytes == Some(0) {
+    if config.backup.backlog_bytes == Some(0) {
         let advice = "with 0, every slow upload would leave a gap; write a size such as 1GiB";
         return Err(ConfigError::flag("--backup-backlog", advice));
     }
-    let keep = config.backup_keep.unwrap_or(Backup::KEEP);
+    let keep = config.backup.keep.unwrap_or(Backup::KEEP);
     // The archive needs a snapshot from before the retention period, and each round of erasure uploads one.
     let least = keep.saturating_add(keep / 8);
-    if config.erase_after.is_some_and(|bound| bound < least) {
+    if config.backup.erase_after.is_some_and(|bound| bound < least) {
         let [keep, least] = [keep, least].map(humantime::format_duration);
         let advice = format!(
             "the backup keeps deleted data for {keep}, and erasing them takes an eighth more; write at least {least}, or \
@@ -45,7 +45,7 @@ pub(crate) fn open(config: &ExtendedConfig) -> Result<Option<Backup>, ConfigErro
         );
         return Err(ConfigError::flag("--erase-after", advice));
     }
-    let recipients = Recipients::parse(&config.backup_recipients)
+    let recipients = Recipients::parse(&config.backup.recipients)
         .map_err(|error| ConfigError::flag("--backup-recipient", error))?;
     let bad = |detail: String| ConfigError::flag("--backup-to", detail);
     let location: Location = to.parse().map_err(bad)?;
@@ -67,7 +67,7 @@ pub(crate) fn open(config: &ExtendedConfig) -> Result<Option<Backup>, ConfigErro
     let mut backup = Backup::to(store.map_err(|error| bad(error.to_string()))?);
     backup.recipients = recipients;
     backup.keep = keep;
-    backup.backlog_bytes = config.backup_backlog_bytes;
+    backup.backlog_bytes = config.backup.backlog_bytes;
     Ok(Some(backup))
 }
 

@@ -15,7 +15,7 @@ use hostd_replica::{Replica, Warner};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-use crate::config::{Config, ExtendedConfig, Pki};
+use crate::config::{NodeConfig, Pki};
 use crate::end_users::EndUsers;
 
 /// How often the wall clock is looked at. It can jump, so a timer alone would not do.
@@ -90,11 +90,11 @@ fn expiry(name: &str, end: SystemTime, now: SystemTime) -> String {
 
 /// Answers which of this node's certificates and secrets need an operator, and what is wrong with its issuers.
 pub(crate) fn warner(
-    config: &ExtendedConfig,
+    config: &NodeConfig,
     current: CurrentCredentials,
     end_users: EndUsers,
 ) -> Warner {
-    let (pki, id) = (config.pki.clone(), config.node_id);
+    let (pki, id) = (config.tls.pki.clone(), config.node_id);
     let warning = |error| {
         let message = format!("{error}. docs/reference/security.md says how to change it");
         Warning::new(WarningKind::Secret, message)
@@ -151,7 +151,7 @@ fn day(time: SystemTime) -> String {
 pub(crate) struct Upkeep(JoinHandle<()>);
 
 impl Upkeep {
-    pub(crate) fn start(config: Config, current: CurrentCredentials, replica: Replica) -> Self {
+    pub(crate) fn start(config: NodeConfig, current: CurrentCredentials, replica: Replica) -> Self {
         let keeper = Keeper {
             config,
             current,
@@ -169,7 +169,7 @@ impl Drop for Upkeep {
 }
 
 struct Keeper {
-    config: Config,
+    config: NodeConfig,
     current: CurrentCredentials,
     replica: Replica,
     /// When the log last warned of a certificate.
@@ -200,7 +200,7 @@ impl Keeper {
 
     /// Renews what expires soon, if hostd issues this node's certificate. The node takes the new files up by itself.
     async fn renew(&self) -> Result<(), String> {
-        let Pki::Directory(directory) = &self.config.pki else {
+        let Pki::Directory(directory) = &self.config.tls.pki else {
             return Ok(());
         };
         let (directory, id) = (directory.clone(), self.config.node_id);
@@ -236,7 +236,7 @@ impl Keeper {
         for (kind, end) in self.current.get().expiries() {
             let left = end.duration_since(now).unwrap_or_default();
             let is_renewed = kind == CertificateKind::Node
-                && matches!(self.config.pki, Pki::Directory(_))
+                && matches!(self.config.tls.pki, Pki::Directory(_))
                 && not_renewed.is_none();
             let was_told = self.warned.get(&kind);
             if left >= warn_before(kind)
@@ -246,7 +246,7 @@ impl Keeper {
                 continue;
             }
             self.warned.insert(kind, now);
-            let (pki, id) = (&self.config.pki, self.config.node_id);
+            let (pki, id) = (&self.config.tls.pki, self.config.node_id);
             let advice = advice(pki, id, kind, not_renewed.unwrap_or_default());
             let (certificate, end) = (kind.as_str(), day(end));
             tracing::warn!(

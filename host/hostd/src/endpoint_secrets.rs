@@ -3,14 +3,14 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::config::{Config, ConfigError, Pki};
+use crate::config::{ConfigError, NodeConfig, Pki};
 use crate::data_dir;
 
 const FLAG: &str = "--endpoint-secrets";
 
 /// Refuses a directory that is or contains the node's data or keys.
-pub(crate) fn check(config: &Config) -> Result<(), ConfigError> {
-    let Some(secrets) = &config.endpoint_secrets else {
+pub(crate) fn check(config: &NodeConfig) -> Result<(), ConfigError> {
+    let Some(secrets) = &config.plugins.endpoint_secrets else {
         return Ok(());
     };
     check_apart(secrets, own_files(config))?;
@@ -44,13 +44,13 @@ pub(crate) fn check_apart(
 }
 
 /// The node's data and keys, each with its flag.
-pub(crate) fn own_files(config: &Config) -> [(&'static str, Option<PathBuf>); 3] {
+pub(crate) fn own_files(config: &NodeConfig) -> [(&'static str, Option<PathBuf>); 3] {
     let node = data_dir::of_node(&config.data, config.node_id);
-    let keys = match &config.pki {
+    let keys = match &config.tls.pki {
         Pki::Directory(directory) => ("--pki", Some(directory.clone())),
         Pki::Files { key, .. } => ("--key", Some(key.clone())),
     };
-    let public = config.client_certificate.as_ref();
+    let public = config.tls.client_certificate.as_ref();
     let public = ("--tls-key", public.map(|files| files.key.clone()));
     [("--data", Some(node)), keys, public]
 }
@@ -91,11 +91,10 @@ mod tests {
         std::fs::create_dir(root.join("keys")).unwrap();
         std::os::unix::fs::symlink("keys", root.join("link")).unwrap();
         let checked = |secrets: &str| {
-            check(&Config {
-                pki: Pki::Directory(root.join("keys")),
-                endpoint_secrets: Some(root.join(secrets)),
-                ..Config::new(root.join("data"))
-            })
+            let mut config = NodeConfig::new(root.join("data"));
+            config.tls.pki = Pki::Directory(root.join("keys"));
+            config.plugins.endpoint_secrets = Some(root.join(secrets));
+            check(&config)
         };
         for refused in [".", "data", "data/node-1", "keys", "link", "keys/.."] {
             let error = checked(refused).unwrap_err().to_string();

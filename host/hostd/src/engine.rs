@@ -9,13 +9,13 @@ use hostd_files::system;
 use hostd_machine::{Engine, Fault};
 use parking_lot::Mutex;
 
-use crate::config::{ConfigError, ExtendedConfig};
+use crate::config::{ConfigError, NodeConfig};
 use crate::data_dir;
 use crate::start_error::StartError;
 
 /// `data` is the data directory that keeps compiled code.
-pub(crate) fn open(config: &ExtendedConfig, data: &Path) -> Result<Engine, StartError> {
-    let engine = if config.perf_map {
+pub(crate) fn open(config: &NodeConfig, data: &Path) -> Result<Engine, StartError> {
+    let engine = if config.plugins.perf_map {
         create_perf_map()?;
         Engine::with_perf_map()?
     } else {
@@ -28,7 +28,7 @@ pub(crate) fn open(config: &ExtendedConfig, data: &Path) -> Result<Engine, Start
         .keep_compiled(data_dir::compiled(data))
         .with_entropy(entropy)
         .with_stopwatch(system::uptime);
-    Ok(match config.rules_max {
+    Ok(match config.cluster.version_max {
         Some(newest) => engine.up_to_cluster_version(newest),
         None => engine,
     })

@@ -15,7 +15,7 @@ use hostd_replica::{
 };
 
 use crate::audit::AuditLog;
-use crate::config::{ExtendedConfig, Pki};
+use crate::config::{NodeConfig, Pki};
 use crate::data_dir::{DataDir, STATE_FILE};
 use crate::memory::Budget;
 use crate::start_error::StartError;
@@ -54,7 +54,7 @@ pub struct Environment {
 impl Environment {
     /// The operating system's files, clock and entropy.
     pub(crate) async fn of_system(
-        config: &ExtendedConfig,
+        config: &NodeConfig,
         engine: Arc<Engine>,
         credentials: CurrentCredentials,
         doors: Listeners,
@@ -118,11 +118,11 @@ fn state_error(path: &Path, error: &OpenError, is_verified: bool) -> StartError 
 }
 
 /// Makes or renews the certificates that hostd issues for this node.
-pub(crate) fn provision(config: &ExtendedConfig) -> Result<(), PkiError> {
-    let Pki::Directory(directory) = &config.pki else {
+pub(crate) fn provision(config: &NodeConfig) -> Result<(), PkiError> {
+    let Pki::Directory(directory) = &config.tls.pki else {
         return Ok(());
     };
-    if let Some(secret) = &config.cluster_secret {
+    if let Some(secret) = &config.cluster.secret {
         let is_unused = recover::former_member(&config.data).is_none();
         secret.provide_authority(directory, Some(config.node_id), is_unused)?;
     }
@@ -130,7 +130,7 @@ pub(crate) fn provision(config: &ExtendedConfig) -> Result<(), PkiError> {
 }
 
 /// Loads the node's own certificate, and makes or renews it first if hostd issues it.
-pub(crate) fn credentials(config: &ExtendedConfig) -> Result<Credentials, StartError> {
+pub(crate) fn credentials(config: &NodeConfig) -> Result<Credentials, StartError> {
     provision(config)?;
     let credentials = config.certificate_files().load()?;
     for warning in credentials.warnings() {

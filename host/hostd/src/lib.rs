@@ -1,4 +1,4 @@
-//! A hostd node as a library: [`Node::start`] one from a [`Config`], call it, shut it down.
+//! A hostd node as a library: [build](Node::builder) one from a [`NodeConfig`], call it, shut it down.
 //!
 //! This crate connects the others, and is the only one that depends on all of them: certificates (`hostd-pki`), the ports
 //! for clients and peers (`hostd-gateway`), consensus (`hostd-replica`) and the state machine (`hostd-machine`). The binary
@@ -10,9 +10,10 @@
 mod access;
 mod audit;
 mod backup;
-mod browsers;
 mod certificates;
-mod config;
+pub mod command_line;
+mod compat;
+pub mod config;
 pub mod confirm_move;
 mod data_dir;
 pub mod dev;
@@ -30,7 +31,6 @@ mod memory;
 mod metrics;
 mod node;
 pub mod open_files;
-pub mod options;
 mod passwords;
 mod peers;
 mod plugin_logins;
@@ -57,26 +57,17 @@ mod webhook_secrets;
 mod write_buffer;
 
 pub use audit::AuditLog;
+pub use compat::{Config, Doors, ExtendedConfig, Ground, TcpDoor, options};
 pub use config::{
-    CertificateFiles, Config, ConfigError, DEFAULT_IDENTITY, ExtendedConfig, Formation, Peers, Pki,
-    Secret,
+    CertificateFiles, ConfigError, DEFAULT_IDENTITY, Formation, NodeConfig, Peers, Pki, Secret,
 };
 pub use environment::Environment;
 pub use hostd_gateway::{Connector, IpNetwork, Listeners, Origin, PublicUrl, Require, TcpFrontend};
 pub use hostd_jwt::{KeySource as JwtKeys, Provider as JwtProvider, Settings as JwtSettings};
 pub use hostd_outbox as outbox;
-pub use node::Node;
+pub use node::{Node, NodeBuilder};
 pub use plugins::{PluginFile, load as load_plugins};
 pub use start_error::StartError;
 // For the simulator, which opens the state's file itself.
 #[doc(hidden)]
 pub use write_buffer::WriteBuffer;
-
-/// The released name of [`Environment`].
-pub type Ground = Environment;
-
-/// The released name of [`Listeners`].
-pub type Doors = Listeners;
-
-/// The released name of [`TcpFrontend`].
-pub type TcpDoor = TcpFrontend;

@@ -13,8 +13,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use allocator::SmallPages;
+use clap::CommandFactory as _;
+use hostd::command_line::{CommandLine, Task};
+use hostd::config::{LogFormat, LogLevel};
 use hostd::dev::{self, DevOptions};
-use hostd::options::{Command, ExtendedOptions, LogFormat, LogLevel};
 use hostd::recover_cluster::{self, RecoverClusterError};
 use hostd::{Node, StartError, confirm_move, logging, open_files, recover_entry, supervisor};
 use tokio::signal::unix::{SignalKind, signal};
@@ -73,21 +75,17 @@ fn outlive_aborts() -> ExitCode {
 
 fn run() -> ExitCode {
     let small_pages = SmallPages::begin();
-    let mut options = ExtendedOptions::from_command_line(hostd_version::version!());
-    if let Some(options) = options.recover_entry.take() {
-        if std::env::var_os(REPLAYING).is_none() {
+    let mut options = CommandLine::read(hostd_version::version!());
+    match options.task.take() {
+        Some(Task::Dev(options)) => return develop(options),
+        Some(Task::RecoverCluster(options)) => return recover(recover_cluster::run(options)),
+        Some(Task::RecoverEntry(_)) if std::env::var_os(REPLAYING).is_none() => {
             return outlive_aborts();
         }
-        return recover(recover_entry::run(options));
-    }
-    if let Some(options) = options.confirm_move.take() {
-        return recover(async { confirm_move::run(&options) });
-    }
-    match options.base.command.take() {
-        Some(Command::Dev(options)) => return develop(options),
-        Some(Command::RecoverCluster(options)) => return recover(recover_cluster::run(options)),
-        Some(Command::InstallFiles(to)) => {
-            let written = hostd_install::install_files(ExtendedOptions::command(), &to);
+        Some(Task::RecoverEntry(options)) => return recover(recover_entry::run(options)),
+        Some(Task::ConfirmMove(options)) => return recover(async { confirm_move::run(&options) }),
+        Some(Task::InstallFiles(to)) => {
+            let written = hostd_install::install_files(CommandLine::command(), &to);
             return written.map_or_else(|error| fault(&error), |()| ExitCode::SUCCESS);
         }
         None => {}
@@ -103,7 +101,7 @@ fn run() -> ExitCode {
     runtime.block_on(serve(options, small_pages))
 }
 
-async fn serve(options: ExtendedOptions, small_pages: Option<SmallPages>) -> ExitCode {
+async fn serve(options: CommandLine, small_pages: Option<SmallPages>) -> ExitCode {
     // Signals are handled before the first file is read, which can take long. SIGHUP would end the process; `Node` acts on
     // it once there is something to read again.
     let handlers = signal(SignalKind::hangup()).and_then(|_| Ok((stop_signal()?, stop_signal()?)));
@@ -116,10 +114,8 @@ async fn serve(options: ExtendedOptions, small_pages: Option<SmallPages>) -> Exi
         Ok(options) => options,
         Err(error) => return usage(&error),
     };
-    logging::start(
-        options.base.log_level.unwrap_or_default(),
-        options.base.log_format.unwrap_or_default(),
-    );
+    let (level, format) = options.logging();
+    logging::start(level, format);
     let config = match options.into_config() {
         Ok(config) => config,
         Err(error) => return usage(&error),
@@ -132,11 +128,13 @@ async fn serve(options: ExtendedOptions, small_pages: Option<SmallPages>) -> Exi
     supervisor::status("Starting. The log says what it waits for");
     let advanced = Arc::new(Notify::new());
     let time_limit = tokio::spawn(ready_once_idle(Arc::clone(&advanced)));
-    let started = Node::start_with_progress(config, move |step| {
-        supervisor::status(&format!("Starting: {step}"));
-        advanced.notify_one();
-    })
-    .await;
+    let started = Node::builder(config)
+        .on_progress(move |step| {
+            supervisor::status(&format!("Starting: {step}"));
+            advanced.notify_one();
+        })
+        .start()
+        .await;
     early_stop.abort();
     let node = match started {
         Ok(node) => node,

@@ -7,10 +7,8 @@ use hostd_gateway::Limits;
 use hostd_replica::CheckpointPolicy;
 use rustix::process::{Resource, getrlimit};
 
-use crate::config::{ConfigError, ExtendedConfig, WATCH_BYTES};
-
-/// The smallest budget.
-const TOTAL_BYTES_MIN: usize = 256 << 20;
+use crate::config::memory::{TOTAL_BYTES_MIN, WATCH_BYTES, check_budget};
+use crate::config::{ConfigError, NodeConfig};
 
 /// The budget from which on every buffer has its full size.
 const AMPLE_BYTES: usize = 4 << 30;
@@ -52,13 +50,13 @@ pub(crate) struct Budget {
 
 impl Budget {
     /// Does not look at the machine, so that a simulated node is the same everywhere: [`resolve`] does.
-    pub(crate) fn of(config: &ExtendedConfig) -> Self {
-        let total = config.memory_bytes.unwrap_or(AMPLE_BYTES);
-        let (mut clients, mut watch) = (config.client_memory_bytes, config.watch_bytes);
+    pub(crate) fn of(config: &NodeConfig) -> Self {
+        let total = config.memory.budget_bytes.unwrap_or(AMPLE_BYTES);
+        let (mut clients, mut watch) = (config.memory.client_bytes, config.memory.watch_bytes);
         if clients == Limits::default().memory_bytes_max {
             clients = (total / 8).clamp(CLIENTS_BYTES_MIN, clients);
         }
-        if watch == WATCH_BYTES && !config.is_watch_history_set {
+        if watch == WATCH_BYTES && !config.memory.is_watch_history_set {
             watch = watch.min(total / 32);
         }
         let full = CheckpointPolicy::default();
@@ -118,28 +116,19 @@ impl Budget {
     }
 }
 
-/// Refuses a budget that is too small.
-pub(crate) fn check(bytes: usize) -> Result<usize, ConfigError> {
-    if bytes >= TOTAL_BYTES_MIN {
-        return Ok(bytes);
-    }
-    let least = TOTAL_BYTES_MIN >> 20;
-    let detail = format!("{bytes} bytes are too few; write {least}MiB or more, such as 2GiB");
-    Err(ConfigError::flag("--memory", detail))
-}
-
-impl ExtendedConfig {
-    /// [`Self::memory_bytes`], or its default on this machine.
+impl NodeConfig {
+    /// The [budget](crate::config::MemoryConfig::budget_bytes), or its default on this machine.
     pub fn memory_budget(&self) -> usize {
-        self.memory_bytes
+        self.memory
+            .budget_bytes
             .unwrap_or_else(|| Available::here().default_budget())
     }
 }
 
 /// Sets the default budget for this machine if there is none, and warns of one that cannot be kept.
-pub(crate) fn resolve(config: &mut ExtendedConfig) -> Result<(), ConfigError> {
-    let total = check(config.memory_budget())?;
-    config.memory_bytes = Some(total);
+pub(crate) fn resolve(config: &mut NodeConfig) -> Result<(), ConfigError> {
+    let total = check_budget(config.memory_budget())?;
+    config.memory.budget_bytes = Some(total);
     if let Some(warning) = Available::here().warning(total) {
         tracing::warn!("{warning}");
     }
@@ -200,11 +189,10 @@ impl Available {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Config;
 
-    fn config(mib: usize) -> ExtendedConfig {
-        let mut config = ExtendedConfig::from(Config::new(""));
-        config.memory_bytes = Some(mib << 20);
+    fn config(mib: usize) -> NodeConfig {
+        let mut config = NodeConfig::new("");
+        config.memory.budget_bytes = Some(mib << 20);
         config
     }
 
@@ -224,12 +212,12 @@ mod tests {
     fn explicit_sizes_win_and_the_state_gets_less() {
         let mut config = config(512);
         let before = Budget::of(&config);
-        config.is_watch_history_set = true;
-        config.base.client_memory_bytes = 100 << 20;
+        config.memory.is_watch_history_set = true;
+        config.memory.client_bytes = 100 << 20;
         let after = Budget::of(&config);
         assert_eq!((after.watch, after.clients), (32 << 20, 100 << 20));
         assert_eq!(before.state() - after.state(), (16 + 4 + 36) << 20);
-        config.base.watch_bytes = usize::MAX;
+        config.memory.watch_bytes = usize::MAX;
         assert_eq!(Budget::of(&config).state(), STATE_BYTES_MIN);
     }
 

@@ -9,7 +9,7 @@ use hostd_archive::Archive;
 use hostd_replica::{Backup, FormError, Replica};
 use tokio::sync::watch;
 
-use crate::config::{ExtendedConfig, Peers};
+use crate::config::{NodeConfig, Peers};
 use crate::readiness::Readiness;
 use crate::recover;
 
@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// Makes the node a member of the cluster of its peers, or of a new one.
 pub(crate) async fn form(
     peers: &Peers,
-    config: &ExtendedConfig,
+    config: &NodeConfig,
     backup: Option<&Backup>,
     replica: &Replica,
     readiness: &Readiness,

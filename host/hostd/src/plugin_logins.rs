@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::config::ExtendedConfig;
+use crate::config::NodeConfig;
 
 /// The least time between two read barriers for unknown tokens, however many of them arrive.
 const BARRIER_PAUSE: Duration = Duration::from_millis(15);
@@ -55,8 +55,8 @@ struct Doubts {
 }
 
 impl PluginLogins {
-    pub(crate) fn new(config: &ExtendedConfig, replica: &Replica) -> Self {
-        let providers = config.all_jwt_providers().into_iter();
+    pub(crate) fn new(config: &NodeConfig, replica: &Replica) -> Self {
+        let providers = config.access.all_jwt_providers().into_iter();
         Self(Arc::new(Inner {
             replica: replica.clone(),
             views: replica.views(),

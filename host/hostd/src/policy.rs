@@ -6,14 +6,13 @@
 //! It must not know how rules are checked.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::time::Duration;
 
 use hostd_pki::ADMIN;
 use hostd_protocol::operation::EXACT_RULES;
 use hostd_protocol::{
-    CallError, Command, Failure, FailureCode, Grant, Policy, PolicyChange, RULES_FILE_BYTES_MAX,
-    RejectionCode, Rule, TokenChange, read_rules,
+    CallError, Command, Failure, FailureCode, Grant, Policy, PolicyChange, RejectionCode, Rule,
+    TokenChange,
 };
 use hostd_replica::Replica;
 use tokio::time::{Instant, sleep};
@@ -29,22 +28,6 @@ const TAKE_OVER_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(200);
-
-/// Reads a file of rules, see [`read_rules`].
-pub(crate) fn read(path: &Path) -> Result<Vec<Rule>, ConfigError> {
-    let bad =
-        |detail: String| ConfigError::flag("--policy", format!("{}: {detail}", path.display()));
-    let file =
-        hostd_files::read(path, RULES_FILE_BYTES_MAX).map_err(|error| bad(error.to_string()))?;
-    let rules = read_rules(&file).map_err(|error| bad(error.to_string()))?;
-    if !rules.iter().any(|rule| rule.grant == Grant::Admin) {
-        return Err(bad(
-            "no line gives anybody the right `admin`, so nobody could change these rules; add the line: admin admin"
-                .into(),
-        ));
-    }
-    Ok(rules)
-}
 
 /// Starts to serve clients, with `--policy` after the cluster has access rules. A new cluster gets those of the file, `rules`, from
 /// a node that `starts_cluster`. Another one gets its first rule from a client with a certificate, never from a node.

@@ -15,7 +15,7 @@ use hostd_files::replace_file;
 use hostd_protocol::NodeId;
 use hostd_replica::{DUPLICATE_FILE, Replica, advice, types::StoredMembership};
 
-use crate::config::{Config, ConfigError, Formation};
+use crate::config::{ConfigError, Formation, NodeConfig};
 use crate::data_dir::DataDir;
 use crate::start_error::StartError;
 
@@ -38,7 +38,7 @@ struct Known {
 }
 
 /// The configuration for this start, which goes on with a recovery that was interrupted.
-pub(crate) fn resume(config: Config, data: &DataDir) -> Result<Config, StartError> {
+pub(crate) fn resume(config: NodeConfig, data: &DataDir) -> Result<NodeConfig, StartError> {
     let path = data.file(RECOVERING_FILE);
     match fs::read_to_string(&path) {
         Ok(text) => {
@@ -49,7 +49,7 @@ pub(crate) fn resume(config: Config, data: &DataDir) -> Result<Config, StartErro
             Ok(rejoining(config, text.lines().map(str::to_owned)))
         }
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(&path, &error)),
-        Err(_) if config.recover && data.is_empty() => match &config.formation {
+        Err(_) if config.cluster.recover && data.is_empty() => match &config.cluster.formation {
             // After the loss of a disk, a second, empty cluster would be wrong.
             Formation::Found => {
                 let detail = format!(
@@ -94,53 +94,48 @@ pub(crate) fn take_stop_note(data: &DataDir) -> bool {
 
 /// Refuses to start a node that has stopped as a duplicate. With `--recover`, its data is set aside instead.
 pub(crate) fn leave_duplicate(
-    config: Config,
+    config: NodeConfig,
     data: DataDir,
-) -> Result<(Config, DataDir), StartError> {
+) -> Result<(NodeConfig, DataDir), StartError> {
     let path = data.file(DUPLICATE_FILE);
     let others: Vec<String> = match fs::read_to_string(&path) {
         Ok(text) => text.lines().map(str::to_owned).collect(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((config, data)),
         Err(error) => return Err(failed(&path, &error)),
     };
-    if !config.recover {
+    if !config.cluster.recover {
         return Err(StartError::Formation(advice::duplicate(
             &others.join(", "),
             &path,
         )));
     }
     let reason = StartError::Outdated("its cluster is a duplicate of an older one".into());
-    begin_again(
-        Config {
-            formation: Formation::Join(others),
-            ..config
-        },
-        data,
-        &reason,
-    )
+    begin_again(joining(config, others), data, &reason)
 }
 
 /// The configuration of a node that joins again, through the members in --join and these ones.
-fn rejoining(config: Config, others: impl Iterator<Item = String>) -> Config {
-    let mut through = config.formation.members().to_vec();
+fn rejoining(config: NodeConfig, others: impl Iterator<Item = String>) -> NodeConfig {
+    let mut through = config.cluster.formation.members().to_vec();
     for other in others {
         if !other.is_empty() && !through.contains(&other) {
             through.push(other);
         }
     }
-    Config {
-        formation: Formation::Join(through),
-        recover: true,
-        ..config
-    }
+    joining(config, through)
+}
+
+/// The configuration of a node that recovers through these members only.
+fn joining(mut config: NodeConfig, through: Vec<String>) -> NodeConfig {
+    (config.cluster.formation, config.cluster.recover) = (Formation::Join(through), true);
+    config
 }
 
 /// Sets a node's directory aside and makes an empty one in its place. Refuses if no other node has the data.
 pub(crate) fn set_aside(
-    config: Config,
+    config: NodeConfig,
     data: DataDir,
     reason: &StartError,
-) -> Result<(Config, DataDir), StartError> {
+) -> Result<(NodeConfig, DataDir), StartError> {
     let members = read_members(&data.file(MEMBERS_FILE));
     let (own, mut others): (Vec<_>, Vec<_>) = members
         .iter()
@@ -170,16 +165,12 @@ pub(crate) fn set_aside(
     }
     let config = if let StartError::Superseded { others } = reason {
         // It must not join members that are left of the old cluster.
-        Config {
-            formation: Formation::Join(others.clone()),
-            recover: true,
-            ..config
-        }
+        joining(config, others.clone())
     } else {
         let others = others.into_iter().map(|member| member.address.clone());
         rejoining(config, others)
     };
-    if config.formation.members().is_empty() {
+    if config.cluster.formation.members().is_empty() {
         return refuse(
             "this node does not know the other members; add --join with the address of one",
         );
@@ -195,11 +186,11 @@ pub(crate) fn was_only_voter(data: &DataDir, node: NodeId) -> bool {
 
 /// Sets the directory aside. The new one lists the members of `config` to join through.
 fn begin_again(
-    config: Config,
+    config: NodeConfig,
     data: DataDir,
     reason: &StartError,
-) -> Result<(Config, DataDir), StartError> {
-    let through = config.formation.members().to_vec();
+) -> Result<(NodeConfig, DataDir), StartError> {
+    let through = config.cluster.formation.members().to_vec();
     let path = data.path().to_owned();
     let begin = |directory: &Path| {
         let file = directory.join(RECOVERING_FILE);
@@ -305,11 +296,9 @@ mod tests {
         StartError::Outdated("it was removed".into())
     }
 
-    fn directory(root: &Path) -> (Config, DataDir) {
-        let config = Config {
-            recover: true,
-            ..Config::new(root)
-        };
+    fn directory(root: &Path) -> (NodeConfig, DataDir) {
+        let mut config = NodeConfig::new(root);
+        config.cluster.recover = true;
         let data = DataDir::open(root, 1).unwrap();
         fs::write(data.file("log.redb"), "old").unwrap();
         (config, data)
@@ -324,18 +313,18 @@ mod tests {
             fs::write(data.file(MEMBERS_FILE), members).unwrap();
             let (config, data) = set_aside(config, data, &reason()).unwrap();
             let through = vec!["b:2".to_owned(), "c:3".to_owned()];
-            assert_eq!(config.formation, Formation::Join(through.clone()));
+            assert_eq!(config.cluster.formation, Formation::Join(through.clone()));
             assert!(data.is_empty());
             let aside = root.path().join(format!("node-1.set-aside-{number}"));
             assert_eq!(fs::read(aside.join("log.redb")).unwrap(), b"old");
 
             // Interrupted, and started without any flag.
-            let again = resume(Config::new(root.path()), &data).unwrap();
-            assert_eq!(again.formation, Formation::Join(through));
-            assert!(again.recover);
+            let again = resume(NodeConfig::new(root.path()), &data).unwrap();
+            assert_eq!(again.cluster.formation, Formation::Join(through));
+            assert!(again.cluster.recover);
             done(&data);
-            let well = resume(Config::new(root.path()), &data).unwrap();
-            assert_eq!(well.formation, Formation::Found);
+            let well = resume(NodeConfig::new(root.path()), &data).unwrap();
+            assert_eq!(well.cluster.formation, Formation::Found);
         }
     }
 
@@ -378,8 +367,11 @@ mod tests {
         fs::rename(data.path(), root.path().join("node-1.set-aside-1")).unwrap();
         drop(data);
         let data = DataDir::open(root.path(), 1).unwrap();
-        let config = resume(Config::new(root.path()), &data).unwrap();
-        assert_eq!(config.formation, Formation::Join(vec!["b:2".to_owned()]));
+        let config = resume(NodeConfig::new(root.path()), &data).unwrap();
+        assert_eq!(
+            config.cluster.formation,
+            Formation::Join(vec!["b:2".to_owned()])
+        );
     }
 
     #[test]
@@ -404,18 +396,16 @@ mod tests {
     fn recover_without_data_and_members_founds_no_cluster() {
         let root = tempfile::tempdir().unwrap();
         let data = DataDir::open(root.path(), 1).unwrap();
-        let config = Config {
-            recover: true,
-            ..Config::new(root.path())
-        };
+        let mut config = NodeConfig::new(root.path());
+        config.cluster.recover = true;
         let refused = resume(config.clone(), &data).unwrap_err();
         assert!(refused.to_string().contains("--join"), "{refused}");
-        let told = Config {
-            formation: Formation::Join(vec!["b:2".into()]),
-            ..config
-        };
+        let told = joining(config, vec!["b:2".into()]);
         let begun = resume(told, &data).unwrap();
-        let without_flags = resume(Config::new(root.path()), &data).unwrap();
-        assert!(without_flags.recover && without_flags.formation == begun.formation);
+        let without_flags = resume(NodeConfig::new(root.path()), &data).unwrap();
+        assert!(
+            without_flags.cluster.recover
+                && without_flags.cluster.formation == begun.cluster.formation
+        );
     }
 }

@@ -12,7 +12,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-use crate::config::{Config, PkiFiles};
+use crate::config::{NodeConfig, PkiFiles};
 
 /// How often the files are looked at.
 const LOOK: Duration = Duration::from_secs(2);
@@ -46,7 +46,7 @@ impl Hangup {
 impl Reload {
     /// `current` must have been read just now: only later changes of the files are noticed.
     pub(crate) fn start(
-        config: &Config,
+        config: &NodeConfig,
         hangup: Hangup,
         current: CurrentCredentials,
         doors: Listeners,

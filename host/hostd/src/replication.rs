@@ -17,7 +17,7 @@ use hostd_replica::{
 };
 use tokio::net::lookup_host;
 
-use crate::config::{self, Config, ExtendedConfig, Pki};
+use crate::config::{self, NodeConfig, Pki};
 use crate::data_dir::{SNAPSHOT_DIRECTORY, SPOOL_DIRECTORY, STATE_FILE};
 use crate::environment::Environment;
 use crate::memory::Budget;
@@ -31,7 +31,7 @@ const UNAVAILABLE_AFTER: u32 = 3;
 
 /// Opens the log, and takes part in the cluster that log and state belong to, if any.
 pub(crate) async fn open(
-    config: &ExtendedConfig,
+    config: &NodeConfig,
     environment: Environment,
     address: SocketAddr,
     backup: Option<Backup>,
@@ -50,7 +50,7 @@ pub(crate) async fn open(
         directory,
         audit: _,
     } = environment;
-    let timing = Timing::with_election_timeout(config.election_timeout);
+    let timing = Timing::with_election_timeout(config.cluster.election_timeout);
     let replica_config = ReplicaConfig {
         id: config.node_id,
         address: config.address(address),
@@ -94,17 +94,18 @@ pub(crate) async fn open(
 
 /// Waits until it is known that the node's directory may serve. It must accept connections meanwhile, if it is held or `outdated`.
 pub(crate) async fn examine(
-    config: &ExtendedConfig,
+    config: &NodeConfig,
     replica: &Replica,
     outdated: Option<StartError>,
 ) -> Result<(), StartError> {
     let named = config
+        .cluster
         .peers
         .as_ref()
-        .map_or(config.formation.members(), |it| &it.addresses);
+        .map_or(config.cluster.formation.members(), |it| &it.addresses);
     let flags = Flags {
         named,
-        recover: config.recover,
+        recover: config.cluster.recover,
     };
     match replica.examine(flags, outdated.is_some()).await {
         Ok(()) => Ok(()),
@@ -116,7 +117,7 @@ pub(crate) async fn examine(
 
 /// Waits until this node, which cannot open the files in `directory`, may replace them.
 pub(crate) async fn until_replaceable(
-    config: &ExtendedConfig,
+    config: &NodeConfig,
     directory: &Path,
     (credentials, endpoint): (&CurrentCredentials, &quinn::Endpoint),
     progress: &Progress,
@@ -125,15 +126,15 @@ pub(crate) async fn until_replaceable(
         config.address(endpoint.local_addr()?),
         transport(credentials, endpoint)?,
     );
-    let mut named = config.formation.members().to_vec();
+    let mut named = config.cluster.formation.members().to_vec();
     named.retain(|it| *it != own);
     let flags = Flags {
         named: &named,
-        recover: config.recover,
+        recover: config.cluster.recover,
     };
     let (node, within) = (
         (config.node_id, &*own, directory),
-        2 * config.election_timeout,
+        2 * config.cluster.election_timeout,
     );
     progress.wait("waiting for a majority without this node, whose data are damaged");
     let on_dispute = || {
@@ -147,17 +148,17 @@ pub(crate) async fn until_replaceable(
 const SUPERSEDED_LOOKS: u32 = 5;
 
 /// Why a node must not use its data any more, although the data is not damaged; `None` if it can.
-pub(crate) async fn outdated(config: &ExtendedConfig, replica: &Replica) -> Option<StartError> {
+pub(crate) async fn outdated(config: &NodeConfig, replica: &Replica) -> Option<StartError> {
     let outdated = |reason: &str| Some(StartError::Outdated(reason.to_owned()));
     if replica.quarantined() {
         return outdated("this node's state differs from that of the majority");
     }
-    let told = config.formation.members().to_vec();
+    let told = config.cluster.formation.members().to_vec();
     if replica.is_removed(told.clone()).await {
         return outdated("this node was removed from its cluster");
     }
     // Without an operator's --recover, a node follows only a cluster that can be restored from its own.
-    let superseded_by = || replica.superseded_by(told.clone(), !config.recover);
+    let superseded_by = || replica.superseded_by(told.clone(), !config.cluster.recover);
     let mut others = superseded_by().await;
     for _ in 0..SUPERSEDED_LOOKS {
         if others.is_empty() {
@@ -179,12 +180,12 @@ const HINT_AFTER: Duration = Duration::from_secs(20);
 /// Makes the node a member of a cluster, if it is not one. Waits for as long as it takes. `bound` is the address that the node
 /// listens on. Returns whether the node is one that starts the cluster, alone or with others, and does not join one.
 pub(crate) async fn form(
-    config: &ExtendedConfig,
+    config: &NodeConfig,
     replica: &Replica,
     bound: SocketAddr,
     (backup, readiness): (Option<&Backup>, &Readiness),
 ) -> Result<bool, StartError> {
-    let formed = match &config.peers {
+    let formed = match &config.cluster.peers {
         Some(all) => peers::form(all, config, backup, replica, readiness)
             .await
             .map(|()| true),
@@ -196,7 +197,7 @@ pub(crate) async fn form(
                     .mistaken_secrets()
                     .into_iter()
                     .next()
-                    .filter(|_| is_new && !config.recover)
+                    .filter(|_| is_new && !config.cluster.recover)
                 {
                     return Err(error.into());
                 }
@@ -216,8 +217,11 @@ pub(crate) async fn form(
 }
 
 /// What a node does whose `--join` names only itself, as it does if all nodes join through the first.
-async fn formation_of_first(config: &Config, replica: &Replica) -> Result<Formation, FormError> {
-    if config.recover && !replica.has_joined() {
+async fn formation_of_first(
+    config: &NodeConfig,
+    replica: &Replica,
+) -> Result<Formation, FormError> {
+    if config.cluster.recover && !replica.has_joined() {
         tracing::info!(
             "still waiting: --join names only this node, so it waits for a member of its cluster to call"
         );
@@ -246,11 +250,11 @@ async fn formation_of_first(config: &Config, replica: &Replica) -> Result<Format
 }
 
 async fn formation_by_flags(
-    config: &Config,
+    config: &NodeConfig,
     replica: &Replica,
     bound: SocketAddr,
 ) -> Result<Formation, FormError> {
-    Ok(match config.formation.clone() {
+    Ok(match config.cluster.formation.clone() {
         config::Formation::Found => Formation::Alone,
         config::Formation::Join(through)
             if are_own(&through, &config.address(bound), bound).await =>
@@ -269,12 +273,12 @@ async fn formation_by_flags(
 }
 
 async fn form_as(
-    config: &Config,
+    config: &NodeConfig,
     replica: &Replica,
     formation: Formation,
 ) -> Result<bool, FormError> {
     let starts_cluster = !matches!(formation, Formation::Join { .. });
-    let can_be_all_new = !config.recover
+    let can_be_all_new = !config.cluster.recover
         && matches!(&formation, Formation::Join { through, .. } if through.len() > 1);
     let formed = tokio::select! {
         biased;
@@ -339,12 +343,12 @@ async fn hint_at_bootstrap() -> Infallible {
 
 /// What to do if one of two nodes does not trust the other's certificate. A node without a CA makes its own, which is
 /// wrong for a node that joins from another machine.
-fn advice(config: &Config, error: &str) -> Option<String> {
+fn advice(config: &NodeConfig, error: &str) -> Option<String> {
     if !Ended::is_other_authority(error) {
         return None;
     }
     let id = config.node_id;
-    let directory = match &config.pki {
+    let directory = match &config.tls.pki {
         Pki::Files { .. } => {
             return Some(
                 ". --ca, --cert and --key must be of the same authority as those of the other members".to_owned(),
@@ -352,7 +356,7 @@ fn advice(config: &Config, error: &str) -> Option<String> {
         }
         Pki::Directory(directory) => directory.display(),
     };
-    let ignored = if config.token.is_some() {
+    let ignored = if config.cluster.token.is_some() {
         ", so --token is ignored"
     } else {
         ""

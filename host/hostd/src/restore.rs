@@ -7,7 +7,7 @@ use hostd_backup::{OUTBOX_PAUSED, Restoration, SnapshotError, SnapshotFile, WHAT
 use hostd_machine::Engine;
 use hostd_protocol::NodeId;
 
-use crate::config::{Config, ConfigError};
+use crate::config::{ConfigError, NodeConfig};
 use crate::data_dir::DataDir;
 use crate::environment::system_entropy;
 use crate::replication::new_cluster_id;
@@ -15,8 +15,8 @@ use crate::start_error::StartError;
 use crate::starting::Progress;
 
 /// Refuses a truncated or altered file before anything is changed. Its rows are checked while they are restored.
-pub(crate) fn check(config: &Config, progress: &Progress) -> Result<(), StartError> {
-    let Some(file) = &config.restore else {
+pub(crate) fn check(config: &NodeConfig, progress: &Progress) -> Result<(), StartError> {
+    let Some(file) = &config.cluster.restore else {
         return Ok(());
     };
     progress.work("checking the snapshot", file);
@@ -26,13 +26,13 @@ pub(crate) fn check(config: &Config, progress: &Progress) -> Result<(), StartErr
 
 /// Makes the node's files from the snapshot, if there is one to restore.
 pub(crate) fn restore(
-    config: &Config,
+    config: &NodeConfig,
     data: &DataDir,
     engine: &Arc<Engine>,
     listening: SocketAddr,
     progress: &Progress,
 ) -> Result<(), StartError> {
-    let Some(file) = &config.restore else {
+    let Some(file) = &config.cluster.restore else {
         return refuse_interrupted(data);
     };
     progress.work("restoring the snapshot", file);

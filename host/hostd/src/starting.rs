@@ -11,7 +11,7 @@ use hostd_gateway::{StartingNode, StartingPort};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::config::ExtendedConfig;
+use crate::config::NodeConfig;
 use crate::{environment, open_files};
 
 /// Time between two reports.
@@ -64,14 +64,14 @@ impl Progress {
 
     /// Opens the TCP port for health checks. `None` if nobody can know its number, or if it cannot be opened: the node then
     /// tries again after it has locked its data, which gives the better error for a node that runs already.
-    pub(crate) fn open_port(&self, config: &ExtendedConfig) -> Option<StartingPort> {
+    pub(crate) fn open_port(&self, config: &NodeConfig) -> Option<StartingPort> {
         if config.listen.port() == 0 {
             return None;
         }
         let (own, step) = (config.clone(), Arc::clone(&self.0));
         let node = StartingNode {
-            require: config.require,
-            proxies: config.proxies(),
+            require: config.tls.require,
+            proxies: config.web.proxies(),
             connections_max: open_files::connections_max(),
             credentials: Box::new(move || early_credentials(&own)),
             activity: Box::new(move || step.lock().as_ref().map_or("starting", |it| it.activity)),
@@ -81,9 +81,9 @@ impl Progress {
 }
 
 /// The certificates, if the node can have them without another node. The start reports their errors when it gets to them.
-fn early_credentials(config: &ExtendedConfig) -> Option<hostd_pki::Credentials> {
+fn early_credentials(config: &NodeConfig) -> Option<hostd_pki::Credentials> {
     hostd_pki::check_clock().ok()?;
-    if config.token.is_none() {
+    if config.cluster.token.is_none() {
         environment::provision(config).ok()?;
     }
     config.certificate_files().load().ok()

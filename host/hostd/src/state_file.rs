@@ -14,7 +14,7 @@ use redb::{Builder, Database, DatabaseError};
 use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 
-use crate::config::ExtendedConfig;
+use crate::config::NodeConfig;
 use crate::write_buffer::WriteBuffer;
 
 /// The steps in which the file grows.
@@ -33,7 +33,7 @@ struct InFileSystem {
 }
 
 /// How a node opens the file at this path. `buffer_bytes` is for the [`WriteBuffer`] of a copy.
-pub(crate) fn options(config: &ExtendedConfig, path: &Path, buffer_bytes: usize) -> StoreOptions {
+pub(crate) fn options(config: &NodeConfig, path: &Path, buffer_bytes: usize) -> StoreOptions {
     let mut options = StoreOptions::default();
     if !config.verifies() {
         options.verify_bytes_max = VERIFY_BYTES_MAX;

@@ -8,7 +8,7 @@ use hostd_gateway::Caller;
 use hostd_machine::View;
 use hostd_machine::policy::{Action, allows, subject_of};
 
-use crate::config::{DEFAULT_IDENTITY, ExtendedConfig};
+use crate::config::{DEFAULT_IDENTITY, NodeConfig};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Visibility {
@@ -21,15 +21,15 @@ pub(crate) struct Visibility {
 }
 
 impl Visibility {
-    pub(crate) fn new(config: &ExtendedConfig) -> Self {
-        let serves_site = !config.all_jwt_providers().is_empty()
-            || !config.public_urls.is_empty()
-            || config.site_listen.is_some()
-            || !config.sites.hosts.is_empty()
-            || !config.trusted_proxies.is_empty();
+    pub(crate) fn new(config: &NodeConfig) -> Self {
+        let serves_site = !config.access.all_jwt_providers().is_empty()
+            || !config.web.public_urls.is_empty()
+            || config.web.site_listen.is_some()
+            || !config.web.sites.hosts.is_empty()
+            || !config.web.trusted_proxies.is_empty();
         Self {
             serves_site,
-            has_password: config.auth.is_some(),
+            has_password: config.access.auth.is_some(),
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hostd_replica::WriterMode;
 
-use crate::config::{ConfigError, ExtendedConfig};
+use crate::config::{ConfigError, NodeConfig};
 use crate::endpoint_secrets::{check_apart, first_inside, own_files};
 
 const FLAG: &str = "--webhook-secrets";
@@ -18,8 +18,8 @@ pub(crate) struct WebhookSecrets {
 }
 
 impl WebhookSecrets {
-    pub(crate) fn new(config: &ExtendedConfig, mode: WriterMode) -> Self {
-        let directory = config.webhook_secrets.as_deref().map(Arc::from);
+    pub(crate) fn new(config: &NodeConfig, mode: WriterMode) -> Self {
+        let directory = config.plugins.webhook_secrets.as_deref().map(Arc::from);
         Self { directory, mode }
     }
 
@@ -33,8 +33,8 @@ impl WebhookSecrets {
 }
 
 /// Refuses a directory that has other files of the node, or whose files endpoints could send.
-pub(crate) fn check(config: &ExtendedConfig) -> Result<(), ConfigError> {
-    let Some(secrets) = config.webhook_secrets.as_deref() else {
+pub(crate) fn check(config: &NodeConfig) -> Result<(), ConfigError> {
+    let Some(secrets) = config.plugins.webhook_secrets.as_deref() else {
         return Ok(());
     };
     if secrets.to_string_lossy().trim().is_empty() || secrets.is_file() {
@@ -42,7 +42,7 @@ pub(crate) fn check(config: &ExtendedConfig) -> Result<(), ConfigError> {
         return Err(ConfigError::flag(FLAG, detail));
     }
     check_without(secrets, own_files(config))?;
-    if let Some(endpoints) = &config.endpoint_secrets {
+    if let Some(endpoints) = &config.plugins.endpoint_secrets {
         check_apart(endpoints, [(FLAG, Some(secrets))])?;
     }
     if let Err(error) = secrets.metadata() {

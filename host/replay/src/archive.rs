@@ -1,4 +1,4 @@
-//! The past that an archive has. Everything here blocks.
+//! The past that an archive has. Everything here blocks. It must not know who asks.
 
 use std::{
     io,

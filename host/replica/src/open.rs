@@ -10,6 +10,7 @@ use std::{
 };
 
 use futures_util::{FutureExt as _, future::BoxFuture};
+use hostd_machine::{ChangedKeys, Machine, PluginLogs, StoreErasure, Verifier};
 use hostd_protocol::Revision;
 use openraft::storage::RaftLogStorage;
 use parking_lot::Mutex;
@@ -22,7 +23,7 @@ use crate::{
     archiving::Archiving,
     clock::ClusterClock,
     cluster::Cluster,
-    config::{MeasureDiskSpace, ReplicaConfig, ReplicaParts},
+    config::{Entropy, MeasureDiskSpace, ReplicaConfig, ReplicaParts, Uptime},
     directory,
     erasure::Eraser,
     faults::Faults,
@@ -33,6 +34,7 @@ use crate::{
     network::{Core, Factory, PeerService, Transport, quic::QuicTransport},
     outbox::OutboxLink,
     pace::WriterMode,
+    peers::Peers,
     plugin_logs::PluginOutput,
     prepare::Compiler,
     proposer::{Proposer, Stamp},
@@ -122,180 +124,45 @@ impl Replica {
             u64::from_le_bytes(bytes)
         };
         spool::clean(&config.spool)?;
-        let measures = Arc::<Measures>::default();
         let database = Arc::new(LogDatabase::open(disk, config.id, random)?);
-        let writer = Arc::new(LogWriter::start(
-            Arc::clone(&database),
-            &config.mode,
-            Arc::clone(&measures),
-        )?);
-        let log = LogStore::open(&database, &writer, GROUP, config.checkpoint.tail_bytes)?;
-        check_together(&config, &log, &machine)?;
-        if let Some(applied) = machine.position() {
-            log.know_committed(position_log_id(applied))?;
-        }
-        let promise = Promise::of_earlier_process(&log, config.id, config.timing.election_max)?;
-
-        let unread = |fault| state_error(&config, &ApplyFault::from(fault));
-        let past = machine.keep_past(config.watch_bytes).map_err(unread)?;
-        let changed_keys = machine.keep_keys(config.watch_bytes / 4).map_err(unread)?;
-        let next = machine.position().map_or(0, |position| position.index + 1);
-        let hub = Hub::new(past, Revision::start_of(next), config.watch_bytes);
-        let hub = Arc::new(hub);
-        let archiving = backup.map(|settings| {
+        let log = Log::open(&config, &database, &machine)?;
+        let promise =
+            Promise::of_earlier_process(&log.store, config.id, config.timing.election_max)?;
+        let clock = ClusterClock::new(clock, uptime.clone());
+        let archiving = backup.map(|it| {
             Arc::new(Archiving::new(
-                settings,
+                it,
                 machine.keep_changes(),
                 Arc::clone(&disk_space),
                 Arc::clone(&entropy),
             ))
         });
-        let clock = ClusterClock::new(clock, uptime.clone());
-        let plugin_logs = Arc::new(hostd_machine::PluginLogs::new(config.id, {
-            let clock = Arc::clone(&clock);
-            move || clock.now().unwrap_or(0)
-        }));
-        machine.keep_logs(Arc::clone(&plugin_logs));
-        let views = machine.views();
-        let replay_source = machine.replay_source();
-        let verifier = machine.verifier();
-        let store_erasure = machine.store_erasure();
-        let attempts = Attempts::open(&config.state_file.with_file_name(ATTEMPT_FILE));
-        if let Some(warning) = unreported_attempt(&config, &attempts, &log, &machine) {
-            tracing::error!("{warning}");
-            tokio::time::sleep(WARNING_PAUSE).await;
-        }
-        let (apply, progress) = ApplyHandle::start(
-            machine,
-            &config.mode,
-            log.knows(Fact::Quarantined),
-            &measures,
-            Arc::clone(&hub),
-            (attempts, log.reader().last_index()),
-        )?;
-        let raft_config = config
-            .timing
-            .raft_config()
-            .map_err(|error| OpenError::Raft(error.to_string()))?;
-        let lease = Lease::new(config.id, config.timing.lease(), Arc::clone(&uptime.now));
-        let lease = Arc::new(lease);
-        let reader = log.reader();
-        let followers = Arc::new(Followers::new(move || reader.committed_index()));
-        // Applies all committed entries after the last checkpoint before it returns.
-        let raft = Raft::build(
-            config.id,
-            Arc::new(raft_config),
-            |terms| Factory {
-                transport: Arc::clone(&transport),
-                lease: Arc::clone(&lease),
-                followers: Arc::clone(&followers),
-                terms,
-            },
-            log.clone(),
-            StateMachine::new(Arc::clone(&apply), log.clone()),
-        );
-        let committed = log.clone().read_committed().await?;
-        let raft = tokio::select! {
-            biased;
-            raft = raft => raft.map_err(|error| match &*progress.fault.borrow() {
-                // With `--recover`, all rows were verified when the state was opened.
-                Some(ApplyFault::Damaged(detail)) if config.replaces => {
-                    OpenError::Raft(format!("{}: {detail}. {}", config.state_file.display(), advice::UNCONFIRMED))
-                }
-                Some(fault @ (ApplyFault::Damaged(_) | ApplyFault::Io(_))) => state_error(&config, fault),
-                Some(fault @ ApplyFault::Command { .. }) => OpenError::Raft(fault.explain(&config)),
-                _ => OpenError::Raft(error.to_string()),
-            })?,
-            never = log_progress(&progress.applied_next, committed) => match never {},
-        };
+        let applying = Box::pin(Applying::start(&config, &log, machine, clock, archiving)).await?;
+        let consensus =
+            Consensus::start(&config, &log.store, &applying, &transport, &uptime).await?;
         database.finish_start();
-        lease.follow(raft.metrics());
+        consensus.lease.follow(consensus.raft.metrics());
 
         let own = config.state_file.parent().unwrap_or(Path::new(""));
         let hold = Hold::open(own, database.incarnation())?;
-        if !config.replaces && log.knows(Fact::Incomplete) {
+        if !config.replaces && log.store.knows(Fact::Incomplete) {
             // The error may have been in the other nodes, and be corrected. If not, it will be noticed again.
-            log.forget_contradiction().await?;
+            log.store.forget_contradiction().await?;
         }
-        let boot = random();
-        let joined = log.knows(Fact::Joined);
-        let proposer = Proposer::new(
-            raft.clone(),
-            Stamp {
-                clock: Arc::clone(&clock),
-                applied: Arc::clone(&progress.time),
-                entropy,
-            },
-            config.propose,
-            Arc::clone(&measures),
-            progress.mid_batch.clone(),
+        let (boot, raft, has_backup) = (
+            random(),
+            consensus.raft.clone(),
+            applying.archiving.is_some(),
         );
-        let (low_disk, apply_groups) = (Arc::default(), Arc::default());
-        let incoming = Arc::new(Incoming::new(config.spool.clone()));
-        let restarted = joined.then(tokio::time::Instant::now);
-        let state = State::new(views, progress, &apply, &clock, replay_source);
         let peers = Arc::<T>::clone(&transport);
-        let cluster = Cluster::new(config, (boot, hold), raft.clone(), peers, &state, joined);
-        tasks::saved_terms::load(&cluster, &log);
-        let writes = WritePath::new(&cluster, proposer.clone(), &low_disk, &apply_groups);
-        let reads = ReadPath::new(&cluster, &writes, &lease, &apply_groups);
-        let status = Status::new(&cluster, &low_disk, &measures);
-        let checkpoints =
-            Checkpoints::new(&cluster, &reads, &low_disk, proposer.clone(), log.clone());
-        let outbox = OutboxLink::new(&cluster);
-        let handover = Handover::new(&cluster, &outbox);
-        let inner = Arc::new(ReplicaInner {
-            faults: Faults::new(&cluster),
-            watches: Watches::new(&cluster, &hub, &changed_keys),
-            retention: LogRetention::new(&cluster, log.clone(), &incoming, archiving.clone()),
-            timekeeper: Timekeeper::new(&cluster, &reads, &status, proposer.clone()),
-            changes: MemberChanges::new(&cluster, &handover),
-            compiler: Compiler::new(&cluster, &writes),
-            surveys: Surveys::new(&cluster, boot),
-            output: PluginOutput::new(&cluster, &plugin_logs, boot, restarted),
-            archiver: Archiver::new(
-                &cluster,
-                &reads,
-                &checkpoints,
-                log.clone(),
-                archiving.clone(),
-            ),
-            eraser: Arc::new(Eraser {
-                cluster: Arc::clone(&cluster),
-                checkpoints: Arc::clone(&checkpoints),
-                proposer: proposer.clone(),
-                log: log.clone(),
-                store: store_erasure,
-                hub,
-                plugin_logs,
-                incoming: Arc::clone(&incoming),
-                low_disk: Arc::clone(&low_disk),
-                archiving: archiving.clone(),
-                bound: OnceLock::new(),
-                progress: Mutex::default(),
-            }),
-            rows: StoredRows::new(&cluster, verifier),
-            state,
-            cluster,
-            writes,
-            reads,
-            status,
-            checkpoints,
-            handover,
-            outbox,
-            low_disk,
-            measures,
-            log,
-            writer,
-            lease: Arc::clone(&lease),
-            followers,
-            apply_groups,
-            incoming,
-            enroller: OnceLock::new(),
-            refused_boot: AtomicU64::new(boot),
-            tasks: Mutex::default(),
-        });
-        start_tasks(&inner, proposer, promise, disk_space, archiving.is_some());
+        let (inner, proposer) = connect(
+            config,
+            (boot, hold),
+            (log, applying, consensus),
+            peers,
+            entropy,
+        );
+        start_tasks(&inner, proposer, promise, disk_space, has_backup);
         raft.run();
         // After this answer, Raft has published the members and the term that it knows.
         raft.is_initialized()
@@ -311,11 +178,275 @@ impl Replica {
             boot,
             raft: raft.clone(),
             replica: Arc::downgrade(&inner),
-            lease,
+            lease: Arc::clone(&inner.lease),
             promise,
         }));
         Ok(Self::new(inner))
     }
+}
+
+/// The open log.
+struct Log {
+    store: LogStore,
+    writer: Arc<LogWriter>,
+    measures: Arc<Measures>,
+}
+
+impl Log {
+    fn open(
+        config: &ReplicaConfig,
+        database: &Arc<LogDatabase>,
+        machine: &Machine,
+    ) -> Result<Self, OpenError> {
+        let measures = Arc::<Measures>::default();
+        let writer = Arc::new(LogWriter::start(
+            Arc::clone(database),
+            &config.mode,
+            Arc::clone(&measures),
+        )?);
+        let store = LogStore::open(database, &writer, GROUP, config.checkpoint.tail_bytes)?;
+        check_together(config, &store, machine)?;
+        if let Some(applied) = machine.position() {
+            store.know_committed(position_log_id(applied))?;
+        }
+        Ok(Self {
+            store,
+            writer,
+            measures,
+        })
+    }
+}
+
+/// The machine on its own thread, and what other parts read of it.
+struct Applying {
+    apply: Arc<ApplyHandle>,
+    state: Arc<State>,
+    clock: Arc<ClusterClock>,
+    hub: Arc<Hub>,
+    changed_keys: Arc<ChangedKeys>,
+    plugin_logs: Arc<PluginLogs>,
+    verifier: Verifier,
+    store_erasure: Arc<StoreErasure>,
+    archiving: Option<Arc<Archiving>>,
+}
+
+impl Applying {
+    async fn start(
+        config: &ReplicaConfig,
+        Log {
+            store: log,
+            measures,
+            ..
+        }: &Log,
+        mut machine: Machine,
+        clock: Arc<ClusterClock>,
+        archiving: Option<Arc<Archiving>>,
+    ) -> Result<Self, OpenError> {
+        let unread = |fault| state_error(config, &ApplyFault::from(fault));
+        let past = machine.keep_past(config.watch_bytes).map_err(unread)?;
+        let changed_keys = machine.keep_keys(config.watch_bytes / 4).map_err(unread)?;
+        let next = machine.position().map_or(0, |position| position.index + 1);
+        let hub = Hub::new(past, Revision::start_of(next), config.watch_bytes);
+        let hub = Arc::new(hub);
+        let plugin_logs = Arc::new(PluginLogs::new(config.id, {
+            let clock = Arc::clone(&clock);
+            move || clock.now().unwrap_or(0)
+        }));
+        machine.keep_logs(Arc::clone(&plugin_logs));
+        let (views, replay_source) = (machine.views(), machine.replay_source());
+        let (verifier, store_erasure) = (machine.verifier(), machine.store_erasure());
+        let attempts = Attempts::open(&config.state_file.with_file_name(ATTEMPT_FILE));
+        if let Some(warning) = unreported_attempt(config, &attempts, log, &machine) {
+            tracing::error!("{warning}");
+            tokio::time::sleep(WARNING_PAUSE).await;
+        }
+        let (apply, progress) = ApplyHandle::start(
+            machine,
+            &config.mode,
+            log.knows(Fact::Quarantined),
+            measures,
+            Arc::clone(&hub),
+            (attempts, log.reader().last_index()),
+        )?;
+        let state = State::new(views, progress, &apply, &clock, replay_source);
+        Ok(Self {
+            apply,
+            state,
+            clock,
+            hub,
+            changed_keys,
+            plugin_logs,
+            verifier,
+            store_erasure,
+            archiving,
+        })
+    }
+}
+
+/// Raft, before it runs.
+struct Consensus {
+    raft: Raft,
+    lease: Arc<Lease>,
+    followers: Arc<Followers>,
+}
+
+impl Consensus {
+    async fn start<T: Transport>(
+        config: &ReplicaConfig,
+        log: &LogStore,
+        Applying { apply, state, .. }: &Applying,
+        transport: &Arc<T>,
+        uptime: &Uptime,
+    ) -> Result<Self, OpenError> {
+        let progress = state.progress();
+        let raft_config = config
+            .timing
+            .raft_config()
+            .map_err(|error| OpenError::Raft(error.to_string()))?;
+        let lease = Lease::new(config.id, config.timing.lease(), Arc::clone(&uptime.now));
+        let lease = Arc::new(lease);
+        let reader = log.reader();
+        let followers = Arc::new(Followers::new(move || reader.committed_index()));
+        // Applies all committed entries after the last checkpoint before it returns.
+        let raft = Raft::build(
+            config.id,
+            Arc::new(raft_config),
+            |terms| Factory {
+                transport: Arc::clone(transport),
+                lease: Arc::clone(&lease),
+                followers: Arc::clone(&followers),
+                terms,
+            },
+            log.clone(),
+            StateMachine::new(Arc::clone(apply), log.clone()),
+        );
+        let committed = log.clone().read_committed().await?;
+        let raft = tokio::select! {
+            biased;
+            raft = raft => raft.map_err(|error| match &*progress.fault.borrow() {
+                // With `--recover`, all rows were verified when the state was opened.
+                Some(ApplyFault::Damaged(detail)) if config.replaces => {
+                    OpenError::Raft(format!("{}: {detail}. {}", config.state_file.display(), advice::UNCONFIRMED))
+                }
+                Some(fault @ (ApplyFault::Damaged(_) | ApplyFault::Io(_))) => state_error(config, fault),
+                Some(fault @ ApplyFault::Command { .. }) => OpenError::Raft(fault.explain(config)),
+                _ => OpenError::Raft(error.to_string()),
+            })?,
+            never = log_progress(&progress.applied_next, committed) => match never {},
+        };
+        Ok(Self {
+            raft,
+            lease,
+            followers,
+        })
+    }
+}
+
+/// Makes each part of the replica from those that it uses.
+fn connect(
+    config: ReplicaConfig,
+    (boot, hold): (u64, Hold),
+    (log, applying, consensus): (Log, Applying, Consensus),
+    peers: Arc<dyn Peers>,
+    entropy: Entropy,
+) -> (Arc<ReplicaInner>, Proposer) {
+    let Log {
+        store: log,
+        writer,
+        measures,
+    } = log;
+    let Applying {
+        state,
+        clock,
+        hub,
+        changed_keys,
+        plugin_logs,
+        verifier,
+        store_erasure,
+        archiving,
+        ..
+    } = applying;
+    let Consensus {
+        raft,
+        lease,
+        followers,
+    } = consensus;
+    let progress = state.progress();
+    let joined = log.knows(Fact::Joined);
+    let proposer = Proposer::new(
+        raft.clone(),
+        Stamp {
+            clock,
+            applied: Arc::clone(&progress.time),
+            entropy,
+        },
+        config.propose,
+        Arc::clone(&measures),
+        progress.mid_batch.clone(),
+    );
+    let (low_disk, apply_groups) = (Arc::default(), Arc::default());
+    let incoming = Arc::new(Incoming::new(config.spool.clone()));
+    let restarted = joined.then(tokio::time::Instant::now);
+    let cluster = Cluster::new(config, (boot, hold), raft, peers, &state, joined);
+    tasks::saved_terms::load(&cluster, &log);
+    let writes = WritePath::new(&cluster, proposer.clone(), &low_disk, &apply_groups);
+    let reads = ReadPath::new(&cluster, &writes, &lease, &apply_groups);
+    let status = Status::new(&cluster, &low_disk, &measures);
+    let checkpoints = Checkpoints::new(&cluster, &reads, &low_disk, proposer.clone(), log.clone());
+    let outbox = OutboxLink::new(&cluster);
+    let handover = Handover::new(&cluster, &outbox);
+    let inner = Arc::new(ReplicaInner {
+        faults: Faults::new(&cluster),
+        watches: Watches::new(&cluster, &hub, &changed_keys),
+        retention: LogRetention::new(&cluster, log.clone(), &incoming, archiving.clone()),
+        timekeeper: Timekeeper::new(&cluster, &reads, &status, proposer.clone()),
+        changes: MemberChanges::new(&cluster, &handover),
+        compiler: Compiler::new(&cluster, &writes),
+        surveys: Surveys::new(&cluster, boot),
+        output: PluginOutput::new(&cluster, &plugin_logs, boot, restarted),
+        archiver: Archiver::new(
+            &cluster,
+            &reads,
+            &checkpoints,
+            log.clone(),
+            archiving.clone(),
+        ),
+        eraser: Arc::new(Eraser {
+            cluster: Arc::clone(&cluster),
+            checkpoints: Arc::clone(&checkpoints),
+            proposer: proposer.clone(),
+            log: log.clone(),
+            store: store_erasure,
+            hub,
+            plugin_logs,
+            incoming: Arc::clone(&incoming),
+            low_disk: Arc::clone(&low_disk),
+            archiving,
+            bound: OnceLock::new(),
+            progress: Mutex::default(),
+        }),
+        rows: StoredRows::new(&cluster, verifier),
+        state,
+        cluster,
+        writes,
+        reads,
+        status,
+        checkpoints,
+        handover,
+        outbox,
+        low_disk,
+        measures,
+        log,
+        writer,
+        lease,
+        followers,
+        apply_groups,
+        incoming,
+        enroller: OnceLock::new(),
+        refused_boot: AtomicU64::new(boot),
+        tasks: Mutex::default(),
+    });
+    (inner, proposer)
 }
 
 /// Starts each task with the parts that it uses. A simulation's course depends on their order.
@@ -394,7 +525,7 @@ fn unreported_attempt(
     config: &ReplicaConfig,
     attempts: &Attempts,
     log: &LogStore,
-    machine: &hostd_machine::Machine,
+    machine: &Machine,
 ) -> Option<String> {
     let place = attempts.earlier.filter(|it| !it.is_reported)?.place;
     let index = place.revision.index;
@@ -436,7 +567,7 @@ fn state_error(config: &ReplicaConfig, fault: &ApplyFault) -> OpenError {
 fn check_together(
     config: &ReplicaConfig,
     log: &LogStore,
-    machine: &hostd_machine::Machine,
+    machine: &Machine,
 ) -> Result<(), OpenError> {
     let (state_file, log_file) = (config.state_file.display(), config.log_file.display());
     let (purged, empty) = log.beginning();

@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hostd::{
-    AuditLog, Config, Environment, Formation, Listeners, Node, Require, TcpFrontend, WriteBuffer,
+    AuditLog, Environment, Formation, Listeners, Node, NodeConfig, Require, TcpFrontend,
+    WriteBuffer,
 };
 use hostd_client::Rule;
 use hostd_machine::{Machine, StoreOptions};
@@ -515,28 +516,29 @@ impl Begin {
             audit: AuditLog::without_file(),
             directory,
         };
-        let config = Config {
-            node_id: self.id,
-            listen: self.address,
-            formation: self.formation,
-            recover: self.recover,
-            election_timeout: self.election_timeout,
-            watch_bytes: self.watch_bytes,
-            client_memory_bytes: self.fixtures.client_memory_bytes,
-            policy: self.policy,
-            jwt: self.fixtures.jwt.clone(),
-            auth: Some(PASSWORD.to_owned().into()),
-            ..Config::new(PathBuf::new())
-        };
-        let mut config = hostd::ExtendedConfig::from(config);
-        config.peers = self.peers;
-        config.erase_after = self.erase_after;
+        let mut config = NodeConfig::new(PathBuf::new());
+        (config.node_id, config.listen) = (self.id, self.address);
+        config.cluster.formation = self.formation;
+        config.cluster.peers = self.peers;
+        config.cluster.recover = self.recover;
+        config.cluster.election_timeout = self.election_timeout;
+        config.memory.watch_bytes = self.watch_bytes;
+        config.memory.client_bytes = self.fixtures.client_memory_bytes;
+        config.access.policy = self.policy;
+        config.access.jwt.clone_from(&self.fixtures.jwt);
+        config.access.auth = Some(PASSWORD.to_owned().into());
+        config.backup.erase_after = self.erase_after;
         config
+            .plugins
             .webhook_secrets
             .clone_from(&self.fixtures.webhook_secrets);
         let service = Arc::new(self.net.service.clone());
         let plugins = self.fixtures.plugins.clone();
-        Node::start_extended_on(config, plugins, ground, service, self.backup)
+        Node::builder(config)
+            .environment(ground, plugins)
+            .transport(service)
+            .backup(self.backup)
+            .start()
             .await
             .map_err(|error| match error {
                 error if error.calls_for_recovery() => format!("{error}{REPLACEABLE}"),

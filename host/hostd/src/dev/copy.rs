@@ -13,7 +13,7 @@ use hostd_protocol::backup::Target;
 use tokio::time::timeout;
 
 use super::print;
-use crate::config::{Config, ConfigError, Pki};
+use crate::config::{ConfigError, NodeConfig, Pki};
 use crate::data_dir;
 use crate::environment::system_entropy;
 use crate::start_error::StartError;
@@ -63,7 +63,7 @@ impl PrivateCopy {
     /// Makes the empty directory, and moves the node of `config` there. `None` without `--from`.
     pub(super) fn prepare(
         mut options: CopyOptions,
-        config: &mut Config,
+        config: &mut NodeConfig,
     ) -> Result<Option<Self>, StartError> {
         let Some(from) = options.from else {
             return Ok(None);
@@ -109,8 +109,8 @@ impl PrivateCopy {
         // The archive does not say whether the nodes had --auth or a firewall, so every copy has a password.
         let password = new_secret();
         hostd_files::replace_file(&copy.password_file(), &format!("{password}\n"), 0o600)?;
-        config.auth = Some(password.into());
-        config.pki = Pki::Directory(copy.directory.join("pki"));
+        config.access.auth = Some(password.into());
+        config.tls.pki = Pki::Directory(copy.directory.join("pki"));
         config.data.clone_from(&copy.directory);
         Ok(Some(copy))
     }

@@ -30,11 +30,11 @@ use hostd_protocol::migration::UpgradeOptions;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
-use crate::browsers;
-use crate::config::{Config, ConfigError, ExtendedConfig};
+use crate::config::{ConfigError, NodeConfig};
+use crate::config::{jwt, web};
 use crate::data_dir::{self, DataDir};
 use crate::environment::{self, Environment};
-use crate::node::{Extras, Node};
+use crate::node::{Extras, Node, NodeBuilder};
 use crate::restore::{refuse_interrupted, restoration};
 use crate::start_error::StartError;
 use crate::starting::PROGRESS_EVERY;
@@ -125,7 +125,7 @@ pub struct DevOptions {
 
     /// An issuer with all its settings: name, issuer, audience, client, keys, claim; repeatable
     #[arg(long, value_name = "KEY=VALUE,…", value_delimiter = ';')]
-    jwt_provider: Vec<browsers::ProviderOption>,
+    jwt_provider: Vec<jwt::ProviderOption>,
 
     /// Delete the state of earlier runs
     #[arg(long)]
@@ -172,26 +172,23 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
         None => Project::find(&options.plugin)?,
     };
     let declared = project.as_ref().map_or(Ok(Vec::new()), Project::sources)?;
-    let cors = browsers::origins(&options.cors)?;
-    let jwt = browsers::jwt(
+    let mut config = NodeConfig::new(&data);
+    config.listen = options.listen;
+    config.web.cors = web::origins(&options.cors)?;
+    config.access.jwt = jwt::issuer(
         options.jwt_issuer,
         options.jwt_audience,
         options.jwt_keys,
         options.jwt_claim,
     )?;
-    let mut config = ExtendedConfig::from(Config {
-        listen: options.listen,
-        cors,
-        jwt,
-        endpoint_secrets: options.endpoint_secrets,
-        ..Config::new(&data)
-    });
-    config.webhook_secrets = options.webhook_secrets;
+    config.plugins.endpoint_secrets = options.endpoint_secrets;
+    config.plugins.webhook_secrets = options.webhook_secrets;
     let has_site = project.as_ref().is_some_and(Project::has_site);
-    config.site_listen = site_address(options.site_listen.as_deref(), options.listen, has_site)?;
-    config.sites.trusts_local_pages = true;
-    config.jwt_providers = browsers::providers(options.jwt_provider)?;
-    browsers::check_providers(&config)?;
+    config.web.site_listen =
+        site_address(options.site_listen.as_deref(), options.listen, has_site)?;
+    config.web.sites.trusts_local_pages = true;
+    config.access.jwt_providers = jwt::providers(options.jwt_provider)?;
+    config.access.check_providers(config.tls.require)?;
     if options.fresh {
         // Certificates stay.
         data_dir::remove(&data_dir::of_node(&data, 1))?;
@@ -199,14 +196,14 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     crate::endpoint_secrets::check(&config)?;
     crate::webhook_secrets::check(&config)?;
     crate::memory::resolve(&mut config)?;
-    let copy = PrivateCopy::prepare(options.copy, &mut config.base)?;
+    let copy = PrivateCopy::prepare(options.copy, &mut config)?;
 
     let engine = Arc::new(crate::engine::open(&config, &data)?.with_incremental_compilation());
     let credentials = environment::credentials(&config)?;
     let directory = DataDir::open(&config.data, config.node_id)?;
     refuse_interrupted(&directory)?;
-    let mut doors = Listeners::bind(config.listen, &credentials, config.require).await?;
-    let site = browsers::open_site_port(&config, &mut doors)?;
+    let mut doors = Listeners::bind(config.listen, &credentials, config.tls.require).await?;
+    let site = config.web.open_site_port(&mut doors)?;
     if let Some(copy) = &copy {
         // A terminal that is closed must not leave real data behind.
         let mut hangup = signal(SignalKind::hangup())?;
@@ -297,12 +294,12 @@ fn site_address(
 ) -> Result<Option<SocketAddr>, ConfigError> {
     let is_first = listen.to_string() == hostd_protocol::DEFAULT_ADDRESS;
     let port = given.or(has_site.then_some(if is_first { "11080" } else { "0" }));
-    port.map(browsers::site_address).transpose()
+    port.map(web::site_address).transpose()
 }
 
 /// Starts a node that prints its calls.
 async fn start(
-    config: ExtendedConfig,
+    config: NodeConfig,
     mut environment: Environment,
     is_copy: bool,
     has_project: bool,
@@ -327,7 +324,11 @@ async fn start(
     let checks = hostd_machine::OwnershipChecks::default();
     environment.machine.check_ownership(Some(checks));
     extras.reads = Some(Arc::new(move |read| print_read(read, is_copy)));
-    Box::pin(Node::start_with(config, Vec::new(), environment, extras)).await
+    let builder = NodeBuilder {
+        extras,
+        ..Node::builder(config)
+    };
+    builder.environment(environment, Vec::new()).start().await
 }
 
 /// Prints a read with its breaches. A result of a live query is printed only if it has some.

@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::config::{Config, ConfigError, Formation, Pki};
+use crate::config::{ConfigError, Formation, NodeConfig, Pki};
 use crate::start_error::StartError;
 
 /// How long one member may take to answer.
@@ -33,12 +33,12 @@ enum Denied {
 }
 
 /// Gets this node's certificate if it has a token and no certificate. Waits until a member answers.
-pub(crate) async fn enroll(config: &Config) -> Result<(), StartError> {
-    let Some(token) = &config.token else {
+pub(crate) async fn enroll(config: &NodeConfig) -> Result<(), StartError> {
+    let Some(token) = &config.cluster.token else {
         return Ok(());
     };
     let bad = |detail: &str| StartError::Config(ConfigError::flag("--token", detail));
-    let Pki::Directory(directory) = &config.pki else {
+    let Pki::Directory(directory) = &config.tls.pki else {
         return Err(bad(
             "cannot be used with --ca, --cert and --key: the node gets its certificate with the token",
         ));
@@ -55,7 +55,8 @@ pub(crate) async fn enroll(config: &Config) -> Result<(), StartError> {
             directory.display()
         )));
     }
-    let (Formation::Join(members) | Formation::Expect { members, .. }) = &config.formation else {
+    let (Formation::Join(members) | Formation::Expect { members, .. }) = &config.cluster.formation
+    else {
         return Err(bad("needs --join with the address of a member"));
     };
     let token: JoinToken = token

@@ -16,7 +16,7 @@ use hostd_replica::Replica;
 use tokio::time::{Instant, timeout};
 
 use crate::certificates::has_authority_key;
-use crate::config::{Config, Pki};
+use crate::config::{NodeConfig, Pki};
 
 /// How long one request may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,8 +33,8 @@ pub(crate) struct Issuer {
 
 impl Issuer {
     /// Starts to answer, also what other members pass on.
-    pub(crate) fn open(replica: &Replica, config: &Config) -> Self {
-        let pki = match &config.pki {
+    pub(crate) fn open(replica: &Replica, config: &NodeConfig) -> Self {
+        let pki = match &config.tls.pki {
             Pki::Directory(directory) => Some(directory.clone()),
             Pki::Files { .. } => None,
         };

@@ -12,7 +12,7 @@ use tracing_subscriber::EnvFilter;
 
 use self::escape::JsonLines;
 use self::lines::Lines;
-use crate::options::{LogFormat, LogLevel};
+use crate::config::{LogFormat, LogLevel};
 
 /// How long a process that ends waits for its last lines to be written.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(1);

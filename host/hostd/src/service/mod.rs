@@ -45,7 +45,7 @@ use self::live::LiveQueries;
 use crate::access::{Logins, check_caller};
 use crate::audit::AuditLog;
 use crate::certificates;
-use crate::config::{ExtendedConfig, Redirect};
+use crate::config::{NodeConfig, Redirect};
 use crate::end_users::EndUsers;
 use crate::enroll::Issuer;
 use crate::invariants::regular::RegularAudits;
@@ -149,7 +149,7 @@ pub(crate) type RefusalSink = fn(&str, &hostd_schema::ResolvedCall, &View);
 impl Service {
     pub(crate) fn new(
         replica: Replica,
-        config: &ExtendedConfig,
+        config: &NodeConfig,
         audit: AuditLog,
         credentials: CurrentCredentials,
         room: MeasureDiskSpace,
@@ -163,7 +163,7 @@ impl Service {
         let issuer = Issuer::open(&replica, config);
         let lanes = query::Lanes::new(LONG_QUERIES_MAX);
         replica.answer_reads(query::pipelined_reader(lanes.clone(), budget.pipelines));
-        let end_users = EndUsers::start(config.all_jwt_providers(), &replica);
+        let end_users = EndUsers::start(config.access.all_jwt_providers(), &replica);
         replica.answer_warnings(certificates::warner(
             config,
             credentials.clone(),
@@ -191,12 +191,12 @@ impl Service {
             audit,
             readiness: Readiness::default(),
             plugin_files: Arc::default(),
-            serving: Arc::new(AtomicU8::new(if config.policy.is_empty() {
+            serving: Arc::new(AtomicU8::new(if config.access.policy.is_empty() {
                 Serving::Everybody as u8
             } else {
                 Serving::Nobody as u8
             })),
-            redirect: config.redirect,
+            redirect: config.redis.redirect,
             lanes,
             past: hostd_replay::NodePast::default(),
             replays,

@@ -1,4 +1,5 @@
 //! Answers [questions about the past](hostd_protocol::past), in the same way for a node's own log and for an archive.
+//! It must not know which of them it reads, except in `node`.
 //!
 //! | file | its job |
 //! |---|---|

@@ -9,7 +9,6 @@ use wasmtime::component::{Component, Linker};
 
 use super::host::{HostState, Interface, charge};
 use crate::data::keyspace::imports::{databases, state};
-use crate::{access, data, logins, outbox, plugins, time, watch};
 
 /// Links the functions of an interface.
 type Add = fn(&mut Interface<'_>) -> wasmtime::Result<()>;
@@ -17,29 +16,29 @@ type Add = fn(&mut Interface<'_>) -> wasmtime::Result<()>;
 /// Every interface that a component may import, with the first cluster version that has it.
 #[rustfmt::skip]
 const INTERFACES: &[(&str, u32, Option<Add>)] = &[
-    ("caller", since::VERSION_DATABASES, Some(access::imports::add_caller)),
+    ("caller", since::VERSION_DATABASES, Some(crate::access::imports::add_caller)),
     ("calls", since::VERSION_CALLS, Some(calls::add)),
-    ("claims", since::VERSION_END_USERS, Some(access::imports::add_claims)),
-    ("clock", 0, Some(time::imports::add_clock)),
+    ("claims", since::VERSION_END_USERS, Some(crate::access::imports::add_claims)),
+    ("clock", 0, Some(crate::time::imports::add_clock)),
     ("databases", since::VERSION_DATABASES, Some(databases::add)),
-    ("deadlines", since::VERSION_SCHEMA, Some(time::imports::add_deadlines)),
-    ("events", 0, Some(watch::imports::add)),
+    ("deadlines", since::VERSION_SCHEMA, Some(crate::time::imports::add_deadlines)),
+    ("events", 0, Some(crate::watch::imports::add)),
     ("hashes", since::VERSION_TRIGGERS, Some(hashes::add)),
     ("indexes", since::VERSION_PARTIAL_INDEXES, Some(add_marker)),
-    ("log", 0, Some(plugins::logs::imports::add)),
-    ("logins", since::VERSION_LOGINS, Some(logins::imports::add)),
-    ("outbox", since::VERSION_OUTBOX, Some(outbox::imports::add)),
-    ("pending", since::VERSION_PENDING, Some(outbox::pending::imports::add)),
+    ("log", 0, Some(crate::plugins::logs::imports::add)),
+    ("logins", since::VERSION_LOGINS, Some(crate::logins::imports::add)),
+    ("outbox", since::VERSION_OUTBOX, Some(crate::outbox::imports::add)),
+    ("pending", since::VERSION_PENDING, Some(crate::outbox::pending::imports::add)),
     ("random", 0, Some(random::add)),
-    ("relations", since::VERSION_RELATIONS, Some(data::tables::imports::add_relations)),
-    ("settings", since::VERSION_SETTINGS, Some(data::settings::imports::add)),
+    ("relations", since::VERSION_RELATIONS, Some(crate::data::tables::imports::add_relations)),
+    ("settings", since::VERSION_SETTINGS, Some(crate::data::settings::imports::add)),
     ("state", 0, Some(state::add)),
-    ("tables", since::VERSION_TABLES, Some(data::tables::imports::add)),
-    ("timer", 0, Some(time::timers::imports::add)),
+    ("tables", since::VERSION_TABLES, Some(crate::data::tables::imports::add)),
+    ("timer", 0, Some(crate::time::timers::imports::add)),
     ("triggers", since::VERSION_TRIGGERS, Some(add_marker)),
     ("typed", since::VERSION_SCHEMA, Some(add_marker)),
     ("types", 0, None),
-    ("zones", since::VERSION_TRIGGERS, Some(time::imports::add_zones)),
+    ("zones", since::VERSION_TRIGGERS, Some(crate::time::imports::add_zones)),
 ];
 
 /// The interfaces that a component imports: a bit for each of [`INTERFACES`].

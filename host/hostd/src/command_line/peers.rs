@@ -1,12 +1,10 @@
 //! `--peers` and `--cluster-secret`: what a node derives if all nodes have the same flags.
 
-use std::path::Path;
-
 use hostd_pki::ClusterSecret;
 
-use super::{Options, address};
-use crate::config::{ConfigError, Peers};
-use crate::{endpoint_secrets, webhook_secrets};
+use crate::config::cluster::ClusterFlags;
+use crate::config::tls::TlsFlags;
+use crate::config::{ConfigError, NodeFlags, Peers, address};
 
 /// This machine's host name, without its domain.
 pub(super) fn host_name() -> String {
@@ -21,11 +19,12 @@ fn first_label(address: &str) -> &str {
 
 /// Reads `--peers`, and gives the other options the values that follow from it and the host name.
 pub(super) fn resolve(
-    texts: &[String],
-    options: &mut Options,
+    cluster: &mut ClusterFlags,
+    node: &mut NodeFlags,
     host: &str,
 ) -> Result<Option<Peers>, ConfigError> {
     let bad = |detail: &str| ConfigError::flag("--peers", detail);
+    let texts = &cluster.peers;
     let addresses = address::members(texts).map_err(|detail| bad(&detail))?;
     if addresses.is_empty() {
         return Ok(None);
@@ -34,22 +33,22 @@ pub(super) fn resolve(
     if given.filter(|it| !it.trim().is_empty()).count() > addresses.len() {
         return Err(bad("has an address twice; list each node once"));
     }
-    if !options.join.is_empty() {
+    if !cluster.join.is_empty() {
         return Err(bad("takes the place of --join; remove that"));
     }
-    if options.restore.is_some() {
+    if cluster.restore.is_some() {
         return Err(bad(
             "cannot be used with --restore. Run `hostctl snapshot restore` on the data of one stopped node, then start all as before",
         ));
     }
     let mut peers = Peers::new(addresses);
-    peers.expect = options.bootstrap_expect.take().unwrap_or(peers.expect);
+    peers.expect = cluster.bootstrap_expect.take().unwrap_or(peers.expect);
     let listed = peers.addresses.len();
     if peers.expect == 0 || (listed > 1 && peers.expect != listed) {
         let detail = "needs a number of 1 or more, and with --peers only for one DNS name; all nodes of a list bootstrap together";
         return Err(ConfigError::flag("--bootstrap-expect", detail));
     }
-    if options.node_id.is_none() {
+    if node.node_id.is_none() {
         let ordinal = host
             .rsplit_once('-')
             .and_then(|(_, it)| it.parse::<u32>().ok());
@@ -58,16 +57,16 @@ pub(super) fn resolve(
                 "the host name {host:?} does not end with a number, as hostd-0 does for node 1; rename it, or add --node-id"
             ))
         })?;
-        options.node_id = Some(u64::from(ordinal) + 1);
+        node.node_id = Some(u64::from(ordinal) + 1);
     }
-    if let Some(listen) = options.listen.filter(|it| it.ip().is_unspecified())
-        && options.advertise.is_none()
+    if let Some(listen) = node.listen.filter(|it| it.ip().is_unspecified())
+        && node.advertise.is_none()
     {
         let own = peers
             .addresses
             .iter()
             .find(|it| first_label(it).eq_ignore_ascii_case(host));
-        options.advertise = match (own, &peers.addresses[..]) {
+        node.advertise = match (own, &peers.addresses[..]) {
             (Some(own), _) => Some(own.clone()),
             (None, [name]) if name.parse::<std::net::SocketAddr>().is_err() => {
                 Some(format!("{host}.{name}"))
@@ -80,34 +79,30 @@ pub(super) fn resolve(
             }
         };
     }
-    options.join.clone_from(&peers.addresses);
+    cluster.join.clone_from(&peers.addresses);
     Ok(Some(peers))
 }
 
-/// Reads `--cluster-secret`. `webhooks` is the directory of `--webhook-secrets`.
+/// Reads `--cluster-secret`.
 pub(super) fn secret(
-    given: &str,
-    options: &Options,
-    webhooks: Option<&Path>,
-) -> Result<ClusterSecret, ConfigError> {
-    const FLAG: &str = "--cluster-secret";
-    if options.ca.is_some()
-        || options
-            .token
-            .as_ref()
-            .is_some_and(|it| !it.trim().is_empty())
-    {
-        let detail = "gives this node its certificate; remove --token, or --ca, --cert and --key";
-        return Err(ConfigError::flag(FLAG, detail));
-    }
-    let file = [(FLAG, given.strip_prefix('@'))];
-    if let Some(directory) = &options.endpoint_secrets {
-        endpoint_secrets::check_apart(directory, file)?;
-    }
-    if let Some(directory) = webhooks {
-        webhook_secrets::check_without(directory, file)?;
-    }
-    ClusterSecret::read(given).map_err(|detail| ConfigError::flag(FLAG, detail))
+    cluster: &ClusterFlags,
+    tls: &TlsFlags,
+) -> Result<Option<ClusterSecret>, ConfigError> {
+    let Some(given) = &cluster.cluster_secret else {
+        return Ok(None);
+    };
+    let has_token = cluster
+        .token
+        .as_ref()
+        .is_some_and(|it| !it.trim().is_empty());
+    let secret = if tls.ca.is_some() || has_token {
+        Err("gives this node its certificate; remove --token, or --ca, --cert and --key".into())
+    } else {
+        ClusterSecret::read(given)
+    };
+    secret
+        .map(Some)
+        .map_err(|detail| ConfigError::flag("--cluster-secret", detail))
 }
 
 #[cfg(test)]
@@ -115,13 +110,15 @@ mod tests {
     use clap::Parser as _;
 
     use super::*;
+    use crate::command_line::CommandLine;
 
     /// The node's number, what it advertises, and how many nodes bootstrap.
     fn derived(host: &str, peers: &str, flags: &str) -> Result<String, String> {
-        let flags = format!("hostd -a 0.0.0.0:11001 {flags}");
-        let mut options = Options::parse_from(flags.split_whitespace());
-        let peers = resolve(&[peers.into()], &mut options, host).map_err(|it| it.to_string())?;
-        let config = options.into_config().unwrap();
+        let flags = format!("hostd -a 0.0.0.0:11001 --peers {peers} {flags}");
+        let mut flags = CommandLine::parse_from(flags.split_whitespace()).flags;
+        let peers =
+            resolve(&mut flags.cluster, &mut flags.node, host).map_err(|it| it.to_string())?;
+        let config = flags.node.into_config().unwrap();
         Ok(format!(
             "{} {} {}",
             config.node_id,

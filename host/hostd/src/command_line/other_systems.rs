@@ -6,11 +6,6 @@ use clap::{Arg, Args, Command};
 
 use crate::values;
 
-pub(super) const LEVEL_OFF: [&str; 2] = ["silent", "quiet"];
-pub(super) const LEVEL_WARN: [&str; 1] = ["warning"];
-pub(super) const LEVEL_INFO: [&str; 1] = ["notice"];
-pub(super) const LEVEL_DEBUG: [&str; 2] = ["verb", "verbose"];
-
 /// Flags that hostd has under another name.
 const RENAMED: [(&str, &str); 6] = [
     ("nosync", "no-sync"),

@@ -1,62 +1,14 @@
-//! The options for web pages and their users, which `hostd` and `hostd dev` both have. It must not know clap.
+//! Reads the issuers of end users, for `hostd` and `hostd dev`.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
-use std::net::{Ipv4Addr, SocketAddr};
-use std::str::FromStr;
 
-use hostd_gateway::{Listeners, Origin, Require};
 use hostd_jwt::{KeySource, Provider, Settings};
 use serde::{Deserialize, Deserializer};
 
-use crate::config::{ConfigError, ExtendedConfig};
-
-/// Reads `--cors`.
-pub(crate) fn origins(texts: &[String]) -> Result<Vec<Origin>, ConfigError> {
-    parse_all("--cors", texts)
-}
-
-/// Reads `--site-listen`.
-pub(crate) fn site_address(text: &str) -> Result<SocketAddr, ConfigError> {
-    let on_loopback = text
-        .parse()
-        .map(|port: u16| (Ipv4Addr::LOCALHOST, port).into());
-    on_loopback.or_else(|_| text.parse()).map_err(|_| {
-        let advice = format!(
-            "{text:?} is neither a port nor an IP address with a port; write 8080 or 0.0.0.0:8080"
-        );
-        ConfigError::flag("--site-listen", advice)
-    })
-}
-
-/// Opens the port of `--site-listen`, if there is one, and returns its address.
-pub(crate) fn open_site_port(
-    config: &ExtendedConfig,
-    doors: &mut Listeners,
-) -> Result<Option<SocketAddr>, ConfigError> {
-    let Some((address, tcp)) = config.site_listen.zip(doors.tcp.as_mut()) else {
-        return Ok(None);
-    };
-    tcp.open_site_port(address).map(Some).map_err(|error| {
-        let advice = format!("cannot listen on {address}: {error}; choose another address");
-        ConfigError::flag("--site-listen", advice)
-    })
-}
-
-/// Reads the values of a repeatable flag.
-pub(crate) fn parse_all<T: FromStr<Err: Display>>(
-    flag: &'static str,
-    texts: &[String],
-) -> Result<Vec<T>, ConfigError> {
-    let parse = |text: &String| {
-        let bad = |error| ConfigError::flag(flag, format!("'{}': {error}", text.escape_debug()));
-        text.trim().parse::<T>().map_err(bad)
-    };
-    texts.iter().map(parse).collect()
-}
+use super::error::ConfigError;
 
 /// Reads and checks `--jwt-issuer`, `--jwt-audience`, `--jwt-keys` and `--jwt-claim`.
-pub(crate) fn jwt(
+pub(crate) fn issuer(
     issuer: Option<String>,
     audience: Option<String>,
     keys: Option<String>,
@@ -98,7 +50,7 @@ fn key_source(keys: Option<String>) -> KeySource {
 }
 
 /// One `--jwt-provider`, as it was written.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum ProviderOption {
     /// `KEY=VALUE,KEY=VALUE`
@@ -108,7 +60,7 @@ pub(crate) enum ProviderOption {
 }
 
 /// A list of the configuration file, which needs no brackets for one item.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(
     untagged,
     expecting = "each value of a provider is a text in quotes, or a list of them"
@@ -183,7 +135,7 @@ impl ProviderOption {
     }
 }
 
-const PROVIDER_FLAG: &str = "--jwt-provider";
+pub(super) const PROVIDER_FLAG: &str = "--jwt-provider";
 pub(crate) const PROVIDER_KEYS: [&str; 6] =
     ["name", "issuer", "audience", "client", "keys", "claim"];
 
@@ -195,23 +147,11 @@ pub(crate) fn advice_for_several(option: &str) -> Option<&'static str> {
     )
 }
 
-/// Reads `--jwt-provider`. [`check_providers`] checks the result.
+/// Reads `--jwt-provider`.
 pub(crate) fn providers(options: Vec<ProviderOption>) -> Result<Vec<Provider>, ConfigError> {
     let all: Result<_, String> = options
         .into_iter()
         .map(ProviderOption::into_provider)
         .collect();
     all.map_err(|detail| ConfigError::flag(PROVIDER_FLAG, detail))
-}
-
-/// Checks `--jwt-issuer` and all `--jwt-provider`, also against each other.
-pub(crate) fn check_providers(config: &ExtendedConfig) -> Result<(), ConfigError> {
-    if let Some(settings) = &config.jwt {
-        settings.check()?;
-    }
-    if !config.jwt_providers.is_empty() && config.require == Require::Certificate {
-        let detail = "end users have no certificates, so --require certificate keeps them out; use --require tls";
-        return Err(ConfigError::flag(PROVIDER_FLAG, detail));
-    }
-    Ok(hostd_jwt::check(&config.all_jwt_providers())?)
 }

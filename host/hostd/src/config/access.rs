@@ -1,0 +1,206 @@
+//! Who may use a node: its password, the first access rules, and the issuers of end users.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use hostd_files::TEXT_BYTES_MAX;
+use hostd_gateway::Require;
+use hostd_protocol::text::decode;
+use hostd_protocol::{Grant, RULES_FILE_BYTES_MAX, Rule, read_rules};
+
+use super::error::ConfigError;
+use super::flags::{flags, path};
+use super::jwt;
+use crate::values;
+
+/// Who may use the node.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct AccessConfig {
+    /// The password of the RESP and HTTP client [`DEFAULT_IDENTITY`].
+    pub auth: Option<Secret>,
+    /// Access rules for a new cluster.
+    pub policy: Vec<Rule>,
+    /// Whose JSON Web Tokens end users log in with. `None`: there are no end users.
+    pub jwt: Option<hostd_jwt::Settings>,
+    /// The issuers whose tokens this node accepts, besides that of [`Self::jwt`].
+    pub jwt_providers: Vec<hostd_jwt::Provider>,
+}
+
+impl AccessConfig {
+    /// The provider of [`Self::jwt`], and the others.
+    pub(crate) fn all_jwt_providers(&self) -> Vec<hostd_jwt::Provider> {
+        let short = self.jwt.iter().cloned().map(hostd_jwt::Provider::from);
+        short.chain(self.jwt_providers.iter().cloned()).collect()
+    }
+
+    /// Checks all issuers, also against each other.
+    pub(crate) fn check_providers(&self, require: Require) -> Result<(), ConfigError> {
+        if let Some(settings) = &self.jwt {
+            settings.check()?;
+        }
+        if !self.jwt_providers.is_empty() && require == Require::Certificate {
+            return Err(ConfigError::flag(jwt::PROVIDER_FLAG, NO_CERTIFICATES));
+        }
+        Ok(hostd_jwt::check(&self.all_jwt_providers())?)
+    }
+}
+
+const NO_CERTIFICATES: &str =
+    "end users have no certificates, so --require certificate keeps them out; use --require tls";
+
+/// The identity of RESP and HTTP clients that give no name, as in Redis.
+pub const DEFAULT_IDENTITY: &str = "default";
+
+/// A password or token. It is never printed, and the time of a comparison tells nothing about it. Line breaks at its end are
+/// ignored.
+#[derive(Clone)]
+pub struct Secret(Arc<str>);
+
+impl Secret {
+    /// Compares with another secret.
+    pub fn is(&self, other: &str) -> bool {
+        // Comparing hashes takes a time that tells nothing about the secret.
+        blake3::hash(self.0.as_bytes()) == blake3::hash(without_line_end(other).as_bytes())
+    }
+
+    /// The secret itself.
+    pub(crate) fn expose(&self) -> &str {
+        &self.0
+    }
+}
+
+impl From<String> for Secret {
+    fn from(secret: String) -> Self {
+        Self(without_line_end(&secret).into())
+    }
+}
+
+/// Removes line breaks at the end. Tools add them, as in `echo secret | base64`, so the stored secret may have one and
+/// the client's may not.
+pub(crate) fn without_line_end(secret: &str) -> &str {
+    secret.trim_end_matches(['\r', '\n'])
+}
+
+impl std::fmt::Debug for Secret {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("Secret(..)")
+    }
+}
+
+flags! {
+    AccessFlags, "Access" {
+        /// Password of HTTP and Redis clients; @FILE reads it from a file
+        #[arg(
+            long,
+            value_name = "PASSWORD",
+            env = "HOSTD_AUTH",
+            hide_env_values = true
+        )]
+        pub(crate) auth: Option<String>,
+
+        /// Access rules for a new cluster, one on each line: IDENTITY admin | observe | read PATH | …
+        #[arg(long, value_name = "FILE", env = "HOSTD_POLICY")]
+        pub(crate) policy: Option<PathBuf>,
+
+        /// Let end users log in with the JSON Web Tokens of this issuer, such as `https://login.example.com`, as jwt:SUBJECT
+        #[arg(long, value_name = "ISSUER", env = "HOSTD_JWT_ISSUER")]
+        pub(crate) jwt_issuer: Option<String>,
+
+        /// The audience (aud) that these tokens must have; for several, use --jwt-provider
+        #[arg(long, value_name = "AUDIENCE", env = "HOSTD_JWT_AUDIENCE")]
+        #[serde(deserialize_with = "values::de::text")]
+        pub(crate) jwt_audience: Option<String>,
+
+        /// The issuer's public keys, as a JSON Web Key Set [default: found by OIDC discovery]
+        #[arg(long, value_name = "FILE|URL", env = "HOSTD_JWT_KEYS")]
+        pub(crate) jwt_keys: Option<String>,
+
+        /// A claim of these tokens that plugins see, such as email or realm_access.roles; repeatable
+        #[arg(
+            long,
+            value_name = "NAME",
+            env = "HOSTD_JWT_CLAIM",
+            value_delimiter = ','
+        )]
+        #[serde(deserialize_with = "values::de::list")]
+        pub(crate) jwt_claim: Vec<String>,
+
+        /// An issuer of tokens with all its settings: name, issuer, audience, client (for client_id or azp), keys, claim; such as
+        /// `name=staff,issuer=https://sso.example.com,audience=a,audience=b`; repeatable
+        #[arg(
+            long,
+            value_name = "KEY=VALUE,…",
+            env = "HOSTD_JWT_PROVIDER",
+            value_delimiter = ';'
+        )]
+        #[serde(deserialize_with = "jwt::ProviderOption::list")]
+        pub(crate) jwt_provider: Vec<jwt::ProviderOption>,
+    }
+}
+
+impl AccessFlags {
+    pub(crate) fn into_config(self, require: Require) -> Result<AccessConfig, ConfigError> {
+        if self.jwt_issuer.is_some() && require == Require::Certificate {
+            return Err(ConfigError::flag("--jwt-issuer", NO_CERTIFICATES));
+        }
+        let config = AccessConfig {
+            policy: path("--policy", self.policy)?.map_or(Ok(Vec::new()), |it| rules(&it))?,
+            auth: self.auth.map(password).transpose()?,
+            jwt: jwt::issuer(
+                self.jwt_issuer,
+                self.jwt_audience,
+                self.jwt_keys,
+                self.jwt_claim,
+            )?,
+            jwt_providers: jwt::providers(self.jwt_provider)?,
+        };
+        config.check_providers(require)?;
+        Ok(config)
+    }
+}
+
+/// Reads a password: the value itself, or with `@FILE` the first line of a file.
+fn password(given: String) -> Result<Secret, ConfigError> {
+    let bad = |detail: String| ConfigError::flag("--auth", detail);
+    let secret = match given.strip_prefix('@') {
+        None => given,
+        Some(path) => {
+            let file = hostd_files::read(Path::new(path), TEXT_BYTES_MAX)
+                .map_err(|error| bad(format!("{path}: {error}")))?;
+            let text = decode(&file).map_err(|error| bad(format!("{path}: {error}")))?;
+            if text.lines().skip(1).any(|line| !line.trim().is_empty()) {
+                tracing::warn!(
+                    "--auth: {path} has several lines, and only the first is the password"
+                );
+            }
+            text.lines().next().unwrap_or_default().to_owned()
+        }
+    };
+    let secret = Secret::from(secret);
+    if secret.expose().is_empty() {
+        return Err(bad("the password is empty".into()));
+    }
+    if secret.expose().trim() != secret.expose() {
+        tracing::warn!(
+            "--auth: the password starts or ends with a space, which clients must send too"
+        );
+    }
+    Ok(secret)
+}
+
+/// Reads a file of rules, see [`read_rules`].
+fn rules(path: &Path) -> Result<Vec<Rule>, ConfigError> {
+    let bad =
+        |detail: String| ConfigError::flag("--policy", format!("{}: {detail}", path.display()));
+    let file =
+        hostd_files::read(path, RULES_FILE_BYTES_MAX).map_err(|error| bad(error.to_string()))?;
+    let rules = read_rules(&file).map_err(|error| bad(error.to_string()))?;
+    if !rules.iter().any(|rule| rule.grant == Grant::Admin) {
+        return Err(bad(
+            "no line gives anybody the right `admin`, so nobody could change these rules; add the line: admin admin"
+                .into(),
+        ));
+    }
+    Ok(rules)
+}
